@@ -22,6 +22,11 @@ use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
 use std::process::Stdio;
 
+/// The advertised peer address, which a single member never dials. The member's id comes from it, and
+/// from that the first digits of leases. With a random port their widths would differ from run to run.
+/// With this one the id has 16 digits, and leases begin with a zero, which shows their padding.
+const PEER: &str = "127.0.0.1:12381";
+
 /// Names for what differs from run to run.
 #[derive(Default)]
 struct Mask {
@@ -38,7 +43,7 @@ impl Mask {
         mask.hide_id(header["cluster_id"].as_u64().unwrap(), "cluster");
         mask.hide_id(header["member_id"].as_u64().unwrap(), "member");
         mask.hide(server.addresses.client.clone(), "client");
-        mask.hide(server.addresses.peer.clone(), "peer");
+        mask.hide(PEER.to_owned(), "peer");
         mask
     }
 
@@ -66,7 +71,8 @@ impl Mask {
             None => u64::from_str_radix(words[1], 16).unwrap(),
         };
         self.leases.insert(format!("{{{name}}}"), format!("{id:x}"));
-        self.hide_id(id, name);
+        self.hide(id.to_string(), name);
+        self.hide(format!("{id:016x}"), name);
     }
 
     /// Words with the ids of leases in them.
@@ -229,7 +235,9 @@ fn compare(name: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/ctl").join(name);
     let released = std::fs::read_to_string(&path).unwrap();
     let folder = tempfile::tempdir().unwrap();
-    let server = Server::start(folder.path(), &[]);
+    let advertised = format!("--initial-advertise-peer-urls=http://{PEER}");
+    let cluster = format!("--initial-cluster=default=http://{PEER}");
+    let server = Server::start(folder.path(), &[&advertised, &cluster]);
     let now = transcript(&server, &released);
     if std::env::var_os("DRYSTONE_COMPAT_RECORD").is_some() {
         std::fs::write(&path, now).unwrap();
