@@ -61,7 +61,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     ("drystone-peer", &["drystone-types", "drystone-api", "drystone-raft"]),
     ("drystone-gateway", &["drystone-api"]),
-    ("drystone-config", &["drystone-types", "drystone-auth", "drystone-tls"]),
+    ("drystone-config", &["drystone-types", "drystone-tls"]),
     (
         "drystone-server",
         &[

@@ -6,10 +6,9 @@
 
 mod key;
 
-pub use key::{Algorithm, UnknownAlgorithm};
-
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use drystone_types::auth::Algorithm;
 use key::{SigningKey, VerifyingKey};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -120,7 +119,7 @@ impl Jwt {
         let signing = private.map(|bytes| SigningKey::read(algorithm, bytes)).transpose()?;
         // HMAC has a single secret; a public key is ignored, as in etcd.
         let given = public
-            .filter(|_| !algorithm.is_hmac())
+            .filter(|_| !key::is_hmac(algorithm))
             .map(|bytes| VerifyingKey::read(algorithm, bytes))
             .transpose()?;
         let derived = signing.as_ref().map(SigningKey::verifying).transpose()?;

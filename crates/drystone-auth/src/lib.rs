@@ -67,16 +67,17 @@ mod simple;
 mod spans;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
-mod token_spec;
 
 pub use access::{Denied, Identity, Need};
 pub use auth::{Auth, ROOT};
+pub use drystone_types::auth::{
+    Algorithm, JWT_TTL_DEFAULT, JwtSpec, TokenSpec, TokenSpecError, UnknownAlgorithm,
+};
 pub use error::Error;
-pub use jwt::{Algorithm, Claims, JWT_BYTES_MAX, Jwt, JwtError, UnknownAlgorithm};
+pub use jwt::{Claims, JWT_BYTES_MAX, Jwt, JwtError};
 pub use password::{
     COMPARE_COST_MAX, COST_MAX, COST_MIN, PASSWORD_BYTES_MAX, PasswordError, decode_hash,
     encode_hash, hash_password, password_matches,
 };
 pub use record::{Permission, PermissionKind, Role, User};
 pub use simple::{SIMPLE_TOKENS_MAX, SimpleTokens, WORD_LETTERS, random_word, token_index};
-pub use token_spec::{JWT_TTL_DEFAULT, JwtSpec, TokenSpec, TokenSpecError};

@@ -5,13 +5,10 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+pub use drystone_types::auth::{COST_MAX, COST_MIN};
 
 /// Bytes of a password that bcrypt uses; a longer one is refused instead of truncated.
 pub const PASSWORD_BYTES_MAX: usize = 72;
-/// The lowest cost of bcrypt, as a power of two.
-pub const COST_MIN: u32 = 4;
-/// The highest cost of bcrypt, as a power of two.
-pub const COST_MAX: u32 = 31;
 /// The highest cost of a hash that is compared, unless more is configured (2^16 rounds take some
 /// seconds). Checking a hash that was set by a client could otherwise take days.
 pub const COMPARE_COST_MAX: u32 = 16;

@@ -2,8 +2,8 @@
 
 use super::{Bootstrap, Feature, LogFormat, LogOutput, LogRotation, TlsConfig, Tracing};
 use crate::backup::Backup;
-use drystone_auth::TokenSpec;
 use drystone_types::Quota;
+use drystone_types::auth::TokenSpec;
 use std::path::PathBuf;
 use std::time::Duration;
 

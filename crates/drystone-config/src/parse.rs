@@ -10,7 +10,7 @@ use super::usage::{Parsed, Printout, UsageError};
 use super::values::Values;
 use super::{AutoCompaction, ClusterState, Config, log, urls};
 use super::{bootstrap, checks, environment, file, help};
-use drystone_auth::{COST_MAX, COST_MIN, TokenSpec};
+use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;

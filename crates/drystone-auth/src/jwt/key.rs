@@ -1,106 +1,39 @@
 //! Keys and algorithms of signed tokens.
 
 use super::JwtError;
+use drystone_types::auth::Algorithm;
 use p256::pkcs8::spki::SubjectPublicKeyInfoRef;
 use p256::pkcs8::{DecodePrivateKey, DecodePublicKey};
 use ring::signature::{
     self, Ed25519KeyPair, KeyPair, RsaEncoding, RsaKeyPair, RsaParameters, UnparsedPublicKey,
 };
 use ring::{hmac, rand::SystemRandom};
-use std::str::FromStr;
 
-macro_rules! algorithms {
-    ($($(#[$doc:meta])* $name:ident = $text:literal;)*) => {
-        /// The signature algorithm of a token, with the names of RFC 7518.
-        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-        pub enum Algorithm {
-            $($(#[$doc])* $name,)*
-        }
-
-        impl Algorithm {
-            /// All of them.
-            pub const ALL: &[Algorithm] = &[$(Algorithm::$name),*];
-
-            /// The name in a token's header and in `--auth-token`.
-            #[must_use]
-            pub fn name(self) -> &'static str {
-                match self {
-                    $(Self::$name => $text,)*
-                }
-            }
-        }
-    };
+pub(super) fn is_hmac(algorithm: Algorithm) -> bool {
+    matches!(algorithm, Algorithm::Hs256 | Algorithm::Hs384 | Algorithm::Hs512)
 }
 
-algorithms! {
-    /// HMAC with SHA-256.
-    Hs256 = "HS256";
-    /// HMAC with SHA-384.
-    Hs384 = "HS384";
-    /// HMAC with SHA-512.
-    Hs512 = "HS512";
-    /// RSA (PKCS #1 v1.5) with SHA-256.
-    Rs256 = "RS256";
-    /// RSA (PKCS #1 v1.5) with SHA-384.
-    Rs384 = "RS384";
-    /// RSA (PKCS #1 v1.5) with SHA-512.
-    Rs512 = "RS512";
-    /// RSA (PSS) with SHA-256.
-    Ps256 = "PS256";
-    /// RSA (PSS) with SHA-384.
-    Ps384 = "PS384";
-    /// RSA (PSS) with SHA-512.
-    Ps512 = "PS512";
-    /// ECDSA over P-256 with SHA-256.
-    Es256 = "ES256";
-    /// ECDSA over P-384 with SHA-384.
-    Es384 = "ES384";
-    /// ECDSA over P-521 with SHA-512.
-    Es512 = "ES512";
-    /// Ed25519.
-    EdDsa = "EdDSA";
+fn bad_key(algorithm: Algorithm, place: &'static str, reason: &'static str) -> JwtError {
+    JwtError::Key { place, algorithm: algorithm.name(), reason }
 }
 
-/// An unknown algorithm, or an unsafe one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("unsupported token algorithm")]
-pub struct UnknownAlgorithm;
-
-impl FromStr for Algorithm {
-    type Err = UnknownAlgorithm;
-
-    fn from_str(name: &str) -> Result<Self, UnknownAlgorithm> {
-        Self::ALL.iter().copied().find(|known| known.name() == name).ok_or(UnknownAlgorithm)
+fn hmac_of(algorithm: Algorithm) -> hmac::Algorithm {
+    match algorithm {
+        Algorithm::Hs384 => hmac::HMAC_SHA384,
+        Algorithm::Hs512 => hmac::HMAC_SHA512,
+        _ => hmac::HMAC_SHA256,
     }
 }
 
-impl Algorithm {
-    pub(super) fn is_hmac(self) -> bool {
-        matches!(self, Self::Hs256 | Self::Hs384 | Self::Hs512)
-    }
-
-    fn bad(self, place: &'static str, reason: &'static str) -> JwtError {
-        JwtError::Key { place, algorithm: self.name(), reason }
-    }
-
-    fn hmac(self) -> hmac::Algorithm {
-        match self {
-            Self::Hs384 => hmac::HMAC_SHA384,
-            Self::Hs512 => hmac::HMAC_SHA512,
-            _ => hmac::HMAC_SHA256,
-        }
-    }
-
-    fn rsa(self) -> (&'static dyn RsaEncoding, &'static RsaParameters) {
-        use signature as s;
-        match self {
-            Self::Rs384 => (&s::RSA_PKCS1_SHA384, &s::RSA_PKCS1_2048_8192_SHA384),
-            Self::Rs512 => (&s::RSA_PKCS1_SHA512, &s::RSA_PKCS1_2048_8192_SHA512),
-            Self::Ps256 => (&s::RSA_PSS_SHA256, &s::RSA_PSS_2048_8192_SHA256),
-            Self::Ps384 => (&s::RSA_PSS_SHA384, &s::RSA_PSS_2048_8192_SHA384),
-            Self::Ps512 => (&s::RSA_PSS_SHA512, &s::RSA_PSS_2048_8192_SHA512),
-            _ => (&s::RSA_PKCS1_SHA256, &s::RSA_PKCS1_2048_8192_SHA256),
-        }
+fn rsa_of(algorithm: Algorithm) -> (&'static dyn RsaEncoding, &'static RsaParameters) {
+    use signature as s;
+    match algorithm {
+        Algorithm::Rs384 => (&s::RSA_PKCS1_SHA384, &s::RSA_PKCS1_2048_8192_SHA384),
+        Algorithm::Rs512 => (&s::RSA_PKCS1_SHA512, &s::RSA_PKCS1_2048_8192_SHA512),
+        Algorithm::Ps256 => (&s::RSA_PSS_SHA256, &s::RSA_PSS_2048_8192_SHA256),
+        Algorithm::Ps384 => (&s::RSA_PSS_SHA384, &s::RSA_PSS_2048_8192_SHA384),
+        Algorithm::Ps512 => (&s::RSA_PSS_SHA512, &s::RSA_PSS_2048_8192_SHA512),
+        _ => (&s::RSA_PKCS1_SHA256, &s::RSA_PKCS1_2048_8192_SHA256),
     }
 }
 
@@ -156,14 +89,14 @@ macro_rules! curve {
 impl SigningKey {
     pub(super) fn read(algorithm: Algorithm, bytes: &[u8]) -> Result<Self, JwtError> {
         use Algorithm as A;
-        if algorithm.is_hmac() {
+        if is_hmac(algorithm) {
             // With an empty secret everyone could sign.
-            let none = || algorithm.bad(PRIVATE, "the file is empty");
+            let none = || bad_key(algorithm, PRIVATE, "the file is empty");
             return (!bytes.is_empty()).then(|| Self::Hmac(bytes.to_vec())).ok_or_else(none);
         }
         let tags = ["RSA PRIVATE KEY", "EC PRIVATE KEY", "PRIVATE KEY"];
         let (tag, der) = pem_block(bytes, &tags)
-            .ok_or_else(|| algorithm.bad(PRIVATE, "it is no private key in PEM"))?;
+            .ok_or_else(|| bad_key(algorithm, PRIVATE, "it is no private key in PEM"))?;
         let key = match algorithm {
             A::Es256 => curve!(p256, tag, &der).map(Self::P256),
             A::Es384 => curve!(p384, tag, &der).map(Self::P384),
@@ -176,7 +109,9 @@ impl SigningKey {
             }
             _ => RsaKeyPair::from_pkcs8(&der).ok().map(|pair| Self::Rsa(Box::new(pair))),
         };
-        key.ok_or_else(|| algorithm.bad(PRIVATE, "it is of another kind, damaged, or too short"))
+        key.ok_or_else(|| {
+            bad_key(algorithm, PRIVATE, "it is of another kind, damaged, or too short")
+        })
     }
 
     /// The key that verifies this one's signatures.
@@ -196,7 +131,7 @@ impl SigningKey {
         use p256::ecdsa::signature::Signer;
         Some(match self {
             Self::Hmac(secret) => {
-                let key = hmac::Key::new(algorithm.hmac(), secret);
+                let key = hmac::Key::new(hmac_of(algorithm), secret);
                 hmac::sign(&key, message).as_ref().to_vec()
             }
             Self::Rsa(pair) => {
@@ -206,7 +141,7 @@ impl SigningKey {
                     reason = "PSS needs a random salt; signatures are not replicated"
                 )]
                 let random = SystemRandom::new();
-                pair.sign(algorithm.rsa().0, &random, message, &mut signature).ok()?;
+                pair.sign(rsa_of(algorithm).0, &random, message, &mut signature).ok()?;
                 signature
             }
             Self::P256(key) => {
@@ -230,10 +165,12 @@ impl VerifyingKey {
     pub(super) fn read(algorithm: Algorithm, bytes: &[u8]) -> Result<Self, JwtError> {
         use Algorithm as A;
         let (tag, der) = pem_block(bytes, &["PUBLIC KEY", "RSA PUBLIC KEY", CERTIFICATE])
-            .ok_or_else(|| algorithm.bad(PUBLIC, "it is no public key or certificate in PEM"))?;
+            .ok_or_else(|| {
+                bad_key(algorithm, PUBLIC, "it is no public key or certificate in PEM")
+            })?;
         let der = if tag == CERTIFICATE {
             key_in_certificate(&der)
-                .ok_or_else(|| algorithm.bad(PUBLIC, "the certificate cannot be read"))?
+                .ok_or_else(|| bad_key(algorithm, PUBLIC, "the certificate cannot be read"))?
         } else {
             der
         };
@@ -251,7 +188,7 @@ impl VerifyingKey {
             _ if tag == "RSA PUBLIC KEY" => Some(Self::Rsa(der)),
             _ => subject_key(&der, RSA).map(Self::Rsa),
         };
-        key.ok_or_else(|| algorithm.bad(PUBLIC, "it is of another kind, or damaged"))
+        key.ok_or_else(|| bad_key(algorithm, PUBLIC, "it is of another kind, or damaged"))
     }
 
     /// True when `signature` is valid for `message`. A key of another family verifies nothing.
@@ -259,11 +196,11 @@ impl VerifyingKey {
         use p256::ecdsa::signature::Verifier;
         match self {
             Self::Hmac(secret) => {
-                let key = hmac::Key::new(algorithm.hmac(), secret);
+                let key = hmac::Key::new(hmac_of(algorithm), secret);
                 hmac::verify(&key, message, signature).is_ok()
             }
             Self::Rsa(der) => {
-                UnparsedPublicKey::new(algorithm.rsa().1, der).verify(message, signature).is_ok()
+                UnparsedPublicKey::new(rsa_of(algorithm).1, der).verify(message, signature).is_ok()
             }
             Self::P256(key) => p256::ecdsa::Signature::from_slice(signature)
                 .is_ok_and(|signature| key.verify(message, &signature).is_ok()),

@@ -77,7 +77,7 @@ fn every_algorithm_reads_what_it_signed_with_keys_in_either_form() {
 #[test]
 fn a_certificate_stands_for_its_key() {
     use Algorithm as A;
-    for algorithm in A::ALL.iter().copied().filter(|known| !known.is_hmac()) {
+    for algorithm in A::ALL.iter().copied().filter(|known| !key::is_hmac(*known)) {
         let certificate = match algorithm {
             A::Es256 => file!("p256.crt"),
             A::Es384 => file!("p384.crt"),
@@ -231,8 +231,8 @@ fn an_extension_that_must_be_understood_is_refused() {
 
 #[test]
 fn keys_of_another_kind_are_refused() {
-    for algorithm in Algorithm::ALL.iter().copied().filter(|known| !known.is_hmac()) {
-        for other in Algorithm::ALL.iter().copied().filter(|known| !known.is_hmac()) {
+    for algorithm in Algorithm::ALL.iter().copied().filter(|known| !key::is_hmac(*known)) {
+        for other in Algorithm::ALL.iter().copied().filter(|known| !key::is_hmac(*known)) {
             let (public, private) = keys(other, true);
             let same = keys(algorithm, true).1 == private;
             assert_eq!(Jwt::new(algorithm, None, Some(private), TTL).is_ok(), same);
@@ -272,7 +272,7 @@ proptest! {
     #[test]
     fn no_bytes_make_the_readers_of_keys_panic(bytes: Vec<u8>) {
         let pem = |tag| pem::encode(&pem::Pem::new(tag, bytes.clone())).into_bytes();
-        for algorithm in Algorithm::ALL.iter().copied().filter(|known| !known.is_hmac()) {
+        for algorithm in Algorithm::ALL.iter().copied().filter(|known| !key::is_hmac(*known)) {
             for tag in ["RSA PRIVATE KEY", "EC PRIVATE KEY", "PRIVATE KEY"] {
                 prop_assert!(Jwt::new(algorithm, None, Some(&pem(tag)), TTL).is_err());
             }

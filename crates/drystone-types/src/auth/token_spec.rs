@@ -1,6 +1,6 @@
 //! The settings in `--auth-token`.
 
-use crate::jwt::Algorithm;
+use super::Algorithm;
 use std::path::PathBuf;
 use std::time::Duration;
 
