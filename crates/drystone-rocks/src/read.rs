@@ -54,6 +54,9 @@ pub(crate) fn scan(
         return Ok(());
     }
     let (from, to) = bounds;
+    // A scan from the first record on (a start, a hash, a snapshot) reads each block once. In the cache
+    // they would only replace the blocks that requests use.
+    options.fill_cache(from != Bound::Unbounded);
     match to {
         Bound::Unbounded => {}
         Bound::Excluded(to) => options.set_iterate_upper_bound(to),

@@ -42,6 +42,11 @@ const CHECKPOINTS_MAX: usize = 100;
 const OLDER_BYTES_MAX: usize = 32 << 20;
 /// The most bytes that are written to the log at once: many may wait when a slow disk goes on.
 const LOG_BUFFER_BYTES_MAX: usize = 16 << 20;
+/// Bytes of entries in one message. With 128 messages in flight, a member that catches up is sent no
+/// more than the 32 MiB that it accepts ahead of applying.
+const APPEND_BYTES_MAX: u64 = 256 << 10;
+/// Bytes of entries that are applied at once (etcd: 1 MiB). Applying holds several copies of them.
+const APPLY_BYTES_MAX: u64 = 1 << 20;
 /// The store is flushed after so many bytes of applied entries, so that a restart has less to apply
 /// again.
 const FLUSH_BYTES: u64 = 64 << 20;
@@ -341,6 +346,8 @@ fn assemble(
         drystone_raft::Config {
             election_ticks: config.election_ticks,
             proposal_bytes_max: config.max_request_bytes + (1 << 20),
+            entry_bytes_max_per_message: APPEND_BYTES_MAX,
+            committed_bytes_max_per_ready: APPLY_BYTES_MAX,
             ..drystone_raft::Config::new(identity.member)
         },
         Recovered {
