@@ -11,6 +11,7 @@ pub(crate) mod ids;
 pub(crate) mod inbox;
 pub(crate) mod inputs;
 pub(crate) mod layout;
+pub(crate) mod paced;
 pub(crate) mod passwords;
 pub(crate) mod rejoin_note;
 pub(crate) mod requests;

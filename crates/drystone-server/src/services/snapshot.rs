@@ -1,6 +1,7 @@
 //! Maintenance.Snapshot: a snapshot in etcd's format, or an archive in Drystone's own.
 
 use crate::member::access::Authority;
+use crate::member::paced::PacedView;
 use crate::member::shared::Shared;
 use crate::services::checkpoint_archive;
 use bytes::Bytes;
@@ -59,10 +60,11 @@ fn send(
         let version = crate::version::storage(&member.membership);
         (member.backend(authority).view()?, version)
     };
-    let export = Export::plan(&*view, version.as_deref())?;
+    let view = PacedView::new(&*view, shared);
+    let export = Export::plan(&view, version.as_deref())?;
     let version = version.unwrap_or_default();
     let mut messages = Messages::new(out, export.database_bytes(), &version);
-    match export.write_database(&*view, &mut messages) {
+    match export.write_database(&view, &mut messages) {
         Err(_) if messages.is_client_gone() => Ok(Outcome::ClientGone),
         written => Ok(written.map(|()| messages.finish())?),
     }
@@ -116,9 +118,8 @@ impl<'a> Messages<'a> {
     fn send(&mut self) {
         self.digest.update(&self.buffer);
         self.remaining = self.remaining.saturating_sub(self.buffer.len() as u64);
-        let blob = Bytes::copy_from_slice(&self.buffer);
-        self.buffer.clear();
-        self.message(self.remaining, blob);
+        let blob = std::mem::replace(&mut self.buffer, Vec::with_capacity(MESSAGE_BYTES));
+        self.message(self.remaining, blob.into());
     }
 
     fn message(&mut self, remaining_bytes: u64, blob: Bytes) {

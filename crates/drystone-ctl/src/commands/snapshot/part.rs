@@ -21,6 +21,12 @@ const CHECKSUM_BYTES: usize = 32;
 /// The database is a multiple of this size in bytes, which shows whether a checksum follows.
 const BLOCK_BYTES: u64 = 512;
 
+/// Bytes after which writing to the disk is started.
+const WRITEBACK_BYTES: u64 = 256 << 10;
+
+/// How far back pages that were written meanwhile are dropped from the page cache.
+const UNCACHE_BYTES: u64 = 32 << 20;
+
 /// Removes itself when dropped, unless it was [finished](PartFile::finish).
 #[derive(Debug)]
 pub(super) struct PartFile {
@@ -84,9 +90,28 @@ impl PartFile {
 
     pub(super) fn write(&mut self, piece: &[u8]) -> Result<(), Failure> {
         self.file.write_all(piece)?;
+        let before = self.bytes;
         self.bytes += piece.len() as u64;
+        if before / WRITEBACK_BYTES != self.bytes / WRITEBACK_BYTES {
+            self.start_writeback();
+        }
         self.checksum.update(piece);
         Ok(())
+    }
+
+    /// Makes the kernel write the newest bytes now. Otherwise it writes gigabytes at once, and a server
+    /// on the same disk waits for them when it syncs its log.
+    fn start_writeback(&self) {
+        let end = self.bytes / WRITEBACK_BYTES * WRITEBACK_BYTES;
+        let start = end.saturating_sub(UNCACHE_BYTES);
+        // Only advice: `finish` syncs.
+        #[cfg(target_os = "linux")]
+        let _ = rustix::fs::fadvise(
+            &self.file,
+            start,
+            std::num::NonZeroU64::new(end - start),
+            rustix::fs::Advice::DontNeed,
+        );
     }
 
     /// Checks the content and gives the file its name; both survive a power failure afterwards.

@@ -2,6 +2,7 @@
 
 use super::recent::now_ms;
 use crate::member::access::Authority;
+use crate::member::paced::PacedView;
 use crate::member::shared::Shared;
 use anyhow::Context;
 use drystone_archive::{Archive, BaseName, BaseUpload, expired};
@@ -49,20 +50,21 @@ impl Image {
         let backup = shared.backup.as_ref().context("backup is off")?;
         let Self { name, view, version } = self;
         let (pieces, received) = mpsc::channel(PIECES_MAX);
+        let member = shared.clone();
         let writing = tokio::task::spawn_blocking(move || -> anyhow::Result<()> {
-            let export = Export::plan(&*view, version.as_deref())?;
+            let view = PacedView::new(&*view, &member);
+            let export = Export::plan(&view, version.as_deref())?;
             let mut out = Pieces { out: pieces, piece: Vec::new() };
             out.out.blocking_send(Piece::Size(export.database_bytes()))?;
-            export.write(&*view, &mut out)?;
+            export.write(&view, &mut out)?;
             out.out.blocking_send(Piece::End)?;
             Ok(())
         });
         let sent = send(&backup.archive, &shared, timeline, name, received).await;
-        // The store's error comes first: without it the upload lacks its end.
-        if sent.is_err() {
-            writing.await??;
-        }
-        let bytes = sent?;
+        // An error of the archive also makes the writing fail, so it is the one to report.
+        let sent = sent?;
+        writing.await??;
+        let bytes = sent.context("the image is incomplete")?;
         let retention = shared.config.backup.as_ref().map_or(Duration::ZERO, |own| own.retention);
         if !retention.is_zero() {
             let kept_ms = u64::try_from(retention.as_millis()).unwrap_or(u64::MAX);
@@ -83,33 +85,35 @@ enum Piece {
     End,
 }
 
+/// Uploads the pieces and returns their bytes; `None` if they end too early.
 async fn send(
     archive: &Archive,
     shared: &Shared,
     timeline: u64,
     name: BaseName,
     mut pieces: mpsc::Receiver<Piece>,
-) -> anyhow::Result<u64> {
+) -> anyhow::Result<Option<u64>> {
     let Some(Piece::Size(bytes)) = pieces.recv().await else {
-        anyhow::bail!("the store cannot be read");
+        return Ok(None);
     };
     let mut upload = archive.put_base(shared.cluster, timeline, name, bytes).await?;
     match fill(&mut upload, pieces).await {
-        Ok(()) => Ok(upload.finish().await?),
-        Err(error) => {
+        Ok(true) => Ok(Some(upload.finish().await?)),
+        incomplete => {
             // The first error is the one to report.
             let _ = upload.abort().await;
-            Err(error)
+            incomplete.map(|_| None)
         }
     }
 }
 
-async fn fill(upload: &mut BaseUpload, mut pieces: mpsc::Receiver<Piece>) -> anyhow::Result<()> {
+/// Returns whether the image is complete.
+async fn fill(upload: &mut BaseUpload, mut pieces: mpsc::Receiver<Piece>) -> anyhow::Result<bool> {
     loop {
         match pieces.recv().await {
             Some(Piece::Bytes(bytes)) => upload.write(&bytes).await?,
-            Some(Piece::End) => return Ok(()),
-            _ => anyhow::bail!("the store cannot be read to its end"),
+            Some(Piece::End) => return Ok(true),
+            _ => return Ok(false),
         }
     }
 }
