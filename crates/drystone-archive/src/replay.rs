@@ -25,7 +25,7 @@ pub struct Reached {
     pub index: LogIndex,
     /// The newest revision.
     pub revision: i64,
-    /// When the last entry was applied, in milliseconds since 1970; 0 if none was replayed.
+    /// When the last entry was applied, in milliseconds since 1970; 0 if no batch had it.
     pub time_ms: u64,
 }
 
@@ -48,7 +48,19 @@ impl Replay {
     /// # Errors
     /// When the store cannot be read.
     pub fn new(store: Arc<dyn Backend>, target: Target) -> Result<Self, Error> {
-        let settings = Settings::default();
+        Self::with_settings(store, target, Settings::default())
+    }
+
+    /// [`Replay::new`] with the settings of the first batch. Each change of settings reads the whole
+    /// store again.
+    ///
+    /// # Errors
+    /// When the store cannot be read.
+    pub fn with_settings(
+        store: Arc<dyn Backend>,
+        target: Target,
+        settings: Settings,
+    ) -> Result<Self, Error> {
         let machine = Machine::open(store.clone(), config(settings))?;
         let applied = machine.applied();
         let terms = vec![(applied.index, applied.term)];
@@ -93,6 +105,7 @@ impl Replay {
                 waiting.last().map_or(self.machine.applied().index, |last| last.index).next();
             if entry.index < next {
                 self.compare(&entry)?;
+                self.time_ms = self.time_ms.max(time_ms);
                 continue;
             }
             if entry.index > next {

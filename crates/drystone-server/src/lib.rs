@@ -56,7 +56,8 @@ mod version;
 
 pub use self::http::set_allocator_report;
 pub use bootstrap::import::import;
-pub use bootstrap::restore::{check_unused, restore};
+pub use bootstrap::new_data_dir::{NewDataDir, check_unused};
+pub use bootstrap::restore::restore;
 pub use deprecated::*;
 /// The configuration, as [`drystone_config`] reads it.
 pub use drystone_config::{

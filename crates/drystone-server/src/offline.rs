@@ -34,6 +34,7 @@ impl DataDir {
     /// When it is none of Drystone, or a server uses it.
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> anyhow::Result<Self> {
         let layout = Layout::new(data_dir, wal_dir);
+        layout.refuse_unfinished()?;
         let dir = data_dir.display();
         let Some((cluster, member)) = layout.identity()? else {
             if data_dir.join("member").join("snap").join("db").exists() {

@@ -145,6 +145,7 @@ impl Server {
         let (mut config, mut peers) = (config, peers);
         let admission = Admission::open(&config)?;
         let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
+        layout.refuse_unfinished()?;
         let start_mode = founding::start_mode(&mut config, &layout, &mut peers).await?;
         let initialized = matches!(start_mode, StartMode::Restored);
         milestones::starting(&config, initialized);

@@ -13,6 +13,12 @@ pub enum Error {
     /// The file is no database, or a damaged one.
     #[error(transparent)]
     Database(#[from] drystone_bolt::Error),
+    /// A checkpoint archive cannot be used.
+    #[error("cannot unpack the snapshot: {reason}")]
+    Checkpoint {
+        /// What is wrong.
+        reason: String,
+    },
     /// The output failed.
     #[error(transparent)]
     Write(#[from] drystone_bolt::WriteError),

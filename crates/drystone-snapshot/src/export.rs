@@ -11,6 +11,7 @@ use std::ops::{Bound, ControlFlow};
 
 /// The size of a page on most machines. etcd reads the size from the file.
 const PAGE_BYTES: u32 = 4096;
+const BUFFER_BYTES: usize = 256 << 10;
 /// The key under which etcd keeps the version of the stored data, since 3.6.
 pub(crate) const STORAGE_VERSION: &[u8] = b"storageVersion";
 
@@ -47,7 +48,7 @@ impl Export {
     /// # Errors
     /// Those of the view and of the output.
     pub fn write(&self, view: &dyn Read, out: impl Write) -> Result<(), Error> {
-        let mut out = Sealed::new(BufWriter::new(out));
+        let mut out = Sealed::new(BufWriter::with_capacity(BUFFER_BYTES, out));
         self.write_database(view, &mut out)?;
         let mut out = out.finish().map_err(WriteError::Io)?;
         Ok(out.flush().map_err(WriteError::Io)?)
@@ -72,20 +73,27 @@ fn write_tables(
     let mut writer = Writer::new(PAGE_BYTES, out);
     for table in Table::ALL {
         writer.bucket(table.name().as_bytes())?;
-        if table == Table::Meta {
-            for (key, value) in meta(view, storage_version)? {
-                writer.put(&key, &value)?;
-            }
-            continue;
-        }
-        let mut outcome = Ok(());
-        view.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-            outcome = writer.put(key, value);
-            if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        outcome?;
+        for_each_record(view, storage_version, table, |key, value| Ok(writer.put(key, value)?))?;
     }
     Ok(writer.finish()?.0)
+}
+
+/// Visits what the bucket for `table` has in the snapshot of a view.
+pub(crate) fn for_each_record(
+    view: &dyn Read,
+    storage_version: Option<&str>,
+    table: Table,
+    mut visit: impl FnMut(&[u8], &[u8]) -> Result<(), Error>,
+) -> Result<(), Error> {
+    if table == Table::Meta {
+        return meta(view, storage_version)?.iter().try_for_each(|(key, value)| visit(key, value));
+    }
+    let mut outcome = Ok(());
+    view.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
+        outcome = visit(key, value);
+        if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    })?;
+    outcome
 }
 
 /// The few entries of the table `meta`, with the storage version among them.

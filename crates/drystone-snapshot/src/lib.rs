@@ -5,7 +5,7 @@
 //! Drystone's tables have the names, keys and values of these buckets, so both directions are
 //! copies. [`Export`] writes one from a view of a store. [`SnapshotFile`] reads one, and also the
 //! file `member/snap/db` of a stopped etcd. [`restore()`] copies one into the store of a new cluster,
-//! [`copy()`] into that of the same member.
+//! [`copy()`] into that of the same member. [`checkpoint`] unpacks snapshots in Drystone's own format.
 //!
 //! # What it is not
 //! It makes no data directory: the identity, the log and the members of a restored cluster come
@@ -40,6 +40,7 @@
 //! * A restored store has every key of the snapshot with its revisions; this is checked by reading
 //!   both again before [`restore()`] returns.
 
+pub mod checkpoint;
 mod error;
 mod export;
 mod file;
@@ -51,4 +52,4 @@ pub use error::Error;
 pub use export::Export;
 pub use file::SnapshotFile;
 pub use restore::{Progress, RestoreOptions, copy, restore};
-pub use status::{Status, status};
+pub use status::{Status, status, status_of_store};

@@ -47,6 +47,9 @@ pub struct Progress {
 /// Copies everything but the members into `store`, which is new, makes it durable, and compares
 /// both. Users, roles, leases, alarms and the cluster's version are kept, as etcdutl does it.
 ///
+/// `store` may also be that of an interrupted call with the same arguments. What it has is not written
+/// again.
+///
 /// # Errors
 /// When the snapshot is damaged or the store fails. The store is then of no use.
 pub fn restore(
@@ -93,6 +96,7 @@ pub fn restore(
 
 /// Copies everything into `store`, which is new, also the members, so that a member can go on after
 /// the entry `applied`, the last one that the source contains. Makes it durable, and compares both.
+/// It continues an interrupted call as [`restore()`] does.
 ///
 /// # Errors
 /// When the source cannot be read or the store fails. The store is then of no use.
@@ -175,7 +179,16 @@ impl Target<'_> {
     fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), Error> {
         self.sum = add(self.sum, table, key, value);
         self.batch.put(table, Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-        if self.batch.bytes() >= BATCH_BYTES { self.write() } else { Ok(()) }
+        if self.batch.bytes() < BATCH_BYTES {
+            return Ok(());
+        }
+        // A store loses only its newest batches. So if an interrupted attempt got as far as this
+        // record, the store has the whole batch. The comparison at the end checks that.
+        if self.store.get(table, key)?.is_some() {
+            self.batch.clear();
+            return Ok(());
+        }
+        self.write()
     }
 
     fn write(&mut self) -> Result<(), Error> {

@@ -1,6 +1,7 @@
 //! What `etcdutl snapshot status` prints.
 
-use crate::{Error, SnapshotFile};
+use crate::export::{STORAGE_VERSION, for_each_record};
+use crate::{Error, Export, SnapshotFile};
 use bytes::Bytes;
 use drystone_backend::{Read, Table};
 use drystone_mvcc::KeyValue;
@@ -28,33 +29,70 @@ pub struct Status {
 /// When it is damaged.
 pub fn status(file: &SnapshotFile) -> Result<Status, Error> {
     let database = file.database();
-    let mut status =
-        Status { bytes: database.pages() * u64::from(database.page_size()), ..Status::default() };
-    let mut live: HashSet<Bytes> = HashSet::new();
+    let mut summary = Summary::default();
     for name in database.buckets() {
         let name = name?;
-        status.hash = crc32c::crc32c_append(status.hash, &name);
+        summary.hash(&name);
         let Some(bucket) = database.bucket(&name)? else { continue };
-        let is_key_bucket = name == Table::Key.name().as_bytes();
         for entry in bucket.iter() {
             let (key, value) = entry?;
-            status.hash = crc32c::crc32c_append(status.hash, &key);
-            status.hash = crc32c::crc32c_append(status.hash, &value);
-            if is_key_bucket {
-                let (revision, is_tombstone, name) = record(&key, value)?;
-                status.revision = revision.main;
-                if is_tombstone {
-                    live.remove(&name);
-                } else {
-                    live.insert(name);
-                }
-            }
+            summary.add(&name, &key, value)?;
         }
     }
-    status.keys = live.len() as u64;
-    let version = file.get(Table::Meta, b"storageVersion")?.unwrap_or_default();
-    status.version = String::from_utf8_lossy(&version).into_owned();
-    Ok(status)
+    let version = file.get(Table::Meta, STORAGE_VERSION)?.unwrap_or_default();
+    let bytes = database.pages() * u64::from(database.page_size());
+    Ok(summary.finish(bytes, &String::from_utf8_lossy(&version)))
+}
+
+/// The status that the [`Export`] of a view has, without writing it.
+///
+/// # Errors
+/// When the view cannot be read, or is damaged.
+pub fn status_of_store(view: &dyn Read, storage_version: Option<&str>) -> Result<Status, Error> {
+    let mut summary = Summary::default();
+    for table in Table::ALL {
+        let name = table.name().as_bytes();
+        summary.hash(name);
+        for_each_record(view, storage_version, table, |key, value| {
+            summary.add(name, key, value.to_vec())
+        })?;
+    }
+    let bytes = Export::plan(view, storage_version)?.database_bytes();
+    Ok(summary.finish(bytes, storage_version.unwrap_or_default()))
+}
+
+/// What the records so far add up to.
+#[derive(Default)]
+struct Summary {
+    hash: u32,
+    revision: i64,
+    live: HashSet<Bytes>,
+}
+
+impl Summary {
+    fn hash(&mut self, bytes: &[u8]) {
+        self.hash = crc32c::crc32c_append(self.hash, bytes);
+    }
+
+    fn add(&mut self, bucket: &[u8], key: &[u8], value: Vec<u8>) -> Result<(), Error> {
+        self.hash(key);
+        self.hash(&value);
+        if bucket == Table::Key.name().as_bytes() {
+            let (revision, is_tombstone, name) = record(key, value)?;
+            self.revision = revision.main;
+            if is_tombstone {
+                self.live.remove(&name);
+            } else {
+                self.live.insert(name);
+            }
+        }
+        Ok(())
+    }
+
+    fn finish(self, bytes: u64, version: &str) -> Status {
+        let Self { hash, revision, live } = self;
+        Status { hash, revision, keys: live.len() as u64, bytes, version: version.to_owned() }
+    }
 }
 
 /// The revision of a record, whether it is a tombstone, and the key that it is about.

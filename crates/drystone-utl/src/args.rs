@@ -3,6 +3,7 @@
 use crate::new_member::NewMember;
 use clap::{Args, CommandFactory, Parser, Subcommand};
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// Work with snapshots and data directories without a server.
 #[derive(Debug, Parser)]
@@ -11,6 +12,10 @@ pub(crate) struct Utl {
     /// Output format: simple, json, fields, table.
     #[arg(long, short, global = true, default_value = "simple", value_name = "FORMAT")]
     pub(crate) write_out: String,
+    /// How long defrag and migrate wait for a running server to stop, such as 10s; 0 for ever.
+    /// Default: they do not wait.
+    #[arg(long, global = true, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    pub(crate) timeout: Option<Duration>,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
@@ -20,12 +25,12 @@ pub(crate) enum Command {
     /// Work with snapshot files.
     #[command(subcommand, infer_subcommands = true)]
     Snapshot(Snapshot),
-    /// List, verify and restore continuous backups.
+    /// List, verify, restore and export continuous backups.
     #[command(subcommand, infer_subcommands = true)]
     Backup(crate::backup::Backup),
     /// Turn the data directory of a stopped etcd into one of Drystone.
     Import(crate::import::Import),
-    /// Write the data directory of a stopped member as a snapshot that etcd restores.
+    /// Write the data directory of a stopped member, or a native snapshot, as a snapshot that etcd restores.
     Export(crate::export::Export),
     /// Check everything in the data directory of a stopped member.
     Verify(crate::verify::Verify),

@@ -1,6 +1,8 @@
 //! `backup`: what a server archives with `--backup-url`.
 
+mod export;
 mod list;
+mod moment;
 mod replay;
 mod restore;
 mod verify;
@@ -8,7 +10,7 @@ mod verify;
 use crate::print::Format;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
-use drystone_archive::{Archive, Key};
+use drystone_archive::{Archive, Key, Plan, Target};
 use drystone_types::ClusterId;
 use std::path::PathBuf;
 use tokio::runtime::Runtime;
@@ -21,6 +23,8 @@ pub(crate) enum Backup {
     Verify(verify::Verify),
     /// Create the data directory of a member of a new cluster as of a revision or a moment.
     Restore(restore::BackupRestore),
+    /// Write the state of a revision or a moment as a snapshot that etcd restores.
+    Export(export::BackupExport),
 }
 
 /// Where the backups are.
@@ -42,6 +46,14 @@ struct Opened {
     runtime: Runtime,
     archive: Archive,
     cluster: ClusterId,
+}
+
+impl Opened {
+    /// The objects that lead to a target.
+    fn plan(&self, target: Target) -> anyhow::Result<Plan> {
+        let timelines = self.runtime.block_on(self.archive.timelines(self.cluster))?;
+        Ok(drystone_archive::plan(&timelines, target)?)
+    }
 }
 
 impl Source {
@@ -75,5 +87,6 @@ pub(crate) fn run(command: Backup, format: Format) -> anyhow::Result<()> {
         Backup::List(source) => list::run(&source, format),
         Backup::Verify(args) => verify::run(&args),
         Backup::Restore(args) => restore::run(&args),
+        Backup::Export(args) => export::run(&args),
     }
 }

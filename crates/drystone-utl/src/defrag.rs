@@ -1,10 +1,11 @@
 //! `defrag`.
 
-use crate::print::progress;
+use crate::offline::open_within;
+use crate::print::reading;
+use crate::space::{bytes_below, check_space};
 use anyhow::anyhow;
 use clap::Args;
 use drystone_rocks::{Config, RocksBackend};
-use drystone_server::DataDir;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -20,17 +21,19 @@ pub(crate) struct Defrag {
 
 /// Rewrites the store without what compactions have removed. A running server does that by itself,
 /// little by little.
-pub(crate) fn run(args: &Defrag) -> anyhow::Result<()> {
+pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()> {
     let failed = |error: anyhow::Error| {
         anyhow!("Failed to defragment etcd data[{}] ({error:#})", args.data_dir.display())
     };
     let defragment = || {
-        let dir = DataDir::open(&args.data_dir, args.wal_dir.as_deref())?;
-        let bar = progress("rewriting the store", 0)?;
-        bar.enable_steady_tick(Duration::from_millis(200));
-        RocksBackend::open(&dir.store_path()?, Config::default())?.rewrite()?;
-        bar.finish_and_clear();
-        anyhow::Ok(())
+        let dir = open_within(timeout, &args.data_dir, args.wal_dir.as_deref())?;
+        let path = dir.store_path()?;
+        let bytes = bytes_below(&path);
+        // The old files are removed only when the new ones are complete.
+        check_space(&path, bytes)?;
+        reading("rewriting the store", bytes, || {
+            RocksBackend::open(&path, Config::default())?.rewrite()
+        })
     };
     defragment().map_err(failed)
 }

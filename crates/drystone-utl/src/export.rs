@@ -1,15 +1,17 @@
-//! `export`: a data directory becomes a snapshot that etcd restores.
+//! `export`: a data directory or a native snapshot becomes a snapshot that etcd restores.
 
-use crate::offline::Stopped;
-use crate::print::progress;
-use crate::restore::check_space;
+use crate::cancel::remove_if_cancelled;
+use crate::print::{progress, reading};
 use crate::run::Failure;
+use crate::snapshot::Snapshot;
+use crate::space::check_space;
 use anyhow::{Context, bail};
 use clap::Args;
 use drystone_backend::Backend;
+use drystone_server::DataDir;
 use drystone_snapshot::Export as Plan;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
@@ -17,39 +19,73 @@ pub(crate) struct Export {
     /// The snapshot to create.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
-    #[command(flatten)]
-    stopped: Stopped,
+    /// The data directory of a stopped member. It is not changed.
+    #[arg(long, value_name = "DIR")]
+    data_dir: Option<PathBuf>,
+    /// The member's --wal-dir, if it has one.
+    #[arg(long, value_name = "DIR", requires = "data_dir")]
+    wal_dir: Option<PathBuf>,
+    /// Instead of a data directory: a snapshot of a server with --native-snapshot.
+    #[arg(long, value_name = "FILE")]
+    from_snapshot: Option<PathBuf>,
 }
 
 pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
     let [path] = args.files.as_slice() else {
         return Err(Failure::arguments("export requires exactly one argument"));
     };
-    let dir = args.stopped.open()?;
-    let workspace = args.stopped.workspace()?;
-    let store = dir.copy_state(&workspace.path("store"))?;
-    save(&*store, path)
+    let folder = check_target(path)?;
+    match (&args.data_dir, &args.from_snapshot) {
+        (Some(data_dir), None) => {
+            let dir = DataDir::open(data_dir, args.wal_dir.as_deref())?;
+            let workspace = crate::offline::workspace(data_dir)?;
+            let bytes = crate::space::bytes_below(&dir.store_path()?);
+            let store =
+                reading("loading the store", bytes, || dir.copy_state(&workspace.path("store")))?;
+            save(&*store, path)
+        }
+        (None, Some(from)) => {
+            let snapshot = Snapshot::at(from)?;
+            if !snapshot.is_native {
+                bail!(
+                    "{} is not from a server with --native-snapshot; etcd restores other snapshots as they are",
+                    from.display()
+                );
+            }
+            snapshot.read(folder, |store| save(&*store, path))
+        }
+        _ => bail!("export requires either --data-dir or --from-snapshot"),
+    }
+}
+
+/// Checks that a snapshot can be created at `path`, and returns its folder.
+pub(crate) fn check_target(path: &Path) -> anyhow::Result<&Path> {
+    if path.exists() {
+        bail!("{} exists", path.display());
+    }
+    match path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
+        Some(folder) if !folder.is_dir() => bail!("there is no directory {}", folder.display()),
+        folder => Ok(folder.unwrap_or(Path::new("."))),
+    }
 }
 
 /// Writes a store as a snapshot. The file gets its name when it is complete.
 pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
-    if path.exists() {
-        bail!("{} exists", path.display());
-    }
+    let folder = check_target(path)?;
     let view = store.view()?;
     let version = drystone_server::storage_version(&*view)?;
-    let plan = Plan::plan(&*view, version.as_deref())?;
-    let folder = match path.parent() {
-        Some(folder) if !folder.as_os_str().is_empty() => folder,
-        _ => Path::new("."),
-    };
+    let bytes = store.size().allocated_bytes;
+    let plan = reading("computing the size", bytes, || Plan::plan(&*view, version.as_deref()))?;
     check_space(folder, plan.database_bytes())?;
     let mut part = path.as_os_str().to_owned();
     part.push(".part");
     let write = || -> anyhow::Result<()> {
-        let file = File::create(&part)?;
+        remove_if_cancelled(part.clone().into())?;
+        // Only the owner may read the keys.
+        let file =
+            File::options().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
         let bar = progress("writing the snapshot", plan.database_bytes())?;
-        plan.write(&*view, Counted { file: &file, written: |bytes| bar.inc(bytes) })?;
+        plan.write(&*view, bar.wrap_write(&file))?;
         bar.finish_and_clear();
         file.sync_all()?;
         fs::rename(&part, path)?;
@@ -61,22 +97,4 @@ pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
         let _ = fs::remove_file(&part);
     }
     written
-}
-
-/// Reports what is written to a file.
-struct Counted<'a, F> {
-    file: &'a File,
-    written: F,
-}
-
-impl<F: FnMut(u64)> Write for Counted<'_, F> {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let written = self.file.write(bytes)?;
-        (self.written)(written as u64);
-        Ok(written)
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        self.file.flush()
-    }
 }

@@ -1,7 +1,9 @@
 //! `hashkv`.
 
 use crate::args::HashKv;
-use crate::print::{Format, lines, table};
+use crate::print::{Format, lines, reading, table};
+use crate::snapshot::Snapshot;
+use drystone_backend::Backend;
 use drystone_mvcc::{Config, Store};
 use std::sync::Arc;
 
@@ -9,10 +11,7 @@ pub(crate) fn run(args: &HashKv, format: Format) -> anyhow::Result<()> {
     let [path] = args.files.as_slice() else {
         anyhow::bail!("accepts 1 arg(s), received {}", args.files.len());
     };
-    let file = crate::restore::open(path)?;
-    // No value is read twice.
-    let store = Store::open(Arc::new(file), Config::default().with_value_cache_bytes(0))?;
-    let result = store.reader().snapshot().hash_kv(args.rev)?;
+    let result = Snapshot::at(path)?.read(&std::env::temp_dir(), |store| hash(store, args.rev))?;
     let (hash, revision, compacted) = (result.hash, result.revision, result.compact_revision);
     lines(&match format {
         Format::Simple => format!("{hash}, {revision}, {compacted}\n"),
@@ -29,4 +28,16 @@ pub(crate) fn run(args: &HashKv, format: Format) -> anyhow::Result<()> {
         ),
     })?;
     Ok(())
+}
+
+/// The hash of a store's keys up to a revision; 0 for the newest.
+pub(crate) fn hash(
+    store: Arc<dyn Backend>,
+    revision: i64,
+) -> anyhow::Result<drystone_mvcc::HashKv> {
+    // Read once for the key index and once for the hash, neither of which uses the cache.
+    reading("hashing", 2 * store.size().allocated_bytes, || {
+        let store = Store::open(store, Config::default().with_value_cache_bytes(0))?;
+        anyhow::Ok(store.reader().snapshot().hash_kv(revision)?)
+    })
 }

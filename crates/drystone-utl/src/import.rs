@@ -1,11 +1,11 @@
 //! `import`: a data directory of etcd becomes one of Drystone.
 
-use crate::print::progress;
-use crate::restore::check_space;
-use crate::workspace::remove_if_cancelled;
+use crate::print::{copying, progress};
+use crate::resume::{announce, check_remaining_space, identify};
 use anyhow::Context;
 use clap::Args;
 use drystone_etcd::DataDir;
+use drystone_server::NewDataDir;
 use drystone_types::Entry;
 use drystone_wal::{Identity, Marker, SnapshotMark, Wal};
 use std::fs;
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     let database = found.database();
     let path = found.database_path();
     let bytes = fs::metadata(path).with_context(|| format!("open {}", path.display()))?.len();
-    check_space(&args.data_dir, bytes)?;
+    check_remaining_space(&args.data_dir, bytes)?;
     if let Some(torn) = found.log().torn() {
         eprintln!(
             "note: the last write to {} was interrupted by a crash; what it wrote from byte {} on was \
@@ -53,21 +53,15 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     checked.with_context(|| format!("{} is damaged", path.display()))?;
     checking.finish_and_clear();
 
-    let created = [Some(args.data_dir.join("member")), args.wal_dir.clone()];
-    remove_if_cancelled(created.into_iter().flatten().collect())?;
-    // Written once and read once to compare.
-    let copying = progress("copying the database", 2 * bytes)?;
-    let identity = Identity { cluster: found.cluster(), member: found.member() };
-    drystone_server::import(
-        &args.data_dir,
-        args.wal_dir.as_deref(),
-        identity,
+    let source = format!("import of {}, entry {}", identify(path)?, found.applied().index);
+    let dir = NewDataDir::begin(&args.data_dir, args.wal_dir.as_deref(), Some(&source))?;
+    announce(&dir, &args.data_dir)?;
+    dir.import(
+        Identity { cluster: found.cluster(), member: found.member() },
         |store| {
-            drystone_snapshot::copy(database, found.applied(), store, |done| {
-                copying.set_position(done.written_bytes + done.compared_bytes);
-            })?;
-            copying.finish_and_clear();
-            Ok(())
+            copying("copying the database", database, |progress| {
+                drystone_snapshot::copy(database, found.applied(), store, progress)
+            })
         },
         |wal| write_log(&found, wal),
     )?;

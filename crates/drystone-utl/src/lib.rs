@@ -16,6 +16,7 @@
 
 mod args;
 mod backup;
+mod cancel;
 mod defrag;
 mod doctor;
 mod dump;
@@ -27,7 +28,10 @@ mod new_member;
 mod offline;
 mod print;
 mod restore;
+mod resume;
 mod run;
+mod snapshot;
+mod space;
 mod status;
 mod verify;
 mod workspace;

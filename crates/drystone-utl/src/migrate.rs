@@ -1,11 +1,12 @@
 //! `migrate`. Drystone's data has the same format for all versions that etcd's tools can migrate
 //! between, so this only checks the arguments.
 
+use crate::offline::open_within;
 use crate::run::Failure;
 use anyhow::bail;
 use clap::Args;
-use drystone_server::DataDir;
 use std::path::PathBuf;
+use std::time::Duration;
 
 const MINOR_MIN: u64 = 5;
 const MINOR_MAX: u64 = 7;
@@ -23,7 +24,7 @@ pub(crate) struct Migrate {
     force: bool,
 }
 
-pub(crate) fn run(args: &Migrate) -> anyhow::Result<()> {
+pub(crate) fn run(args: &Migrate, timeout: Option<Duration>) -> anyhow::Result<()> {
     let target = &args.target_version;
     let parts: Vec<&str> = target.split('.').collect();
     let [major, minor] = parts.as_slice() else {
@@ -38,7 +39,7 @@ pub(crate) fn run(args: &Migrate) -> anyhow::Result<()> {
         let text = format!("target version {target:?} not supported. Minimal \"3.{MINOR_MIN}\"");
         return Err(Failure::arguments(&text));
     }
-    DataDir::open(&args.data_dir, None)?;
+    open_within(timeout, &args.data_dir, None)?;
     if (major, minor) > (3, MINOR_MAX) {
         bail!("cannot create migration plan: version \"{target}.0\" is not supported");
     }

@@ -3,7 +3,13 @@
 use crate::workspace::Workspace;
 use clap::Args;
 use drystone_server::DataDir;
+use drystone_wal::{Disk as _, FsDisk};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// Pause between two attempts to lock a data directory.
+const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
 pub(crate) struct Stopped {
@@ -25,9 +31,23 @@ impl Stopped {
     }
 }
 
+/// Opens a data directory. While a server uses it, this waits for `timeout`; for ever if that is zero.
+pub(crate) fn open_within(
+    timeout: Option<Duration>,
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+) -> anyhow::Result<DataDir> {
+    let log = wal_dir.map_or_else(|| data_dir.join("member").join("wal"), Path::to_owned);
+    let is_used = || FsDisk.lock(&log).is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+    let begun = Instant::now();
+    while timeout.is_some_and(|max| max.is_zero() || begun.elapsed() < max) && is_used() {
+        std::thread::sleep(LOCK_PAUSE);
+    }
+    DataDir::open(data_dir, wal_dir)
+}
+
 /// A temporary folder on the file system of a data directory, where a copy of the store takes no
 /// space. The next start of the member removes it if this process is killed.
 pub(crate) fn workspace(data_dir: &Path) -> anyhow::Result<Workspace> {
-    let name = format!("offline-{}", std::process::id());
-    Workspace::create(data_dir.join("member").join("snapshots").join(name), Vec::new())
+    Workspace::create(&data_dir.join("member").join("snapshots"))
 }

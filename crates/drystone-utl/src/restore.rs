@@ -1,51 +1,71 @@
 //! `snapshot restore`.
 
 use crate::args::Restore;
-use crate::print::progress;
+use crate::print::copying;
+use crate::resume::{announce, check_remaining_space, identify};
 use crate::run::Failure;
-use anyhow::{Context, bail};
-use drystone_backend::{Read as _, Table};
-use drystone_snapshot::{SnapshotFile, Trailer};
-use std::fs;
+use crate::snapshot::Snapshot;
+use drystone_backend::{Backend, Read, Table};
+use drystone_server::{Config, NewDataDir};
+use drystone_snapshot::RestoreOptions;
 use std::ops::{Bound, ControlFlow};
-use std::path::Path;
+use std::sync::Arc;
 
 pub(crate) fn run(args: &Restore) -> anyhow::Result<()> {
     let [path] = args.files.as_slice() else {
         return Err(Failure::arguments("snapshot restore requires exactly one argument"));
     };
     let options = args.member.options()?;
-    let config = args.member.config()?;
-    let bytes = fs::metadata(path).with_context(|| format!("open {}", path.display()))?.len();
-    check_space(&config.data_dir, bytes)?;
-    check_hash(path, args.skip_hash_check)?;
-    let file = open(path)?;
-    if options.bump_revision == 0 && is_kubernetes(&file)? {
+    let mut config = args.member.config()?;
+    let snapshot = Snapshot::at(path)?;
+    drystone_server::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
+    let copies = if snapshot.is_native { 2 } else { 1 };
+    check_remaining_space(&config.data_dir, copies * snapshot.bytes)?;
+    if !args.skip_hash_check {
+        snapshot.check_hash()?;
+    }
+    let dir = begin(&mut config, &identify(path)?, &options)?;
+    let store = snapshot.open(&dir.scratch())?;
+    finish(dir, &config, store, &options)
+}
+
+/// Begins the data directory of a member of a new cluster, or continues one of the same `source`.
+pub(crate) fn begin(
+    config: &mut Config,
+    source: &str,
+    options: &RestoreOptions,
+) -> anyhow::Result<NewDataDir> {
+    let source = format!("restore of {source}, revision raised by {}", options.bump_revision);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let dir = runtime.block_on(NewDataDir::begin_cluster(config, Some(&source)))?;
+    announce(&dir, &config.data_dir)?;
+    Ok(dir)
+}
+
+/// Copies `source` into the data directory.
+pub(crate) fn finish(
+    dir: NewDataDir,
+    config: &Config,
+    source: Arc<dyn Backend>,
+    options: &RestoreOptions,
+) -> anyhow::Result<()> {
+    if options.bump_revision == 0 && is_kubernetes(&*source)? {
         eprintln!(
             "note: this is the data of Kubernetes, whose components keep caches by revision. If they \
              ran after the snapshot was taken, restore with --bump-revision 1000000000 \
              --mark-compacted, so that they read everything again"
         );
     }
-    // Written once and read once to compare.
-    let bar = progress("restoring", 2 * bytes)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let restored = runtime.block_on(drystone_server::restore(config, |store| {
-        Ok(drystone_snapshot::restore(&file, store, &options, |done| {
-            bar.set_position(done.written_bytes + done.compared_bytes);
-        })?)
-    }));
-    bar.finish_and_clear();
-    restored
-}
-
-/// Opens a snapshot.
-pub(crate) fn open(path: &Path) -> anyhow::Result<SnapshotFile> {
-    SnapshotFile::open(path).with_context(|| format!("open {}", path.display()))
+    // `move` closes the source before the scratch folder is emptied.
+    dir.restore(config, move |store| {
+        copying("restoring", &*source, |progress| {
+            drystone_snapshot::restore(&*source, store, options, progress)
+        })
+    })
 }
 
 /// Whether one of the oldest records has a key of Kubernetes.
-fn is_kubernetes(file: &SnapshotFile) -> anyhow::Result<bool> {
+fn is_kubernetes(file: &dyn Read) -> anyhow::Result<bool> {
     const PREFIX: &[u8] = b"/registry/";
     const RECORDS_MAX: usize = 1_000;
     let (mut found, mut records) = (false, 0);
@@ -61,45 +81,4 @@ fn is_kubernetes(file: &SnapshotFile) -> anyhow::Result<bool> {
         }
     })?;
     Ok(found)
-}
-
-/// The directory in which `dir` is, or will be created.
-pub(crate) fn existing(dir: &Path) -> &Path {
-    // A relative path may have no ancestor that exists: the last one is empty.
-    dir.ancestors().find(|dir| dir.exists()).unwrap_or(Path::new("."))
-}
-
-/// The bytes that are free for a directory, which need not exist.
-pub(crate) fn free_bytes(dir: &Path) -> anyhow::Result<u64> {
-    let dir = existing(dir);
-    let disk = rustix::fs::statvfs(dir)
-        .with_context(|| format!("cannot read the free space of {}", dir.display()))?;
-    Ok(disk.f_bavail * disk.f_frsize)
-}
-
-/// Fails before anything is written if the disk is too small.
-pub(crate) fn check_space(data_dir: &Path, needed: u64) -> anyhow::Result<()> {
-    let free = free_bytes(data_dir)?;
-    if free < needed {
-        bail!(
-            "the snapshot has {needed} bytes, but only {free} bytes are free for {}",
-            data_dir.display()
-        );
-    }
-    Ok(())
-}
-
-fn check_hash(path: &Path, skip: bool) -> anyhow::Result<()> {
-    if skip {
-        return Ok(());
-    }
-    match SnapshotFile::verify_trailer(path)? {
-        Trailer::Valid => Ok(()),
-        Trailer::Absent => bail!("snapshot missing hash but --skip-hash-check=false"),
-        Trailer::Invalid => bail!(
-            "the SHA-256 at the end of {} is not that of its data: the file was damaged or cut; \
-             take another snapshot",
-            path.display()
-        ),
-    }
 }

@@ -42,7 +42,9 @@ pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> E
             return ExitCode::from(u8::from(error.use_stderr()));
         }
     };
-    match run(program, utl) {
+    let result = run(program, utl);
+    crate::cancel::finish();
+    match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("Error: {error:#}");
@@ -52,19 +54,20 @@ pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> E
 }
 
 fn run(program: &str, utl: Utl) -> anyhow::Result<()> {
-    let format = Format::parse(&utl.write_out)?;
+    // As in etcdutl, commands without output do not look at the format.
+    let format = Format::parse(&utl.write_out);
     match utl.command {
-        Command::Snapshot(Snapshot::Status(args)) => status::run(&args, format),
+        Command::Snapshot(Snapshot::Status(args)) => status::run(&args, format?),
         Command::Snapshot(Snapshot::Restore(args)) => restore::run(&args),
-        Command::Backup(command) => crate::backup::run(command, format),
+        Command::Backup(command) => crate::backup::run(command, format?),
         Command::Import(args) => crate::import::run(&args),
         Command::Export(args) => crate::export::run(&args),
-        Command::Verify(args) => crate::verify::run(&args, format),
-        Command::Dump(command) => crate::dump::run(&command, format),
-        Command::Doctor(args) => crate::doctor::run(args, format),
-        Command::Defrag(args) => crate::defrag::run(&args),
-        Command::Migrate(args) => crate::migrate::run(&args),
-        Command::Hashkv(args) => hashkv::run(&args, format),
+        Command::Verify(args) => crate::verify::run(&args, format?),
+        Command::Dump(command) => crate::dump::run(&command, format?),
+        Command::Doctor(args) => crate::doctor::run(args, format?),
+        Command::Defrag(args) => crate::defrag::run(&args, utl.timeout),
+        Command::Migrate(args) => crate::migrate::run(&args, utl.timeout),
+        Command::Hashkv(args) => hashkv::run(&args, format?),
         Command::Version => {
             crate::print::lines(&format!(
                 "etcdutl version: {}\nAPI version: 3.7\n",

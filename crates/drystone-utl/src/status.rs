@@ -1,19 +1,29 @@
 //! `snapshot status`.
 
 use crate::args;
-use crate::print::{Format, lines, table};
+use crate::print::{Format, lines, reading, table};
 use crate::run::Failure;
+use crate::snapshot::Snapshot;
 use drystone_ctl::format::size;
-use drystone_snapshot::{SnapshotFile, Status, status};
+use drystone_snapshot::{SnapshotFile, Status, status, status_of_store};
 use serde_json::json;
 
 pub(crate) fn run(args: &args::Status, format: Format) -> anyhow::Result<()> {
     let [path] = args.files.as_slice() else {
         return Err(Failure::arguments("snapshot status requires exactly one argument"));
     };
-    let file = crate::restore::open(path)?;
-    check(&file)?;
-    let status = status(&file)?;
+    let snapshot = Snapshot::at(path)?;
+    // Each format is read twice.
+    let bytes = 2 * snapshot.bytes;
+    let status = if snapshot.is_native {
+        snapshot.read(&std::env::temp_dir(), |store| {
+            let version = drystone_server::storage_version(&*store)?;
+            reading("reading", bytes, || status_of_store(&*store, version.as_deref()))
+        })?
+    } else {
+        let file = snapshot.database()?;
+        reading("reading", bytes, || check(&file).and_then(|()| Ok(status(&file)?)))?
+    };
     lines(&render(&status, format))?;
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! `verify`: reads everything in a data directory.
 
 use crate::offline::Stopped;
-use crate::print::{Format, lines, progress};
+use crate::print::{Format, lines, reading};
 use anyhow::{Context, bail};
 use clap::Args;
 use drystone_backend::{Backend, Table};
@@ -28,7 +28,8 @@ pub(crate) fn run(args: &Verify, format: Format) -> anyhow::Result<()> {
         anyhow::anyhow!("the store is damaged: {text}")
     };
     let store = dir.copy_store(&log, &copy).map_err(named)?;
-    let (applied, records) = (store.applied().index, check(&*store).map_err(named)?);
+    let records = reading("reading the store", store.size().allocated_bytes, || check(&*store));
+    let (applied, records) = (store.applied().index, records.map_err(named)?);
     if log.last.index < applied {
         bail!("the log ends at entry {}, before the store, which has {applied}", log.last.index);
     }
@@ -59,13 +60,11 @@ pub(crate) fn run(args: &Verify, format: Format) -> anyhow::Result<()> {
 
 /// Reads every record, which compares all checksums. Returns their number.
 fn check(store: &dyn Backend) -> anyhow::Result<u64> {
-    let bar = progress("reading the store", store.size().in_use_bytes)?;
     let mut records = 0;
     for table in Table::ALL {
         let mut damaged = None;
         store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
             records += 1;
-            bar.inc((key.len() + value.len()) as u64);
             if table == Table::Key && !is_record(key, value) {
                 damaged = Some(key.escape_ascii().to_string());
                 return ControlFlow::Break(());
@@ -76,7 +75,6 @@ fn check(store: &dyn Backend) -> anyhow::Result<u64> {
             bail!("the record {key} of table {} cannot be decoded", table.name());
         }
     }
-    bar.finish_and_clear();
     Ok(records)
 }
 

@@ -1,6 +1,6 @@
 //! Creates the data directory of a member that goes on from the data of another program.
 
-use crate::bootstrap::restore::{create_data_dir, create_store};
+use crate::bootstrap::new_data_dir::NewDataDir;
 use crate::member::layout::move_folder;
 use anyhow::Context;
 use drystone_backend::Backend;
@@ -22,14 +22,31 @@ pub fn import(
     fill_store: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    create_data_dir(data_dir, wal_dir, |layout| {
-        create_store(layout, fill_store)?;
+    NewDataDir::begin(data_dir, wal_dir, None)?.import(identity, fill_store, fill_log)
+}
+
+impl NewDataDir {
+    /// Finishes the directory as [`import()`] does.
+    ///
+    /// # Errors
+    /// Those of the two functions and of the disk.
+    pub fn import(
+        self,
+        identity: Identity,
+        fill_store: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+        fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        self.fill_store(fill_store)?;
+        let layout = &self.layout;
         layout.set_identity(identity.cluster, identity.member)?;
         // A member must not start with a part of the log, because it could break its promises. So the
         // log gets its name when it is complete.
         let mut unfinished = layout.wal().as_os_str().to_owned();
         unfinished.push(".new");
         let unfinished = Path::new(&unfinished);
+        if self.is_resumed() {
+            crate::member::snapshots::make_room(unfinished)?;
+        }
         let wal_config = drystone_wal::Config {
             checksum_seed: rand::rng().random(),
             ..drystone_wal::Config::default()
@@ -46,6 +63,7 @@ pub fn import(
             // The first error is the one to report.
             let _ = fs::remove_dir_all(unfinished);
         }
-        written
-    })
+        written?;
+        self.finish()
+    }
 }

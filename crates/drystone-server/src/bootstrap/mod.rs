@@ -5,6 +5,7 @@ pub(crate) mod founding;
 pub(crate) mod import;
 pub(crate) mod join;
 pub(crate) mod memory_lock;
+pub(crate) mod new_data_dir;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
 pub(crate) mod restore;

@@ -3,6 +3,7 @@
 //! ```text
 //! member/identity.json          ids of the cluster and the member
 //! member/rejoining.json         progress of a member that rejoins automatically
+//! member/unfinished             source of a restore or an import that has not ended
 //! member/wal/                   the log
 //! member/store/CURRENT          name of the store in use
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
@@ -21,6 +22,7 @@ use std::path::{Path, PathBuf};
 
 const IDENTITY: &str = "identity.json";
 const REJOINING: &str = "rejoining.json";
+const UNFINISHED: &str = "unfinished";
 const CURRENT: &str = "CURRENT";
 const STORE_PREFIX: &str = "db-";
 /// Only the server's user may read the data.
@@ -91,7 +93,11 @@ impl Layout {
         self.member.join("snapshots")
     }
 
-    fn stores(&self) -> PathBuf {
+    pub(crate) fn member(&self) -> &Path {
+        &self.member
+    }
+
+    pub(crate) fn stores(&self) -> PathBuf {
         self.member.join("store")
     }
 
@@ -118,6 +124,37 @@ impl Layout {
     pub(crate) fn set_identity(&self, cluster: ClusterId, member: MemberId) -> anyhow::Result<()> {
         let text = json!({"cluster": cluster.to_string(), "member": member.to_string()});
         replace(&self.member, IDENTITY, &format!("{text:#}\n"))
+    }
+
+    /// The source of a restore or an import that has not ended, if there is one.
+    pub(crate) fn unfinished(&self) -> anyhow::Result<Option<String>> {
+        let path = self.member.join(UNFINISHED);
+        let source = path.exists().then(|| fs::read_to_string(&path)).transpose();
+        source.with_context(|| format!("cannot read {}", path.display()))
+    }
+
+    /// Marks the directory as incomplete, durably.
+    pub(crate) fn set_unfinished(&self, source: &str) -> anyhow::Result<()> {
+        replace(&self.member, UNFINISHED, source)
+    }
+
+    /// Removes that mark, durably.
+    pub(crate) fn clear_unfinished(&self) -> anyhow::Result<()> {
+        let path = self.member.join(UNFINISHED);
+        let removed = fs::remove_file(&path).and_then(|()| FsDisk.sync_dir(&self.member));
+        removed.with_context(|| format!("cannot remove {}", path.display()))
+    }
+
+    /// Fails if the directory has only a part of its data.
+    pub(crate) fn refuse_unfinished(&self) -> anyhow::Result<()> {
+        if self.unfinished()?.is_some() {
+            bail!(
+                "a restore or an import into {} has not finished: run the same command again to \
+                 continue, or remove the directory",
+                self.member.display()
+            );
+        }
+        Ok(())
     }
 
     /// The note of a member that is rejoining, if there is one.

@@ -8,6 +8,7 @@ use crate::member::access::Authority;
 use crate::member::shared::Shared;
 use crate::services::snapshot::{Item, MESSAGE_BYTES, Messages, Outcome};
 use anyhow::Context;
+use drystone_snapshot::checkpoint::{FORMAT, MANIFEST};
 use drystone_types::Applied;
 use serde_json::json;
 use std::fs::{self, File};
@@ -18,10 +19,6 @@ use tokio::sync::mpsc;
 
 /// Block size of a tar archive.
 const BLOCK_BYTES: usize = 512;
-/// The archive's first file, which describes its content.
-const MANIFEST: &str = "drystone-checkpoint.json";
-/// Version of the archive's format.
-const FORMAT: u32 = 1;
 
 /// Makes a checkpoint and streams it.
 pub(crate) fn send(

@@ -3,7 +3,7 @@
 use crate::stores::{Op, build, hashes, ops, save};
 use drystone_backend::{MemBackend, Read, Table};
 use drystone_mvcc::{Config, KeyValue, OpError, RangeQuery, Store};
-use drystone_snapshot::{RestoreOptions, SnapshotFile, Trailer, restore, status};
+use drystone_snapshot::{RestoreOptions, SnapshotFile, Trailer, restore, status, status_of_store};
 use drystone_types::KeyRange;
 use proptest::prelude::*;
 use std::sync::Arc;
@@ -33,6 +33,7 @@ proptest! {
         prop_assert!(copy.get(Table::AuthUsers, user).unwrap().is_some());
         prop_assert_eq!(copy.get(Table::Members, b"a key of members").unwrap(), None);
         let found = status(&file).unwrap();
+        prop_assert_eq!(&status_of_store(&*backend, Some("3.7.0")).unwrap(), &found);
         prop_assert_eq!(found.keys, live_keys(backend) as u64);
         prop_assert_eq!(found.version, "3.7.0");
     }

@@ -1,8 +1,7 @@
 //! Restores an image into a temporary store and applies the entries after it.
 
 use super::Opened;
-use crate::print::progress;
-use crate::workspace::Workspace;
+use crate::print::{copying, progress, reading};
 use anyhow::{Context, bail};
 use drystone_archive::{BaseName, Plan, Reached, Replay, Target};
 use drystone_backend::Backend;
@@ -18,7 +17,7 @@ pub(super) fn needed_bytes(plan: &Plan) -> u64 {
     2 * plan.base.bytes + plan.logs.iter().map(|log| log.bytes).sum::<u64>()
 }
 
-/// Downloads an image and compares it with its SHA-256.
+/// Downloads an image and compares it with its SHA-256. The file gets its name when it is complete.
 pub(super) fn download(
     opened: &Opened,
     timeline: u64,
@@ -26,7 +25,8 @@ pub(super) fn download(
     path: &Path,
 ) -> anyhow::Result<SnapshotFile> {
     let bar = progress("reading the base image", bytes)?;
-    let mut file = BufWriter::new(File::create(path)?);
+    let part = path.with_extension("part");
+    let mut file = BufWriter::new(File::create(&part)?);
     let mut failed = None;
     let out = |piece: &[u8]| {
         bar.inc(piece.len() as u64);
@@ -40,46 +40,72 @@ pub(super) fn download(
         return Err(error).with_context(|| format!("cannot write {}", path.display()));
     }
     read?;
-    file.flush()?;
+    file.into_inner()?.sync_all()?;
     bar.finish_and_clear();
-    if SnapshotFile::verify_trailer(path)? != Trailer::Valid {
+    if reading("checking the SHA-256", bytes, || SnapshotFile::verify_trailer(&part))?
+        != Trailer::Valid
+    {
         bail!("the SHA-256 of the base image {name} is wrong: it was damaged or cut");
     }
+    fs::rename(part, path)?;
     Ok(SnapshotFile::open(path)?)
 }
 
-/// Restores what `plan` describes into a store in `workspace`.
+/// Copies the image of `plan` into a store in `dir`, as far as an earlier attempt has not.
+fn load_image(opened: &Opened, plan: &Plan, dir: &Path) -> anyhow::Result<Arc<dyn Backend>> {
+    let store = RocksBackend::open(&dir.join("store"), drystone_rocks::Config::default())?;
+    let (path, image) = (dir.join("base.db"), plan.base);
+    // The file is removed when its copy has been compared with it.
+    let base = if path.exists() {
+        SnapshotFile::open(&path)?
+    } else if store.applied().index >= image.name.index {
+        return Ok(Arc::new(store));
+    } else {
+        download(opened, plan.timeline, (image.name, image.bytes), &path)?
+    };
+    copying("copying the base image", &base, |progress| {
+        drystone_snapshot::copy(&base, base.applied(), &store, progress)
+    })?;
+    fs::remove_file(path)?;
+    File::open(dir)?.sync_all()?;
+    Ok(Arc::new(store))
+}
+
+/// Restores what `plan` describes into a store in `dir`. It continues what an earlier attempt with the
+/// same plan and target has left there.
 pub(super) fn replay(
     opened: &Opened,
     plan: &Plan,
     target: Target,
-    workspace: &Workspace,
+    dir: &Path,
 ) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
-    let path = workspace.path("base.db");
-    let base = download(opened, plan.timeline, (plan.base.name, plan.base.bytes), &path)?;
-    let store = RocksBackend::open(&workspace.path("store"), drystone_rocks::Config::default())?;
-    let store: Arc<dyn Backend> = Arc::new(store);
-    // Written once and read once to compare.
-    let copying = progress("copying the base image", 2 * plan.base.bytes)?;
-    drystone_snapshot::copy(&base, base.applied(), &*store, |done| {
-        copying.set_position(done.written_bytes + done.compared_bytes);
-    })?;
-    copying.finish_and_clear();
-    drop(base);
-    fs::remove_file(path)?;
+    let store = load_image(opened, plan, dir)?;
+    let applied = store.applied().index;
+    let logs: Vec<_> = plan.logs.iter().filter(|log| log.name.last >= applied).collect();
+    let read =
+        |name| opened.runtime.block_on(opened.archive.log(opened.cluster, plan.timeline, name));
+    let first = logs.first().map(|log| read(log.name)).transpose()?;
+    let settings = first.map(|batch| batch.settings).unwrap_or_default();
+    let load = || Replay::with_settings(store.clone(), target, settings);
+    let mut replay = reading("loading the keys", store.size().allocated_bytes, load)?;
 
-    let applying = progress("applying entries", plan.logs.iter().map(|log| log.bytes).sum())?;
-    let mut replay = Replay::new(store.clone(), target)?;
-    for log in &plan.logs {
-        let batch = opened.archive.log(opened.cluster, plan.timeline, log.name);
-        replay.apply(&log.name.to_string(), &opened.runtime.block_on(batch)?)?;
+    let applying = progress("applying entries", logs.iter().map(|log| log.bytes).sum())?;
+    for log in logs {
+        replay.apply(&log.name.to_string(), &read(log.name)?)?;
         applying.inc(log.bytes);
         if replay.is_done() {
             break;
         }
     }
     applying.finish_and_clear();
+    // A later attempt must find the state that this one goes on to copy.
+    store.flush()?;
     let mut reached = replay.reached();
+    if let Target::Revision(revision) = target
+        && reached.revision != revision
+    {
+        bail!("the archive has no revision {revision}: it goes from there to {}", reached.revision);
+    }
     if reached.time_ms == 0 {
         reached.time_ms = plan.base.name.time_ms;
     }

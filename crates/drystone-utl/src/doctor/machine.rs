@@ -1,7 +1,7 @@
 //! The machine: disk, clock, limits.
 
 use super::{Finding, State};
-use crate::restore::{existing, free_bytes};
+use crate::space::{existing, free_bytes};
 use drystone_server::Config;
 use rustix::fs::statfs;
 use rustix::process::{Resource, getrlimit};

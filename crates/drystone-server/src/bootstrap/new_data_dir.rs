@@ -1,0 +1,184 @@
+//! A data directory while a restore or an import writes it.
+
+use crate::member::layout::Layout;
+use anyhow::{Context, bail};
+use drystone_backend::Backend;
+use drystone_rocks::RocksBackend;
+use std::fs::{self, File, TryLockError};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// A data directory that is being written. No member starts from it until
+/// [`restore`](NewDataDir::restore) or [`import`](NewDataDir::import) has finished it.
+///
+/// Dropping it removes what was written. If the process ends instead, that stays, and the next
+/// attempt with the same source continues from there.
+#[derive(Debug)]
+pub struct NewDataDir {
+    pub(super) layout: Layout,
+    is_resumed: bool,
+    is_finished: bool,
+    _lock: File,
+}
+
+impl NewDataDir {
+    /// Creates the directory, or takes over that of an interrupted attempt. `source` identifies the
+    /// data that will be written: what an attempt wrote is kept only if its source was the same.
+    ///
+    /// # Errors
+    /// When the directory has the data of a member, or another process writes it.
+    pub fn begin(
+        data_dir: &Path,
+        wal_dir: Option<&Path>,
+        source: Option<&str>,
+    ) -> anyhow::Result<Self> {
+        let layout = Layout::new(data_dir, wal_dir);
+        let lock = lock(data_dir)?;
+        check_unused(data_dir, wal_dir)?;
+        let is_resumed = source.is_some() && layout.unfinished()?.as_deref() == source;
+        if is_resumed {
+            // The log is short, and is always written anew.
+            remove(layout.wal())?;
+        } else {
+            clear(&layout)?;
+        }
+        let dir = Self { layout, is_resumed, is_finished: false, _lock: lock };
+        dir.layout.create()?;
+        dir.layout.set_unfinished(source.unwrap_or_default())?;
+        Ok(dir)
+    }
+
+    /// Whether the store and the scratch folder have what an earlier attempt wrote.
+    #[must_use]
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed
+    }
+
+    /// A folder for temporary files, on the same disk. It is emptied at the end.
+    #[must_use]
+    pub fn scratch(&self) -> PathBuf {
+        self.layout.snapshots()
+    }
+
+    /// Creates the first store, or opens the incomplete one, and lets `fill` write it.
+    pub(super) fn fill_store(
+        &self,
+        fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let dir = self.layout.current_store()?;
+        let store = RocksBackend::open(&dir, drystone_rocks::Config::default())
+            .with_context(|| format!("cannot create the store in {}", dir.display()))?;
+        fill(&store)?;
+        drop(store);
+        self.layout.set_current_store(&dir)?;
+        self.layout.sync_stores()
+    }
+
+    /// Allows a member to start from the directory.
+    pub(super) fn finish(mut self) -> anyhow::Result<()> {
+        self.layout.clear_unfinished()?;
+        self.is_finished = true;
+        self.layout.sweep(&self.layout.current_store()?)
+    }
+}
+
+impl Drop for NewDataDir {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // The error that ended the attempt is the one to report.
+            let _ = clear(&self.layout);
+        }
+    }
+}
+
+/// Checks that a new member can use these directories. Commands that take long call this first.
+///
+/// # Errors
+/// When one of them has data, other than that of an interrupted restore or import.
+pub fn check_unused(data_dir: &Path, wal_dir: Option<&Path>) -> anyhow::Result<()> {
+    let is_unfinished = || matches!(Layout::new(data_dir, None).unfinished(), Ok(Some(_)));
+    if !is_free(data_dir) && !is_unfinished() {
+        bail!("data-dir {:?} not empty or could not be read", data_dir.display().to_string());
+    }
+    if let Some(wal_dir) = wal_dir.filter(|dir| dir.exists()) {
+        bail!("wal-dir {:?} exists", wal_dir.display().to_string());
+    }
+    Ok(())
+}
+
+/// Creates the directory if necessary, and keeps other restores and imports out of it.
+fn lock(data_dir: &Path) -> anyhow::Result<File> {
+    let shown = data_dir.display();
+    drystone_wal::Disk::create_dir_all(&drystone_wal::FsDisk, data_dir)
+        .with_context(|| format!("cannot create {shown}"))?;
+    let dir = File::open(data_dir).with_context(|| format!("cannot open {shown}"))?;
+    match dir.try_lock() {
+        Ok(()) => Ok(dir),
+        Err(TryLockError::WouldBlock) => bail!("another restore or import is writing {shown}"),
+        Err(TryLockError::Error(error)) => Err(error).context(format!("cannot lock {shown}")),
+    }
+}
+
+/// Removes what an attempt wrote.
+fn clear(layout: &Layout) -> anyhow::Result<()> {
+    // If this is interrupted too, the rest must be neither continued nor started from.
+    if layout.unfinished()?.is_some() {
+        // On a full disk this fails, and the space must be freed all the same.
+        let _ = layout.set_unfinished("");
+    }
+    [layout.wal(), &layout.stores(), &layout.snapshots(), layout.member()]
+        .into_iter()
+        .try_for_each(remove)
+}
+
+fn remove(dir: &Path) -> anyhow::Result<()> {
+    crate::member::snapshots::make_room(dir)
+        .with_context(|| format!("cannot remove {}", dir.display()))
+}
+
+/// Whether a directory does not exist or is empty.
+fn is_free(dir: &Path) -> bool {
+    match fs::read_dir(dir) {
+        Ok(mut entries) => entries.next().is_none(),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Leaves a directory as a process does that is killed, with a file in its scratch folder.
+    fn interrupt(data_dir: &Path, source: Option<&str>) -> PathBuf {
+        let mut dir = NewDataDir::begin(data_dir, None, source).unwrap();
+        let file = dir.scratch().join("written");
+        fs::write(&file, "").unwrap();
+        dir.is_finished = true;
+        file
+    }
+
+    #[test]
+    fn only_an_attempt_with_the_same_source_is_continued() {
+        for (first, second, is_continued) in
+            [(Some("a"), Some("a"), true), (Some("a"), Some("b"), false), (None, None, false)]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let file = interrupt(folder.path(), first);
+            let dir = NewDataDir::begin(folder.path(), None, second).unwrap();
+            assert_eq!((dir.is_resumed(), file.exists()), (is_continued, is_continued));
+        }
+    }
+
+    #[test]
+    fn a_directory_that_is_being_written_or_finished_is_left_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let begin = || NewDataDir::begin(folder.path(), None, Some("a"));
+        let first = begin().unwrap();
+        let error = begin().unwrap_err().to_string();
+        assert!(error.starts_with("another restore or import is writing"), "{error}");
+        first.finish().unwrap();
+        let error = begin().unwrap_err().to_string();
+        assert!(error.contains("not empty"), "{error}");
+        assert!(folder.path().join("member").exists());
+    }
+}

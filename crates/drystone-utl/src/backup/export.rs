@@ -1,0 +1,34 @@
+//! `backup export`.
+
+use super::Source;
+use super::moment::Moment;
+use super::replay::{needed_bytes, replay};
+use crate::export::{check_target, save};
+use crate::space::check_space;
+use crate::workspace::Workspace;
+use clap::Args;
+use std::path::PathBuf;
+
+#[derive(Debug, Args)]
+pub(crate) struct BackupExport {
+    #[command(flatten)]
+    source: Source,
+    /// The snapshot to create.
+    #[arg(value_name = "FILE")]
+    file: PathBuf,
+    #[command(flatten)]
+    moment: Moment,
+}
+
+pub(super) fn run(args: &BackupExport) -> anyhow::Result<()> {
+    let target = args.moment.target()?;
+    let folder = check_target(&args.file)?;
+    let opened = args.source.open()?;
+    let plan = opened.plan(target)?;
+    check_space(folder, needed_bytes(&plan))?;
+    let workspace = Workspace::create(folder)?;
+    let (store, reached) = replay(&opened, &plan, target, workspace.dir())?;
+    save(&*store, &args.file)?;
+    eprintln!("exported revision {} of {}", reached.revision, super::list::moment(reached.time_ms));
+    Ok(())
+}

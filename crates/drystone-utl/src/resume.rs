@@ -1,0 +1,37 @@
+//! Commands that write a data directory continue after an interruption.
+
+use crate::cancel::advise_if_cancelled;
+use crate::space::{bytes_below, check_space};
+use anyhow::Context;
+use drystone_server::NewDataDir;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::Path;
+
+/// A text that changes when the file is changed or replaced.
+pub(crate) fn identify(file: &Path) -> anyhow::Result<String> {
+    let found = file.metadata().with_context(|| format!("open {}", file.display()))?;
+    let (inode, bytes) = (found.ino(), found.len());
+    Ok(format!(
+        "inode {inode}, {bytes} bytes, modified {}.{:09}",
+        found.mtime(),
+        found.mtime_nsec()
+    ))
+}
+
+/// Checks that `needed` bytes fit into a data directory. What an earlier attempt wrote there is kept or
+/// freed, so it counts as free.
+pub(crate) fn check_remaining_space(data_dir: &Path, needed: u64) -> anyhow::Result<()> {
+    check_space(data_dir, needed.saturating_sub(bytes_below(data_dir)))
+}
+
+/// Tells the user that an attempt is continued, and after Ctrl-C how to continue this one.
+pub(crate) fn announce(dir: &NewDataDir, data_dir: &Path) -> anyhow::Result<()> {
+    let shown = data_dir.display();
+    advise_if_cancelled(format!(
+        "{shown} is incomplete: run the same command again to continue, or remove the directory"
+    ))?;
+    if dir.is_resumed() {
+        eprintln!("continuing an interrupted attempt in {shown}");
+    }
+    Ok(())
+}
