@@ -2,6 +2,7 @@
 //! project. `cargo run --example seeds`, in this directory.
 
 use bytes::BytesMut;
+use drystone_archive::{LoggedEntry, Settings};
 use drystone_bolt::{WriteError, write_file};
 use drystone_peer::codec::{FRAME_HEARTBEAT, MSGAPP_HEARTBEAT, MsgAppEncoder, encode_frame};
 use drystone_raft::{Message, MessageKind};
@@ -16,8 +17,11 @@ use std::sync::Arc;
 const ALL: u8 = 255;
 
 fn main() -> std::io::Result<()> {
+    archive()?;
     bolt()?;
+    checkpoint()?;
     config()?;
+    etcd_log()?;
     gateway()?;
     peer()?;
     snapshot()?;
@@ -28,6 +32,35 @@ fn write(target: &str, name: &str, input: &[u8]) -> std::io::Result<()> {
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus").join(target);
     std::fs::create_dir_all(&dir)?;
     std::fs::write(dir.join(name), input)
+}
+
+fn archive() -> std::io::Result<()> {
+    let entries = [1, 2].map(|index| LoggedEntry { entry: entry(index), time_ms: 5 });
+    let batch = drystone_archive::encode(Settings::default(), &entries);
+    write("archive", "batch", &batch.expect("short entries"))
+}
+
+fn checkpoint() -> std::io::Result<()> {
+    let mut archive = tar::Builder::new(Vec::new());
+    let manifest = (drystone_snapshot::checkpoint::MANIFEST, r#"{"format": 1}"#);
+    for (name, content) in [manifest, ("CURRENT", "MANIFEST-000001")] {
+        let mut header = tar::Header::new_ustar();
+        header.set_size(content.len() as u64);
+        archive.append_data(&mut header, name, content.as_bytes())?;
+    }
+    write("checkpoint", "archive", &archive.into_inner()?)
+}
+
+fn etcd_log() -> std::io::Result<()> {
+    // Type, length and data: the owner, a snapshot, two entries, term and commit index.
+    let records = [
+        [1, 4, 0x08, 7, 0x10, 9],
+        [5, 4, 0x08, 0, 0x10, 0],
+        [2, 4, 0x10, 1, 0x18, 1],
+        [2, 4, 0x10, 1, 0x18, 2],
+        [3, 4, 0x08, 1, 0x18, 2],
+    ];
+    write("etcd_log", "records", records.as_flattened())
 }
 
 fn bolt() -> std::io::Result<()> {

@@ -98,20 +98,20 @@ impl Log {
             }
             ENTRY => {
                 let entry = raftpb::Entry::decode(data).map_err(undecodable)?;
-                self.add_entry(LogIndex(entry.index), Term(entry.term))?;
+                self.add_entry(checked_index(entry.index)?, Term(entry.term))?;
             }
             STATE => {
                 let state = raftpb::HardState::decode(data).map_err(undecodable)?;
                 self.hard_state = HardState {
                     term: Term(state.term),
                     vote: MemberId(state.vote),
-                    commit: LogIndex(state.commit),
+                    commit: checked_index(state.commit)?,
                 };
             }
             SNAPSHOT => {
                 let found = walpb::Snapshot::decode(data).map_err(undecodable)?;
                 self.snapshots
-                    .push(Applied { index: LogIndex(found.index), term: Term(found.term) });
+                    .push(Applied { index: checked_index(found.index)?, term: Term(found.term) });
             }
             CHECKSUM => {}
             _ => return Err(Damage::Invalid("a record is of an unknown type")),
@@ -249,6 +249,13 @@ impl Segment {
             Damage::Io(source) => Error::Io { path: self.path.clone(), source },
         }
     }
+}
+
+/// Refuses an index that no log reaches, so that counting on from it cannot overflow.
+fn checked_index(index: u64) -> Result<LogIndex, Damage> {
+    i64::try_from(index)
+        .map(|_| LogIndex(index))
+        .map_err(|_| Damage::Invalid("an index is too large"))
 }
 
 /// The segments in a directory, in order.

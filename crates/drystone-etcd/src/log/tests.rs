@@ -164,3 +164,20 @@ fn a_received_snapshot_replaces_what_is_missing() {
     written.finish();
     assert!(matches!(Log::open(folder.path()), Err(Error::Log { .. })), "102 is missing");
 }
+
+#[test]
+fn an_index_that_would_overflow_is_damage() {
+    let records: [fn(&mut TestLog); 3] = [
+        |log| log.entry(1, u64::MAX, b"a"),
+        |log| log.snapshot(u64::MAX, 1),
+        |log| log.state(1, 0, u64::MAX),
+    ];
+    for write in records {
+        let folder = tempfile::tempdir().unwrap();
+        let mut written = TestLog::new(folder.path());
+        write(&mut written);
+        written.finish();
+        let error = Log::open(folder.path()).unwrap_err().to_string();
+        assert!(error.contains("an index is too large"), "{error}");
+    }
+}
