@@ -5,7 +5,6 @@ use crate::report::Report;
 
 const OWN_LIST: &str = "the proxy lists itself as the only member";
 const LIMIT: &str = "the proxy refuses requests above 1.5 MiB itself";
-const MERGED: &str = "watchers share a watch of the cluster, which the proxy answers for";
 
 /// The row's group and name, and the reason.
 const DIFFERENCES: &[(&str, &str, &str)] = &[
@@ -14,10 +13,6 @@ const DIFFERENCES: &[(&str, &str, &str)] = &[
     ("cluster", "changes of members that are refused", OWN_LIST),
     ("cluster", "endpoint health", OWN_LIST),
     ("KV", "a request too large for the store, and one too large for the connection", LIMIT),
-    ("Watch", "large responses whole, and in fragments", MERGED),
-    ("Watch", "progress on request, when all are up to date", MERGED),
-    ("Watch", "a canceled id that was not given back holds progress up", MERGED),
-    ("Watch", "ids below zero are as good as others", MERGED),
     ("Cluster", "the list of members", OWN_LIST),
     ("Cluster", "URLs of a new member that cannot be", OWN_LIST),
     ("Cluster", "unknown members, and the last voter", OWN_LIST),

@@ -1,6 +1,6 @@
 //! Each table as a test: nothing in it may be wrong.
 
-use drystone_cluster::Program;
+use drystone_cluster::{Program, Proxy};
 use drystone_conformance::commands::Runner;
 use drystone_conformance::rpcs::Presence;
 use drystone_conformance::{Comparison, Finding, Report, random};
@@ -149,4 +149,14 @@ async fn calls_that_every_client_needs_are_there() {
     ] {
         assert!(found.contains(&(name.to_owned(), Presence::There)), "{name}: {found:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watches_behind_the_grpc_proxy() {
+    let _turn = turn().await;
+    let direct = comparison();
+    let proxied = Comparison::new(direct.drystone.behind(Proxy::Grpc), direct.etcd);
+    let rows = proxied.rows("Watch").await.unwrap();
+    assert!(rows.len() > 10, "the table has shrunk to {}", rows.len());
+    check(&Report { rows, ..Report::default() });
 }

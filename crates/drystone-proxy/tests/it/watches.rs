@@ -3,9 +3,10 @@
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
-    PutRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
+    AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, PutRequest,
+    WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
-use drystone_client::{Client, Config};
+use drystone_client::{Client, Config, Credentials, WatchOptions};
 use drystone_cluster::{Cluster, Launch, Program, free_ports};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -13,9 +14,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_stream::wrappers::ReceiverStream;
 
-/// More than a client creates, and few enough for a short test.
-const WATCHERS: usize = 1000;
-const ANSWER_MAX: Duration = Duration::from_secs(20);
+const WATCHERS: usize = 10_000;
+const ANSWER_MAX: Duration = Duration::from_secs(120);
 
 struct Proxy(Child);
 
@@ -117,4 +117,60 @@ async fn equal_watches_cost_the_server_one_and_miss_nothing() {
         }
     };
     tokio::time::timeout(ANSWER_MAX, one).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn progress_never_overtakes_the_history_of_a_watcher_that_came_after_the_request() {
+    let program = Program::drystone().unwrap();
+    let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
+    let (_proxy, client) = proxy(&program, &cluster).await;
+    let first = put(&client, "0".to_owned()).await;
+    let create = |start_revision| {
+        let create = WatchCreateRequest { key: "k".into(), start_revision, ..Default::default() };
+        request(RequestUnion::CreateRequest(create))
+    };
+    for _ in 0..50 {
+        let progress = request(RequestUnion::ProgressRequest(WatchProgressRequest {}));
+        let requests = tokio_stream::iter([create(0), progress, create(first)]);
+        let mut watch = WatchClient::new(client.transport());
+        let mut responses = watch.watch(requests).await.unwrap().into_inner();
+        let mut lacks_history = false;
+        loop {
+            let response = tokio::time::timeout(ANSWER_MAX, responses.message()).await;
+            let response = response.unwrap().unwrap().unwrap();
+            match response.watch_id {
+                -1 => break,
+                1 => lacks_history = response.events.is_empty(),
+                _ => {}
+            }
+        }
+        assert!(!lacks_history);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_without_permission_does_not_join_the_watch_of_another() {
+    let program = Program::drystone().unwrap();
+    let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
+    let (_proxy, client) = proxy(&program, &cluster).await;
+    for name in ["root", "guest"] {
+        let user =
+            AuthUserAddRequest { name: name.into(), password: name.into(), ..Default::default() };
+        client.user_add(user).await.unwrap();
+    }
+    let grant = AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() };
+    client.user_grant_role(grant).await.unwrap();
+    client.auth_enable(AuthEnableRequest {}).await.unwrap();
+    let watch_as = async |name: &str| {
+        let mut config = client.config().clone();
+        config.credentials = Credentials::Password { user: name.into(), password: name.into() };
+        let create = WatchCreateRequest { key: "k".into(), ..Default::default() };
+        let options = WatchOptions { created_notify: true, ..Default::default() };
+        Client::connect(config).await.unwrap().watch(create, options)
+    };
+    let mut permitted = watch_as("root").await;
+    let created = permitted.next().await.unwrap().unwrap();
+    assert!(created.created && !created.canceled, "{created:?}");
+    let refused = format!("{:?}", watch_as("guest").await.next().await);
+    assert!(refused.contains("permission denied"), "{refused}");
 }

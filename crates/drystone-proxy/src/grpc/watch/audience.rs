@@ -49,6 +49,10 @@ impl<M> Audience<M> {
     }
 
     /// Removes a watcher that no longer wants events.
+    pub(crate) fn contains(&self, id: u64) -> bool {
+        self.members.contains_key(&id)
+    }
+
     pub(crate) fn leave(&mut self, id: u64) {
         self.members.remove(&id);
     }

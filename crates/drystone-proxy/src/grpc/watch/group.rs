@@ -46,7 +46,7 @@ struct State {
 #[derive(Debug)]
 pub(crate) struct Membership {
     group: Arc<Group>,
-    id: u64,
+    pub(crate) id: u64,
     dismissed: oneshot::Receiver<i64>,
 }
 
@@ -76,6 +76,11 @@ impl Group {
     /// Whether watchers can still join.
     pub(crate) fn is_live(&self) -> bool {
         self.shared.state().ended.is_none()
+    }
+
+    /// Whether a watcher is still in the group.
+    pub(crate) fn contains(&self, id: u64) -> bool {
+        self.shared.state().audience.contains(id)
     }
 
     /// Why the watch ended, for the clients.

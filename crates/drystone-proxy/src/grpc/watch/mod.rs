@@ -7,6 +7,7 @@
 mod audience;
 mod feed;
 mod group;
+mod progress;
 mod queue;
 mod seat;
 mod slots;

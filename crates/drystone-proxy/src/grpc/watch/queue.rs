@@ -4,6 +4,7 @@ use drystone_api::raw::WatchResponse;
 use prost::Message as _;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
@@ -22,6 +23,7 @@ type Item = (Result<WatchResponse, Status>, Option<OwnedSemaphorePermit>);
 pub(crate) struct Queue {
     items: mpsc::UnboundedSender<Item>,
     room: Arc<Semaphore>,
+    revision: Arc<AtomicI64>,
 }
 
 /// Room for one response.
@@ -56,7 +58,12 @@ impl Queue {
         // The semaphore limits what is in the channel.
         let (items, taken) = mpsc::unbounded_channel();
         let room = Arc::new(Semaphore::new(QUEUE_BYTES_MAX as usize));
-        (Self { items, room }, Responses { items: taken, _task: None })
+        (Self { items, room, revision: Arc::default() }, Responses { items: taken, _task: None })
+    }
+
+    /// The highest revision in the header of a response with events or progress.
+    pub(crate) fn revision(&self) -> i64 {
+        self.revision.load(Ordering::Relaxed)
     }
 
     /// Adds all responses, or none if there is no room.
@@ -99,6 +106,8 @@ impl Queue {
         let last = responses.len().saturating_sub(1);
         let mut room = Some(room);
         for (n, response) in responses.into_iter().enumerate() {
+            let revision = response.header.map_or(0, |header| header.revision);
+            self.revision.fetch_max(revision, Ordering::Relaxed);
             let held = if n == last { room.take() } else { None };
             // Fails when the client has gone, which also ends the watchers.
             let _ = self.items.send((Ok(response), held));

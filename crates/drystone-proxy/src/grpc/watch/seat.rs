@@ -9,8 +9,9 @@ use drystone_api::etcdserverpb::watch_create_request::FilterType;
 use drystone_api::raw::WatchResponse;
 use tokio::sync::oneshot;
 
-/// Size from which responses are split for clients that want that (etcd: the request limit).
-const FRAGMENT_BYTES: usize = 3 << 19;
+/// Size from which responses are split for clients that want that (etcd: the default request limit
+/// and 512 KiB).
+const FRAGMENT_BYTES: usize = 2 << 20;
 
 /// The options of a watcher.
 #[derive(Clone, Copy, Debug)]

@@ -2,6 +2,7 @@
 
 use super::Shared;
 use super::feed::Subject;
+use super::progress::progress;
 use super::queue::Queue;
 use super::seat::Options;
 use super::watcher::{Place, Watcher};
@@ -11,23 +12,17 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{ResponseHeader, WatchCreateRequest, WatchRequest};
 use drystone_api::raw::WatchResponse;
+use futures::future::{BoxFuture, Fuse, FusedFuture as _, FutureExt as _};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
 use tokio::task::JoinHandle;
 use tonic::Streaming;
-
-/// First and longest pause until a request for progress is tried again, while watchers catch up.
-const PROGRESS_PAUSE: Duration = Duration::from_millis(10);
-const PROGRESS_PAUSE_MAX: Duration = Duration::from_secs(1);
-
-/// Where each watcher of a stream is, by its id.
-type Places = Vec<Arc<Mutex<Place>>>;
 
 /// A watcher and its task, which ends with the value.
 struct Running {
     task: JoinHandle<()>,
     place: Arc<Mutex<Place>>,
+    start_revision: i64,
 }
 
 impl Drop for Running {
@@ -43,8 +38,6 @@ pub(super) struct ClientStream {
     queue: Queue,
     watchers: HashMap<i64, Running>,
     next_id: i64,
-    /// The answer to a request for progress that is being prepared.
-    progress: Option<Running>,
     /// The last header that the servers sent, for answers of the proxy.
     header: ResponseHeader,
 }
@@ -53,21 +46,46 @@ impl ClientStream {
     pub(super) fn new(shared: Arc<Shared>, identity: Identity, queue: Queue) -> Self {
         let header = ResponseHeader::default();
         let watchers = HashMap::new();
-        Self { shared, identity, queue, watchers, next_id: 0, progress: None, header }
+        Self { shared, identity, queue, watchers, next_id: 0, header }
     }
 
     /// Handles requests one after another, so that their answers are in order. The client may end
     /// its side, and still gets events.
     pub(super) async fn run(mut self, mut requests: Streaming<WatchRequest>) {
-        while let Ok(Some(request)) = requests.message().await {
-            match request.request_union {
+        let mut progress = Fuse::terminated();
+        let (mut is_open, mut is_asked_again) = (true, false);
+        loop {
+            let request = tokio::select! {
+                request = requests.message(), if is_open => request.ok().flatten(),
+                header = &mut progress => {
+                    if Option::is_some(&header) {
+                        let answer = WatchResponse { header, watch_id: -1, ..Default::default() };
+                        self.queue.send(vec![answer]).await;
+                    }
+                    if std::mem::take(&mut is_asked_again) {
+                        progress = self.progress();
+                    }
+                    continue;
+                }
+            };
+            is_open = request.is_some();
+            let is_asked = !progress.is_terminated();
+            match request.and_then(|request| request.request_union) {
                 Some(RequestUnion::CreateRequest(create)) => self.create(create).await,
                 Some(RequestUnion::CancelRequest(cancel)) => self.cancel(cancel.watch_id).await,
-                Some(RequestUnion::ProgressRequest(_)) => self.answer_progress(),
-                None => {}
+                Some(RequestUnion::ProgressRequest(_)) if is_asked => {
+                    // The answer that is being prepared may be older than this request.
+                    is_asked_again = true;
+                    continue;
+                }
+                Some(RequestUnion::ProgressRequest(_)) => progress = self.progress(),
+                None => continue,
+            }
+            // Clients apply the answer to all watchers, so it must also cover a new one.
+            if is_asked {
+                progress = self.progress();
             }
         }
-        std::future::pending::<()>().await;
     }
 
     async fn create(&mut self, create: WatchCreateRequest) {
@@ -75,7 +93,7 @@ impl ClientStream {
             0 => self.free_id(),
             id if self.watchers.contains_key(&id) => {
                 let refused = WatchResponse {
-                    header: Some(self.header),
+                    header: Some(self.header()),
                     watch_id: -1,
                     created: true,
                     canceled: true,
@@ -98,7 +116,10 @@ impl ClientStream {
             Ok(Some((header, next))) => {
                 self.header = header;
                 let task = tokio::spawn(watcher.run(next));
-                self.watchers.insert(watch_id, Running { task, place });
+                self.watchers.insert(
+                    watch_id,
+                    Running { task, place, start_revision: create.start_revision },
+                );
             }
             Ok(None) => {}
             Err(status) => self.queue.end(status),
@@ -128,63 +149,21 @@ impl ClientStream {
         watcher.task.abort();
         // Its last event must not come after the answer.
         let _ = (&mut watcher.task).await;
-        let header = Some(self.header);
+        let header = Some(self.header());
         let canceled =
             WatchResponse { header, watch_id, canceled: true, ..WatchResponse::default() };
         self.queue.send(vec![canceled]).await;
     }
 
-    /// Starts to answer a request for progress. One answer serves all requests until it is sent.
-    fn answer_progress(&mut self) {
-        if self.progress.as_ref().is_some_and(|running| !running.task.is_finished()) {
-            return;
-        }
-        let places: Places = self.watchers.values().map(|watcher| watcher.place.clone()).collect();
-        let queue = self.queue.clone();
-        let task = tokio::spawn(async move {
-            if let Some(header) = progress(&places).await {
-                let answer = WatchResponse {
-                    header: Some(header),
-                    watch_id: -1,
-                    ..WatchResponse::default()
-                };
-                queue.send(vec![answer]).await;
-            }
-        });
-        self.progress = Some(Running { task, place: Arc::default() });
+    /// The header for an answer of the proxy itself. It is not older than any event before it.
+    fn header(&self) -> ResponseHeader {
+        ResponseHeader { revision: self.header.revision.max(self.queue.revision()), ..self.header }
     }
-}
 
-/// The revision up to which all watchers have every event. Waits until none of them is catching up.
-/// `None` without watchers.
-async fn progress(places: &Places) -> Option<ResponseHeader> {
-    let mut pause = PROGRESS_PAUSE;
-    loop {
-        if let Some(found) = try_progress(places).await {
-            return found;
-        }
-        tokio::time::sleep(pause).await;
-        pause = (pause * 2).min(PROGRESS_PAUSE_MAX);
+    /// The progress of the watchers that the stream has now.
+    fn progress(&self) -> Fuse<BoxFuture<'static, Option<ResponseHeader>>> {
+        let places = self.watchers.values().map(|watcher| watcher.place.clone()).collect();
+        let start = self.watchers.values().map(|watcher| watcher.start_revision).max();
+        progress(places, start.unwrap_or(0)).boxed().fuse()
     }
-}
-
-/// [`progress`], or `None` if a watcher is catching up.
-async fn try_progress(places: &Places) -> Option<Option<ResponseHeader>> {
-    let now = || places.iter().map(|p| p.lock().unwrap_or_else(PoisonError::into_inner).clone());
-    let mut groups: Vec<_> = Vec::new();
-    for place in now() {
-        match place {
-            Place::Own => return None,
-            Place::Ended => {}
-            Place::Group(group) if groups.iter().any(|known| Arc::ptr_eq(known, &group)) => {}
-            Place::Group(group) => groups.push(group),
-        }
-    }
-    let answers = futures::future::join_all(groups.iter().map(|group| group.progress())).await;
-    let headers: Option<Vec<ResponseHeader>> = answers.into_iter().collect();
-    // A watcher that is in its group now has all that the group had delivered before the answer.
-    if now().any(|place| matches!(place, Place::Own)) {
-        return None;
-    }
-    Some(headers?.into_iter().min_by_key(|header| header.revision))
 }

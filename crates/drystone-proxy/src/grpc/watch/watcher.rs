@@ -26,7 +26,8 @@ pub(crate) enum Place {
     /// From a watch of its own.
     #[default]
     Own,
-    Group(Arc<Group>),
+    /// From a shared watch, in which it has this id.
+    Group(Arc<Group>, u64),
     /// It gets no more events.
     Ended,
 }
@@ -176,7 +177,7 @@ impl Watcher {
             next = match next {
                 Next::Share(mut membership) => {
                     let group = membership.group().clone();
-                    self.set(Place::Group(group.clone()));
+                    self.set(Place::Group(group.clone(), membership.id));
                     let at = membership.dismissed().await;
                     self.set(Place::Own);
                     if let Some(status) = group.ended() {
