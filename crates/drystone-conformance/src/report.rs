@@ -353,8 +353,11 @@ sizes, versions and durations. The cases are text, in \
 `crates/drystone-conformance/testdata/commands/`.\n";
 const TOOLS: &str = "\
 `drystone ctl` and etcd's `etcdctl` run the same commands, each on a Drystone member of its own: those \
-of the table above, and more formats. `drystone utl` and `etcdutl` run on the same snapshot. Output, \
-errors and exit codes are compared. etcdutl's log is not. The additional cases are in \
+of the table above, and every command with each of its flags in each format. `drystone utl` \
+and `etcdutl` run on the same snapshot. Output, \
+errors and exit codes are compared. The logs of etcd's tools are not, nor the spaces with which \
+etcdctl pads short ids in `Member … added`. The table has no TLS connection, no DNS lookup and no \
+full run of `check`. The additional cases are in \
 `crates/drystone-conformance/testdata/tools/`.\n";
 const GRPC: &str = "\
 Calls whose answers are known from etcd 3.7.1. Drystone must answer exactly those; so must the \

@@ -3,12 +3,16 @@
 //!
 //! `etcdctl` runs the stories of [`crate::commands`] and those of `testdata/tools/etcdctl.txt`, each
 //! on a fresh Drystone member. `etcdutl` runs `testdata/tools/etcdutl.txt` in a folder with a
-//! snapshot, without a server.
+//! snapshot, without a server. `testdata/tools/formats.txt` has every command and flag of `etcdctl`,
+//! and runs in every output format.
+
+mod coverage;
 
 use crate::commands::{self, Case, CommandError, Runner, ScriptError, Step, Story};
 use crate::comparison::{Finding, Verdict};
 use crate::transcript::{Mask, Output, difference};
 use anyhow::Context as _;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use drystone_cluster::{Cluster, Launch, Program};
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -39,13 +43,23 @@ const EXPLAINED: [(&str, &str, &str); 3] = [
     ),
     ("cluster", "endpoint status", "with `-w fields`, etcd's prints the term twice"),
 ];
-/// What etcd's client logs when a call fails.
-const CLIENT_LOG: &str = "! retrying of unary invoker failed";
+/// What etcd's client logs when a call fails, and while it saves a snapshot.
+const CLIENT_LOG: [&str; 7] = [
+    "! retrying of unary invoker failed",
+    "! created temporary db file",
+    "! opened snapshot stream",
+    "! fetching snapshot",
+    "! completed snapshot read",
+    "! fetched snapshot",
+    "! saved",
+];
 /// The digest at the end of a snapshot.
 const DIGEST_BYTES: usize = 32;
 
 /// The story of the tool that needs no server.
 const ETCDUTL: &str = "etcdutl";
+
+const FORMATS: [&str; 5] = ["simple", "json", "fields", "table", "protobuf"];
 
 /// Every story of the table.
 ///
@@ -55,8 +69,34 @@ pub fn stories() -> Result<Vec<Story>, ScriptError> {
     let mut stories = commands::stories()?;
     stories.iter_mut().for_each(leave_out_refused_formats);
     stories.push(Story::parse("etcdctl", include_str!("../testdata/tools/etcdctl.txt"))?);
+    let all = all_commands()?;
+    stories.extend(FORMATS.map(|format| in_format(&all, format)));
     stories.push(Story::parse(ETCDUTL, include_str!("../testdata/tools/etcdutl.txt"))?);
     Ok(stories)
+}
+
+fn all_commands() -> Result<Story, ScriptError> {
+    Story::parse("etcdctl -w", include_str!("../testdata/tools/formats.txt"))
+}
+
+/// The story with an output format before the arguments of each command.
+fn in_format(story: &Story, format: &str) -> Story {
+    let mut story = Story { name: format!("{} {format}", story.name), ..story.clone() };
+    for case in &mut story.cases {
+        for (scope, _) in case.otherwise.iter_mut().filter(|(scope, _)| scope == format) {
+            *scope = "tool".to_owned();
+        }
+        for step in &mut case.steps {
+            match step {
+                Step::Run { args, .. } | Step::Start { args } => {
+                    args.insert(0, format!("-w={format}"))
+                }
+                Step::Until { text } if format == "json" => *text = BASE64_STANDARD.encode(&text),
+                Step::Until { .. } => {}
+            }
+        }
+    }
+    story
 }
 
 /// etcd's tools and Drystone's.
@@ -97,13 +137,25 @@ impl Tools {
                 _ => self.etcdctl(drystone, &story).await?,
             });
         }
+        let all = all_commands()?;
+        if all.name.contains(only) {
+            findings.push(coverage::check(&self.etcdctl, &all).await?);
+        }
         Ok(findings)
     }
 
     async fn etcdctl(&self, drystone: &Program, story: &Story) -> anyhow::Result<Vec<Finding>> {
         let transcripts = async |path: PathBuf| {
             let cluster = Cluster::start(drystone, &Launch::of(1)).await?;
-            Runner::at(path).story(&cluster, story).await
+            let (member, folder) = (&cluster.members()[0], tempfile::tempdir()?);
+            // The address of members that are added, and never answer.
+            let idle = std::net::TcpListener::bind("127.0.0.1:0")?;
+            let runner = Runner::at(path)
+                .with_value("CLIENT", member.client_address().to_owned())
+                .with_value("ID", format!("{:x}", member.id()))
+                .with_value("IDLE", idle.local_addr()?.to_string())
+                .with_value("DIR", folder.path().display().to_string());
+            anyhow::Ok(runner.hiding_new_ids().story(&cluster, story).await?)
         };
         let ours = transcripts(self.links.path().join("etcdctl"));
         let (ours, theirs) = tokio::join!(ours, transcripts(self.etcdctl.clone()));
@@ -124,7 +176,9 @@ impl Tools {
         let own = self.links.path().join("etcdutl");
         let ours = run_all(&own, &snapshot, story);
         let (ours, theirs) = tokio::join!(ours, run_all(&self.etcdutl, &snapshot, story));
-        Ok(compared(story, &ours?, &theirs?))
+        let mut findings = compared(story, &ours?, &theirs?);
+        findings.push(coverage::check(&self.etcdutl, story).await?);
+        Ok(findings)
     }
 }
 
@@ -189,9 +243,19 @@ fn without_logs_and_usage(lines: Vec<String>) -> Vec<String> {
     let mut is_usage = false;
     let is_compared = |line: &String| {
         is_usage = line.starts_with("! Usage:") || (is_usage && line.starts_with('!'));
-        !is_usage && !line.starts_with(CLIENT_LOG)
+        !is_usage && !CLIENT_LOG.iter().any(|log| line.starts_with(log))
     };
-    lines.into_iter().filter(is_compared).collect()
+    lines.into_iter().filter(is_compared).map(without_order_of_members).collect()
+}
+
+/// Members are listed by id, and that of an added one is random. So the words of such a line are sorted.
+fn without_order_of_members(line: String) -> String {
+    if !(line.contains("IDLE") && line.contains("PEER1")) {
+        return line;
+    }
+    let mut words: Vec<&str> = line.split([' ', ',', '"', '[', ']', '{', '}']).collect();
+    words.sort_unstable();
+    words.join(" ")
 }
 
 fn compared(story: &Story, ours: &[Vec<String>], theirs: &[Vec<String>]) -> Vec<Finding> {

@@ -4,6 +4,8 @@
 //! A hidden value is always replaced by the same name, so that a wrong id in the right place still
 //! shows.
 
+pub(crate) mod protobuf;
+
 use drystone_cluster::Cluster;
 use serde_json::Value;
 
@@ -95,6 +97,9 @@ impl Mask {
 
     /// Hides a 64-bit id in each way it is printed: hexadecimal, padded, decimal.
     pub fn hide_id(&mut self, id: u64, as_: &str) {
+        if self.ids.iter().any(|(known, _)| *known == id) {
+            return;
+        }
         if id < 1 << 32 {
             // Too short to differ from other numbers; no server chooses such ids.
             return;
@@ -134,6 +139,15 @@ impl Mask {
 
     /// Standard output as lines to compare.
     pub fn stdout(&self, stdout: &[u8]) -> Vec<String> {
+        // Prompts may stand before a message, which begins with the tag of its header (a line's
+        // end), a length, and the tag of the cluster's id.
+        let message = (0..stdout.len())
+            .filter(|at| stdout[*at] == b'\n')
+            .filter(|at| stdout.get(at + 2) == Some(&0x08))
+            .find_map(|at| Some((at, protobuf::fields(&stdout[at..])?)));
+        if let Some((at, message)) = message {
+            return [self.stdout(&stdout[..at]), vec![self.text(&message)]].concat();
+        }
         let text = String::from_utf8_lossy(stdout);
         let mut lines = Vec::new();
         let mut header: Option<Vec<String>> = None;
@@ -167,6 +181,10 @@ impl Mask {
             return self.field(name, value);
         }
         let line = self.text(line);
+        if line.starts_with("Member ") {
+            // etcdctl pads the ids in these lines with spaces, which shows only if they are short.
+            return line.split_whitespace().collect::<Vec<_>>().join(" ");
+        }
         let cells: Vec<&str> = line.split(", ").collect();
         if cells.len() >= 9 && cells[1].starts_with("ID") {
             return self.status(&cells);

@@ -1,12 +1,15 @@
 //! Runs stories with `etcdctl`.
 
 use super::script::{Case, Step, Story};
+use crate::transcript::protobuf::is_binary;
 use crate::transcript::{Mask, Output};
+use base64::prelude::{BASE64_STANDARD, Engine as _};
+use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Cluster, HarnessError, Limits, ProgramError};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::Stdio;
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::process::{Child, Command};
 
 /// Why a command could not be run. That it failed is no such reason: that is its transcript.
@@ -31,13 +34,17 @@ pub enum CommandError {
 #[derive(Clone, Debug)]
 pub struct Runner {
     etcdctl: PathBuf,
+    /// Values for `{NAME}` in arguments.
+    values: BTreeMap<String, String>,
+    hides_new_ids: bool,
 }
 
 /// What a case knows while it runs.
 struct Run<'a> {
     cluster: &'a Cluster,
     mask: &'a mut Mask,
-    leases: &'a mut BTreeMap<String, String>,
+    values: &'a mut BTreeMap<String, String>,
+    hides_new_ids: bool,
     started: Option<(String, Child)>,
     lines: Vec<String>,
 }
@@ -45,13 +52,24 @@ struct Run<'a> {
 impl Runner {
     /// With `$ETCDCTL_BIN`, else the `etcdctl` that Go builds, Debian's, or the first in `PATH`.
     pub fn find() -> Result<Runner, ProgramError> {
-        Ok(Runner { etcdctl: drystone_cluster::etcdctl()? })
+        Ok(Runner::at(drystone_cluster::etcdctl()?))
     }
 
     /// With the client at `path`.
     #[must_use]
     pub fn at(path: PathBuf) -> Runner {
-        Runner { etcdctl: path }
+        Runner { etcdctl: path, values: BTreeMap::new(), hides_new_ids: false }
+    }
+
+    /// Replaces `{name}` in arguments by `value`, which is hidden in transcripts.
+    pub(crate) fn with_value(mut self, name: &str, value: String) -> Runner {
+        self.values.insert(name.to_owned(), value);
+        self
+    }
+
+    /// Also hides the ids of leases and members that no case has remembered.
+    pub(crate) fn hiding_new_ids(self) -> Runner {
+        Runner { hides_new_ids: true, ..self }
     }
 
     /// The client's path.
@@ -66,13 +84,15 @@ impl Runner {
         story: &Story,
     ) -> Result<Vec<Vec<String>>, CommandError> {
         let mut mask = Mask::of(cluster);
-        let mut leases = BTreeMap::new();
+        let mut values = self.values.clone();
+        values.iter().for_each(|(name, value)| mask.hide(value, name));
         let mut transcripts = Vec::new();
         for case in &story.cases {
             let run = Run {
                 cluster,
                 mask: &mut mask,
-                leases: &mut leases,
+                values: &mut values,
+                hides_new_ids: self.hides_new_ids,
                 started: None,
                 lines: Vec::new(),
             };
@@ -90,6 +110,7 @@ impl Runner {
                     if let Some(name) = lease {
                         run.remember(name, &output);
                     }
+                    run.hide_new_ids().await;
                     let mut lines = run.mask.output(&output);
                     if *sorted {
                         lines.sort();
@@ -171,7 +192,7 @@ impl Run<'_> {
     /// The arguments, with the ids of remembered leases filled in.
     fn args(&self, args: &[String]) -> Vec<String> {
         let fill = |arg: &String| {
-            self.leases
+            self.values
                 .iter()
                 .fold(arg.clone(), |arg, (name, id)| arg.replace(&format!("{{{name}}}"), id))
         };
@@ -189,7 +210,31 @@ impl Run<'_> {
         let id_text = text.split_whitespace().nth(1).unwrap_or_default();
         if let Ok(id) = u64::from_str_radix(id_text, 16) {
             self.mask.hide_id(id, &format!("LEASE-{name}"));
-            self.leases.insert(name.to_owned(), id_text.to_owned());
+            self.values.insert(name.to_owned(), id_text.to_owned());
+        }
+    }
+
+    /// Asks the cluster for ids, since each format prints them in another way. Without permission
+    /// nothing is hidden.
+    async fn hide_new_ids(&mut self) {
+        if !self.hides_new_ids {
+            return;
+        }
+        let client = self.cluster.client();
+        let members = client.member_list(pb::MemberListRequest::default()).await;
+        for member in members.unwrap_or_default().members {
+            self.mask.hide_id(member.id, "MEMBER");
+        }
+        let leases = client.lease_leases(pb::LeaseLeasesRequest {}).await;
+        for pb::LeaseStatus { id } in leases.unwrap_or_default().leases {
+            self.mask.hide_id(id.cast_unsigned(), "LEASE");
+            // Keys of elections end with their lease, and JSON has them in base64.
+            let lease = client.lease_time_to_live(pb::LeaseTimeToLiveRequest { id, keys: true });
+            for key in lease.await.unwrap_or_default().keys {
+                if key.ends_with(format!("/{id:x}").as_bytes()) {
+                    self.mask.hide(&BASE64_STANDARD.encode(key), "KEY-OF-LEASE");
+                }
+            }
         }
     }
 
@@ -199,14 +244,12 @@ impl Run<'_> {
             self.lines.push("nothing was started".to_owned());
             return;
         };
-        let Some(stdout) = child.stdout.take() else { return };
-        let mut reader = BufReader::new(stdout).lines();
-        let mut printed = String::new();
+        let Some(mut stdout) = child.stdout.take() else { return };
+        let mut printed = Vec::with_capacity(4096);
         let read = async {
-            while let Ok(Some(line)) = reader.next_line().await {
-                printed.push_str(&line);
-                printed.push('\n');
-                if line.contains(text) {
+            while stdout.read_buf(&mut printed).await.is_ok_and(|bytes| bytes > 0) {
+                if let Some(end) = end_of_line_with(&printed, text) {
+                    printed.truncate(end);
                     return true;
                 }
             }
@@ -216,7 +259,8 @@ impl Run<'_> {
         // Fails only when it has ended already.
         let _ = child.kill().await;
         self.add_command(&[args]);
-        let lines = self.mask.stdout(printed.as_bytes());
+        self.hide_new_ids().await;
+        let lines = self.mask.stdout(&printed);
         self.lines.extend(lines);
         match found {
             Ok(true) => {}
@@ -224,4 +268,11 @@ impl Run<'_> {
             Err(_) => self.lines.push(format!("no line with {text}")),
         }
     }
+}
+
+/// Where the first line ends that holds `text`. Binary output has no lines, and comes in one write.
+fn end_of_line_with(printed: &[u8], text: &str) -> Option<usize> {
+    let at = printed.windows(text.len()).position(|part| part == text.as_bytes())?;
+    let rest = printed[at..].iter().position(|byte| *byte == b'\n');
+    rest.map(|rest| at + rest + 1).or_else(|| is_binary(printed).then_some(printed.len()))
 }

@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use crate::context::{Context, Limit, Session};
 use crate::exit::{Exit, Failure};
 use crate::go;
-use crate::print::{Answer, GetStyle, RPC};
+use crate::print::{ANY, Answer, GetStyle, RPC};
 use crate::signals::Signals;
 
 /// TTL of an election's lease in seconds (etcd's).
@@ -29,7 +29,9 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
     };
     let (queue, command) = (Queue::of(name), command.to_vec());
     let ttl = context.flags.int("ttl");
-    let session = context.session(RPC, Limit::None).await?;
+    // With a command, nothing is printed.
+    let formats = if command.is_empty() { RPC } else { ANY };
+    let session = context.session(formats, Limit::None).await?;
     let mut signals = Signals::new()?;
     let mut place = QueueEntry::new(&session.client, queue, ttl).await?;
     place.take(Bytes::new(), &mut signals).await?;
@@ -117,14 +119,14 @@ async fn print_leaders(
             },
         };
         let key = kv.key.clone();
-        show(context, session, kv, at)?;
+        let header = pb::ResponseHeader { revision: at, ..found.header.unwrap_or_default() };
+        show(context, session, kv, Some(header))?;
         let watch = pb::WatchCreateRequest { key, start_revision: at + 1, ..Default::default() };
         let mut watch = client.watch(watch, WatchOptions::default());
         'leads: while let Some(response) = watch.next().await.map_err(lost)? {
-            let at = revision(response.header.as_ref());
             for event in response.events {
                 match (event.r#type(), event.kv) {
-                    (EventType::Put, Some(kv)) => show(context, session, kv, at)?,
+                    (EventType::Put, Some(kv)) => show(context, session, kv, response.header)?,
                     _ => break 'leads,
                 }
             }
@@ -151,9 +153,8 @@ fn show(
     context: &mut Context<'_>,
     session: &Session,
     kv: KeyValue,
-    revision: i64,
+    header: Option<pb::ResponseHeader>,
 ) -> Result<(), Failure> {
-    let header = Some(pb::ResponseHeader { revision, ..Default::default() });
     let response = pb::RangeResponse { header, kvs: vec![kv], ..Default::default() };
     context.show(session, Answer::Get(&response, GetStyle { value_only: false }))
 }

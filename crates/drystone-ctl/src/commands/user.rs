@@ -55,7 +55,7 @@ pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
 pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = one(context, "user get")?;
     let detail = context.flags.bool("detail");
-    let session = context.session(NAMES, Limit::None).await?;
+    let session = context.session(if detail { RPC } else { NAMES }, Limit::None).await?;
     let request = pb::AuthUserGetRequest { name: name.clone() };
     let response = session.client.user_get(request).await.map_err(|e| Failure::call(&e))?;
     if !detail {
