@@ -12,7 +12,6 @@ use rand::{Rng as _, SeedableRng as _};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
-use std::process::Output;
 use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::Instant;
@@ -191,11 +190,7 @@ async fn change(
 }
 
 async fn utl(program: &Program, args: &[&str]) -> anyhow::Result<String> {
-    let Output { status, stdout, stderr } =
-        Command::new(program.path()).arg("utl").args(args).output().await?;
-    let errors = String::from_utf8_lossy(&stderr);
-    ensure!(status.success(), "{} fails: {}", args[0], errors.trim());
-    Ok(String::from_utf8(stdout)?)
+    crate::tools::finish(Command::new(program.path()).arg("utl").args(args)).await
 }
 
 /// Waits until the archive has a revision.

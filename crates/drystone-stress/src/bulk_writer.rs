@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// One client for so many writes per second, but a few at least.
 const WRITES_PER_CLIENT: u32 = 10;
 const CLIENTS_MIN: u32 = 4;
@@ -23,6 +24,7 @@ pub(crate) struct BulkWriter {
     client: Client,
     keys: u64,
     value_bytes: usize,
+    random_bytes: usize,
     next: Arc<AtomicU64>,
     /// Writes that were acknowledged.
     pub(crate) acks: Arc<AtomicU64>,
@@ -35,10 +37,16 @@ impl BulkWriter {
             client: retrying_client(endpoints),
             keys: keys.max(1),
             value_bytes,
+            random_bytes: value_bytes,
             next: Arc::new(AtomicU64::new(0)),
             acks: Arc::new(AtomicU64::new(0)),
             stopped: Arc::new(AtomicBool::new(false)),
         }
+    }
+
+    /// Makes only this share of each value random, and the rest zeros.
+    pub(crate) fn with_random_percent(self, percent: u8) -> BulkWriter {
+        BulkWriter { random_bytes: self.value_bytes * usize::from(percent.min(100)) / 100, ..self }
     }
 
     /// One put, retried until it is acknowledged.
@@ -47,7 +55,7 @@ impl BulkWriter {
         let key = format!("bulk/{:08}", number % self.keys);
         // Bytes that do not compress, so that a snapshot is as large as what it holds.
         let mut value = vec![0; self.value_bytes];
-        SmallRng::seed_from_u64(number).fill_bytes(&mut value);
+        SmallRng::seed_from_u64(number).fill_bytes(&mut value[..self.random_bytes]);
         let value = Bytes::from(value);
         loop {
             let (key, value) = (key.clone().into(), value.clone());
@@ -109,9 +117,16 @@ impl BulkWriter {
         total: u64,
         clients: u64,
     ) -> anyhow::Result<()> {
-        tokio::time::timeout(max, self.write_all(total, clients))
-            .await
-            .with_context(|| format!("{total} writes took over {max:?}"))?
+        let progress = async {
+            loop {
+                tokio::time::sleep(PROGRESS_INTERVAL).await;
+                eprintln!("{} of {total} writes", self.begun());
+            }
+        };
+        tokio::select! {
+            done = self.write_all(total, clients) => done,
+            _ = tokio::time::timeout(max, progress) => anyhow::bail!("{total} writes took over {max:?}"),
+        }
     }
 
     /// Writes at a pace until it is stopped.

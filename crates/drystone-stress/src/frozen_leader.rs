@@ -113,28 +113,34 @@ impl fmt::Display for Outcome {
 pub async fn run(program: &Program, flags: &[String], frozen: Duration) -> anyhow::Result<Outcome> {
     let dir = tempfile::Builder::new().prefix("drystone-frozen-").tempdir();
     let dir = dir.context("cannot make a temporary directory")?;
-    let (volumes, places) = volumes(dir.path(), BYTES)?;
+    let (volumes, places) = volumes(dir.path(), 3, BYTES)?;
     let launch = Launch { flags: flags.to_vec(), ..Launch::of(places.len()) };
     let mut cluster = Cluster::start_on(program, &launch, places, None).await?;
     let done = freeze(program, &mut cluster, &volumes, frozen).await;
     done.with_context(|| cluster.logs())
 }
 
-/// Three file systems of so many bytes, and a place for a member on each.
-pub(crate) fn volumes(dir: &Path, bytes: u64) -> anyhow::Result<(Vec<Volume>, Vec<Place>)> {
+/// Places for three members. The first `count` are on file systems of their own, of so many bytes.
+pub(crate) fn volumes(
+    dir: &Path,
+    count: usize,
+    bytes: u64,
+) -> anyhow::Result<(Vec<Volume>, Vec<Place>)> {
     tools::check_for(&NEEDED)?;
     let ports = free_ports(6).context("cannot find free loopback ports")?;
     let (mut volumes, mut places) = (Vec::new(), Vec::new());
     for (n, ports) in ports.chunks(2).enumerate() {
-        let volume = Volume::create(dir, &format!("disk{n}"), bytes)?;
+        let name = format!("disk{n}");
+        if n < count {
+            volumes.push(Volume::create(dir, &name, bytes)?);
+        }
         places.push(Place {
             launcher: Vec::new(),
             client_address: format!("127.0.0.1:{}", ports[0]),
             peer_address: format!("127.0.0.1:{}", ports[1]),
-            data_dir: volume.root().join("data"),
+            data_dir: dir.join(name).join("data"),
             log_path: dir.join(format!("member{n}.log")),
         });
-        volumes.push(volume);
     }
     Ok((volumes, places))
 }

@@ -6,7 +6,8 @@
 //! [`frozen_leader`], [`rejoin`], [`turnover`] and [`upkeep`] each do one thing to a cluster under
 //! load, as an operator or a broken disk would. [`list`] and [`siege`] measure a server's memory:
 //! while it lists a large store, and in denial-of-service tests. [`rotation`] replaces certificates.
-//! [`archive`] restores many revisions of a continuous backup.
+//! [`archive`] restores many revisions of a continuous backup. [`snapshot`] saves a large store under
+//! load.
 //!
 //! # What it is not
 //! It knows nothing of Drystone's internals, except that [`chaos`] reads the log that members leave
@@ -45,11 +46,13 @@ pub mod frozen_leader;
 pub mod list;
 mod load;
 mod members;
+mod normal_client;
 mod recorder;
 pub mod rejoin;
 mod report;
 pub mod rotation;
 pub mod siege;
+pub mod snapshot;
 mod state;
 mod tools;
 pub mod torture;

@@ -6,7 +6,8 @@ use clap::{Args, Parser, Subcommand};
 use drystone_cluster::{Program, until_signalled};
 use drystone_stress::upkeep::Sequence;
 use drystone_stress::{
-    archive, chaos, frozen_leader, list, rejoin, rotation, siege, torture, turnover, upkeep,
+    archive, chaos, frozen_leader, list, rejoin, rotation, siege, snapshot, torture, turnover,
+    upkeep,
 };
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -45,6 +46,12 @@ enum Run {
     /// Kill etcd under load, convert its data directories, and go on with Drystone. The etcd is
     /// $ETCD_BIN, the one that Go builds, Debian's, or the first in PATH.
     Import(UpkeepArgs),
+    /// Move data from etcd to Drystone and back by snapshots, with random load on each. The etcd is
+    /// found as for `import`; its etcdctl and etcdutl must be beside it.
+    RoundTrip(UpkeepArgs),
+    /// Save a snapshot of a large store under load, and measure the p99 of puts and the server's
+    /// memory.
+    Snapshot(SnapshotArgs),
     /// Inject faults into processes, disks and networks under load. Every answer and every event is
     /// checked. Needs root.
     Chaos(ChaosArgs),
@@ -121,6 +128,10 @@ struct RejoinArgs {
     /// MiB written per second while it catches up.
     #[arg(long, default_value_t = 5, requires = "store_mib")]
     mib_per_second: u32,
+    /// How much of each value is random; the rest compresses. The run needs about four times this
+    /// share of the store on disk.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u8).range(1..=100))]
+    random_percent: u8,
     /// Seconds for which its disk is frozen, again and again while it catches up; 0 for never. Needs
     /// root and loop devices.
     #[arg(long, default_value_t = 0)]
@@ -192,6 +203,24 @@ struct ArchiveArgs {
     /// Seed of all choices.
     #[arg(long, default_value_t = archive::Config::default().seed)]
     seed: u64,
+}
+
+#[derive(Debug, Args)]
+struct SnapshotArgs {
+    #[command(flatten)]
+    server: Server,
+    /// MiB of values in the store.
+    #[arg(long, default_value_t = 4096)]
+    store_mib: u64,
+    /// Puts per second.
+    #[arg(long, default_value_t = 1000)]
+    puts_per_second: u32,
+    /// Seconds for which puts are measured before the snapshot.
+    #[arg(long, default_value_t = 20)]
+    calm_seconds: u64,
+    /// Where the snapshot is saved. Otherwise on the server's disk.
+    #[arg(long)]
+    dir: Option<PathBuf>,
 }
 
 #[derive(Debug, Args)]
@@ -274,6 +303,8 @@ async fn main() -> anyhow::Result<ExitCode> {
             Run::OldDisk(args) => upkeep(args, Sequence::OldDisk).await,
             Run::RollingRestart(args) => upkeep(args, Sequence::RollingRestart).await,
             Run::Import(args) => upkeep(args, Sequence::Import).await,
+            Run::RoundTrip(args) => upkeep(args, Sequence::RoundTrip).await,
+            Run::Snapshot(args) => snapshot(args).await,
             Run::Chaos(args) => chaos(args).await,
             Run::FrozenLeader(args) => frozen_leader(args).await,
             Run::Archive(args) => archive(args).await,
@@ -309,6 +340,7 @@ async fn rejoin(args: &RejoinArgs) -> anyhow::Result<ExitCode> {
     let config = rejoin::Config {
         writes: args.writes.unwrap_or(usual.writes),
         catchup_entries: args.catchup_entries,
+        random_percent: args.random_percent,
         stall: Duration::from_secs(args.stall_seconds),
         flags: args.server.flags.clone(),
         ..usual
@@ -343,14 +375,14 @@ async fn turnover(args: &TurnoverArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn upkeep(args: &UpkeepArgs, sequence: Sequence) -> anyhow::Result<ExitCode> {
-    let is_import = sequence == Sequence::Import;
-    let program = if args.etcd || is_import { Program::etcd()? } else { args.server.program()? };
+    let from_etcd = matches!(sequence, Sequence::Import | Sequence::RoundTrip);
+    let program = if args.etcd || from_etcd { Program::etcd()? } else { args.server.program()? };
     let config = upkeep::Config {
         sequence,
         runs: args.runs,
         seed: args.seed.unwrap_or_else(|| rand::random_range(1..1_000_000)),
         flags: args.server.flags.clone(),
-        successor: is_import.then(|| args.server.program()).transpose()?,
+        successor: from_etcd.then(|| args.server.program()).transpose()?,
     };
     let title = program.title();
     let runs = upkeep::run(&program, &config, |run| print(&format!("{title}, {run}\n"))).await?;
@@ -372,6 +404,19 @@ async fn archive(args: &ArchiveArgs) -> anyhow::Result<ExitCode> {
     let outcome = archive::run(&args.server.program()?, &config, progress).await?;
     print(&outcome.to_string())?;
     Ok(finish("archive", &outcome.faults, None))
+}
+
+async fn snapshot(args: &SnapshotArgs) -> anyhow::Result<ExitCode> {
+    let config = snapshot::Config {
+        store_mib: args.store_mib,
+        puts_per_second: args.puts_per_second,
+        calm: Duration::from_secs(args.calm_seconds),
+        dir: args.dir.clone(),
+        flags: args.server.flags.clone(),
+    };
+    let outcome = snapshot::run(&args.server.program()?, &config).await?;
+    print(&outcome.to_string())?;
+    Ok(finish("snapshot", &outcome.faults(), None))
 }
 
 async fn list(args: &ListArgs) -> anyhow::Result<ExitCode> {

@@ -16,6 +16,8 @@ const STATUS_MAX: Duration = Duration::from_secs(1);
 const CALL_MAX: Duration = Duration::from_secs(10);
 /// How long a member may take to apply what the others have applied.
 const SETTLE_MAX: Duration = Duration::from_secs(30);
+/// Limit on one hash, which reads the whole store.
+const HASH_MAX: Duration = Duration::from_secs(600);
 const POLL: Duration = Duration::from_millis(20);
 
 /// A client that tries every call once.
@@ -109,7 +111,7 @@ pub(crate) async fn hashes(endpoints: &[String]) -> anyhow::Result<(i64, Vec<u32
 
 /// The hash of one member at a revision, once it has applied that.
 pub(crate) async fn hash(endpoint: &str, revision: i64) -> anyhow::Result<u32> {
-    let client = client(&[endpoint.to_owned()], SETTLE_MAX);
+    let client = client(&[endpoint.to_owned()], HASH_MAX);
     let until = Instant::now() + SETTLE_MAX;
     loop {
         match client.hash_kv(pb::HashKvRequest { revision }).await {

@@ -8,6 +8,7 @@ use crate::frozen_leader::volumes;
 use crate::members::{applied, catch_up, hashes, leader};
 use crate::volume::Volume;
 use anyhow::Context as _;
+use drystone_api::etcdserverpb::MoveLeaderRequest;
 use drystone_cluster::process::{self, Memory};
 use drystone_cluster::{Cluster, Launch, Limits, Member, Program, Stop};
 use stalls::Stalls;
@@ -31,6 +32,8 @@ pub struct Config {
     pub keys: u64,
     /// Bytes of a value.
     pub value_bytes: usize,
+    /// How much of each value is random; the rest compresses.
+    pub random_percent: u8,
     /// Writes per second while it catches up.
     pub writes_per_second: u32,
     /// Write every key once before anything happens, so that the store has its size.
@@ -56,6 +59,7 @@ impl Default for Config {
             clients: 128,
             keys: 50_000,
             value_bytes: 256,
+            random_percent: 100,
             writes_per_second: 300,
             fill: false,
             stall: Duration::ZERO,
@@ -224,7 +228,7 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
         let made = tempfile::Builder::new().prefix("drystone-rejoin-").tempdir()?;
         // Space for the store, the snapshot that is received, and old files of compactions.
         let bytes = 4 * config.store_bytes() + (4 << 30);
-        let (made_disks, places) = volumes(made.path(), bytes)?;
+        let (made_disks, places) = volumes(made.path(), 1, bytes)?;
         (dir, disks) = (Some(made), made_disks);
         Cluster::start_on(program, &launch, places, None).await?
     };
@@ -265,11 +269,18 @@ async fn rejoin(
     disks: &[Volume],
 ) -> anyhow::Result<Outcome> {
     let endpoints = cluster.endpoints();
-    let leader = leader(&endpoints).await.context("no leader")?.member;
-    let down = (leader + 1) % endpoints.len();
+    let disk = disks.first();
+    let is_on_disk =
+        |member: &Member| disk.is_some_and(|it| member.data_dir().starts_with(it.root()));
+    let down = cluster.members().iter().position(is_on_disk).unwrap_or(0);
+    if leader(&endpoints).await.context("no leader")?.member == down {
+        let target_id = cluster.members()[(down + 1) % endpoints.len()].id();
+        cluster.members()[down].client().move_leader(MoveLeaderRequest { target_id }).await?;
+    }
     let others: Vec<String> =
         endpoints.iter().filter(|other| **other != endpoints[down]).cloned().collect();
-    let writer = BulkWriter::new(&others, config.keys, config.value_bytes);
+    let writer = BulkWriter::new(&others, config.keys, config.value_bytes)
+        .with_random_percent(config.random_percent);
     let usual = usual(config, &writer, &cluster.members()[down]).await?;
     let filled = writer.begun();
     cluster.member_mut(down).stop(Stop::Kill).await?;
@@ -279,6 +290,7 @@ async fn rejoin(
     writer.within(config.away_max, filled + config.writes, config.clients).await?;
     let took_away = begun.elapsed();
 
+    let leader = leader(&endpoints).await.context("no leader")?.member;
     let sender_pid = cluster.members()[leader].pid().context("the leader has no process")?;
     let before = process::memory(sender_pid);
     process::reset_peak(sender_pid).context("cannot reset the peak of the leader's memory")?;
@@ -288,8 +300,6 @@ async fn rejoin(
     let acks = writer.acks.load(Ordering::Relaxed);
     let begun = Instant::now();
     cluster.member_mut(down).spawn()?;
-    let data_dir = cluster.members()[down].data_dir();
-    let disk = disks.iter().find(|disk| data_dir.starts_with(disk.root()));
     let stalls = disk.map(|disk| Stalls::begin(disk, config.stall)).transpose()?;
     catch_up(cluster, down, goal, config.return_max).await?;
     let returned = begun.elapsed();

@@ -13,17 +13,16 @@ mod attacker;
 mod busy_thread;
 mod floods;
 mod frames;
-mod normal_client;
 mod server;
 mod slow_clients;
 mod slow_readers;
 mod table;
 
+use crate::normal_client::{Latencies, NormalClient};
 use attack::{PLANS, Plan};
 use attacker::{Attacker, Seen};
 use busy_thread::BusyThread;
 use drystone_cluster::{Program, process};
-use normal_client::{Latencies, NormalClient};
 use server::Server;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

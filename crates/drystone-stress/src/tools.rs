@@ -1,4 +1,4 @@
-//! The system's programs that create namespaces, file systems and faults.
+//! Runs other programs, such as those that create namespaces, file systems and faults.
 
 use anyhow::{Context as _, bail, ensure};
 use std::io::Write as _;
@@ -90,4 +90,14 @@ pub(crate) fn output(args: &[&str], text: &str) -> anyhow::Result<Output> {
 /// A path as an argument of a command.
 pub(crate) fn path_arg(path: &Path) -> anyhow::Result<&str> {
     path.to_str().with_context(|| format!("{} is not UTF-8", path.display()))
+}
+
+/// Runs a command to its end without blocking; what it printed. Its errors are joined into one line.
+pub(crate) async fn finish(command: &mut tokio::process::Command) -> anyhow::Result<String> {
+    let shown = format!("{:?}", command.as_std());
+    let output = command.kill_on_drop(true).output().await;
+    let output = output.with_context(|| format!("cannot start {shown}"))?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{shown} fails: {}", errors.trim().replace('\n', "; "));
+    Ok(String::from_utf8(output.stdout)?)
 }

@@ -7,6 +7,7 @@ mod grow;
 mod import;
 mod old_disk;
 mod rolling_restart;
+mod round_trip;
 
 use crate::members::{hashes, retrying_client};
 use anyhow::{Context as _, ensure};
@@ -41,6 +42,9 @@ pub enum Sequence {
     /// its converted data. Wrong: a data directory is not converted, an acknowledged write is lost, or
     /// the hash is not etcd's.
     Import,
+    /// A snapshot of etcd is restored into Drystone, and one of that into etcd, with random load on
+    /// each. Wrong: hashes, pairs, history, leases, users or roles differ, or a watch misses an event.
+    RoundTrip,
 }
 
 /// How often, and from which seed on.
@@ -54,7 +58,7 @@ pub struct Config {
     pub seed: u64,
     /// More flags for every member.
     pub flags: Vec<String>,
-    /// The program that goes on with the data, for [`Sequence::Import`].
+    /// The program that goes on with the data, for [`Sequence::Import`] and [`Sequence::RoundTrip`].
     pub successor: Option<Program>,
 }
 
@@ -122,7 +126,7 @@ async fn once(
 ) -> (Result<String, String>, Option<PathBuf>) {
     let launch = Launch {
         members: match config.sequence {
-            Sequence::Grow => 1,
+            Sequence::Grow | Sequence::RoundTrip => 1,
             Sequence::Import if seed.is_multiple_of(2) => 1,
             Sequence::Import | Sequence::OldDisk | Sequence::RollingRestart => 3,
         },
@@ -135,14 +139,13 @@ async fn once(
         Err(error) => return (Err(error.to_string()), None),
     };
     let random = SmallRng::seed_from_u64(seed);
+    let successor = config.successor.as_ref().unwrap_or(program);
     let done = match config.sequence {
         Sequence::Grow => grow::run(&mut cluster, program, &launch, random).await,
         Sequence::OldDisk => old_disk::run(&mut cluster, random).await,
         Sequence::RollingRestart => rolling_restart::run(&mut cluster, random).await,
-        Sequence::Import => {
-            let successor = config.successor.as_ref().unwrap_or(program);
-            import::run(&mut cluster, successor, random).await
-        }
+        Sequence::Import => import::run(&mut cluster, successor, random).await,
+        Sequence::RoundTrip => round_trip::run(&mut cluster, program, successor, random).await,
     };
     match done {
         Ok(seen) => (Ok(seen), None),

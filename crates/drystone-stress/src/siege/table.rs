@@ -3,8 +3,8 @@
 use super::Config;
 use super::attack::Plan;
 use super::attacker::Seen;
-use super::normal_client::Latencies;
 use super::server::Counts;
+use crate::normal_client::Latencies;
 use std::fmt;
 use std::time::Duration;
 

@@ -70,16 +70,9 @@ pub(super) async fn run(
 }
 
 async fn import(drystone: &Program, from: &Path, to: &Path) -> anyhow::Result<()> {
-    let output = Command::new(drystone.path())
-        .args(["utl", "import", "--from-data-dir"])
-        .arg(from)
-        .arg("--data-dir")
-        .arg(to)
-        .output()
-        .await?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "the import fails: {}", errors.trim().replace('\n', "; "));
-    Ok(())
+    let mut command = Command::new(drystone.path());
+    command.args(["utl", "import", "--from-data-dir"]).arg(from).arg("--data-dir").arg(to);
+    crate::tools::finish(&mut command).await.map(drop)
 }
 
 /// Changes keys until it is cancelled.

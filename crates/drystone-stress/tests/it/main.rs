@@ -1,5 +1,6 @@
 //! Stress runs in small; the full ones are subcommands of `cargo xtask cluster`.
 
+mod backups;
 mod rotation;
 mod siege;
 mod small;

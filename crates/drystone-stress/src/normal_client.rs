@@ -16,32 +16,32 @@ const VALUE_BYTES: usize = 256;
 
 /// Latencies of the requests in a period, and errors of those that failed.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Latencies {
+pub(crate) struct Latencies {
     times: Vec<Duration>,
-    pub(super) failed: Vec<String>,
+    pub(crate) failed: Vec<String>,
 }
 
 impl Latencies {
     /// A percentile of the latencies. Failed requests count as never answered.
-    pub(super) fn percentile(&mut self, percent: usize) -> Option<Duration> {
+    pub(crate) fn percentile(&mut self, percent: usize) -> Option<Duration> {
         self.times.sort_unstable();
         let all = self.times.len() + self.failed.len();
         let at = (all * percent).div_ceil(100).max(1) - 1;
         self.times.get(at).copied()
     }
 
-    pub(super) fn add(&mut self, other: &Latencies) {
+    pub(crate) fn add(&mut self, other: &Latencies) {
         self.times.extend(&other.times);
         self.failed.extend(other.failed.iter().cloned());
     }
 
-    pub(super) fn count(&self) -> usize {
+    pub(crate) fn count(&self) -> usize {
         self.times.len() + self.failed.len()
     }
 }
 
 /// A running client. It stops when this is dropped.
-pub(super) struct NormalClient {
+pub(crate) struct NormalClient {
     pacer: JoinHandle<()>,
     seen: Arc<Mutex<Latencies>>,
 }
@@ -51,22 +51,35 @@ impl NormalClient {
     ///
     /// # Errors
     /// The server does not answer the first request.
-    pub(super) async fn begin(client: Client, rate: u32) -> anyhow::Result<NormalClient> {
+    pub(crate) async fn begin(client: Client, rate: u32) -> anyhow::Result<NormalClient> {
+        NormalClient::start(client, rate, 0..).await
+    }
+
+    /// The same without gets.
+    pub(crate) async fn begin_puts(client: Client, rate: u32) -> anyhow::Result<NormalClient> {
+        NormalClient::start(client, rate, (0..).step_by(2)).await
+    }
+
+    async fn start(
+        client: Client,
+        rate: u32,
+        numbers: impl Iterator<Item = u64> + Send + 'static,
+    ) -> anyhow::Result<NormalClient> {
         ask(&client, 0).await.context("the server does not serve")?;
         let seen = Arc::new(Mutex::new(Latencies::default()));
-        let pacer = tokio::spawn(pace(client, rate, seen.clone()));
+        let pacer = tokio::spawn(pace(client, rate, numbers, seen.clone()));
         Ok(NormalClient { pacer, seen })
     }
 
     /// The latencies of a period that begins now.
-    pub(super) async fn watch(&self, time: Duration) -> Latencies {
+    pub(crate) async fn watch(&self, time: Duration) -> Latencies {
         drop(self.take());
         tokio::time::sleep(time).await;
         self.take()
     }
 
     /// The latencies since the last call of this.
-    pub(super) fn take(&self) -> Latencies {
+    pub(crate) fn take(&self) -> Latencies {
         std::mem::take(&mut *self.seen.lock())
     }
 }
@@ -77,11 +90,16 @@ impl Drop for NormalClient {
     }
 }
 
-async fn pace(client: Client, rate: u32, seen: Arc<Mutex<Latencies>>) {
+async fn pace(
+    client: Client,
+    rate: u32,
+    numbers: impl Iterator<Item = u64>,
+    seen: Arc<Mutex<Latencies>>,
+) {
     let mut ticks = interval(Duration::from_secs(1) / rate.max(1));
     // A late tick must not lower the rate.
     ticks.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    for n in 0.. {
+    for n in numbers {
         ticks.tick().await;
         let begun = Instant::now();
         let (client, seen) = (client.clone(), seen.clone());
@@ -98,7 +116,7 @@ async fn pace(client: Client, rate: u32, seen: Arc<Mutex<Latencies>>) {
     }
 }
 
-/// A put, or a get of an older key.
+/// A put if `n` is even, otherwise a get of an older key.
 async fn ask(client: &Client, n: u64) -> anyhow::Result<()> {
     let key = format!("honest/{}", n / 2 % KEYS).into();
     if n.is_multiple_of(2) {
