@@ -86,7 +86,7 @@ async fn a_native_snapshot_is_read_restored_and_converted() {
     }
 }
 
-/// A pipe that is full: a process that writes to it stands still.
+/// A pipe that is full: a process that writes to it blocks.
 fn full_pipe() -> (PipeReader, PipeWriter) {
     let (reader, mut writer) = std::io::pipe().unwrap();
     rustix::io::ioctl_fionbio(&writer, true).unwrap();
@@ -167,7 +167,7 @@ async fn a_snapshot_is_not_held_in_memory() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn defrag_waits_for_a_running_server_as_long_as_it_is_told() {
+async fn defrag_waits_for_a_running_server_until_its_timeout() {
     let _turn = alone().await;
     let mut cluster = start(&[]).await;
     let data_dir = cluster.members()[0].data_dir().to_owned();

@@ -1,6 +1,6 @@
 //! One watch of the cluster, on a stream of its own.
 
-use super::audience::Dated;
+use super::broadcast::Dated;
 use crate::grpc::identity::Identity;
 use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::Upstream;

@@ -1,9 +1,9 @@
 //! A watch of the cluster that several watchers share.
 
-use super::audience::Audience;
+use super::broadcast::Broadcast;
 use super::feed::{Encoded, Feed, Subject, is_progress, is_transient, revision};
 use super::queue::{Queue, Room};
-use super::seat::{Options, Seat};
+use super::subscriber::{Options, Subscriber};
 use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::Upstream;
 use drystone_api::etcdserverpb::{ResponseHeader, WatchResponse};
@@ -37,7 +37,7 @@ struct Shared {
 
 #[derive(Debug)]
 struct State {
-    audience: Audience<Seat>,
+    broadcast: Broadcast<Subscriber>,
     /// Why the watch has ended, if it has.
     ended: Option<Status>,
 }
@@ -47,7 +47,7 @@ struct State {
 pub(crate) struct Membership {
     group: Arc<Group>,
     pub(crate) id: u64,
-    dismissed: oneshot::Receiver<i64>,
+    detached: oneshot::Receiver<i64>,
 }
 
 impl Shared {
@@ -65,7 +65,7 @@ impl Group {
         upstream: Arc<Upstream>,
         namespace: Namespace,
     ) -> Arc<Self> {
-        let state = Mutex::new(State { audience: Audience::new(last), ended: None });
+        let state = Mutex::new(State { broadcast: Broadcast::new(last), ended: None });
         let progress = watch::Sender::new((0, None));
         let shared = Arc::new(Shared { state, progress, ask: Notify::new() });
         let run = Run { shared: shared.clone(), subject, upstream, namespace };
@@ -80,7 +80,7 @@ impl Group {
 
     /// Whether a watcher is still in the group.
     pub(crate) fn contains(&self, id: u64) -> bool {
-        self.shared.state().audience.contains(id)
+        self.shared.state().broadcast.contains(id)
     }
 
     /// Why the watch ended, for the clients.
@@ -110,7 +110,7 @@ impl Group {
     ) -> Option<Membership> {
         let mut state = self.shared.state();
         let header = created.header.get_or_insert_default();
-        header.revision = header.revision.max(state.audience.last());
+        header.revision = header.revision.max(state.broadcast.last());
         let at = header.revision;
         if state.ended.is_some() {
             return None;
@@ -130,10 +130,11 @@ impl Group {
         if state.ended.is_some() {
             return None;
         }
-        let (sender, dismissed) = oneshot::channel();
-        let seat = Seat { options, queue: queue.clone(), header: None, dismissed: sender };
-        let id = state.audience.join(at, seat).ok()?;
-        Some(Membership { group: self.clone(), id, dismissed })
+        let (sender, detached) = oneshot::channel();
+        let subscriber =
+            Subscriber { options, queue: queue.clone(), header: None, detached: sender };
+        let id = state.broadcast.join(at, subscriber).ok()?;
+        Some(Membership { group: self.clone(), id, detached })
     }
 
     /// Asks the server how far it is. The answer comes after all events that it covers have been
@@ -144,9 +145,9 @@ impl Group {
         while self.is_live() {
             self.shared.ask.notify_one();
             // A server that has events to send forgets the question.
-            let told = tokio::time::timeout(ASK_AGAIN, progress.wait_for(|(n, _)| *n > before));
-            if let Ok(told) = told.await {
-                return told.ok().and_then(|told| told.1);
+            let answer = tokio::time::timeout(ASK_AGAIN, progress.wait_for(|(n, _)| *n > before));
+            if let Ok(answer) = answer.await {
+                return answer.ok().and_then(|answer| answer.1);
             }
         }
         None
@@ -166,14 +167,14 @@ impl Membership {
 
     /// Waits until the watcher has to leave the group. It then has every event up to the returned
     /// revision.
-    pub(crate) async fn dismissed(&mut self) -> Option<i64> {
-        (&mut self.dismissed).await.ok()
+    pub(crate) async fn detached(&mut self) -> Option<i64> {
+        (&mut self.detached).await.ok()
     }
 }
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        self.group.shared.state().audience.leave(self.id);
+        self.group.shared.state().broadcast.leave(self.id);
     }
 }
 
@@ -201,7 +202,7 @@ impl Run {
                 }
             }
             tokio::time::sleep(pause).await;
-            let next = self.shared.state().audience.last() + 1;
+            let next = self.shared.state().broadcast.last() + 1;
             match Feed::open(&self.upstream, &self.subject, next).await {
                 Ok((answer, _)) if answer.canceled => break canceled(),
                 Ok((_, opened)) => {
@@ -214,7 +215,7 @@ impl Run {
         };
         let mut state = self.shared.state();
         state.ended = Some(status);
-        state.audience.dissolve();
+        state.broadcast.detach_all();
         drop(state);
         self.shared.progress.send_modify(|(count, _)| *count += 1);
     }
@@ -241,7 +242,7 @@ impl Run {
         let header = response.header;
         if is_progress(&response) {
             if response.watch_id >= 0 {
-                self.tell_progress(&response);
+                self.notify_progress(&response);
             }
             self.shared.progress.send_modify(|(count, last)| {
                 *count += 1;
@@ -252,22 +253,23 @@ impl Run {
         let encode = |event| Encoded::new(event, &self.namespace);
         let events: Vec<Encoded> = response.events.into_iter().map(encode).collect();
         let mut state = self.shared.state();
-        for (_, seat) in state.audience.members() {
-            seat.header = header;
+        for (_, subscriber) in state.broadcast.members() {
+            subscriber.header = header;
         }
-        state.audience.deliver(&events);
+        state.broadcast.deliver(&events);
     }
 
     /// Passes on what the server says from time to time, to the watchers that want it.
-    fn tell_progress(&self, response: &WatchResponse) {
+    fn notify_progress(&self, response: &WatchResponse) {
         let mut state = self.shared.state();
-        for (at, seat) in state.audience.members() {
-            if seat.options.progress_notify && at <= revision(response) {
-                let watch_id = seat.options.watch_id;
+        for (at, subscriber) in state.broadcast.members() {
+            if subscriber.options.progress_notify && at <= revision(response) {
+                let watch_id = subscriber.options.watch_id;
                 let header = response.header;
-                let told = raw::WatchResponse { header, watch_id, ..raw::WatchResponse::default() };
+                let answer =
+                    raw::WatchResponse { header, watch_id, ..raw::WatchResponse::default() };
                 // Without room the client has events to read first.
-                let _ = seat.queue.try_send(vec![told]);
+                let _ = subscriber.queue.try_send(vec![answer]);
             }
         }
     }

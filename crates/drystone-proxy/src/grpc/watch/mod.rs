@@ -4,14 +4,14 @@
 //! its own, until it has every event that the shared one has delivered. A watcher whose client is
 //! slow leaves the shared watch and catches up in the same way.
 
-mod audience;
+mod broadcast;
 mod feed;
 mod group;
 mod progress;
 mod queue;
-mod seat;
 mod slots;
 mod stream;
+mod subscriber;
 mod watcher;
 
 use super::namespace::Namespace;

@@ -4,7 +4,7 @@ use super::Shared;
 use super::feed::Subject;
 use super::progress::progress;
 use super::queue::Queue;
-use super::seat::Options;
+use super::subscriber::Options;
 use super::watcher::{Place, Watcher};
 use crate::grpc::identity::Identity;
 use bytes::Bytes;

@@ -3,9 +3,9 @@
 use super::feed::{Encoded, Feed, is_progress, is_transient, plain, revision};
 use super::group::{Group, Membership};
 use super::queue::Queue;
-use super::seat::Options;
 use super::slots::SlotUse;
-use super::{Shared, audience::Dated as _};
+use super::subscriber::Options;
+use super::{Shared, broadcast::Dated as _};
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::{RangeRequest, ResponseHeader};
 use drystone_api::raw;
@@ -178,7 +178,7 @@ impl Watcher {
                 Next::Share(mut membership) => {
                     let group = membership.group().clone();
                     self.set(Place::Group(group.clone(), membership.id));
-                    let at = membership.dismissed().await;
+                    let at = membership.detached().await;
                     self.set(Place::Own);
                     if let Some(status) = group.ended() {
                         return self.queue.end(status);

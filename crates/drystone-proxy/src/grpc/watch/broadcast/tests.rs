@@ -1,4 +1,4 @@
-//! Compares the audience with a simple model: each watcher receives the history from its start on.
+//! Compares the broadcast with a simple model: each watcher receives the history from its start on.
 
 use super::*;
 use proptest::prelude::*;
@@ -19,13 +19,13 @@ impl Dated for Entry {
 struct Client {
     received: Vec<Entry>,
     room: usize,
-    /// Set while it does not belong to the audience: it has everything up to here.
+    /// Set while it does not belong to the broadcast: it has everything up to here.
     alone_at: Option<i64>,
 }
 
-struct Seat(Rc<RefCell<Client>>);
+struct Subscriber(Rc<RefCell<Client>>);
 
-impl Member<Entry> for Seat {
+impl Member<Entry> for Subscriber {
     fn offer(&mut self, events: &[Entry]) -> bool {
         let mut client = self.0.borrow_mut();
         if client.room < events.len() {
@@ -36,7 +36,7 @@ impl Member<Entry> for Seat {
         true
     }
 
-    fn dismiss(self, at: i64) {
+    fn detach(self, at: i64) {
         self.0.borrow_mut().alone_at = Some(at);
     }
 }
@@ -69,7 +69,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 struct World {
     history: Vec<Entry>,
     now: i64,
-    audience: Audience<Seat>,
+    broadcast: Broadcast<Subscriber>,
     clients: Vec<(i64, Rc<RefCell<Client>>)>,
 }
 
@@ -87,7 +87,7 @@ impl World {
             at = next;
         }
         client.borrow_mut().alone_at = Some(at);
-        if self.audience.join(at, Seat(client.clone())).is_ok() {
+        if self.broadcast.join(at, Subscriber(client.clone())).is_ok() {
             client.borrow_mut().alone_at = None;
         }
     }
@@ -99,8 +99,8 @@ impl World {
                 self.history.extend((0..events).map(|n| (self.now, n)));
             }
             Step::Deliver => {
-                let events = self.after(self.audience.last());
-                self.audience.deliver(&events);
+                let events = self.after(self.broadcast.last());
+                self.broadcast.deliver(&events);
             }
             Step::Start(back, room) => {
                 let at = (self.now - back).max(0);
@@ -120,8 +120,8 @@ impl World {
 proptest! {
     #[test]
     fn every_watcher_receives_the_history_from_its_start(steps in steps()) {
-        let audience = Audience::new(0);
-        let mut world = World { history: Vec::new(), now: 0, audience, clients: Vec::new() };
+        let broadcast = Broadcast::new(0);
+        let mut world = World { history: Vec::new(), now: 0, broadcast, clients: Vec::new() };
         for step in &steps {
             world.step(step);
             for (start, client) in &world.clients {

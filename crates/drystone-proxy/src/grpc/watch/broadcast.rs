@@ -14,21 +14,21 @@ pub(crate) trait Dated {
 pub(crate) trait Member<E> {
     /// Takes all events, or none if there is no room.
     fn offer(&mut self, events: &[E]) -> bool;
-    /// Is called when the watcher no longer belongs to the audience. It has every event up to `at`.
-    fn dismiss(self, at: i64);
+    /// Is called when the watcher no longer belongs to the broadcast. It has every event up to `at`.
+    fn detach(self, at: i64);
 }
 
 /// The watchers of one shared watch.
 #[derive(Debug)]
-pub(crate) struct Audience<M> {
+pub(crate) struct Broadcast<M> {
     /// The revision of the last delivered event, or the revision after which the watch started.
     last: i64,
     members: BTreeMap<u64, (i64, M)>,
     next: u64,
 }
 
-impl<M> Audience<M> {
-    /// The audience of a watch that delivers every event after revision `last`.
+impl<M> Broadcast<M> {
+    /// The broadcast of a watch that delivers every event after revision `last`.
     pub(crate) fn new(last: i64) -> Self {
         Self { last, members: BTreeMap::new(), next: 0 }
     }
@@ -61,7 +61,7 @@ impl<M> Audience<M> {
         self.members.values_mut().map(|(at, member)| (*at, member))
     }
 
-    /// Delivers events, ordered by revision. Watchers without room for them are dismissed.
+    /// Delivers events, ordered by revision. Watchers without room for them are detached.
     pub(crate) fn deliver<E: Dated>(&mut self, events: &[E])
     where
         M: Member<E>,
@@ -82,18 +82,18 @@ impl<M> Audience<M> {
         self.last = self.last.max(last);
         for id in full {
             if let Some((at, member)) = self.members.remove(&id) {
-                member.dismiss(at);
+                member.detach(at);
             }
         }
     }
 
-    /// Dismisses all watchers.
-    pub(crate) fn dissolve<E>(&mut self)
+    /// Detaches all watchers.
+    pub(crate) fn detach_all<E>(&mut self)
     where
         M: Member<E>,
     {
         for (at, member) in std::mem::take(&mut self.members).into_values() {
-            member.dismiss(at);
+            member.detach(at);
         }
     }
 }

@@ -1,6 +1,6 @@
 //! What one watcher wants, and its place in the client's queue.
 
-use super::audience::Member;
+use super::broadcast::Member;
 use super::feed::Encoded;
 use super::queue::Queue;
 use drystone_api::etcdserverpb::ResponseHeader;
@@ -74,26 +74,26 @@ impl Options {
     }
 }
 
-/// A watcher in the audience of a shared watch.
+/// A watcher in the broadcast of a shared watch.
 #[derive(Debug)]
-pub(crate) struct Seat {
+pub(crate) struct Subscriber {
     pub(crate) options: Options,
     pub(crate) queue: Queue,
     /// The header of the response that is delivered now.
     pub(crate) header: Option<ResponseHeader>,
     /// Gets the revision up to which it has all events when it has to leave.
-    pub(crate) dismissed: oneshot::Sender<i64>,
+    pub(crate) detached: oneshot::Sender<i64>,
 }
 
-impl Member<Encoded> for Seat {
+impl Member<Encoded> for Subscriber {
     fn offer(&mut self, events: &[Encoded]) -> bool {
         let responses = self.options.responses(self.header, events);
         responses.is_empty() || self.queue.try_send(responses).is_ok()
     }
 
-    fn dismiss(self, at: i64) {
+    fn detach(self, at: i64) {
         // Fails when the watcher was cancelled.
-        let _ = self.dismissed.send(at);
+        let _ = self.detached.send(at);
     }
 }
 
