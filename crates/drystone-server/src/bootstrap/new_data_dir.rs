@@ -113,9 +113,9 @@ fn lock(data_dir: &Path) -> anyhow::Result<File> {
         .with_context(|| format!("cannot create {shown}"))?;
     let dir = File::open(data_dir).with_context(|| format!("cannot open {shown}"))?;
     match dir.try_lock() {
-        Ok(()) => Ok(dir),
+        // Some file systems, such as NFS, cannot lock a directory.
+        Ok(()) | Err(TryLockError::Error(_)) => Ok(dir),
         Err(TryLockError::WouldBlock) => bail!("another restore or import is writing {shown}"),
-        Err(TryLockError::Error(error)) => Err(error).context(format!("cannot lock {shown}")),
     }
 }
 
