@@ -80,6 +80,8 @@ fn structure(page: &str) -> BTreeSet<String> {
             [first, ..] if first.starts_with("| `") && cells.len() == 3 => {
                 Some((*first).to_owned())
             }
+            // These counts come from etcd's tools, which this test does not run.
+            [_, second, ..] if second.starts_with("the cases have all ") => None,
             // How many there are of a verdict.
             [_, second, ..] if second.parse::<usize>().is_ok() => None,
             [first, second, ..] if line.starts_with("| ") => Some(format!("{first} {second}")),
