@@ -6,7 +6,7 @@
 
 use crate::member::{self, Member, Place};
 use crate::{Program, free_ports};
-use drystone_api::etcdserverpb::{MemberListRequest, RangeRequest};
+use drystone_api::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest};
 use drystone_client::{Client, Config};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -151,7 +151,22 @@ impl Cluster {
     async fn start_once(program: &Program, launch: &Launch) -> Result<Cluster, HarnessError> {
         let mut cluster = Cluster::spawn(program, launch)?;
         cluster.ready().await?;
+        cluster.wait_for_storage_version().await;
         Ok(cluster)
+    }
+
+    /// A new etcd 3.6 or 3.7 may report the storage version 3.5.0 for its first seconds, which
+    /// comparisons would take for a difference.
+    async fn wait_for_storage_version(&self) {
+        let until = Instant::now() + self.limits.start;
+        for client in self.members.iter().map(Member::direct_client) {
+            while Instant::now() < until
+                && let Ok(status) = client.status(StatusRequest {}).await
+                && status.storage_version == "3.5.0"
+            {
+                tokio::time::sleep(member::POLL).await;
+            }
+        }
     }
 
     /// Starts the processes of a new cluster, and does not wait for an answer.
