@@ -240,18 +240,20 @@ impl OpenSegment {
         u32::try_from(len).map_err(|_| self.corrupt(u32::MAX, "the segment is longer than 4 GiB"))
     }
 
-    /// Reads the record that ended the log once more. Everything from there on is about to be
-    /// truncated, and that must not depend on one read.
+    /// Reads the end of the log once more. Everything after it is about to be truncated, and that
+    /// must not depend on one read. This includes the last accepted records: a stale sector can show
+    /// a valid record that was replaced, which the next one then does not follow.
     fn confirm_end(&self, cursor: &mut Cursor<'_>) -> Result<(), Error> {
-        let seen = cursor.rejected().map_err(Error::io("read", &self.path))?;
+        let mut seen = cursor.unproven();
+        seen.extend_from_slice(&cursor.rejected().map_err(Error::io("read", &self.path))?);
         let mut again = vec![0; seen.len()];
         self.file.drop_cached();
-        let offset = u64::from(cursor.at);
+        let offset = u64::from(cursor.claimed);
         let read = self.file.read_at(offset, &mut again).map_err(Error::io("read", &self.path))?;
         if again[..read] == *seen {
             return Ok(());
         }
-        Err(Error::Unsteady { file: self.path.clone(), offset })
+        Err(Error::Unsteady { file: self.path.clone(), offset: u64::from(cursor.at) })
     }
 
     /// The error for an invalid record at `offset`; `known` explains why there must have been one.

@@ -211,3 +211,28 @@ fn an_old_image_of_the_disk_opens_as_the_log_was() {
     world.reopen().unwrap();
     assert!(!world.disk.list(Path::new(DIR)).unwrap().is_empty());
 }
+
+/// A torn record and the one that replaced it may end with the same bytes. A stale sector then
+/// completes the torn one, and the records after it seem not to belong to the log.
+#[test]
+fn a_bad_read_that_yields_a_valid_record_loses_nothing() {
+    // Every position of the torn record in its sector.
+    for bytes in (0..512).step_by(8) {
+        for seed in 0..24 {
+            let mut world = World::new(seed, small(3000));
+            world.append(1, 0, bytes, false).unwrap();
+            world.sync().unwrap();
+            world.wal().attest().unwrap();
+            world.crash(CrashMode::Scatter);
+            world.reopen().unwrap();
+            world.append(1, 0, 4, false).unwrap();
+            world.sync().unwrap();
+            world.crash(CrashMode::Keep);
+            for n in 1..=reads_of_an_opening(&world) {
+                let disk = world.disk.fork(seed);
+                disk.misread_nth(Misread::Stale, n);
+                assert_whole(&world, &disk, &format!("{bytes} bytes, seed {seed}, read {n}"));
+            }
+        }
+    }
+}
