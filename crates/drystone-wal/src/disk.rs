@@ -89,6 +89,12 @@ pub trait DiskFile: fmt::Debug + Send {
     /// Those of the operating system.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
 
+    /// An offset from which on the file was never written, and so reads as zeros. `None` if the
+    /// system cannot tell.
+    fn unwritten_from(&self) -> Option<u64> {
+        None
+    }
+
     /// Requests that the next reads come from the device and not from the page cache, except for
     /// data that is not written back yet. A hint, which a system may ignore; the content is the
     /// same.

@@ -202,6 +202,9 @@ impl<'a> Cursor<'a> {
         let mut found = TailKind::Nothing;
         let mut buffer = vec![0; SCAN_BYTES.min((self.len - self.at) as usize)];
         let mut from = self.at;
+        // Most of a new segment was never written, and reading it would be most of a restart's work.
+        let unwritten = self.file.unwritten_from().and_then(|offset| u32::try_from(offset).ok());
+        let end = unwritten.unwrap_or(self.len).min(self.len);
         loop {
             let read = self.file.read_at(u64::from(from), &mut buffer)?;
             if read < RECORD_HEADER {
@@ -227,7 +230,7 @@ impl<'a> Cursor<'a> {
             // Headers that the end of the buffer cut off are searched again.
             let looked_at = (read - RECORD_HEADER) / RECORD_ALIGN as usize + 1;
             let step = u32::try_from(looked_at).expect("the buffer is small") * RECORD_ALIGN;
-            match from.checked_add(step).filter(|next| *next < self.len) {
+            match from.checked_add(step).filter(|next| *next < end) {
                 Some(next) => from = next,
                 None => return Ok(found),
             }

@@ -130,6 +130,14 @@ impl DiskFile for FsFile {
         Ok(done)
     }
 
+    #[cfg(target_os = "linux")]
+    fn unwritten_from(&self) -> Option<u64> {
+        use rustix::fs::{SeekFrom, seek};
+        let hole = seek(&self.file, SeekFrom::Hole(0)).ok()?;
+        // This error means that no data follows.
+        (seek(&self.file, SeekFrom::Data(hole)) == Err(rustix::io::Errno::NXIO)).then_some(hole)
+    }
+
     fn drop_cached(&self) {
         // It is only a hint, so an error does not matter.
         #[cfg(target_os = "linux")]

@@ -292,3 +292,18 @@ fn an_old_image_of_a_disk_is_as_the_disk_was() {
     let bytes = old.contents(Path::new("/d/f")).unwrap();
     assert_eq!((bytes[0], bytes[512]), (2, 1), "with what was on its way then");
 }
+
+#[test]
+fn no_written_byte_lies_in_the_unwritten_part() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut file = FsDisk.create(&dir.path().join("file")).unwrap();
+    file.lay_out(8 << 20).unwrap();
+    // With and without a gap before it, synced and not.
+    for offset in [0, 4096, 4 << 20] {
+        file.write_at(offset, b"x").unwrap();
+        assert!(file.unwritten_from().is_none_or(|from| from > offset));
+        file.sync_data().unwrap();
+        file.drop_cached();
+        assert!(file.unwritten_from().is_none_or(|from| from > offset));
+    }
+}

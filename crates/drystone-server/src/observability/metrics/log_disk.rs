@@ -115,6 +115,10 @@ impl DiskFile for LogFile {
         self.file.read_at(offset, buffer)
     }
 
+    fn unwritten_from(&self) -> Option<u64> {
+        self.file.unwritten_from()
+    }
+
     fn drop_cached(&self) {
         self.file.drop_cached();
     }
