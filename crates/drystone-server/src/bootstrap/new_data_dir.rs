@@ -33,8 +33,11 @@ impl NewDataDir {
         source: Option<&str>,
     ) -> anyhow::Result<Self> {
         let layout = Layout::new(data_dir, wal_dir);
-        let lock = lock(data_dir)?;
+        // Locking creates the data directory, which may be the log's directory too.
         check_unused(data_dir, wal_dir)?;
+        let lock = lock(data_dir)?;
+        // Another process may have finished it meanwhile.
+        check_unused(data_dir, None)?;
         let is_resumed = source.is_some() && layout.unfinished()?.as_deref() == source;
         if is_resumed {
             // The log is short, and is always written anew.
@@ -167,6 +170,13 @@ mod tests {
             let dir = NewDataDir::begin(folder.path(), None, second).unwrap();
             assert_eq!((dir.is_resumed(), file.exists()), (is_continued, is_continued));
         }
+    }
+
+    #[test]
+    fn the_log_may_be_in_the_new_data_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().join("new");
+        NewDataDir::begin(&dir, Some(&dir), None).unwrap().finish().unwrap();
     }
 
     #[test]
