@@ -84,14 +84,15 @@ pub(super) fn replay(
     let logs: Vec<_> = plan.logs.iter().filter(|log| log.name.last >= applied).collect();
     let read =
         |name| opened.runtime.block_on(opened.archive.log(opened.cluster, plan.timeline, name));
-    let first = logs.first().map(|log| read(log.name)).transpose()?;
-    let settings = first.map(|batch| batch.settings).unwrap_or_default();
+    let mut first = logs.first().map(|log| read(log.name)).transpose()?;
+    let settings = first.as_ref().map(|batch| batch.settings).unwrap_or_default();
     let load = || Replay::with_settings(store.clone(), target, settings);
     let mut replay = reading("loading the keys", store.size().allocated_bytes, load)?;
 
     let applying = progress("applying entries", logs.iter().map(|log| log.bytes).sum())?;
     for log in logs {
-        replay.apply(&log.name.to_string(), &read(log.name)?)?;
+        let batch = first.take().map_or_else(|| read(log.name), Ok)?;
+        replay.apply(&log.name.to_string(), &batch)?;
         applying.inc(log.bytes);
         if replay.is_done() {
             break;
