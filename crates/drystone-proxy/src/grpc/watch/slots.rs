@@ -48,8 +48,10 @@ impl SlotUse {
         group.clone().filter(|group| group.is_live())
     }
 
-    pub(crate) fn set_group(&self, group: Arc<Group>) {
-        *self.slot.group.lock().unwrap_or_else(PoisonError::into_inner) = Some(group);
+    /// Locks the place of the shared watch, if there is none. So only one watcher starts it.
+    pub(crate) fn vacancy(&self) -> Option<MutexGuard<'_, Option<Arc<Group>>>> {
+        let group = self.slot.group.lock().unwrap_or_else(PoisonError::into_inner);
+        group.as_ref().is_none_or(|group| !group.is_live()).then_some(group)
     }
 
     pub(crate) fn opening(&self) -> &tokio::sync::Mutex<()> {

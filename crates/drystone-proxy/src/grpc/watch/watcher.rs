@@ -151,8 +151,13 @@ impl Watcher {
         let now = header.revision;
         let at = if start == 0 { now } else { start - 1 };
         // A watch of what comes next can be shared at once.
-        if start >= 0 && at == now && self.slot.group().is_none() {
-            return Ok(self.share(feed, at).map(|membership| (header, Next::Share(membership))));
+        if start >= 0
+            && at == now
+            && let Some(mut place) = self.slot.vacancy()
+        {
+            return Ok(self
+                .share(feed, at, &mut place)
+                .map(|membership| (header, Next::Share(membership))));
         }
         Ok(Some((header, Next::Own(Box::new(feed), at, permit.filter(|_| at < now)))))
     }
@@ -163,11 +168,11 @@ impl Watcher {
     }
 
     /// Makes its own watch the shared one.
-    fn share(&self, feed: Feed, at: i64) -> Option<Membership> {
+    fn share(&self, feed: Feed, at: i64, place: &mut Option<Arc<Group>>) -> Option<Membership> {
         let (upstream, namespace) = (self.shared.upstream.clone(), self.shared.namespace.clone());
         let group = Group::start(feed, at, self.slot.subject.clone(), upstream, namespace);
         let membership = group.join(at, self.options, &self.queue);
-        self.slot.set_group(group);
+        *place = Some(group);
         membership
     }
 
@@ -283,8 +288,10 @@ impl Watcher {
             if let Some(membership) = self.try_join(at) {
                 return Ok(Some(Next::Share(membership)));
             }
-            if permit.is_none() && self.slot.group().is_none() {
-                let membership = self.share(*feed, at);
+            if permit.is_none()
+                && let Some(mut place) = self.slot.vacancy()
+            {
+                let membership = self.share(*feed, at, &mut place);
                 return Ok(membership.map(Next::Share));
             }
         }
