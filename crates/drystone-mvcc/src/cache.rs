@@ -6,9 +6,10 @@
 use bytes::Bytes;
 use drystone_probe::mark;
 use drystone_types::Revision;
-use parking_lot::Mutex;
+use parking_lot::RwLock;
 use std::collections::VecDeque;
 use std::hash::{BuildHasherDefault, Hasher};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 #[cfg(test)]
 mod tests;
@@ -21,6 +22,12 @@ const SHARDS: usize = 16;
 const SLOT_BYTES: usize = 128;
 /// The share of the budget for pairs that were just replaced, which watchers read as `prev_kv`.
 const REPLACED_SHARE: usize = 8;
+/// A full cache takes one in so many of the pairs that were read from the backend. Pairs that are
+/// read often still get in soon, and the others rarely cost an eviction.
+const OFFERS_PER_INSERT: usize = 16;
+/// Pairs that are looked up together, and the fewest for which that is faster.
+const GROUP_MAX: usize = 32;
+const GROUP_MIN: usize = 8;
 
 /// The caches of one store.
 #[derive(Debug)]
@@ -37,6 +44,25 @@ impl Cache {
 
     pub(crate) fn get(&self, revision: Revision) -> Option<Bytes> {
         self.current.get(revision).or_else(|| self.replaced.get(revision))
+    }
+
+    /// [`Cache::get`] for each revision.
+    pub(crate) fn get_many(&self, revisions: &[Revision]) -> Vec<Option<Bytes>> {
+        let mut pairs = Vec::with_capacity(revisions.len());
+        for group in revisions.chunks(GROUP_MAX) {
+            self.current.get_group(group, &mut pairs);
+        }
+        for (pair, revision) in pairs.iter_mut().zip(revisions).filter(|(pair, _)| pair.is_none()) {
+            *pair = self.replaced.get(*revision);
+        }
+        pairs
+    }
+
+    /// May cache the newest pair of a key, which was read from the backend.
+    pub(crate) fn offer(&self, revision: Revision, pair: &[u8]) {
+        if self.current.admits(revision, pair.len()) {
+            self.insert(revision, Bytes::copy_from_slice(pair));
+        }
     }
 
     /// Caches the newest pair of a key.
@@ -59,7 +85,7 @@ impl Cache {
     /// Bytes that it holds.
     pub(crate) fn bytes(&self) -> usize {
         let caches = [&self.current, &self.replaced];
-        caches.iter().flat_map(|lru| lru.shards.iter()).map(|shard| shard.lock().bytes).sum()
+        caches.iter().flat_map(|lru| lru.shards.iter()).map(|shard| shard.read().bytes).sum()
     }
 }
 
@@ -67,7 +93,7 @@ impl Cache {
 /// were last considered stay for one more round.
 #[derive(Debug)]
 struct Lru {
-    shards: Box<[Mutex<Shard>]>,
+    shards: Box<[RwLock<Shard>]>,
     shard_bytes_max: usize,
 }
 
@@ -81,33 +107,71 @@ struct Shard {
     /// are reached or cleaned up.
     queue: VecDeque<Revision>,
     bytes: usize,
+    /// Pairs that were offered while it was full.
+    offers: usize,
 }
 
 #[derive(Debug)]
 struct Slot {
     pair: Bytes,
-    read: bool,
+    read: AtomicBool,
+}
+
+impl Slot {
+    fn read(&self) -> Bytes {
+        // Not written each time, so that processors can share the slot.
+        if !self.read.load(Ordering::Relaxed) {
+            self.read.store(true, Ordering::Relaxed);
+        }
+        self.pair.clone()
+    }
 }
 
 impl Lru {
     fn new(bytes_max: usize) -> Self {
         let shards = if bytes_max < SHARED_BYTES_MIN { 1 } else { SHARDS };
         Self {
-            shards: (0..shards).map(|_| Mutex::default()).collect(),
+            shards: (0..shards).map(|_| RwLock::default()).collect(),
             shard_bytes_max: bytes_max / shards,
         }
     }
 
-    fn shard(&self, revision: Revision) -> &Mutex<Shard> {
-        let mixed = mix(revision) >> 48;
-        &self.shards[usize::try_from(mixed).unwrap_or(0) % self.shards.len()]
+    fn shard_number(&self, revision: Revision) -> usize {
+        // The number of shards is a power of two.
+        (mix(revision) >> 48) as usize & (self.shards.len() - 1)
+    }
+
+    fn shard(&self, revision: Revision) -> &RwLock<Shard> {
+        &self.shards[self.shard_number(revision)]
     }
 
     fn get(&self, revision: Revision) -> Option<Bytes> {
-        let mut shard = self.shard(revision).lock();
-        let slot = shard.slots.get_mut(&revision)?;
-        slot.read = true;
-        Some(slot.pair.clone())
+        self.shard(revision).read().slots.get(&revision).map(Slot::read)
+    }
+
+    /// A lookup misses the processor's cache several times, and locks and reference counts make it
+    /// wait for each miss. So all memory is touched first, in loops whose misses overlap.
+    fn get_group(&self, revisions: &[Revision], pairs: &mut Vec<Option<Bytes>>) {
+        if revisions.len() < GROUP_MIN {
+            return pairs.extend(revisions.iter().map(|revision| self.get(*revision)));
+        }
+        // No deadlock: readers lock in this order, and a writer holds one lock at a time.
+        let shards: Vec<_> = self.shards.iter().map(RwLock::read).collect();
+        let find = |revision: &Revision| shards[self.shard_number(*revision)].slots.get(revision);
+        let slots: Vec<Option<&Slot>> = revisions.iter().map(find).collect();
+        for slot in slots.iter().flatten() {
+            std::hint::black_box((slot.pair.is_unique(), slot.pair.first().copied()));
+        }
+        pairs.extend(slots.into_iter().map(|slot| slot.map(Slot::read)));
+    }
+
+    fn admits(&self, revision: Revision, bytes: usize) -> bool {
+        let mut shard = self.shard(revision).write();
+        if shard.bytes + bytes + SLOT_BYTES <= self.shard_bytes_max {
+            return true;
+        }
+        shard.offers = (shard.offers + 1) % OFFERS_PER_INSERT;
+        shard.offers == 0
     }
 
     fn insert(&self, revision: Revision, pair: Bytes) {
@@ -115,18 +179,18 @@ impl Lru {
         if bytes > self.shard_bytes_max {
             return;
         }
-        let mut shard = self.shard(revision).lock();
+        let mut shard = self.shard(revision).write();
         if shard.slots.contains_key(&revision) {
             return;
         }
         shard.make_room(self.shard_bytes_max - bytes);
         shard.bytes += bytes;
         shard.queue.push_back(revision);
-        shard.slots.insert(revision, Slot { pair, read: false });
+        shard.slots.insert(revision, Slot { pair, read: AtomicBool::new(false) });
     }
 
     fn remove(&self, revision: Revision) -> Option<Bytes> {
-        let mut shard = self.shard(revision).lock();
+        let mut shard = self.shard(revision).write();
         let slot = shard.slots.remove(&revision)?;
         shard.bytes -= slot.pair.len() + SLOT_BYTES;
         if shard.queue.len() > 2 * shard.slots.len() + 64 {
@@ -144,7 +208,7 @@ impl Shard {
         while self.bytes > bytes_max {
             let Some(revision) = self.queue.pop_front() else { return };
             let Some(slot) = self.slots.get_mut(&revision) else { continue };
-            if std::mem::take(&mut slot.read) {
+            if std::mem::take(slot.read.get_mut()) {
                 self.queue.push_back(revision);
                 continue;
             }

@@ -48,10 +48,23 @@ impl Values<'_> {
 
     /// The pair of `revision`, which exists according to the index.
     pub(crate) fn get(&self, revision: Revision) -> Result<Bytes, Error> {
-        self.find(revision)?.ok_or_else(|| missing(revision))
+        self.get_one(revision, false)
     }
 
-    /// The pairs of `revisions`. With `newest`, those that had to be fetched are cached.
+    /// [`Values::get_many`] for one revision.
+    fn get_one(&self, revision: Revision, newest: bool) -> Result<Bytes, Error> {
+        if let Some(pair) = self.staged_at(revision).or_else(|| self.cache.get(revision)) {
+            return Ok(pair);
+        }
+        let pair = self.backend.get(Table::Key, &revision.to_key(false))?;
+        let pair = pair.ok_or_else(|| missing(revision))?;
+        if newest {
+            self.cache.offer(revision, &pair);
+        }
+        Ok(pair)
+    }
+
+    /// The pairs of `revisions`. With `newest`, those that had to be fetched may be cached.
     pub(crate) fn get_many(
         &self,
         revisions: impl ExactSizeIterator<Item = Revision>,
@@ -59,8 +72,9 @@ impl Values<'_> {
     ) -> Result<Vec<Bytes>, Error> {
         let mut pairs = Vec::with_capacity(revisions.len());
         let mut absent = Vec::new();
-        for revision in revisions {
-            let pair = self.staged_at(revision).or_else(|| self.cache.get(revision));
+        let revisions: Vec<Revision> = revisions.collect();
+        for (cached, revision) in self.cache.get_many(&revisions).into_iter().zip(revisions) {
+            let pair = self.staged_at(revision).or(cached);
             if pair.is_none() {
                 absent.push((pairs.len(), revision));
             }
@@ -72,7 +86,7 @@ impl Values<'_> {
             for ((at, revision), pair) in absent.iter().zip(found) {
                 let pair = pair.ok_or_else(|| missing(*revision))?;
                 if newest {
-                    self.cache.insert(*revision, pair.clone());
+                    self.cache.offer(*revision, &pair);
                 }
                 pairs[*at] = pair;
             }
@@ -155,6 +169,16 @@ impl<'a> View<'a> {
         let mut result = RangeResult { revision: self.revision, ..RangeResult::default() };
         if query.count_only {
             result.count = answer_count(self.count(&query.range, at));
+            return Ok(result);
+        }
+        // The most frequent read has nothing to filter, sort or cut.
+        if query.range.is_single() && !query.keys_only && !query.filters() {
+            if let Some(version) =
+                self.single(&query.range).and_then(|(_, entry)| entry.live_at(at))
+            {
+                result.kvs = vec![self.values.get_one(version.revision(), at == self.revision)?];
+                result.count = 1;
+            }
             return Ok(result);
         }
         let limit =

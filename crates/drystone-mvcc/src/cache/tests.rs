@@ -39,6 +39,29 @@ fn what_is_read_stays_longer() {
 }
 
 #[test]
+fn a_full_cache_takes_what_is_read_often_and_survives_a_scan() {
+    let cache = Cache::new((100 * (100 + SLOT_BYTES)) * 8 / 7 + 8);
+    let first: Vec<Revision> = (0..100).map(revision).collect();
+    (0..260).for_each(|main| cache.offer(revision(main), &pair(100)));
+    assert_eq!(cache.get_many(&first).iter().flatten().count(), 90);
+    (0..OFFERS_PER_INSERT).for_each(|_| cache.offer(revision(999), &pair(100)));
+    assert_eq!(cache.get(revision(999)), Some(pair(100)));
+}
+
+#[test]
+fn many_pairs_are_found_as_single_ones_are() {
+    let cache = Cache::new(64 << 20);
+    for main in 0..60_u8 {
+        cache.insert(revision(main.into()), pair(main.into()));
+        cache.replaced(revision((main / 3).into()));
+    }
+    let all: Vec<Revision> = (0..70).rev().map(revision).collect();
+    let single: Vec<_> = all.iter().map(|revision| cache.get(*revision)).collect();
+    assert_eq!(single.iter().flatten().count(), 60);
+    assert_eq!(cache.get_many(&all), single);
+}
+
+#[test]
 fn replaced_pairs_are_found_for_a_while() {
     let cache = Cache::new(100_000);
     cache.insert(revision(1), pair(10));
@@ -50,7 +73,7 @@ fn replaced_pairs_are_found_for_a_while() {
         cache.replaced(revision(main));
     }
     assert_eq!(cache.get(revision(1)), None);
-    let queued: usize = cache.current.shards.iter().map(|s| s.lock().queue.len()).sum();
+    let queued: usize = cache.current.shards.iter().map(|s| s.read().queue.len()).sum();
     assert!(queued <= 64 + 2, "{queued} places for nothing");
 }
 
@@ -61,7 +84,7 @@ fn revisions_spread_over_shards_and_buckets() {
         lru.insert(Revision { main: main / 4, sub: main % 4 }, Bytes::new());
     }
     for shard in &lru.shards {
-        let held = shard.lock().slots.len();
+        let held = shard.read().slots.len();
         assert!((700..1300).contains(&held), "{held}");
     }
 }

@@ -193,11 +193,20 @@ impl Entry {
 
 /// Versions of one key, oldest first, in pieces: adding one copies at most one piece, however many
 /// versions there are and however many readers still use the older state.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 struct History {
     /// Full pieces.
     sealed: Option<Arc<Vec<Arc<[Version]>>>>,
     tail: Vec<Version>,
+}
+
+impl Clone for History {
+    /// Leaves room for one more version: a history is copied because it is about to change.
+    fn clone(&self) -> Self {
+        let mut tail = Vec::with_capacity(self.tail.len() + 1);
+        tail.extend_from_slice(&self.tail);
+        Self { sealed: self.sealed.clone(), tail }
+    }
 }
 
 impl History {

@@ -1,6 +1,7 @@
 //! The persistent B+tree under the index.
 
-use super::{entry::Entry, keys::Keys};
+use super::entry::Entry;
+use super::keys::{KEYS_MAX, Keys};
 use drystone_probe::mark;
 use drystone_types::{KeyRange, RangeEnd};
 use std::ops::ControlFlow;
@@ -29,9 +30,9 @@ pub(crate) mod visits {
 }
 
 /// The most entries of a leaf.
-const LEAF_ENTRIES_MAX: usize = 32;
+const LEAF_ENTRIES_MAX: usize = KEYS_MAX - 1;
 /// The most children of an inner node.
-const CHILDREN_MAX: usize = 32;
+const CHILDREN_MAX: usize = KEYS_MAX - 1;
 /// The most key bytes of a node that has more than [`SPLIT_MIN`] keys: what a write copies.
 const KEY_BYTES_MAX: usize = 16 << 10;
 /// Nodes with fewer keys than this are not split for their bytes.

@@ -9,7 +9,6 @@ use crate::index::{Entry, Tree, Version};
 use crate::state::{Pin, Shared, State};
 use crate::sweep::Sweeper;
 use crate::view::fields;
-use bytes::Bytes;
 use drystone_backend::{Backend, Table};
 use drystone_probe::mutant;
 use drystone_types::Revision;
@@ -108,7 +107,7 @@ impl Rebuild {
             }
         });
         if !tombstone {
-            self.cache.insert(revision, Bytes::copy_from_slice(value));
+            self.cache.offer(revision, value);
         }
         Ok(())
     }
