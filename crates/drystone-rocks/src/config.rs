@@ -3,7 +3,7 @@
 /// Limits of the store's resources. The defaults suit a member on a small server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Config {
-    /// Memory for blocks, indexes and filters of files.
+    /// Memory for blocks of files. Indexes and filters of the open files with revisions come on top.
     pub block_cache_bytes: usize,
     /// Memory for batches that wait to be flushed. A quarter of it in one table, or most of it in
     /// all, starts a flush of all; when one table has used all of it, writers wait for the disk.

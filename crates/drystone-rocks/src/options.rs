@@ -16,6 +16,13 @@ pub(crate) const UNUSED: &str = "default";
 /// does RocksDB slow writers down before it stops them.
 const MEMORY_TABLES: usize = 4;
 
+/// A read of one value reads and decompresses its whole block. Larger blocks would compress better.
+const BLOCK_BYTES: usize = 4 << 10;
+
+/// Whenever a view is dropped, RocksDB rewrites the new files of the last level, only to clear their
+/// sequence numbers. This makes it wait 15 minutes, by when most revisions are compacted anyway.
+pub(crate) const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_delay", "900");
+
 /// Options that the binding has no setters for, as an options file in RocksDB's format.
 ///
 /// `max_bgerror_resume_count=0`: after a failed flush it is unknown what is on the disk, so the
@@ -86,18 +93,18 @@ fn write_buffer_bytes(config: &Config) -> usize {
 
 /// The column families with their options.
 pub(crate) fn column_families(config: &Config, cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
-    let unused = ColumnFamilyDescriptor::new(UNUSED, column_family(config, cache, 4 << 10));
+    let unused = ColumnFamilyDescriptor::new(UNUSED, column_family(config, cache));
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
             Table::Key => key_column_family(config, cache),
-            _ => column_family(config, cache, 4 << 10),
+            _ => column_family(config, cache),
         };
         ColumnFamilyDescriptor::new(table.name(), options)
     });
     std::iter::once(unused).chain(tables).collect()
 }
 
-fn column_family(config: &Config, cache: &Cache, block_bytes: usize) -> Options {
+fn column_family(config: &Config, cache: &Cache) -> Options {
     let memory_table_bytes = write_buffer_bytes(config) / MEMORY_TABLES;
     let mut options = Options::default();
     options.set_write_buffer_size(memory_table_bytes);
@@ -106,7 +113,7 @@ fn column_family(config: &Config, cache: &Cache, block_bytes: usize) -> Options 
     options.set_arena_block_size((memory_table_bytes / 16).clamp(16 << 10, 1 << 20));
     options.set_compression_type(DBCompressionType::Lz4);
     options.set_level_compaction_dynamic_level_bytes(true);
-    options.set_block_based_table_factory(&table_format(cache, block_bytes));
+    options.set_block_based_table_factory(&table_format(cache));
     options
 }
 
@@ -114,7 +121,12 @@ fn column_family(config: &Config, cache: &Cache, block_bytes: usize) -> Options 
 /// on. Files hardly overlap, so compaction mostly moves them to lower levels without reading them,
 /// until the sweep after a compaction of revisions leaves deletes.
 fn key_column_family(config: &Config, cache: &Cache) -> Options {
-    let mut options = column_family(config, cache, 16 << 10);
+    let mut options = column_family(config, cache);
+    // Reads of one value do not fill the cache, so indexes and filters stay with the open files. They
+    // take about 20 bytes a block and 10 bits a revision, which is little beside the key index.
+    let mut format = table_format(cache);
+    format.set_cache_index_and_filter_blocks(false);
+    options.set_block_based_table_factory(&format);
     // Reads only request keys that exist according to the key index: filters are useful above the
     // last level only, and those of the last level would be nine tenths of their memory.
     options.set_optimize_filters_for_hits(true);
@@ -125,10 +137,10 @@ fn key_column_family(config: &Config, cache: &Cache) -> Options {
     options
 }
 
-fn table_format(cache: &Cache, block_bytes: usize) -> BlockBasedOptions {
+fn table_format(cache: &Cache) -> BlockBasedOptions {
     let mut format = BlockBasedOptions::default();
     format.set_block_cache(cache);
-    format.set_block_size(block_bytes);
+    format.set_block_size(BLOCK_BYTES);
     format.set_format_version(6);
     format.set_bloom_filter(10.0, false);
     // Indexes and filters count towards the cache, so that memory stays bounded as files grow.

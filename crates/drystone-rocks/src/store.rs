@@ -31,6 +31,9 @@ pub struct RocksBackend {
     db: Arc<DB>,
     cache: Cache,
     read_options: ReadOptions,
+    /// For single revisions. Their readers have a cache of their own, and adding a block to this one
+    /// costs as much as reading it.
+    uncached: ReadOptions,
     write_options: WriteOptions,
     /// The same, but a write fails where the engine would make it wait.
     at_once: WriteOptions,
@@ -64,11 +67,16 @@ impl RocksBackend {
         let families = options::column_families(&config, &cache);
         let db = DB::open_cf_descriptors(&database, dir, families)
             .map_err(|error| from_opening(dir, &error))?;
+        db.set_options_cf(read::column_family(&db, Table::Key), &[options::REWRITE_DELAY])
+            .map_err(|error| from_opening(dir, &error))?;
         let [mut write_options, mut at_once] = [(); 2].map(|()| WriteOptions::default());
         write_options.disable_wal(true);
         at_once.disable_wal(true);
         at_once.set_no_slowdown(true);
+        let mut uncached = ReadOptions::default();
+        uncached.fill_cache(false);
         let mut store = Self {
+            uncached,
             db: Arc::new(db),
             cache,
             read_options: ReadOptions::default(),
@@ -210,7 +218,8 @@ impl RocksBackend {
 
 impl Read for RocksBackend {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        read::get(&self.db, &self.read_options, table, key)
+        let options = if table == Table::Key { &self.uncached } else { &self.read_options };
+        read::get(&self.db, options, table, key)
     }
 
     fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {

@@ -11,8 +11,9 @@ use drystone_probe::mark;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// How many zeros are written at once.
-const ZERO_BYTES: usize = 1 << 20;
+/// How many zeros are written at once. Linux caches a file in units as large as its writes, and
+/// each later sync works through every unit that it has touched.
+const ZERO_BYTES: usize = 16 << 10;
 /// A spare file longer than this many segments, because of one oversized batch, is truncated.
 const LONG_SEGMENTS: u64 = 2;
 
