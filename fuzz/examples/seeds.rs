@@ -23,6 +23,7 @@ fn main() -> std::io::Result<()> {
     config()?;
     etcd_log()?;
     gateway()?;
+    http2()?;
     peer()?;
     snapshot()?;
     wal()
@@ -49,6 +50,11 @@ fn checkpoint() -> std::io::Result<()> {
         archive.append_data(&mut header, name, content.as_bytes())?;
     }
     write("checkpoint", "archive", &archive.into_inner()?)
+}
+
+fn http2() -> std::io::Result<()> {
+    // Length, type, flags, stream and payload: headers with a timeout, then data.
+    write("http2", "call", b"\x14\x01\x04\x01\x83\x86\x84\x40\x0cgrpc-timeout\x021S\x01\0\x01\x01x")
 }
 
 fn etcd_log() -> std::io::Result<()> {

@@ -23,6 +23,7 @@ const CORE: &[&str] = &[
     "drystone-raft",
     "drystone-wal",
     "drystone-bolt",
+    "drystone-http2",
 ];
 
 /// Installs prerequisites, then runs every test and a short simulation.

@@ -54,6 +54,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-watch",
         ],
     ),
+    ("drystone-http2", &[]),
     ("drystone-tls", &[]),
     (
         "drystone-archive",
@@ -72,6 +73,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-backend",
             "drystone-config",
             "drystone-gateway",
+            "drystone-http2",
             "drystone-lease",
             "drystone-machine",
             "drystone-member",
@@ -86,7 +88,8 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-watch",
             // For v3 discovery, which uses the keys of another cluster.
             "drystone-client",
-            // In tests: history checkers.
+            // In tests: free ports and history checkers.
+            "drystone-cluster",
             "drystone-judge",
         ],
     ),
@@ -126,6 +129,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-client",
             // In the example that compares servers.
             "drystone-cluster",
+            "drystone-tls",
         ],
     ),
     (
@@ -258,8 +262,9 @@ const EXTERNAL: &[(&str, &[&str])] = &[
 ];
 
 /// The crates that must be deterministic, which clippy checks.
-const LINTED: [&str; 8] = [
+const LINTED: [&str; 9] = [
     "drystone-auth",
+    "drystone-http2",
     "drystone-lease",
     "drystone-machine",
     "drystone-member",

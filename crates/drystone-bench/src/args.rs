@@ -38,6 +38,29 @@ pub enum Work {
     Count,
     /// Write keys while watchers receive the events; measures the time from the put to the event.
     Watch(WatchArgs),
+    /// Guarded updates, reads and pages while ranges are watched, as in a Kubernetes cluster.
+    Mix(MixArgs),
+}
+
+/// Options of [`Work::Mix`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
+#[non_exhaustive]
+pub struct MixArgs {
+    /// The weight of guarded updates. One that fails is repeated once.
+    #[arg(long, default_value_t = 80)]
+    pub updates: u16,
+    /// The weight of reads of one key.
+    #[arg(long, default_value_t = 10)]
+    pub reads: u16,
+    /// The weight of pages of 500 keys.
+    #[arg(long, default_value_t = 10)]
+    pub pages: u16,
+    /// The number of watch streams. Each watches an equal part of the keys, with previous values.
+    #[arg(long, default_value_t = 200)]
+    pub watchers: u16,
+    /// Send nine of ten requests to one in a hundred keys.
+    #[arg(long)]
+    pub skewed: bool,
 }
 
 /// Options of [`Work::Watch`].
@@ -140,13 +163,14 @@ impl Work {
             Work::Page { .. } => "page",
             Work::Count => "count",
             Work::Watch(_) => "watch",
+            Work::Mix(_) => "mix",
         }
     }
 
     /// Whether the keys must exist before the load.
     pub(crate) fn reads(&self) -> bool {
         match self {
-            Work::Range | Work::List | Work::Page { .. } | Work::Count => true,
+            Work::Range | Work::List | Work::Page { .. } | Work::Count | Work::Mix(_) => true,
             Work::Put | Work::Txn | Work::Watch(_) => false,
         }
     }

@@ -45,7 +45,7 @@ mod scan;
 mod wire;
 mod work;
 
-pub use args::{Bench, Common, Scope, WatchArgs, Work};
+pub use args::{Bench, Common, MixArgs, Scope, WatchArgs, Work};
 pub use error::Error;
 pub use process::ServerUse;
 pub use report::{Latency, Load, Report};

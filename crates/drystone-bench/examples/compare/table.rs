@@ -1,15 +1,24 @@
 //! The table that is printed.
 
-use super::{Measure, Workload};
+use super::Measure;
 use std::fmt;
 
-/// All workloads with what both servers did; [`fmt::Display`] prints markdown.
+/// A row, with the ratio of its costs that must not be exceeded and the one that is aimed at.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Target {
+    pub(super) name: &'static str,
+    pub(super) unit: &'static str,
+    pub(super) floor: f64,
+    pub(super) goal: f64,
+}
+
+/// All rows with both measurements; [`fmt::Display`] prints markdown.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     ours: String,
     theirs: String,
     quick: bool,
-    rows: Vec<(Workload, Measure, Measure)>,
+    rows: Vec<(Target, Measure, Measure)>,
 }
 
 impl Table {
@@ -17,94 +26,68 @@ impl Table {
         Table { ours, theirs, quick, rows: Vec::new() }
     }
 
-    pub(super) fn add(&mut self, workload: Workload, ours: Measure, theirs: Measure) {
-        self.rows.push((workload, ours, theirs));
+    pub(super) fn add(&mut self, target: Target, ours: Measure, theirs: Measure) {
+        self.rows.push((target, ours, theirs));
     }
 
-    /// Describes the missed targets.
+    /// Describes the missed floors, higher latencies, and errors.
     pub(super) fn missed(&self) -> Vec<String> {
         let mut missed = Vec::new();
-        for (workload, ours, theirs) in &self.rows {
-            let mut hold = |what: &str, ratio: f64, target: f64| {
-                if ratio > target {
-                    missed.push(format!("{}: {what} {ratio:.2}, not {target}", workload.name));
-                }
-            };
-            hold("processor time", ratio(ours.cpu_us, theirs.cpu_us), workload.target);
-            hold("p99", ratio(ours.p99_us, theirs.p99_us), 1.0);
-            if let Some(target) = workload.memory_target {
-                hold("memory", ratio(ours.rss_bytes, theirs.rss_bytes), target);
-            }
-            if ours.errors > 0.0 {
-                missed.push(format!("{}: {} errors", workload.name, ours.errors));
-            }
+        for (Target { name, floor, .. }, ours, theirs) in &self.rows {
+            let ratio = ratio(ours, theirs);
+            let faults = [
+                (ratio > *floor, format!("{ratio:.3}, not {floor}")),
+                (ours.p50_us > theirs.p50_us, "higher p50".to_owned()),
+                (ours.p99_us > theirs.p99_us, "higher p99".to_owned()),
+                (ours.errors > 0.0, format!("{} errors", ours.errors)),
+            ];
+            missed
+                .extend(faults.iter().filter(|it| it.0).map(|(_, what)| format!("{name}: {what}")));
         }
         missed
     }
 }
 
-fn ratio(ours: f64, theirs: f64) -> f64 {
-    if theirs > 0.0 { ours / theirs } else { f64::INFINITY }
+fn ratio(ours: &Measure, theirs: &Measure) -> f64 {
+    if theirs.cost > 0.0 { ours.cost / theirs.cost } else { f64::INFINITY }
 }
 
-/// Microseconds as milliseconds, with about three significant digits.
-fn ms(us: f64) -> String {
-    match us / 1e3 {
-        ms if ms < 10.0 => format!("{ms:.2}"),
-        ms if ms < 100.0 => format!("{ms:.1}"),
-        ms => format!("{ms:.0}"),
-    }
-}
-
-fn us(us: f64) -> String {
-    if us < 100.0 { format!("{us:.1}") } else { format!("{us:.0}") }
-}
-
-fn verdict(ratio: f64, target: f64) -> &'static str {
-    if ratio <= target { "reached" } else { "missed" }
+/// Two figures with about three significant digits; nothing if they were not measured.
+fn both(ours: f64, theirs: f64) -> String {
+    let [one, other] = [ours, theirs].map(|figure| match figure {
+        ..10.0 => format!("{figure:.2}"),
+        ..100.0 => format!("{figure:.1}"),
+        _ => format!("{figure:.0}"),
+    });
+    if ours + theirs > 0.0 { format!("{one} / {other}") } else { String::new() }
 }
 
 impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (ours, theirs) = (&self.ours, &self.theirs);
-        writeln!(f, "{ours} and {theirs}, each figure ours / theirs.")?;
+        writeln!(f, "{} and {}, each figure ours / theirs.", self.ours, self.theirs)?;
+        writeln!(f, "Rows with \"against\" compare two runs of ours.")?;
         if self.quick {
             writeln!(f, "A quick look with small counts: no measurement.")?;
         }
-        writeln!(f)?;
         writeln!(
             f,
-            "| workload | ops/s | p50 ms | p99 ms | CPU µs an operation | CPU ratio | target | |"
+            "\n| workload | ops/s | p50 ms | p99 ms | cost | ratio | floor | goal | reached |"
         )?;
-        writeln!(f, "|---|---|---|---|---|---|---|---|")?;
-        for (workload, ours, theirs) in &self.rows {
-            let cpu = ratio(ours.cpu_us, theirs.cpu_us);
+        writeln!(f, "|---|---|---|---|---|---|---|---|---|")?;
+        for (Target { name, unit, floor, goal }, ours, theirs) in &self.rows {
+            let ratio = ratio(ours, theirs);
+            let reached = match () {
+                () if ratio <= *goal => "goal",
+                () if ratio <= *floor => "floor",
+                () => "no",
+            };
             writeln!(
                 f,
-                "| {} | {:.0} / {:.0} | {} / {} | {} / {} | {} / {} | **{cpu:.3}** | {} | {} |",
-                workload.name,
-                ours.per_second,
-                theirs.per_second,
-                ms(ours.p50_us),
-                ms(theirs.p50_us),
-                ms(ours.p99_us),
-                ms(theirs.p99_us),
-                us(ours.cpu_us),
-                us(theirs.cpu_us),
-                workload.target,
-                verdict(cpu, workload.target)
-            )?;
-        }
-        for (workload, ours, theirs) in &self.rows {
-            let Some(target) = workload.memory_target else { continue };
-            let memory = ratio(ours.rss_bytes, theirs.rss_bytes);
-            writeln!(
-                f,
-                "| memory after the {} | | | | {:.0} / {:.0} MB | **{memory:.3}** | {target} | {} |",
-                workload.name,
-                ours.rss_bytes / 1e6,
-                theirs.rss_bytes / 1e6,
-                verdict(memory, target)
+                "| {name} | {} | {} | {} | {} {unit} | **{ratio:.3}** | {floor} | {goal} | {reached} |",
+                both(ours.per_second, theirs.per_second),
+                both(ours.p50_us / 1e3, theirs.p50_us / 1e3),
+                both(ours.p99_us / 1e3, theirs.p99_us / 1e3),
+                both(ours.cost, theirs.cost),
             )?;
         }
         let missed = self.missed();

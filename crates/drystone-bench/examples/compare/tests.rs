@@ -1,4 +1,6 @@
+use super::table::Target;
 use super::*;
+use serde_json::Value;
 
 fn json(done: u64, cpu: [f64; 2]) -> Value {
     serde_json::json!({
@@ -17,14 +19,8 @@ fn json(done: u64, cpu: [f64; 2]) -> Value {
 #[test]
 fn the_driver_s_report() {
     let measure = Measure::read(&json(1_000, [0.5, 0.25]), 2).unwrap();
-    let expected = Measure {
-        per_second: 500.0,
-        p50_us: 10.5,
-        p99_us: 99.0,
-        cpu_us: 750.0,
-        rss_bytes: 1_500.0,
-        errors: 2.0,
-    };
+    let expected =
+        Measure { per_second: 500.0, p50_us: 10.5, p99_us: 99.0, cost: 750.0, errors: 2.0 };
     assert_eq!(measure, expected);
     assert!(Measure::read(&json(1_000, [0.5, 0.25]), 3).is_err());
     assert!(Measure::read(&json(0, [0.5, 0.25]), 2).is_err());
@@ -34,38 +30,35 @@ fn the_driver_s_report() {
 }
 
 #[test]
+fn the_report_of_etcd_s_benchmark() {
+    let report =
+        "  Requests/sec:\t20.5\n  50% in 0.25 secs.\n  99% in 0.5 secs.\n  99.9% in 1 secs.";
+    let measure = tls::read(report).unwrap();
+    assert_eq!((measure.per_second, measure.p50_us, measure.p99_us), (20.5, 250e3, 500e3));
+    assert!(tls::read(&format!("{report}\nError distribution:\n  [3]\tfailed")).is_err());
+}
+
+#[test]
 fn the_median_is_a_run() {
-    let run = |cpu_us, p99_us| Measure { cpu_us, p99_us, ..Measure::default() };
-    let median = Measure::median(&[run(3.0, 1.0), run(1.0, 2.0), run(2.0, 9.0)]);
+    let run = |cost, p99_us| Measure { cost, p99_us, ..Measure::default() };
+    let median = Measure::median([run(3.0, 1.0), run(1.0, 2.0), run(2.0, 9.0)]);
     assert_eq!(median, run(2.0, 9.0));
 }
 
 #[test]
-fn the_table_lists_missed_targets() {
-    let put = workloads(true).remove(0);
-    let list = workloads(true).into_iter().find(|w| w.memory_target.is_some()).unwrap();
-    let theirs = Measure { cpu_us: 100.0, p99_us: 50.0, rss_bytes: 400e6, ..Measure::default() };
-    let good = Measure { cpu_us: 30.0, p99_us: 40.0, rss_bytes: 100e6, ..theirs };
+fn the_table_lists_missed_floors() {
+    let put = Target { name: "put", unit: "CPU µs", floor: 0.3, goal: 0.2 };
+    let theirs = Measure { cost: 100.0, p50_us: 5.0, p99_us: 50.0, ..Measure::default() };
+    let good = Measure { cost: 30.0, p99_us: 40.0, ..theirs };
     let mut table = Table::new("ours".into(), "theirs".into(), true);
-    table.add(put.clone(), good, theirs);
-    table.add(list.clone(), good, theirs);
+    table.add(put, good, theirs);
     assert_eq!(table.missed(), [] as [&str; 0]);
     let text = table.to_string();
-    assert!(text.contains("| put |") && text.contains("**0.300**"), "{text}");
-    assert!(text.contains("100 / 400 MB") && !text.contains("missed"), "{text}");
-    table.add(put.clone(), Measure { cpu_us: 61.0, ..good }, theirs);
-    table.add(put.clone(), Measure { p99_us: 51.0, ..good }, theirs);
+    assert!(text.contains("| **0.300** | 0.3 | 0.2 | floor |"), "{text}");
+    table.add(put, Measure { cost: 31.0, ..good }, theirs);
+    table.add(put, Measure { p50_us: 6.0, ..good }, theirs);
+    table.add(put, Measure { p99_us: 51.0, ..good }, theirs);
     table.add(put, Measure { errors: 1.0, ..good }, theirs);
-    table.add(list, Measure { rss_bytes: 201e6, ..good }, theirs);
-    assert_eq!(table.missed().len(), 4);
-}
-
-#[test]
-fn every_workload_has_a_name_and_a_target() {
-    for quick in [false, true] {
-        let all = workloads(quick);
-        assert_eq!(all.len(), 8);
-        assert!(all.iter().all(|workload| workload.target > 0.0));
-        assert_eq!(all.iter().filter(|workload| workload.members == 3).count(), 1);
-    }
+    table.add(put, Measure::of(0.0), Measure::of(0.0));
+    assert_eq!(table.missed().len(), 5);
 }

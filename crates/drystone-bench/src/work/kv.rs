@@ -109,7 +109,7 @@ pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
     Outcome { conflicts, ..Outcome::new(recorder, begun) }
 }
 
-fn guarded(env: &Env, place: u64, request: u64, seen: i64) -> pb::TxnRequest {
+pub(super) fn guarded(env: &Env, place: u64, request: u64, seen: i64) -> pb::TxnRequest {
     let key = env.keys.key(place);
     let compare = pb::Compare {
         result: CompareResult::Equal.into(),

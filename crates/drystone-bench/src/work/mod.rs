@@ -2,6 +2,7 @@
 
 mod fill;
 mod kv;
+mod mix;
 mod pages;
 mod watch;
 
@@ -68,6 +69,7 @@ pub(crate) async fn run(work: &Work, env: &Arc<Env>) -> Result<Outcome, Error> {
         Work::List => kv::list(env, budget, recorder, false).await,
         Work::Count => kv::list(env, budget, recorder, true).await,
         Work::Page { page_size } => pages::page(env, *page_size, budget, recorder).await,
+        Work::Mix(args) => return mix::mix(env, *args, recorder).await,
         Work::Watch(args) => return watch::watch(env, *args, recorder).await,
     })
 }

@@ -3,6 +3,7 @@
 mod alone;
 mod clients;
 mod gateway;
+mod h2spec;
 mod metrics;
 mod secure;
 mod tables;

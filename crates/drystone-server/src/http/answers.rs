@@ -44,6 +44,12 @@ pub(super) fn not_grpc(request: &Request<Body>) -> Response<Body> {
     let message = format!("invalid gRPC request content-type {kind:?}");
     let mut answer = Status::invalid_argument(message).into_http();
     *answer.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
+    // Such a client does not know gRPC, and shows the body.
+    if !request.headers().contains_key(CONTENT_TYPE) {
+        let advice = "without TLS only gRPC is served over HTTP/2; use HTTP/1.1\n";
+        *answer.body_mut() = Body::new(Full::new(Bytes::from(advice)));
+        answer.headers_mut().insert(CONTENT_TYPE, PLAIN_TEXT);
+    }
     answer
 }
 

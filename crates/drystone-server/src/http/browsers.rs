@@ -101,7 +101,7 @@ impl Browsers {
     }
 
     /// The value of `Access-Control-Allow-Origin`, if the origin is allowed.
-    fn origin(&self, request: &Request<Body>) -> Option<HeaderValue> {
+    pub(super) fn origin(&self, request: &Request<Body>) -> Option<HeaderValue> {
         let Some(origins) = &self.origins else { return Some(HeaderValue::from_static(ANY)) };
         let origin = request.headers().get(ORIGIN)?;
         origins.contains(origin.to_str().ok()?).then(|| origin.clone())

@@ -7,6 +7,7 @@ mod accept;
 mod answers;
 mod browsers;
 mod gateway;
+mod http2;
 mod loading;
 mod metrics;
 mod mux;

@@ -3,21 +3,26 @@
 use super::answers::not_grpc;
 use super::browsers::{Browsers, Entry};
 use super::gateway::{JsonGateway, gateway};
+use super::http2::{self, Router};
 use super::mux;
 use super::socket::Upgraded;
 use super::web::{self, is_web};
-use crate::limits::connection::{Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded};
+use crate::limits::connection::{
+    CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
+};
 use crate::limits::metered::Metered;
 use crate::member::shared::Shared;
 use crate::services::stack::{Grpc, grpc};
+use crate::services::unary::UnaryService;
 use futures::future::{BoxFuture, Either, FutureExt as _, ready};
-use http::{Request, Response, Version, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
 use hyper::body::Incoming;
-use hyper::server::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
-use std::error::Error as _;
+use std::error::Error;
 use std::io;
+use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,30 +34,13 @@ use tower::util::Oneshot;
 
 /// Timeout for preparing a connection, such as its TLS handshake (etcd: 10 s).
 const OPENING_MAX: Duration = Duration::from_secs(10);
-/// HTTP/2's window for each stream: large enough for fast uploads in spite of round trips.
-const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-/// HTTP/2's window for each connection: enough for 50 MB/s with a round trip of 40 ms. It also
-/// limits the unread data that a client can make the server hold.
-const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
-/// Maximum size of a received frame: the smallest value that HTTP/2 allows.
-const FRAME_BYTES_MAX: u32 = 16 << 10;
-/// Bytes of a response that may wait for flow control, for each stream.
-const SEND_BUFFER_BYTES_MAX: usize = 400 << 10;
-/// Maximum size of the headers of an HTTP/2 request.
-const HEADER_BYTES_MAX: u32 = 16 << 10;
 /// Buffer size for HTTP/1, and so the maximum size of a request's headers.
 const HEAD_BYTES_MAX: usize = 64 << 10;
-/// Streams that a client may reset before they were accepted (h2's default). A client with more is
-/// disconnected.
-const PENDING_RESETS_MAX: usize = 20;
-/// Streams that the server may have to reset for protocol errors. A client with more is
-/// disconnected.
-const FAULTY_STREAMS_MAX: usize = 1024;
 /// Timeout for the headers of an HTTP/1 request, and so for idle connections (etcd: 5 min for the
 /// headers).
 const HEAD_MAX: Duration = Duration::from_secs(300);
 /// gRPC's content type.
-const GRPC: &[u8] = b"application/grpc";
+const GRPC: &str = "application/grpc";
 /// Maximum number of headers of an HTTP/1 request.
 const HEADER_LINES_MAX: usize = 100;
 
@@ -169,25 +157,6 @@ impl Endpoint {
         builder
     }
 
-    fn http2(&self) -> http2::Builder<TokioExecutor> {
-        let config = &self.shared.config;
-        let keepalive = config.grpc_keepalive_interval;
-        let mut builder = http2::Builder::new(TokioExecutor::new());
-        builder
-            .timer(TokioTimer::new())
-            .initial_stream_window_size(STREAM_WINDOW_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
-            .max_concurrent_streams(config.max_concurrent_streams)
-            .max_frame_size(FRAME_BYTES_MAX)
-            .max_send_buf_size(SEND_BUFFER_BYTES_MAX)
-            .max_header_list_size(HEADER_BYTES_MAX)
-            .max_pending_accept_reset_streams(PENDING_RESETS_MAX)
-            .max_local_error_reset_streams(FAULTY_STREAMS_MAX)
-            .keep_alive_interval((!keepalive.is_zero()).then_some(keepalive))
-            .keep_alive_timeout(config.grpc_keepalive_timeout);
-        builder
-    }
-
     /// How long a write may be blocked without any data from the client: by then it has not
     /// answered a ping.
     fn silence_max(&self) -> Option<Duration> {
@@ -199,7 +168,7 @@ impl Endpoint {
 /// Whether a request has gRPC's content type.
 fn is_named_grpc(request: &Request<Body>) -> bool {
     let kind = request.headers().get(header::CONTENT_TYPE);
-    kind.is_some_and(|kind| kind.as_bytes().starts_with(GRPC))
+    kind.is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()))
 }
 
 /// Serves one connection: waits until it may start, detects the protocol, and handles its requests.
@@ -248,30 +217,26 @@ pub(crate) async fn serve_connection<C: Connection>(
         let _ = stop.wait_for(|stop| *stop).await;
     };
     let mut stopped = pin!(stopped);
-    let outcome = if first.is_http2() {
-        let io = TokioIo::new(Metered::new(guarded, first.count()));
-        let mut served = pin!(endpoint.http2().serve_connection(io, service));
-        tokio::select! {
-            outcome = &mut served => outcome,
-            () = &mut stopped => {
-                served.as_mut().graceful_shutdown();
-                served.await
-            }
-        }
-    } else {
-        let io = TokioIo::new(guarded);
-        let mut served = pin!(endpoint.http1().serve_connection(io, service).with_upgrades());
-        tokio::select! {
-            outcome = &mut served => outcome,
-            () = &mut stopped => {
-                served.as_mut().graceful_shutdown();
-                served.await
-            }
+    if first.is_http2() {
+        let unary = UnaryService::new(endpoint.shared.clone(), service.info.clone());
+        let (socket, router) = (Metered::new(guarded, first.count()), Router::new(service, unary));
+        return match http2::serve(socket, router, &endpoint.shared.config, stopped).await {
+            Ok(()) => Ok(()),
+            Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),
+            Err(error) => failed(address, &error, None),
+        };
+    }
+    let io = TokioIo::new(guarded);
+    let mut served = pin!(endpoint.http1().serve_connection(io, service).with_upgrades());
+    let outcome = tokio::select! {
+        outcome = &mut served => outcome,
+        () = &mut stopped => {
+            served.as_mut().graceful_shutdown();
+            served.await
         }
     };
     if let Err(error) = outcome {
-        tracing::debug!(?address, %error, "a connection failed");
-        return reason(&error).map_or(Ok(()), Err);
+        return failed(address, &error, error.source().and_then(|source| source.downcast_ref()));
     }
     if let Some(served) = upgraded.take() {
         tokio::select! {
@@ -282,14 +247,18 @@ pub(crate) async fn serve_connection<C: Connection>(
     Ok(())
 }
 
-/// Why a connection was closed, if the server did it.
-fn reason(error: &hyper::Error) -> Option<&'static str> {
-    let io = error.source().and_then(|source| source.downcast_ref::<io::Error>());
+/// Logs the error of a connection. Returns the reason if it was the server that closed it.
+fn failed(
+    address: Option<SocketAddr>,
+    error: &dyn Error,
+    io: Option<&io::Error>,
+) -> Result<(), &'static str> {
+    tracing::debug!(?address, %error, "a connection failed");
     match io.map(io::Error::kind) {
-        None => Some("http"),
-        Some(io::ErrorKind::QuotaExceeded) => Some("flood"),
-        Some(io::ErrorKind::TimedOut) => Some("stuck"),
-        Some(_) => None,
+        None => Err("http"),
+        Some(io::ErrorKind::QuotaExceeded) => Err("flood"),
+        Some(io::ErrorKind::TimedOut) => Err("stuck"),
+        Some(_) => Ok(()),
     }
 }
 
@@ -305,25 +274,53 @@ pub(super) async fn open<C: Connection>(
     if first.is_empty() {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
+    if !first.may_be_http() {
+        let _ = timeout(CLOSE_MAX, close(&mut stream)).await;
+        return Err(io::Error::new(io::ErrorKind::InvalidData, "the protocol is not HTTP"));
+    }
     Ok((stream, first, ConnectionInfo::new(peer)))
 }
 
 /// The service for the requests of one connection.
-struct Calls {
+pub(crate) struct Calls {
     endpoint: Endpoint,
     info: ConnectionInfo,
     upgraded: Upgraded,
 }
 
 type Answer = Result<Response<Body>, Infallible>;
+type Answering = Either<Oneshot<Grpc, Request<Body>>, BoxFuture<'static, Answer>>;
 
 impl hyper::service::Service<Request<Incoming>> for Calls {
     type Response = Response<Body>;
     type Error = Infallible;
-    type Future = Either<Oneshot<Grpc, Request<Body>>, BoxFuture<'static, Answer>>;
+    type Future = Answering;
 
     fn call(&self, request: Request<Incoming>) -> Self::Future {
-        let mut request = request.map(Body::new);
+        self.serve(request.map(Body::new))
+    }
+}
+
+impl Calls {
+    /// The headers of the response, if the request is gRPC and no rule for browsers concerns it.
+    pub(super) fn grpc_response_headers(&self, request: &Request<Body>) -> Option<HeaderMap> {
+        let Self { endpoint, info, .. } = self;
+        let is_grpc = endpoint.is_grpc(info, request) && is_named_grpc(request);
+        if !is_grpc
+            || request.method() != Method::POST
+            || request.headers().contains_key(header::ORIGIN)
+        {
+            return None;
+        }
+        let mut response = Response::new(Body::empty());
+        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(GRPC));
+        if !endpoint.is_grpc_alone(info, request) {
+            endpoint.browsers.add_cors_headers(&mut response, endpoint.browsers.origin(request));
+        }
+        Some(response.into_parts().0.headers)
+    }
+
+    pub(super) fn serve(&self, mut request: Request<Body>) -> Answering {
         request.extensions_mut().insert(self.info.clone());
         if self.endpoint.is_grpc_alone(&self.info, &request) {
             if !is_named_grpc(&request) {

@@ -5,6 +5,7 @@
 
 use crate::limits::memory::Budget;
 use crate::limits::range_pool::range_slots;
+use drystone_http2::PREFACE;
 use futures::Stream;
 use std::io;
 use std::net::SocketAddr;
@@ -12,14 +13,15 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
 use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep};
 
 /// How long a client may take to send its first bytes (gRPC's Go library: 120 s).
 pub(crate) const FIRST_BYTES_MAX: Duration = Duration::from_secs(120);
-/// HTTP/2's preface (RFC 9113, 3.4).
-const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+/// Timeout for closing a connection, and the input that is dropped meanwhile.
+pub(crate) const CLOSE_MAX: Duration = Duration::from_secs(1);
+const CLOSE_BYTES_MAX: u64 = 64 << 10;
 
 /// The identity of the peer of a connection: a client's address and certificate.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -119,10 +121,26 @@ impl FirstBytes {
         self.count == 0
     }
 
+    /// False if they are an unknown method followed by something that is not a path or URL.
+    pub(crate) fn may_be_http(&self) -> bool {
+        let mut words = self.bytes[..self.count].split(|byte| *byte == b' ');
+        matches!(
+            words.next(),
+            Some(b"GET" | b"HEAD" | b"POST" | b"PUT" | b"DELETE" | b"CONNECT" | b"OPTIONS")
+        ) || words.next().and_then(<[u8]>::first).is_none_or(|first| b"/*hH".contains(first))
+    }
+
     /// Whether the client uses HTTP/2. Anything else is treated as HTTP/1.
     pub(crate) fn is_http2(&self) -> bool {
         self.count == PREFACE.len() && self.may_be_http2()
     }
+}
+
+/// Closes this side, and waits for the client to close its side. Closing with unread input would reset
+/// the connection, which can discard the last output. The caller sets a timeout.
+pub(crate) async fn close(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
+    stream.shutdown().await?;
+    tokio::io::copy(&mut stream.take(CLOSE_BYTES_MAX), &mut tokio::io::sink()).await.map(drop)
 }
 
 /// A connection that fails if its client neither reads nor sends anything for too long. It returns
@@ -217,7 +235,6 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Guarded<C> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::io::AsyncWriteExt as _;
 
     async fn first(bytes: &[u8]) -> (FirstBytes, Vec<u8>) {
         let (mut near, mut far) = tokio::io::duplex(7);

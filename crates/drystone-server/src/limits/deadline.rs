@@ -16,9 +16,6 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::{Layer, Service};
 
-/// Maximum number of digits of a timeout (gRPC over HTTP/2, "Timeout").
-const DIGITS_MAX: usize = 8;
-
 /// Cancels calls whose `grpc-timeout` has passed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DeadlineLayer;
@@ -66,23 +63,8 @@ fn too_late() -> Response<Body> {
 
 /// The timeout that the caller set; `None` if there is none or it is invalid.
 fn limit(headers: &HeaderMap) -> Option<Duration> {
-    let text = headers.get("grpc-timeout")?.to_str().ok()?;
-    let (unit_at, unit) = text.char_indices().last()?;
-    let digits = &text[..unit_at];
-    if digits.is_empty() || digits.len() > DIGITS_MAX {
-        return None;
-    }
-    let count: u32 = digits.bytes().all(|b| b.is_ascii_digit()).then(|| digits.parse().ok())??;
-    let unit = match unit {
-        'H' => Duration::from_secs(3600),
-        'M' => Duration::from_secs(60),
-        'S' => Duration::from_secs(1),
-        'm' => Duration::from_millis(1),
-        'u' => Duration::from_micros(1),
-        'n' => Duration::from_nanos(1),
-        _ => return None,
-    };
-    Some(unit * count)
+    use drystone_http2::Timeout;
+    Timeout::parse(headers.get(Timeout::NAME)?.as_bytes()).map(Timeout::duration)
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Rate limit for HTTP/2 frames that are not part of calls.
 //!
 //! Such frames (pings, settings, window updates, resets) cost the server work and the client
-//! nothing. HTTP/2 does not limit them, and its library limits only a few. Good clients send them
+//! nothing. HTTP/2 does not limit them. Good clients send them
 //! in response to data: to acknowledge settings, to extend a window, to measure the round trip. So
 //! a connection earns frames by the bytes that it receives, and some more with every second.
 
@@ -50,24 +50,15 @@ pub(crate) struct Frames {
     skip: usize,
 }
 
-/// The frames in a piece of the connection's bytes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FrameCount {
-    /// Number of frames that began.
-    pub(crate) frames: usize,
-    /// Their total cost.
-    pub(crate) cost: i64,
-}
-
 impl Frames {
     /// Starts after `preface` bytes that are not frames.
     pub(crate) fn after(preface: usize) -> Self {
         Self { head: [0; HEAD_BYTES], filled: 0, skip: preface }
     }
 
-    /// Parses the next bytes of the connection.
-    pub(crate) fn read(&mut self, mut bytes: &[u8]) -> FrameCount {
-        let mut received = FrameCount::default();
+    /// Parses the next bytes of the connection. Returns the cost of the frames that begin in them.
+    pub(crate) fn read(&mut self, mut bytes: &[u8]) -> i64 {
+        let mut received = 0;
         loop {
             let skipped = self.skip.min(bytes.len());
             self.skip -= skipped;
@@ -86,8 +77,7 @@ impl Frames {
             let [a, b, c, kind, flags, ..] = self.head;
             let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
             self.skip = length;
-            received.frames += 1;
-            received.cost += cost(kind, flags, length);
+            received += cost(kind, flags, length);
         }
     }
 }
@@ -208,14 +198,12 @@ mod tests {
             frame(200, 0, 0),
         ]
         .concat();
-        let expected = FrameCount { frames: 9, cost: 1 + 1 + 28 + 2 + 1 + 1 };
+        let expected = 1 + 1 + 28 + 2 + 1 + 1;
         for size in [1, 2, 7, 9, 10, 1_000, all.len()] {
             let mut frames = Frames::after(24);
-            let mut received = FrameCount::default();
+            let mut received = 0;
             for piece in all.chunks(size) {
-                let FrameCount { frames, cost } = frames.read(piece);
-                received.frames += frames;
-                received.cost += cost;
+                received += frames.read(piece);
             }
             assert_eq!(received, expected, "{size}");
         }
@@ -275,7 +263,7 @@ mod tests {
             allowance.earn(HEAD_BYTES + 5 + 25 + 30);
             let received = frames.read(&answer);
             // No time passes, so only earned frames count.
-            assert_eq!(allowance.spend(received.cost, || now), Verdict::Go);
+            assert_eq!(allowance.spend(received, || now), Verdict::Go);
         }
     }
 

@@ -35,7 +35,7 @@ const CONNECTION_BYTES_MAX: usize = 128 << 20;
 const ALL_BYTES_MAX: usize = 512 << 20;
 /// One connection may use the free memory divided by this.
 const SHARE: usize = 4;
-/// Fixed cost of a call beside its headers: its task, its stream and their buffers.
+/// Fixed cost of a call beside its headers: its future, its stream and their buffers.
 const CALL_BYTES: usize = 2 << 10;
 /// Cost of a header beside its name and value (RFC 9113, 6.5.2).
 const HEADER_OVERHEAD_BYTES: usize = 32;
@@ -99,7 +99,7 @@ impl Budget {
 
 /// The memory that one call has reserved. It is released on drop.
 #[derive(Debug)]
-struct Reservation {
+pub(crate) struct Reservation {
     bytes: AtomicUsize,
     connection: Option<Arc<Budget>>,
     all: Arc<Budget>,
@@ -146,6 +146,20 @@ impl Reservation {
         is_free
     }
 
+    /// Reserves memory for a response that is one message.
+    ///
+    /// # Errors
+    /// With `may_refuse`, if there is none left.
+    pub(crate) fn hold_message(&self, bytes: usize, may_refuse: bool) -> Result<(), Status> {
+        match bytes.saturating_sub(CALL_BYTES) {
+            0 => {}
+            bytes if !may_refuse => self.force_reserve(bytes),
+            bytes if self.answer(bytes) => {}
+            _ => return Err(Status::unavailable(UNREAD_RESPONSES)),
+        }
+        Ok(())
+    }
+
     fn force_reserve(&self, bytes: usize) {
         self.all.force_take(bytes);
         if let Some(connection) = &self.connection {
@@ -188,6 +202,14 @@ impl MemoryLimitLayer {
     /// The memory that calls take, and the limit.
     pub(crate) fn bytes(&self) -> (usize, usize) {
         (self.all.used(), self.all.bytes_max)
+    }
+
+    /// Reserves the memory of a call whose request is complete; `None` if there is too little.
+    pub(crate) fn reserve(&self, connection: &ConnectionInfo, bytes: usize) -> Option<Reservation> {
+        let connection = Some(connection.calls.clone());
+        let reservation =
+            Reservation { bytes: AtomicUsize::new(0), connection, all: self.all.clone() };
+        reservation.begin(bytes).then_some(reservation)
     }
 
     /// Whether new calls of a connection would be refused.
@@ -257,7 +279,10 @@ where
 }
 
 /// Counts a response until the client has read it, or refuses it.
-fn counted_response(answer: Response<Body>, reservation: Arc<Reservation>) -> Response<Body> {
+pub(crate) fn counted_response(
+    answer: Response<Body>,
+    reservation: Arc<Reservation>,
+) -> Response<Body> {
     if answer.body().is_end_stream() {
         return answer;
     }
@@ -275,7 +300,7 @@ fn buffered_bytes(body: &Body) -> usize {
 }
 
 /// The cost of a call before its body arrives.
-fn head_bytes(request: &Request<Body>) -> usize {
+pub(crate) fn head_bytes(request: &Request<Body>) -> usize {
     let headers = request.headers().iter();
     let headers: usize = headers
         .map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES)

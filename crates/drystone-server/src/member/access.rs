@@ -8,6 +8,7 @@
 //! which never enter it. A proposal is checked again by the state machine when it is applied.
 
 use crate::limits::connection::ConnectionInfo;
+use crate::member::read_batch::ReadBatch;
 use crate::member::shared::Shared;
 use crate::member::tokens::TokenOwner;
 use crate::observability::calls::Record;
@@ -39,6 +40,8 @@ pub(crate) struct Caller {
     common_name: Option<Arc<str>>,
     /// The call's record for logs and traces.
     record: Option<Arc<Record>>,
+    /// The calls that arrived together with this one.
+    reads: Option<Arc<ReadBatch>>,
 }
 
 /// Does not print the token.
@@ -71,14 +74,24 @@ impl Caller {
             token,
             common_name: common_name.filter(|_| !by_gateway),
             record: extensions.get::<Arc<Record>>().cloned(),
+            reads: None,
         }
+    }
+
+    /// The same credentials for another call.
+    pub(crate) fn for_call(&self, record: Arc<Record>, reads: Arc<ReadBatch>) -> Self {
+        Self { record: Some(record), reads: Some(reads), ..self.clone() }
+    }
+
+    pub(crate) fn reads(&self) -> Option<&ReadBatch> {
+        self.reads.as_deref()
     }
 
     /// The original caller of a request that another member forwarded.
     pub(crate) fn passed_on(passed_on: PassedOn) -> Self {
         let PassedOn { token, common_name } = passed_on;
         let common_name = common_name.map(Into::into);
-        Self { token: token.as_deref().map(strip), common_name, record: None }
+        Self { token: token.as_deref().map(strip), common_name, ..Self::default() }
     }
 
     /// The call's record, if it came from a client.
@@ -297,10 +310,13 @@ impl Shared {
         caller: &Caller,
         request: T,
     ) -> Result<Authorized<T>, EtcdError> {
-        if let Err(error) = self.check(caller, &request) {
-            self.await_token(caller, error).await?;
-        }
-        let authority = self.check(caller, &request)?;
+        let authority = match self.check(caller, &request) {
+            Ok(authority) => authority,
+            Err(error) => {
+                Box::pin(self.await_token(caller, error)).await?;
+                self.check(caller, &request)?
+            }
+        };
         Ok(Authorized { request, authority })
     }
 
@@ -325,7 +341,7 @@ impl Shared {
                 return Err(EtcdError::RequestTooLarge);
             }
             Err(_) => {
-                self.confirm_read().await.map_err(|error| match error {
+                Box::pin(self.confirm_read()).await.map_err(|error| match error {
                     EtcdError::Timeout if self.status.leader().is_none() => {
                         EtcdError::ContextDeadlineExceeded
                     }

@@ -49,7 +49,7 @@ pub(crate) struct Piece {
 /// Commands for the hub.
 #[derive(Debug)]
 pub(crate) enum Command {
-    Open(mpsc::Sender<Piece>, oneshot::Sender<StreamId>),
+    Open(PieceSender, oneshot::Sender<StreamId>),
     Close(StreamId),
     /// Creates a watcher whose creator has the permission.
     Create(StreamId, Box<Authorized<WatchCreateRequest>>),
@@ -126,7 +126,7 @@ impl HubHandle {
 
 /// The hub's thread: it runs the watch loop.
 pub(crate) struct HubThread {
-    watches: WatchLoop<mpsc::Sender<Piece>>,
+    watches: WatchLoop<PieceSender>,
     driver: HubDriver,
     commands: Receiver<Command>,
     origin: Instant,
@@ -228,7 +228,7 @@ struct HubDriver {
 }
 
 impl WatchDriver for HubDriver {
-    type Outlet = mpsc::Sender<Piece>;
+    type Outlet = PieceSender;
 
     fn take_events(&mut self) -> EventBatch {
         // Reset this before taking the events, so that later ones send a new command.
@@ -253,17 +253,25 @@ impl WatchDriver for HubDriver {
     }
 
     fn room(&self, outlet: &Self::Outlet) -> Room {
-        if outlet.is_closed() {
+        if outlet.pieces.is_closed() {
             return Room::Closed;
         }
-        // The task sends `Drained` when it has emptied its channel.
-        match outlet.capacity() {
+        let room = || match outlet.pieces.capacity() {
             0 => Room::Full,
             _ if self.metrics.watches.waiting_bytes() < WAITING_BYTES_MAX => {
                 Room::Bytes(PIECE_BYTES)
             }
             PIECES_MAX => Room::Bytes(SHORT_PIECE_BYTES),
             _ => Room::Full,
+        };
+        match room() {
+            Room::Full => {
+                // Either the task sees the flag when it has emptied its channel and sends `Drained`,
+                // or the second look finds that room.
+                outlet.is_awaited.swap(true, Ordering::AcqRel);
+                room()
+            }
+            room => room,
         }
     }
 
@@ -271,13 +279,42 @@ impl WatchDriver for HubDriver {
         let held = self.metrics.watches.held(&responses, bytes);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
-        let _ = outlet.try_send(Piece { responses, held });
+        let _ = outlet.pieces.try_send(Piece { responses, held });
     }
 }
 
-/// Capacity of the channel between the hub and a stream's task.
-pub(crate) fn pieces() -> (mpsc::Sender<Piece>, mpsc::Receiver<Piece>) {
-    mpsc::channel(PIECES_MAX)
+/// The hub's side of the channel to a stream's task.
+#[derive(Debug)]
+pub(crate) struct PieceSender {
+    pieces: mpsc::Sender<Piece>,
+    /// Set when the hub has found no room.
+    is_awaited: Arc<AtomicBool>,
+}
+
+/// The task's side.
+#[derive(Debug)]
+pub(crate) struct PieceReceiver {
+    pieces: mpsc::Receiver<Piece>,
+    is_awaited: Arc<AtomicBool>,
+}
+
+impl PieceReceiver {
+    pub(crate) async fn recv(&mut self) -> Option<Piece> {
+        self.pieces.recv().await
+    }
+
+    /// Whether [`Command::Drained`] must be sent now. Call it after each piece.
+    pub(crate) fn is_awaited(&self) -> bool {
+        self.pieces.is_empty() && self.is_awaited.swap(false, Ordering::AcqRel)
+    }
+}
+
+/// A channel between the hub and a stream's task.
+pub(crate) fn pieces() -> (PieceSender, PieceReceiver) {
+    let (sender, receiver) = mpsc::channel(PIECES_MAX);
+    let sender = PieceSender { pieces: sender, is_awaited: Arc::default() };
+    let receiver = PieceReceiver { pieces: receiver, is_awaited: sender.is_awaited.clone() };
+    (sender, receiver)
 }
 
 #[cfg(test)]

@@ -13,6 +13,7 @@ pub(crate) mod inputs;
 pub(crate) mod layout;
 pub(crate) mod paced;
 pub(crate) mod passwords;
+pub(crate) mod read_batch;
 pub(crate) mod rejoin_note;
 pub(crate) mod requests;
 pub(crate) mod shared;

@@ -3,6 +3,7 @@
 use crate::member::access::Authority;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::{ApplyInput, Input, Reply};
+use crate::member::read_batch::ReadBatch;
 use crate::member::shared::Shared;
 use crate::observability::metrics::{Kind, kind_of};
 use bytes::Bytes;
@@ -140,19 +141,28 @@ impl Shared {
     /// [`Shared::confirm_read`] with the priority of a class.
     pub(crate) async fn confirm_read_as(&self, class: Class) -> Result<(), EtcdError> {
         let began = std::time::Instant::now();
-        let deadline = Instant::now() + self.config.request_timeout();
-        let outcome = loop {
-            match self.confirm_once(class, deadline).await {
-                Err(EtcdError::RequestTooManyRequests) => {
-                    if let Err(busy) = inbox::wait_for_room(deadline).await {
-                        break Err(busy);
-                    }
-                }
-                outcome => break outcome,
-            }
-        };
+        let outcome = self.confirm(class).await;
         self.metrics.requests.read_confirmed(outcome, began);
         outcome
+    }
+
+    /// [`Shared::confirm_read`] for a read of a batch.
+    pub(crate) async fn confirm_read_in(&self, batch: &ReadBatch) -> Result<(), EtcdError> {
+        let began = std::time::Instant::now();
+        // Boxed, so that only the first read of a batch needs the memory.
+        let outcome = batch.confirm(|| Box::pin(self.confirm(Class::Client))).await;
+        self.metrics.requests.read_confirmed(outcome, began);
+        outcome
+    }
+
+    async fn confirm(&self, class: Class) -> Result<(), EtcdError> {
+        let deadline = Instant::now() + self.config.request_timeout();
+        loop {
+            match self.confirm_once(class, deadline).await {
+                Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
+                outcome => return outcome,
+            }
+        }
     }
 
     async fn confirm_once(&self, class: Class, deadline: Instant) -> Result<(), EtcdError> {

@@ -15,7 +15,7 @@ mod store;
 mod watches;
 
 pub(crate) use apply::Batch;
-pub(crate) use grpc::{CANCELED, CODES, Calls, Series, UNKNOWN};
+pub(crate) use grpc::{CANCELED, CODES, CallCounters, Calls, Series, UNKNOWN};
 pub(crate) use kinds::{Kind, kind_of};
 pub(crate) use log_disk::LogDisk;
 pub(crate) use store::MeasuredStore;

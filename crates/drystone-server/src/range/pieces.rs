@@ -22,7 +22,7 @@ const SHARE_BYTES: usize = 16 << 10;
 /// The key of `RangeResponse.kvs`: field 2, length-delimited.
 const KVS_KEY: u8 = 2 << 3 | 2;
 /// The key of `WatchResponse.events`: field 11, length-delimited.
-const EVENTS_KEY: u8 = 11 << 3 | 2;
+pub(crate) const EVENTS_KEY: u8 = 11 << 3 | 2;
 /// The key of `RangeStreamResponse.range_response`: field 1, length-delimited.
 const RANGE_RESPONSE_KEY: u8 = 1 << 3 | 2;
 
@@ -114,8 +114,11 @@ impl Pieces {
         if let Some(head) = self.head.take() {
             piece.extend_from_slice(&head);
         }
-        while piece.len() < PIECE_BYTES {
-            let Some(kv) = self.kvs.next() else { break };
+        // A pair that does not fit begins the next piece, since a buffer that grows is copied.
+        while let Some(next) = self.kvs.as_slice().first()
+            && piece.len() + framed_bytes(next.len().min(SHARE_BYTES)) <= PIECE_BYTES
+            && let Some(kv) = self.kvs.next()
+        {
             piece.put_u8(self.key);
             encode_varint(kv.len() as u64, &mut piece);
             if kv.len() >= SHARE_BYTES {
@@ -137,7 +140,7 @@ impl Pieces {
 ///
 /// # Errors
 /// As [`Pieces::of`].
-pub(crate) fn frame(length: usize, head: &mut BytesMut) -> Result<(), Status> {
+pub(crate) fn frame(length: usize, head: &mut impl BufMut) -> Result<(), Status> {
     let framed = u32::try_from(length).ok().filter(|_| length <= RESPONSE_BYTES_MAX);
     let Some(framed) = framed else {
         return Err(Status::resource_exhausted(format!(

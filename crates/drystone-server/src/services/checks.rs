@@ -56,6 +56,12 @@ pub(crate) fn needs_leader(headers: &HeaderMap) -> bool {
     headers.get("hasleader").is_some_and(|value| value == "true")
 }
 
+/// False if the client's version is not text.
+pub(crate) fn has_valid_version(headers: &HeaderMap) -> bool {
+    let version = headers.get("client-api-version");
+    version.is_none_or(|version| std::str::from_utf8(version.as_bytes()).is_ok())
+}
+
 /// Forwards the responses of a stream. With `needs_leader` it ends with [`EtcdError::NoLeader`]
 /// after three election timeouts without a leader, so that its client switches to another member
 /// before its leases expire.
@@ -139,8 +145,7 @@ where
             let refusal = Status::from(EtcdError::Corrupt).into_http();
             return Either::Left(ready(Ok(refusal)));
         }
-        let version = request.headers().get("client-api-version");
-        if version.is_some_and(|version| std::str::from_utf8(version.as_bytes()).is_err()) {
+        if !has_valid_version(request.headers()) {
             let refusal = Status::from(EtcdError::InvalidClientAPIVersion).into_http();
             return Either::Left(ready(Ok(refusal)));
         }

@@ -1,4 +1,6 @@
 //! The KV service. Writes are proposed to the log, reads use a snapshot.
+//!
+//! Rare steps are boxed, so that the future of each usual call is small.
 
 pub(crate) mod wire;
 
@@ -50,26 +52,28 @@ impl KvService {
         small: bool,
         read: impl FnOnce(Snapshot) -> Result<T, OpError> + Send + 'static,
     ) -> Result<T, Status> {
-        let shared = self.shared.clone();
-        let metrics = shared.metrics.clone();
-        let read = move |snapshot: Snapshot| {
+        let read = move |shared: &Shared| {
+            let snapshot = shared.snapshot(&authority)?;
             let began = Instant::now();
             let result = read(snapshot);
-            metrics.requests.range_read(result.is_ok(), began);
-            result
+            shared.metrics.requests.range_read(result.is_ok(), began);
+            Ok::<_, EtcdError>(result)
         };
         let result = if small {
-            read(shared.snapshot(&authority)?)
+            read(&self.shared)?
         } else {
-            let frozen = move || shared.snapshot(&authority).map(read);
-            self.shared.range_pool.read(frozen).await??
+            let shared = self.shared.clone();
+            Box::pin(self.shared.range_pool.read(move || read(&shared))).await??
         };
         result.map_err(read_error)
     }
 
     /// Waits until this member has applied everything that was acknowledged before.
     async fn confirm_read(&self, caller: &Caller) -> Result<(), EtcdError> {
-        self.shared.confirm_read().await?;
+        match caller.reads() {
+            Some(batch) => self.shared.confirm_read_in(batch).await?,
+            None => Box::pin(self.shared.confirm_read()).await?,
+        }
         if let Some(record) = caller.record() {
             record.confirmed();
         }
@@ -79,9 +83,9 @@ impl KvService {
     /// Validates a read, waits until it may be answered, and checks the caller's permissions.
     async fn admit_range(
         &self,
-        request: Request<RangeRequest>,
+        caller: &Caller,
+        request: RangeRequest,
     ) -> Result<(RangeQuery, Authority), Status> {
-        let (caller, request) = split(request);
         let serializable = request.serializable;
         if !serializable && self.shared.status.is_learner.load(Ordering::Acquire) {
             return Err(EtcdError::NotSupportedForLearner.into());
@@ -89,9 +93,9 @@ impl KvService {
         let query = convert::range(request.clone());
         validate::range(&query).map_err(invalid)?;
         if !serializable {
-            self.confirm_read(&caller).await?;
+            self.confirm_read(caller).await?;
         }
-        let (_, authority) = self.shared.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.shared.authorize(caller, request).await?.into_parts();
         Ok((query, authority))
     }
 
@@ -109,9 +113,17 @@ impl KvService {
     }
 
     /// Serves `Range` without holding a large response in memory.
-    pub(crate) async fn list(&self, request: Request<RangeRequest>) -> Result<RangeReply, Status> {
+    pub(crate) async fn list(
+        &self,
+        caller: &Caller,
+        connection: Option<&ConnectionInfo>,
+        request: RangeRequest,
+    ) -> Result<RangeReply, Status> {
         let began = Instant::now();
-        let listed = self.begin_list(request).await;
+        let listed = self.begin_list(caller, connection, request).await;
+        if let (Some(record), Ok(listed)) = (caller.record(), &listed) {
+            record.counted(listed.count());
+        }
         self.note_read(Kind::RANGE, listed.is_ok(), began);
         listed
     }
@@ -124,16 +136,29 @@ impl KvService {
         }
     }
 
-    async fn begin_list(&self, request: Request<RangeRequest>) -> Result<RangeReply, Status> {
-        let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        let (query, authority) = self.admit_range(request).await?;
+    async fn begin_list(
+        &self,
+        caller: &Caller,
+        connection: Option<&ConnectionInfo>,
+        request: RangeRequest,
+    ) -> Result<RangeReply, Status> {
+        let (query, authority) = self.admit_range(caller, request).await?;
         if is_small(&query) || !may_be_large(&query) {
             return self.answer(query, authority).await.map(RangeReply::Whole);
         }
+        Box::pin(self.begin_large_list(connection, query, authority)).await
+    }
+
+    async fn begin_large_list(
+        &self,
+        connection: Option<&ConnectionInfo>,
+        query: RangeQuery,
+        authority: Authority,
+    ) -> Result<RangeReply, Status> {
         let reader = RangeReader::new(&self.shared);
         // Large reads of one connection wait for each other first, so that no connection fills the
         // queue of all. They also wait while the connection has no memory left for responses.
-        let _slot = match &connection {
+        let _slot = match connection {
             Some(connection) => Some(self.range_slot(connection).await?),
             None => None,
         };
@@ -170,6 +195,81 @@ impl KvService {
         let (reply, swept) = oneshot::channel();
         self.shared.apply.send(ApplyInput::Swept(reply)).map_err(|_| EtcdError::Stopped)?;
         swept.await.map_err(|_| EtcdError::Stopped)
+    }
+
+    pub(crate) async fn serve_put(
+        &self,
+        caller: &Caller,
+        request: PutRequest,
+    ) -> Result<raw::PutResponse, Status> {
+        if let Err(wrong) = validate::put(&convert::put(request.clone())) {
+            let put = InternalRaftRequest { put: Some(request), ..Default::default() };
+            return Err(self.invalid_write(&put, wrong));
+        }
+        let authorized = self.shared.authorize_change(caller, request).await?;
+        let (request, authority) = authorized.into_parts();
+        let proposal = InternalRaftRequest { put: Some(request), ..Default::default() };
+        match self.shared.propose(&authority, proposal).await? {
+            Answer::Put(mut response) => {
+                self.shared.complete(&mut response.header);
+                Ok(response)
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    pub(crate) async fn serve_delete_range(
+        &self,
+        caller: &Caller,
+        request: DeleteRangeRequest,
+    ) -> Result<raw::DeleteRangeResponse, Status> {
+        validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
+        let authorized = self.shared.authorize_change(caller, request).await?;
+        let (request, authority) = authorized.into_parts();
+        let proposal = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
+        match self.shared.propose(&authority, proposal).await? {
+            Answer::DeleteRange(mut response) => {
+                self.shared.complete(&mut response.header);
+                Ok(response)
+            }
+            other => Err(unexpected(&other)),
+        }
+    }
+
+    pub(crate) async fn serve_txn(
+        &self,
+        caller: &Caller,
+        request: TxnRequest,
+    ) -> Result<raw::TxnResponse, Status> {
+        // A transaction that is nested deeper can be decoded here, but not inside a log entry.
+        if txn_depth(&request) > TXN_DEPTH_MAX {
+            return Err(EtcdError::TooManyOps.into());
+        }
+        let txn = convert::txn(request.clone());
+        if let Err(wrong) = validate::txn(&txn, self.shared.config.max_txn_ops) {
+            let txn = InternalRaftRequest { txn: Some(request), ..Default::default() };
+            return Err(self.invalid_write(&txn, wrong));
+        }
+        if txn.is_read_only() {
+            let began = Instant::now();
+            let answer = Box::pin(self.read_only_txn(caller, request, txn)).await;
+            self.note_read(Kind::READ_ONLY_TXN, answer.is_ok(), began);
+            if let Ok(response) = &answer {
+                self.shared.metrics.apply.read_only_txn(response);
+            }
+            return answer;
+        }
+        drop(txn);
+        let authorized = self.shared.authorize_change(caller, request).await?;
+        let (request, authority) = authorized.into_parts();
+        let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
+        match self.shared.propose(&authority, proposal).await? {
+            Answer::Txn(mut response) => {
+                self.shared.complete(&mut response.header);
+                Ok(response)
+            }
+            other => Err(unexpected(&other)),
+        }
     }
 
     async fn read_only_txn(
@@ -228,7 +328,8 @@ impl Kv for KvService {
     ) -> Result<Response<raw::RangeResponse>, Status> {
         let began = Instant::now();
         let answer = async {
-            let (query, authority) = self.admit_range(request).await?;
+            let (caller, request) = split(request);
+            let (query, authority) = self.admit_range(&caller, request).await?;
             self.answer(query, authority).await.map(Response::new)
         };
         let answer = answer.await;
@@ -262,20 +363,7 @@ impl Kv for KvService {
         request: Request<PutRequest>,
     ) -> Result<Response<raw::PutResponse>, Status> {
         let (caller, request) = split(request);
-        if let Err(wrong) = validate::put(&convert::put(request.clone())) {
-            let put = InternalRaftRequest { put: Some(request), ..Default::default() };
-            return Err(self.invalid_write(&put, wrong));
-        }
-        let authorized = self.shared.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
-        let proposal = InternalRaftRequest { put: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
-            Answer::Put(mut response) => {
-                self.shared.complete(&mut response.header);
-                Ok(Response::new(response))
-            }
-            other => Err(unexpected(&other)),
-        }
+        self.serve_put(&caller, request).await.map(Response::new)
     }
 
     async fn delete_range(
@@ -283,17 +371,7 @@ impl Kv for KvService {
         request: Request<DeleteRangeRequest>,
     ) -> Result<Response<raw::DeleteRangeResponse>, Status> {
         let (caller, request) = split(request);
-        validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
-        let authorized = self.shared.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
-        let proposal = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
-            Answer::DeleteRange(mut response) => {
-                self.shared.complete(&mut response.header);
-                Ok(Response::new(response))
-            }
-            other => Err(unexpected(&other)),
-        }
+        self.serve_delete_range(&caller, request).await.map(Response::new)
     }
 
     async fn txn(
@@ -301,35 +379,7 @@ impl Kv for KvService {
         request: Request<TxnRequest>,
     ) -> Result<Response<raw::TxnResponse>, Status> {
         let (caller, request) = split(request);
-        // A transaction that is nested deeper can be decoded here, but not inside a log entry.
-        if txn_depth(&request) > TXN_DEPTH_MAX {
-            return Err(EtcdError::TooManyOps.into());
-        }
-        let txn = convert::txn(request.clone());
-        if let Err(wrong) = validate::txn(&txn, self.shared.config.max_txn_ops) {
-            let txn = InternalRaftRequest { txn: Some(request), ..Default::default() };
-            return Err(self.invalid_write(&txn, wrong));
-        }
-        if txn.is_read_only() {
-            let began = Instant::now();
-            let answer = self.read_only_txn(&caller, request, txn).await;
-            self.note_read(Kind::READ_ONLY_TXN, answer.is_ok(), began);
-            if let Ok(response) = &answer {
-                self.shared.metrics.apply.read_only_txn(response);
-            }
-            return answer.map(Response::new);
-        }
-        drop(txn);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
-        let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
-            Answer::Txn(mut response) => {
-                self.shared.complete(&mut response.header);
-                Ok(Response::new(response))
-            }
-            other => Err(unexpected(&other)),
-        }
+        self.serve_txn(&caller, request).await.map(Response::new)
     }
 
     async fn compact(

@@ -17,4 +17,5 @@ pub(crate) mod shutdown;
 pub(crate) mod snapshot;
 pub(crate) mod stack;
 pub(crate) mod texts;
+pub(crate) mod unary;
 pub(crate) mod watch;

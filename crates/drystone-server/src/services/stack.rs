@@ -1,4 +1,6 @@
 //! The gRPC services with the layers around them.
+//!
+//! Most calls of KV take [`super::unary`] instead. A new rule for all calls belongs there too.
 
 use crate::limits::deadline::{Deadline, DeadlineLayer};
 use crate::limits::memory::MemoryLimit;

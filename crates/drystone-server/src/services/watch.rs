@@ -6,7 +6,7 @@ pub(crate) use wire::Wire;
 
 use crate::member::access::{Caller, cancel_reason};
 use crate::member::handles::ClusterView;
-use crate::member::hub::{Command, Piece, pieces};
+use crate::member::hub::{Command, Piece, PieceReceiver, pieces};
 use crate::member::shared::Shared;
 use crate::observability::metrics::Sent;
 use crate::services::checks::{needs_leader, while_led};
@@ -75,7 +75,7 @@ fn serve(
     open: OpenStream,
     caller: Caller,
     mut requests: impl Stream<Item = Result<WatchRequest, Status>> + Send + Unpin + 'static,
-    mut responses: tokio::sync::mpsc::Receiver<Piece>,
+    mut responses: PieceReceiver,
 ) -> impl Stream<Item = Result<WatchResponse, Status>> + Send {
     async_stream::stream! {
         let shared = open.shared.clone();
@@ -87,9 +87,8 @@ fn serve(
                         yield Err(EtcdError::Stopped.into());
                         return;
                     };
-                    // The hub may wait for this message before it sends more. So it is sent even if
-                    // it may be unnecessary, and waits if the hub's queue is full.
-                    if responses.is_empty() && !shared.hub.send(Command::Drained(open.id)).await {
+                    // The hub sends no more without this message, so it must not be dropped.
+                    if responses.is_awaited() && !shared.hub.send(Command::Drained(open.id)).await {
                         yield Err(EtcdError::Stopped.into());
                         return;
                     }
@@ -98,13 +97,13 @@ fn serve(
                         return;
                     }
                     let Piece { responses, held } = piece;
+                    let (sent, began) = (Sent::of(&responses), Instant::now());
                     for response in responses {
                         let header = shared.header(response.header_revision);
-                        let (sent, began) = (Sent::of(&response), Instant::now());
                         yield Ok(watch_response(response, header));
-                        // The stream continues here when the transport requests the next response.
-                        shared.metrics.watches.sent(sent, began);
                     }
+                    // The stream continues here when the transport requests the next response.
+                    shared.metrics.watches.sent(sent, began);
                     drop(held);
                 }
                 request = requests.next(), if reading => match request {

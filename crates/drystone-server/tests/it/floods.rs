@@ -179,7 +179,7 @@ async fn cve_2026_33186_a_path_without_its_slash_is_no_call() {
     server.stop().await;
 }
 
-/// The HTTP/2 library limits none of these frames, and each one costs the server work.
+/// HTTP/2 limits none of these frames, and each one costs the server work.
 #[tokio::test(flavor = "multi_thread")]
 async fn floods_of_frames_without_calls_end_their_connections() {
     let folder = tempfile::tempdir().unwrap();
@@ -278,5 +278,44 @@ async fn a_thousand_calls_and_watches_on_one_connection_meet_no_limit() {
     KvClient::new(channel).put(put("last", "v")).await.unwrap();
     let received = tokio::time::timeout(PATIENCE, witness.message()).await.unwrap();
     assert_eq!(received.unwrap().unwrap().events.len(), 1);
+    server.stop().await;
+}
+
+/// The body of the response on a stream.
+async fn response(stream: &mut TcpStream, wanted: u32) -> Vec<u8> {
+    let mut body = Vec::new();
+    loop {
+        match read_frame(stream).await.unwrap() {
+            (DATA, _, number, data) if number == wanted => body.extend(data),
+            (HEADERS, flags, number, _) if number == wanted && flags & END_STREAM != 0 => {
+                return body;
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Calls wait for the end of their request only for a while. Then they go through the layers.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_slow_request_has_a_deadline_and_the_response_of_a_fast_one() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) = start(folder.path()).await;
+    serves(&channel).await;
+    let mut stream = connect(&server).await;
+    let (block, message) = (call("/etcdserverpb.KV/Range"), b"\0\0\0\0\x03\x0a\x01a");
+    let unfinished = [
+        frame(HEADERS, END_HEADERS, 1, &block),
+        frame(DATA, 0, 1, &message[..6]),
+        frame(HEADERS, END_HEADERS, 3, &[&block[..], b"\0\x0cgrpc-timeout\x021m"].concat()),
+    ];
+    stream.write_all(&unfinished.concat()).await.unwrap();
+    assert_eq!(response(&mut stream, 3).await, b"");
+    stream.write_all(&frame(DATA, END_STREAM, 1, &message[6..])).await.unwrap();
+    let slow = response(&mut stream, 1).await;
+    let whole = [frame(HEADERS, END_HEADERS, 5, &block), frame(DATA, END_STREAM, 5, message)];
+    stream.write_all(&whole.concat()).await.unwrap();
+    assert_eq!(response(&mut stream, 5).await, slow);
+    assert!(slow.ends_with(b"\x2a\x011\x20\x01"), "the value, then a count of 1: {slow:?}");
+    drop(stream);
     server.stop().await;
 }

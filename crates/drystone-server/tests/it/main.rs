@@ -190,8 +190,7 @@ fn three(folders: &[tempfile::TempDir; 3]) -> [Config; 3] {
 
 /// A free port.
 fn free_port() -> u16 {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    listener.local_addr().unwrap().port()
+    drystone_cluster::free_ports(1).unwrap()[0]
 }
 
 fn three_with(folders: &[tempfile::TempDir; 3], flags: &[&str]) -> [Config; 3] {

@@ -28,10 +28,7 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn new(name: &str) -> Self {
-        let [client, peer] = [(); 2].map(|()| {
-            let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-            format!("http://{}", listener.local_addr().unwrap())
-        });
+        let [client, peer] = [(); 2].map(|()| format!("http://127.0.0.1:{}", crate::free_port()));
         let folder = tempfile::tempdir().unwrap();
         Self { name: name.to_owned(), client, peer, folder, server: None }
     }

@@ -40,7 +40,7 @@ fn a_cancel_response_never_has_an_older_revision_than_earlier_responses() {
     thread.take(Command::Progress(stream));
     thread.take(Command::Drained(stream));
 
-    let piece = pieces.try_recv().unwrap();
+    let piece = pieces.pieces.try_recv().unwrap();
     let received: Vec<_> = piece.responses.iter().map(|r| (&r.kind, r.header_revision)).collect();
     let expected = [
         (&ResponseKind::Created, 1),
@@ -49,4 +49,18 @@ fn a_cancel_response_never_has_an_older_revision_than_earlier_responses() {
         (&ResponseKind::Progress, 3),
     ];
     assert_eq!(received, expected);
+}
+
+#[test]
+fn a_stream_reports_its_room_only_after_the_hub_found_none() {
+    let (mut thread, _) = hub();
+    let (sender, mut receiver) = pieces();
+    for count in [1, PIECES_MAX, PIECES_MAX - 1] {
+        (0..count).for_each(|_| thread.driver.deliver(&sender, Vec::new(), 0));
+        assert_eq!(matches!(thread.driver.room(&sender), Room::Full), count == PIECES_MAX);
+        for received in 1..=count {
+            receiver.pieces.try_recv().unwrap();
+            assert_eq!(receiver.is_awaited(), received == PIECES_MAX);
+        }
+    }
 }

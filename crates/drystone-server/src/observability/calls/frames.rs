@@ -19,6 +19,13 @@ pub(crate) struct Seen {
     pub(crate) bytes: u64,
 }
 
+impl Seen {
+    /// One whole message with its header.
+    pub(super) fn message(bytes: &[u8]) -> Self {
+        Self { messages: 1, bytes: (bytes.len() - usize::from(HEAD_BYTES)) as u64 }
+    }
+}
+
 /// Length of a message's header.
 pub(super) const HEAD_BYTES: u8 = 5;
 

@@ -17,7 +17,8 @@ pub(crate) use record::Record;
 pub(crate) use spans::Spans;
 
 use crate::config::Config;
-use crate::observability::metrics::{CANCELED, CODES, Calls, UNKNOWN};
+use crate::limits::connection::ConnectionInfo;
+use crate::observability::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
 use answer::ResponseSummary;
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -27,6 +28,7 @@ use http_body::{Body as HttpBody, Frame, SizeHint};
 use spans::CallSpan;
 use std::convert::Infallible;
 use std::future::Future;
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll, ready};
@@ -57,6 +59,28 @@ impl Observers {
             access: AccessLog::open(config).context("--drystone-access-log")?,
             spans: config.tracing.as_ref().map(Spans::open).transpose()?,
         }))
+    }
+
+    /// Reports a new call, with its request if that is one `message` and complete.
+    pub(crate) fn begin(
+        self: &Arc<Self>,
+        counters: &CallCounters,
+        peer: Option<SocketAddr>,
+        headers: &HeaderMap,
+        message: Option<&Bytes>,
+    ) -> CallEnd {
+        let mut record = Record::new(counters.begin(), peer, self.access.is_some());
+        if let Some(message) = message {
+            record.received_message(message);
+        }
+        CallEnd {
+            observers: self.clone(),
+            span: self.spans.as_ref().and_then(|spans| spans.begin(&record, headers)),
+            record: Arc::new(record),
+            summary: ResponseSummary::default(),
+            took: None,
+            is_reported: false,
+        }
     }
 
     /// Flushes the access log and traces, with a timeout. Blocks.
@@ -105,36 +129,18 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Answer {
-        let Some(series) = self.observers.calls.begin(request.uri().path(), request.headers())
+        let Some(counters) = self.observers.calls.counters(request.uri().path(), request.headers())
         else {
             return Box::pin(self.inner.call(request));
         };
-        let needs_user = self.observers.access.is_some();
-        let record = Arc::new(Record::new(series, request.extensions(), needs_user));
-        let spans = self.observers.spans.as_ref();
-        let span = spans.and_then(|spans| spans.begin(&record, request.headers()));
+        let peer = request.extensions().get::<ConnectionInfo>().and_then(|info| info.peer.address);
+        let end = self.observers.begin(&counters, peer, request.headers(), None);
+        let record = end.record.clone();
         request.extensions_mut().insert(record.clone());
-        let end = CallEnd {
-            observers: self.observers.clone(),
-            record: record.clone(),
-            summary: ResponseSummary::default(),
-            took: None,
-            span,
-            is_reported: false,
-        };
         let request =
             request.map(|body| Body::new(Received { body, frames: Frames::default(), record }));
         let answer = self.inner.call(request);
-        Box::pin(async move {
-            let mut end = end;
-            let answer = answer.await?;
-            end.took = Some(end.record.began.elapsed());
-            if let Some(code) = code_in(answer.headers()) {
-                end.report(code);
-                return Ok(answer);
-            }
-            Ok(answer.map(|body| Body::new(Sent { body, frames: Frames::default(), end })))
-        })
+        Box::pin(async move { Ok(end.observe(answer.await?)) })
     }
 }
 
@@ -144,7 +150,7 @@ fn code_in(headers: &HeaderMap) -> Option<usize> {
 }
 
 /// Reports the end of a call once. On drop the call counts as cancelled.
-struct CallEnd {
+pub(crate) struct CallEnd {
     observers: Arc<Observers>,
     record: Arc<Record>,
     summary: ResponseSummary,
@@ -155,6 +161,28 @@ struct CallEnd {
 }
 
 impl CallEnd {
+    pub(crate) fn record(&self) -> &Arc<Record> {
+        &self.record
+    }
+
+    /// Reports a successful call whose response is one message.
+    pub(crate) fn succeeded(mut self, message: &[u8]) {
+        let seen = Seen::message(message);
+        self.record.series.sent(seen);
+        self.summary.see(seen, message);
+        self.report(tonic::Code::Ok as usize);
+    }
+
+    /// Reports the call when this response ends.
+    pub(crate) fn observe(mut self, response: Response<Body>) -> Response<Body> {
+        self.took = Some(self.record.began.elapsed());
+        if let Some(code) = code_in(response.headers()) {
+            self.report(code);
+            return response;
+        }
+        response.map(|body| Body::new(Sent { body, frames: Frames::default(), end: self }))
+    }
+
     fn report(&mut self, code: usize) {
         if std::mem::replace(&mut self.is_reported, true) {
             return;

@@ -1,9 +1,8 @@
 //! The data that is collected during a call.
 
 use super::frames::{HEAD_BYTES, Seen};
-use crate::limits::connection::ConnectionInfo;
 use crate::observability::metrics::Series;
-use http::Extensions;
+use bytes::Bytes;
 use parking_lot::Mutex;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
@@ -21,7 +20,7 @@ pub(crate) struct Record {
     pub(super) began: Instant,
     /// The client's address.
     pub(super) peer: Option<SocketAddr>,
-    kept: Mutex<Vec<u8>>,
+    kept: Mutex<Bytes>,
     received_bytes: AtomicU64,
     count: AtomicI64,
     /// Whether the user is needed.
@@ -35,12 +34,11 @@ pub(crate) struct Record {
 
 impl Record {
     /// Starts the record of a new call.
-    pub(super) fn new(series: Arc<Series>, extensions: &Extensions, needs_user: bool) -> Self {
-        series.began();
+    pub(super) fn new(series: Arc<Series>, peer: Option<SocketAddr>, needs_user: bool) -> Self {
         Self {
             series,
             began: Instant::now(),
-            peer: extensions.get::<ConnectionInfo>().and_then(|info| info.peer.address),
+            peer,
             kept: Mutex::default(),
             received_bytes: AtomicU64::new(0),
             count: AtomicI64::new(0),
@@ -51,6 +49,14 @@ impl Record {
         }
     }
 
+    /// Records a request that is one message.
+    pub(super) fn received_message(&mut self, message: &Bytes) {
+        let seen = Seen::message(message);
+        self.series.received(seen);
+        *self.received_bytes.get_mut() = seen.bytes;
+        *self.kept.get_mut() = message.slice(..message.len().min(KEPT_BYTES_MAX));
+    }
+
     /// Records the next piece of the request.
     pub(super) fn received(&self, seen: Seen, data: &[u8]) {
         self.series.received(seen);
@@ -58,7 +64,7 @@ impl Record {
         if before < KEPT_BYTES_MAX as u64 {
             let mut kept = self.kept.lock();
             let room = KEPT_BYTES_MAX.saturating_sub(kept.len());
-            kept.extend_from_slice(&data[..data.len().min(room)]);
+            *kept = [&kept, &data[..data.len().min(room)]].concat().into();
         }
     }
 

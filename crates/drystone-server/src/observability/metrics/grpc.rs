@@ -38,12 +38,23 @@ pub(crate) struct Series {
     bytes_sent: Counter,
 }
 
-impl Series {
-    /// Counts a new call.
-    pub(crate) fn began(&self) {
-        self.started.increment(1);
-    }
+/// The handles of one method and one version of clients.
+#[derive(Debug)]
+pub(crate) struct CallCounters {
+    series: Arc<Series>,
+    of_version: Counter,
+}
 
+impl CallCounters {
+    /// Counts a new call.
+    pub(crate) fn begin(&self) -> Arc<Series> {
+        self.of_version.increment(1);
+        self.series.started.increment(1);
+        self.series.clone()
+    }
+}
+
+impl Series {
     /// Counts received messages.
     pub(crate) fn received(&self, seen: Seen) {
         self.received.increment(seen.messages);
@@ -127,21 +138,16 @@ impl Calls {
         })
     }
 
-    /// The handles of a method; `None` for an unknown path.
-    pub(crate) fn begin(&self, path: &str, headers: &HeaderMap) -> Option<Arc<Series>> {
+    /// The handles for calls with this path and these headers; `None` for an unknown path.
+    pub(crate) fn counters(&self, path: &str, headers: &HeaderMap) -> Option<CallCounters> {
         let (method, series) = self.methods.get(path)?;
-        self.count_version(headers.get("client-api-version"), method.form.is_unary());
-        Some(series.get_or_init(|| self.register(method)).clone())
-    }
-
-    fn count_version(&self, header: Option<&HeaderValue>, unary: bool) {
-        let version = match header {
-            Some(header) => self.version(header),
-            None => None,
-        };
+        let version = headers.get("client-api-version").and_then(|header| self.version(header));
         let none = || self.no_version.get_or_init(|| self.register_version(NO_VERSION)).clone();
         let version = version.unwrap_or_else(none);
-        if unary { version.unary.increment(1) } else { version.stream.increment(1) }
+        Some(CallCounters {
+            series: series.get_or_init(|| self.register(method)).clone(),
+            of_version: if method.form.is_unary() { version.unary } else { version.stream },
+        })
     }
 
     /// The handles of a version; `None` if it is invalid or there are too many.

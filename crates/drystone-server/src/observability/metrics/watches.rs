@@ -39,21 +39,27 @@ impl Drop for PendingResponses {
     }
 }
 
-/// The kind of a response, with its number of events.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Sent {
-    Events(usize),
-    Control,
-    Progress,
+/// The numbers of responses of each kind, and of their events.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Sent {
+    with_events: usize,
+    progress: usize,
+    control: usize,
+    events: usize,
 }
 
 impl Sent {
-    pub(crate) fn of(response: &Response) -> Self {
-        match response.kind {
-            ResponseKind::Events => Self::Events(response.events.len()),
-            ResponseKind::Progress => Self::Progress,
-            _ => Self::Control,
+    pub(crate) fn of(responses: &[Response]) -> Self {
+        let mut sent = Self::default();
+        for response in responses {
+            sent.events += response.events.len();
+            match response.kind {
+                ResponseKind::Events => sent.with_events += 1,
+                ResponseKind::Progress => sent.progress += 1,
+                _ => sent.control += 1,
+            }
         }
+        sent
     }
 }
 
@@ -108,18 +114,25 @@ impl WatchMetrics {
         PendingResponses { pending: self.pending.clone(), responses, bytes, waiting_bytes }
     }
 
-    /// Records a response that was offered to the client's stream at `began` and is sent now.
+    /// Records responses that were offered to the client's stream from `began` on and are sent now.
+    /// The time is divided equally among them.
     pub(crate) fn sent(&self, sent: Sent, began: Instant) {
-        let took = began.elapsed();
-        match sent {
-            Sent::Events(events) => {
-                self.events.increment(events as u64);
-                self.event_seconds.record(took);
-                let events = u32::try_from(events).unwrap_or(u32::MAX).max(1);
-                self.per_event_seconds.record(took / events);
+        let Sent { with_events, progress, control, events } = sent;
+        let each = began.elapsed().as_secs_f64() / (with_events + progress + control).max(1) as f64;
+        self.events.increment(events as u64);
+        for (histogram, seconds, count) in [
+            (&self.event_seconds, each, with_events),
+            (
+                &self.per_event_seconds,
+                each * with_events as f64 / events.max(1) as f64,
+                with_events,
+            ),
+            (&self.control_seconds, each, control),
+            (&self.progress_seconds, each, progress),
+        ] {
+            if count > 0 {
+                histogram.record_many(seconds, count);
             }
-            Sent::Control => self.control_seconds.record(took),
-            Sent::Progress => self.progress_seconds.record(took),
         }
     }
 }

@@ -5,7 +5,8 @@
 //! from pairs that are encoded in the store's cache already, or, for large ranges, from pages that
 //! are read one after the other. The bytes are the same as those of the generated service.
 
-use crate::observability::calls::Record;
+use crate::limits::connection::ConnectionInfo;
+use crate::member::access::split;
 use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, of_streamed, ok_trailers};
 use crate::range::streamed::RangeReply;
 use crate::services::kv::KvService;
@@ -19,7 +20,6 @@ use prost::Message;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
@@ -90,11 +90,13 @@ where
 }
 
 async fn at_once(kv: &KvService, request: tonic::Request<RangeRequest>) -> Result<Body, Status> {
-    let record = request.extensions().get::<Arc<Record>>().cloned();
-    let listed = kv.list(request).await?;
-    if let Some(record) = record {
-        record.counted(listed.count());
-    }
+    let connection = request.extensions().get::<ConnectionInfo>().cloned();
+    let (caller, request) = split(request);
+    body(kv.list(&caller, connection.as_ref(), request).await?)
+}
+
+/// The body of a response to `Range`.
+pub(crate) fn body(listed: RangeReply) -> Result<Body, Status> {
     Ok(match listed {
         RangeReply::Whole(response) => {
             let pieces = Pieces::of(response)?;

@@ -6,12 +6,14 @@
 //! holds no buffer. Short responses that are ready at the same time are sent together.
 
 use super::{Responses, WatchService};
-use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, frame, ok_trailers};
-use bytes::{Bytes, BytesMut};
+use crate::range::pieces::{EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, frame, ok_trailers};
+use crate::range::streamed::framed_bytes;
+use bytes::Bytes;
 use drystone_api::raw::WatchResponse;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body::{Body as HttpBody, Frame};
 use prost::Message as _;
+use prost::encoding::encode_varint;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -96,7 +98,9 @@ struct WatchBody {
     /// `None` once the stream has ended.
     responses: Option<Responses>,
     /// Short responses to be sent together.
-    short: BytesMut,
+    short: Vec<u8>,
+    /// Their size the last time, and so the size of the next buffer.
+    short_bytes: usize,
     /// The unsent part of a long response, which follows the short ones.
     long: Option<Pieces>,
     /// The final status.
@@ -105,20 +109,34 @@ struct WatchBody {
 
 impl WatchBody {
     fn new(responses: Responses) -> Self {
-        Self { responses: Some(responses), short: BytesMut::new(), long: None, trailers: None }
+        Self {
+            responses: Some(responses),
+            short: Vec::new(),
+            short_bytes: 0,
+            long: None,
+            trailers: None,
+        }
     }
 
     /// Adds the next response to the buffers.
-    fn take(&mut self, response: WatchResponse) -> Result<(), Status> {
-        let bytes: usize = response.events.iter().map(Bytes::len).sum();
+    fn take(&mut self, mut response: WatchResponse) -> Result<(), Status> {
+        let bytes: usize = response.events.iter().map(|event| framed_bytes(event.len())).sum();
         if bytes >= TOGETHER_BYTES {
             self.long = Some(Pieces::of_events(response)?);
             return Ok(());
         }
-        let length = response.encoded_len();
-        self.short.reserve(FRAME_HEADER_BYTES + length);
+        // prost would clone each event, and all workers share their reference counts.
+        let events = std::mem::take(&mut response.events);
+        let length = response.encoded_len() + bytes;
+        let expected = self.short_bytes.saturating_sub(self.short.len());
+        self.short.reserve(expected.max(FRAME_HEADER_BYTES + length));
         frame(length, &mut self.short)?;
         response.encode_raw(&mut self.short);
+        for event in &events {
+            self.short.push(EVENTS_KEY);
+            encode_varint(event.len() as u64, &mut self.short);
+            self.short.extend_from_slice(event);
+        }
         Ok(())
     }
 
@@ -158,7 +176,8 @@ impl HttpBody for WatchBody {
                 Poll::Ready(None) => self.end(Ok(())),
                 Poll::Pending if !self.short.is_empty() => {
                     // `take` leaves an empty buffer without memory.
-                    let short = std::mem::take(&mut self.short).freeze();
+                    let short = Bytes::from(std::mem::take(&mut self.short));
+                    self.short_bytes = short.len();
                     return Poll::Ready(Some(Ok(Frame::data(short))));
                 }
                 Poll::Pending if self.long.is_some() => {
@@ -196,7 +215,7 @@ mod tests {
     }
 
     fn framed(responses: &[WatchResponse]) -> Vec<u8> {
-        let mut bytes = BytesMut::new();
+        let mut bytes = bytes::BytesMut::new();
         for response in responses {
             frame(response.encoded_len(), &mut bytes).unwrap();
             bytes.extend(response.encode_to_vec());

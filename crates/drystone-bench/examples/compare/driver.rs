@@ -1,0 +1,104 @@
+//! Runs the load generator and reads its report.
+
+use anyhow::{Context as _, ensure};
+use drystone_cluster::Cluster;
+use serde_json::Value;
+use std::process::Stdio;
+use std::time::Duration;
+use tokio::process::Command;
+
+/// Timeout of one program, with the time to create the keys.
+pub(super) const RUN_MAX: Duration = Duration::from_secs(3600);
+
+/// The load generator: a program and its first arguments.
+#[derive(Debug)]
+pub(super) struct Driver(pub(super) Vec<String>);
+
+/// What one run measured.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(super) struct Measure {
+    /// The figure that is compared. For a load: processor time of all servers per operation, in µs.
+    pub(super) cost: f64,
+    pub(super) per_second: f64,
+    pub(super) p50_us: f64,
+    pub(super) p99_us: f64,
+    pub(super) errors: f64,
+}
+
+/// Runs a program to its end, and returns its standard output.
+pub(super) async fn output(command: &mut Command, limit: Duration) -> anyhow::Result<String> {
+    let name = command.as_std().get_program().display().to_string();
+    let output =
+        tokio::time::timeout(limit, command.stdin(Stdio::null()).kill_on_drop(true).output())
+            .await
+            .with_context(|| format!("{name} did not end within {limit:?}"))?
+            .with_context(|| format!("cannot start {name}"))?;
+    let [text, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    ensure!(output.status.success(), "{name} failed ({}): {text}{errors}", output.status);
+    Ok(text.into_owned())
+}
+
+/// The process of member `n`.
+pub(super) fn pid(cluster: &Cluster, n: usize) -> anyhow::Result<i32> {
+    cluster.members()[n].pid().context("a member without a process")
+}
+
+impl Driver {
+    /// Runs it, and returns its report.
+    pub(super) async fn report(
+        &self,
+        endpoints: &[String],
+        args: &str,
+        limit: Duration,
+    ) -> anyhow::Result<Value> {
+        let (name, first) = self.0.split_first().context("no driver")?;
+        let mut command = Command::new(name);
+        command.args(first).args(args.split_whitespace());
+        let text =
+            output(command.args(["--json", "--endpoints", &endpoints.join(",")]), limit).await?;
+        let line = text.lines().rev().find(|line| line.starts_with('{')).unwrap_or_default();
+        serde_json::from_str(line).with_context(|| format!("not JSON: {text}"))
+    }
+
+    /// Runs it on all members.
+    pub(super) async fn measure(&self, cluster: &Cluster, args: &str) -> anyhow::Result<Measure> {
+        let (members, mut args) = (cluster.members().len(), args.to_owned());
+        for n in 0..members {
+            args += &format!(" --server-pid {}", pid(cluster, n)?);
+        }
+        let report = self.report(&cluster.endpoints(), &args, RUN_MAX).await;
+        Measure::read(&report.with_context(|| cluster.logs())?, members)
+    }
+}
+
+impl Measure {
+    /// A single figure.
+    pub(super) fn of(cost: f64) -> Measure {
+        Measure { cost, ..Measure::default() }
+    }
+
+    pub(super) fn read(json: &Value, members: usize) -> anyhow::Result<Measure> {
+        let number = |path: &str| {
+            json.pointer(path).and_then(Value::as_f64).with_context(|| format!("no {path} in it"))
+        };
+        let done = number("/load/done")?;
+        let missing = number("/events_missing").unwrap_or(0.0);
+        ensure!(missing == 0.0, "{missing} events did not come");
+        ensure!(done > 0.0, "nothing was done: {json}");
+        let seconds = (0..members).map(|n| number(&format!("/servers/{n}/cpu_seconds")));
+        Ok(Measure {
+            cost: seconds.sum::<anyhow::Result<f64>>()? * 1e6 / done,
+            per_second: number("/load/per_second")?,
+            p50_us: number("/load/latency_us/p50")?,
+            p99_us: number("/load/latency_us/p99")?,
+            errors: number("/load/errors")?,
+        })
+    }
+
+    /// The run in the middle by cost: its own figures, so that they fit together.
+    pub(super) fn median(runs: impl IntoIterator<Item = Measure>) -> Measure {
+        let mut sorted = Vec::from_iter(runs);
+        sorted.sort_by(|one, other| one.cost.total_cmp(&other.cost));
+        sorted.get(sorted.len() / 2).copied().unwrap_or_default()
+    }
+}

@@ -1,0 +1,213 @@
+//! The workloads of the table.
+
+use super::driver::{Driver, Measure, pid};
+use super::table::Target;
+use super::{launch, tls};
+use anyhow::Context as _;
+use drystone_api::etcdserverpb::{CompactionRequest, StatusRequest};
+use drystone_cluster::{Cluster, Program, Stop, process};
+use std::time::Instant;
+
+const CROWD: &str = "--clients 512 --connections 16";
+
+/// A run on a new cluster, and the rows that it gives.
+#[derive(Debug)]
+pub(super) struct Workload {
+    pub(super) targets: Vec<Target>,
+    kind: Kind,
+    /// The duration of each load.
+    seconds: u32,
+}
+
+#[derive(Debug)]
+enum Kind {
+    /// One run of the driver for each row, with these arguments.
+    Loads {
+        members: usize,
+        loads: Vec<String>,
+    },
+    Tls {
+        is_grpc_only: bool,
+        total: u32,
+    },
+    ManyKeys {
+        keys: u32,
+    },
+    LargeStore {
+        mib: u32,
+    },
+    Compaction {
+        revisions: u32,
+    },
+}
+
+/// All workloads. With `quick` they are a tenth as large, or less.
+pub(super) fn all(quick: bool) -> Vec<Workload> {
+    let (seconds, keys, mib) = if quick { (1, 10_000, 128) } else { (5, 100_000, 10 << 10) };
+    let other = |name, unit, floor, goal| Target { name, unit, floor, goal };
+    let cpu = |name, floor, goal| other(name, "CPU µs", floor, goal);
+    let workload = |kind, targets: &[Target]| Workload { targets: targets.to_vec(), kind, seconds };
+    let loads = |members, rows: &[(Target, &str)]| {
+        let rows = rows.iter().map(|(target, load)| (*target, format!("{load} --keys {keys}")));
+        let (targets, loads) = rows.unzip();
+        Workload { targets, kind: Kind::Loads { members, loads }, seconds }
+    };
+    let watch = "watch --watchers 1000 --clients 4 --connections 16 --total 2000 --streams";
+    vec![
+        loads(1, &[(cpu("put", 0.3, 0.2), &format!("put {CROWD}"))]),
+        loads(1, &[(cpu("put, one client", 1.0, 0.5), "put --clients 1 --connections 1")]),
+        loads(3, &[(cpu("put, three members", 0.3, 0.15), &format!("put {CROWD}"))]),
+        loads(1, &[(cpu("guarded update", 0.3, 0.2), &format!("txn {CROWD}"))]),
+        loads(
+            1,
+            &[
+                (cpu("point read", 0.2, 0.12), &format!("range {CROWD}")),
+                (cpu("page of 500", 0.03, 0.03), "page --page-size 500 --clients 8"),
+                (cpu("count", 0.004, 0.004), "count --clients 8"),
+            ],
+        ),
+        loads(1, &[(cpu("list of 1 KiB values", 0.2, 0.1), "list --val-size 1024 --clients 1")]),
+        loads(
+            1,
+            &[
+                (cpu("event to 1,000 watchers, 1,000 streams", 0.2, 0.1), &format!("{watch} 1000")),
+                (cpu("event to 1,000 watchers, 10 streams", 0.2, 0.1), &format!("{watch} 10")),
+            ],
+        ),
+        loads(1, &[(cpu("Kubernetes' mix", 0.3, 0.15), "mix --val-size 1024 --connections 16")]),
+        workload(
+            Kind::Tls { is_grpc_only: false, total: keys / 2 },
+            &[cpu("put, TLS", 0.15, 0.12), cpu("point read, TLS", 0.1, 0.07)],
+        ),
+        workload(
+            Kind::Tls { is_grpc_only: true, total: keys / 2 },
+            &[
+                cpu("put, TLS, port for gRPC only", 0.3, 0.2),
+                cpu("point read, TLS, port for gRPC only", 0.2, 0.12),
+            ],
+        ),
+        workload(
+            Kind::ManyKeys { keys: 10 * keys },
+            &[
+                other("1,000,000 keys: written to disk", "MB", 0.9, 0.4),
+                cpu("1,000,000 keys: point read", 0.25, 0.15),
+                cpu("1,000,000 keys: point read, skewed", 0.25, 0.15),
+                other("1,000,000 keys: memory", "MB", 0.4, 0.25),
+                other("1,000,000 keys: restart", "s", 0.25, 0.1),
+            ],
+        ),
+        workload(
+            Kind::Compaction { revisions: 10 * keys },
+            &[other("compaction against none: p99 of puts", "ms", 1.3, 1.0)],
+        ),
+        workload(
+            Kind::LargeStore { mib },
+            &[
+                other("10 GiB against empty: time per put", "µs", 1.11, 1.0),
+                other("10 GiB against empty: p99 of puts", "ms", 1.2, 1.0),
+            ],
+        ),
+    ]
+}
+
+impl Workload {
+    pub(super) fn needs_go(&self) -> bool {
+        matches!(self.kind, Kind::Tls { .. })
+    }
+
+    /// The measurements of each row: ours, and those that they are compared with.
+    pub(super) async fn run(
+        &self,
+        programs: [&Program; 2],
+        round: usize,
+        driver: &Driver,
+    ) -> anyhow::Result<[Vec<Measure>; 2]> {
+        let run = Run { driver, seconds: self.seconds };
+        let mut measures = [Vec::new(), Vec::new()];
+        // The order alternates, so that neither server always finds the warmer disk.
+        for side in [round % 2, 1 - round % 2] {
+            let program = programs[side];
+            let measured = match &self.kind {
+                Kind::Loads { members, loads } => run.loads(program, *members, loads).await,
+                Kind::Tls { is_grpc_only, total } => tls::run(program, *is_grpc_only, *total).await,
+                Kind::ManyKeys { keys } => run.many_keys(program, *keys).await,
+                Kind::LargeStore { mib } => return run.large_store(programs[0], *mib).await,
+                Kind::Compaction { revisions } => {
+                    return run.compaction(programs[0], *revisions).await;
+                }
+            };
+            measures[side] = measured.with_context(|| format!("on {}", program.title()))?;
+        }
+        Ok(measures)
+    }
+}
+
+struct Run<'a> {
+    driver: &'a Driver,
+    seconds: u32,
+}
+
+impl Run<'_> {
+    async fn timed(&self, cluster: &Cluster, load: &str) -> anyhow::Result<Measure> {
+        self.driver.measure(cluster, &format!("{load} --duration {}s", self.seconds)).await
+    }
+
+    async fn loads(
+        &self,
+        program: &Program,
+        members: usize,
+        loads: &[String],
+    ) -> anyhow::Result<Vec<Measure>> {
+        let cluster = Cluster::start(program, &launch(members)).await?;
+        let mut measures = Vec::new();
+        for load in loads {
+            measures.push(self.timed(&cluster, load).await?);
+        }
+        Ok(measures)
+    }
+
+    async fn many_keys(&self, program: &Program, keys: u32) -> anyhow::Result<Vec<Measure>> {
+        let mut cluster = Cluster::start(program, &launch(1)).await?;
+        let (pid, args) = (pid(&cluster, 0)?, format!("{CROWD} --keys {keys}"));
+        self.driver.measure(&cluster, &format!("put --sequential --total {keys} {args}")).await?;
+        let uniform = self.timed(&cluster, &format!("range {args}")).await?;
+        let skewed = format!("mix --skewed --updates 0 --pages 0 --watchers 0 {args}");
+        let skewed = self.timed(&cluster, &skewed).await?;
+        let bytes = [process::written_bytes(pid).unwrap_or(0), process::memory(pid).now];
+        let [written, memory] = bytes.map(|bytes| Measure::of(bytes as f64 / 1e6));
+        let member = cluster.member_mut(0);
+        member.stop(Stop::Terminate).await?;
+        let begun = Instant::now();
+        member.spawn()?;
+        member.ready().await?;
+        Ok(vec![written, uniform, skewed, memory, Measure::of(begun.elapsed().as_secs_f64())])
+    }
+
+    async fn large_store(&self, program: &Program, mib: u32) -> anyhow::Result<[Vec<Measure>; 2]> {
+        let cluster = Cluster::start(program, &launch(1)).await?;
+        let empty = self.timed(&cluster, &format!("put {CROWD}")).await?;
+        let fill = format!("count --total 1 --prefix large/ --val-size 16384 --keys {}", mib * 64);
+        self.driver.measure(&cluster, &fill).await?;
+        let large = self.timed(&cluster, &format!("put {CROWD} --prefix later/")).await?;
+        Ok([large, empty].map(|puts| vec![Measure::of(1e6 / puts.per_second), p99(puts)]))
+    }
+
+    async fn compaction(
+        &self,
+        program: &Program,
+        revisions: u32,
+    ) -> anyhow::Result<[Vec<Measure>; 2]> {
+        const PUTS: &str = "put --rate 5000 --connections 16";
+        let cluster = Cluster::start(program, &launch(1)).await?;
+        self.driver.measure(&cluster, &format!("put {CROWD} --total {revisions}")).await?;
+        let calm = self.timed(&cluster, PUTS).await?;
+        let client = cluster.client();
+        let revision = client.status(StatusRequest {}).await?.header.unwrap_or_default().revision;
+        client.compact(CompactionRequest { revision, physical: false }).await?;
+        Ok([self.timed(&cluster, PUTS).await?, calm].map(|puts| vec![p99(puts)]))
+    }
+}
+
+fn p99(puts: Measure) -> Measure {
+    Measure { errors: puts.errors, ..Measure::of(puts.p99_us / 1e3) }
+}

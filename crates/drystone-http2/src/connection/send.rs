@@ -1,0 +1,131 @@
+//! Sends responses. Calls for a stream that is closed have no effect.
+
+use super::Connection;
+use crate::frame::{self, PAYLOAD_BYTES_MAX, flag};
+use crate::hpack::EMPTY_TABLE;
+use crate::{ErrorCode, HeaderBlock, StreamId};
+use std::ops::Bound;
+
+impl<H: Clone> Connection<H> {
+    /// Sends the headers of a response, or with `end` its trailers or a response without a body.
+    pub fn send_headers(&mut self, id: StreamId, block: &HeaderBlock, end: bool) {
+        if self.streams.contains_key(&id) {
+            self.write_headers(id, block, end);
+            if end {
+                self.end_response(id);
+            }
+        }
+    }
+
+    /// Sends as much of `data` as the windows and the output allow, and returns that length. If it is
+    /// not all, `end` is ignored, and [`Connection::next_writable`] reports when to send the rest.
+    pub fn send_data(&mut self, id: StreamId, data: &[u8], end: bool) -> usize {
+        let room = self.room();
+        let Some(stream) = self.streams.get_mut(&id) else { return data.len() };
+        let length = data.len().min(room).min(usize::try_from(stream.send_window).unwrap_or(0));
+        stream.send_window -= length as i64;
+        self.send_window -= length as i64;
+        stream.is_blocked = length < data.len();
+        if stream.is_blocked && stream.send_window > 0 {
+            self.writable.insert(id);
+        }
+        let end = end && !stream.is_blocked;
+        let mut chunks = data[..length].chunks(PAYLOAD_BYTES_MAX);
+        let last = if end { chunks.next_back().or(Some(&[])) } else { None };
+        for chunk in chunks {
+            self.write(frame::DATA, 0, id, chunk);
+        }
+        if let Some(last) = last {
+            self.write(frame::DATA, flag::END_STREAM, id, last);
+            self.end_response(id);
+        }
+        length
+    }
+
+    /// A stream that was blocked and should try again. Streams take turns.
+    pub fn next_writable(&mut self) -> Option<StreamId> {
+        if !self.has_writable() {
+            return None;
+        }
+        let mut later =
+            self.writable.range((Bound::Excluded(self.last_writable), Bound::Unbounded));
+        self.last_writable = *later.next().or(self.writable.first())?;
+        self.writable.take(&self.last_writable)
+    }
+
+    /// Whether [`Connection::next_writable`] would return a stream.
+    #[must_use]
+    pub fn has_writable(&self) -> bool {
+        !self.writable.is_empty() && self.room() > 0
+    }
+
+    /// Ends a stream without completing its response.
+    pub fn reset(&mut self, id: StreamId, code: ErrorCode) {
+        if self.close(id).is_some() {
+            self.write_reset(id, code);
+        }
+    }
+
+    /// The bytes to write to the socket.
+    #[must_use]
+    pub fn output(&self) -> &[u8] {
+        &self.output
+    }
+
+    /// Removes the first bytes of the output, after they were written.
+    pub fn consume_output(&mut self, bytes: usize) {
+        self.output.drain(..bytes.min(self.output.len()));
+    }
+
+    /// The buffer of [`Connection::output`]. While it is empty, the caller may free or replace it.
+    pub fn output_buffer(&mut self) -> &mut Vec<u8> {
+        &mut self.output
+    }
+
+    /// False while the client reads too little. More input would add more answers to the output.
+    #[must_use]
+    pub fn wants_input(&self) -> bool {
+        // Data alone never stops the input, which may have the frames that cancel it.
+        self.output.len().saturating_sub(PAYLOAD_BYTES_MAX) < self.config.output_bytes_max
+    }
+
+    /// Bytes of data that the connection can take now.
+    fn room(&self) -> usize {
+        let room = self.config.output_bytes_max.saturating_sub(self.output.len());
+        room.min(usize::try_from(self.send_window).unwrap_or(0))
+    }
+
+    fn end_response(&mut self, id: StreamId) {
+        // The rest of the request is not needed (RFC 9113, 8.1).
+        if self.close(id).is_some_and(|stream| stream.is_receiving) {
+            self.write_reset(id, ErrorCode::NoError);
+        }
+    }
+
+    pub(super) fn write_headers(&mut self, id: StreamId, block: &HeaderBlock, end: bool) {
+        let resized = std::mem::take(&mut self.must_resize_table)
+            .then(|| [&[EMPTY_TABLE], &block.0[..]].concat());
+        let mut rest = resized.as_deref().unwrap_or(&block.0);
+        let (mut kind, mut flags) = (frame::HEADERS, if end { flag::END_STREAM } else { 0 });
+        while let Some(chunk) = rest.split_off(..PAYLOAD_BYTES_MAX) {
+            self.write(kind, flags, id, chunk);
+            (kind, flags) = (frame::CONTINUATION, 0);
+        }
+        self.write(kind, flags | flag::END_HEADERS, id, rest);
+    }
+
+    pub(super) fn write_reset(&mut self, id: StreamId, code: ErrorCode) {
+        self.last_reset = self.last_reset.max(id);
+        self.write(frame::RST_STREAM, 0, id, &(code as u32).to_be_bytes());
+    }
+
+    pub(super) fn extend_window(&mut self, id: StreamId, bytes: u32) {
+        if bytes > 0 {
+            self.write(frame::WINDOW_UPDATE, 0, id, &bytes.to_be_bytes());
+        }
+    }
+
+    pub(super) fn write(&mut self, kind: u8, flags: u8, id: StreamId, payload: &[u8]) {
+        frame::write(&mut self.output, kind, flags, id, payload);
+    }
+}

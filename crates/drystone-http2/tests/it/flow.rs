@@ -1,0 +1,106 @@
+//! Flow control in both directions.
+
+use super::*;
+
+proptest! {
+    /// Each step extends the window of the connection or of a stream, or changes the setting.
+    #[test]
+    fn as_much_is_sent_as_the_windows_allow(steps in vec((0_u32..5, 1_u32..90_000), 1..40)) {
+        let mut server = Server::new(|config| config.output_bytes_max = 20_000);
+        let data = vec![7; 200_000];
+        let (mut unsent, mut windows) = ([&data[..]; 3], [65_535_i64; 3]);
+        let (mut shared, mut initial) = (65_535, 65_535);
+        let mut new = vec![StreamId(1), StreamId(3), StreamId(5)];
+        for stream in &new {
+            server.receive(&frame(HEADERS, END_HEADERS | END_STREAM, stream.0, POST)).unwrap();
+        }
+        for (target, bytes) in steps {
+            let (payload, bytes) = (bytes.to_be_bytes(), i64::from(bytes));
+            server.receive(&match target {
+                3 => {
+                    shared += bytes;
+                    frame(WINDOW_UPDATE, 0, 0, &payload)
+                }
+                4 => {
+                    windows = windows.map(|window| window + bytes - initial);
+                    initial = bytes;
+                    frame(SETTINGS, 0, 0, &[&[0, 4][..], &payload].concat())
+                }
+                _ => {
+                    windows[target as usize] += bytes;
+                    frame(WINDOW_UPDATE, 0, 2 * target + 1, &payload)
+                }
+            }).unwrap();
+            while let Some(stream) = new.pop().or_else(|| server.connection.next_writable()) {
+                let n = stream.0 as usize / 2;
+                let sent = server.connection.send_data(stream, unsent[n], true);
+                unsent[n] = &unsent[n][sent..];
+                (windows[n], shared) = (windows[n] - sent as i64, shared - sent as i64);
+                prop_assert!(sent == 0 || (windows[n] >= 0 && shared >= 0 && sent <= 20_000));
+                let frames = Vec::from_iter(server.sent().into_iter().filter(|it| it.0 == DATA));
+                prop_assert_eq!(frames.iter().map(|it| it.3.len()).sum::<usize>(), sent);
+                prop_assert_eq!(frames.iter().any(|it| it.1 == END_STREAM), unsent[n].is_empty());
+            }
+            prop_assert!(shared == 0 || (0..3).all(|n| unsent[n].is_empty() || windows[n] <= 0));
+        }
+    }
+
+    /// Whatever becomes of received data, and however much an unread stream holds.
+    #[test]
+    fn the_connections_window_never_stays_closed(
+        held in 0_usize..16_383,
+        steps in vec((0..5, 1_usize..16_384), 1..300),
+    ) {
+        const PADDED: u8 = 8;
+        let mut server = Server::new(|config| config.connection_window_bytes = 65_535);
+        server.open(1, POST).unwrap();
+        for _ in 0..4 {
+            server.receive(&frame(DATA, 0, 1, &vec![0; held])).unwrap();
+        }
+        let mut window = 65_535 - 4 * held;
+        for (stream, (fate, bytes)) in (3..).step_by(2).zip(steps) {
+            let bytes = bytes.min(window);
+            window -= bytes;
+            server.open(stream, POST).unwrap();
+            if fate == 0 {
+                server.connection.reset(StreamId(stream), ErrorCode::Cancel);
+            }
+            server.receive(&frame(DATA, PADDED, stream, &vec![0; bytes])).unwrap();
+            match fate {
+                1 => server.connection.release(StreamId(stream), bytes - 1),
+                2 => server.connection.send_headers(StreamId(stream), &ok(), true),
+                3 => _ = server.receive(&frame(RST_STREAM, 0, stream, &[0; 4])).unwrap(),
+                _ => assert_eq!(server.open(stream, POST), None),
+            }
+            let updates = server.sent().into_iter().filter(|it| (it.0, it.2) == (WINDOW_UPDATE, 0));
+            window += updates.map(|it| number(&it.3) as usize).sum::<usize>();
+            let free = 65_535 - 4 * held;
+            prop_assert!((free / 2..=free).contains(&window), "{} of {}", window, free);
+        }
+    }
+}
+
+#[test]
+fn data_beyond_a_window_is_refused() {
+    let data = frame(DATA, 0, 1, &[0; 16 << 10]);
+    let fourth = |mut server: Server| {
+        server.open(1, POST).unwrap();
+        (0..3).for_each(|_| assert!(matches!(server.receive(&data), Ok(Event::Data { .. }))));
+        server.receive(&data).map_err(|error| error.code)
+    };
+    assert_eq!(fourth(Server::new(|it| it.stream_window_bytes = 0)), Ok(Event::Reset(StreamId(1))));
+    assert_eq!(
+        fourth(Server::new(|it| it.connection_window_bytes = 0)),
+        Err(ErrorCode::FlowControl)
+    );
+}
+
+#[test]
+fn a_client_that_reads_no_answers_is_not_read() {
+    let mut server = Server::new(|_| {});
+    let ping = frame(PING, 0, 0, &[0; 8]);
+    (0..10_000).for_each(|_| drop(server.receive(&ping)));
+    assert!(!server.connection.wants_input());
+    assert_eq!(server.sent().len(), 10_000);
+    assert!(server.connection.wants_input());
+}

@@ -1,0 +1,336 @@
+//! Drives an HTTP/2 connection: its socket, its timers and all its calls, in one task.
+//!
+//! A turn reads the frames that have arrived, polls the calls that are ready, and writes all their
+//! output at once. Calls have no tasks of their own, so they must not block.
+
+mod body;
+mod buffers;
+mod call;
+mod route;
+mod wake;
+
+pub(super) use route::Router;
+
+use crate::config::Config;
+use crate::limits::connection::{CLOSE_MAX, close};
+use call::Call;
+use drystone_http2::{ErrorCode, Event, StreamId};
+use futures::FutureExt as _;
+use route::Route;
+use std::collections::{BTreeMap, BTreeSet};
+use std::future::poll_fn;
+use std::io;
+use std::ops::ControlFlow;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite};
+use tokio::time::{Instant, Sleep, sleep, timeout};
+use wake::ReadyCalls;
+
+/// The window of a connection: enough for 44 MB/s with a round trip of 40 ms. With the buffers for
+/// input and output, a client can make the server hold 2 MiB.
+const CONNECTION_WINDOW_BYTES: u32 = (2 << 20) - (320 << 10);
+/// Size of the input buffer: two frames.
+const INPUT_BYTES: usize = 32 << 10;
+/// Frames that a turn reads, and calls that it polls. Then other connections run.
+const TURN_STEPS: usize = 256;
+/// So many bytes count as one more frame: long headers take long to decode.
+const STEP_BYTES: usize = 256;
+/// Calls that a client may reset in the turn that read their headers. A client with more is
+/// disconnected.
+const EARLY_RESETS_MAX: usize = 20;
+/// Limits for calls that wait for the end of their request. They are not counted as memory of calls
+/// yet, and their deadlines do not run. Beyond a limit they start, and read the rest as a stream.
+const COLLECT_MAX: Duration = Duration::from_millis(250);
+const COLLECTING_CALLS_MAX: usize = 256;
+const COLLECTED_BYTES_MAX: usize = 256 << 10;
+
+type Protocol = drystone_http2::Connection<Arc<Route>>;
+
+/// Why a connection ended early.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Error {
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error(transparent)]
+    Protocol(#[from] drystone_http2::Error),
+    #[error("a keepalive ping was not answered")]
+    Keepalive,
+}
+
+/// Serves a connection until the client closes it, or until its calls have ended after `stopped`.
+pub(super) async fn serve(
+    socket: impl AsyncRead + AsyncWrite + Unpin,
+    router: Router,
+    config: &Config,
+    stopped: impl Future<Output = ()>,
+) -> Result<(), Error> {
+    let mut driver = Driver::new(socket, router, config);
+    let mut stopped = pin!(stopped.fuse());
+    let outcome = loop {
+        let turn = poll_fn(|cx| {
+            if stopped.as_mut().poll(cx).is_ready() {
+                driver.protocol.shut_down();
+            }
+            driver.turn(cx)
+        });
+        // A turn has its own limit. With tokio's, its last calls would be polled without effect.
+        match tokio::task::unconstrained(turn).await {
+            Ok(ControlFlow::Continue(())) => tokio::task::yield_now().await,
+            ended => break ended.map(drop),
+        }
+    };
+    driver.calls.clear();
+    let _ = timeout(CLOSE_MAX, driver.close(&outcome)).await;
+    outcome
+}
+
+struct Driver<S> {
+    socket: S,
+    protocol: Protocol,
+    router: Router,
+    /// Received bytes that are not decoded yet.
+    input: Vec<u8>,
+    calls: BTreeMap<StreamId, Box<Call>>,
+    ready: ReadyCalls,
+    /// Calls that wait for the end of their request, and when they start without it.
+    collecting: BTreeSet<StreamId>,
+    collect_timer: Option<Pin<Box<Sleep>>>,
+    keepalive: Option<Keepalive>,
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
+    fn new(socket: S, router: Router, config: &Config) -> Self {
+        let mut limits = drystone_http2::Config::default();
+        limits.connection_window_bytes = CONNECTION_WINDOW_BYTES;
+        limits.streams_max = config.max_concurrent_streams;
+        Self {
+            socket,
+            protocol: Protocol::new(limits),
+            router,
+            input: Vec::new(),
+            calls: BTreeMap::new(),
+            ready: ReadyCalls::default(),
+            collecting: BTreeSet::new(),
+            collect_timer: None,
+            keepalive: Keepalive::new(config),
+        }
+    }
+
+    /// Breaks when the connection has ended, and continues when there is more to do at once.
+    fn turn(&mut self, cx: &mut Context<'_>) -> Poll<Result<ControlFlow<()>, Error>> {
+        self.ready.resume();
+        buffers::borrow([&mut self.input, self.protocol.output_buffer()]);
+        let has_input = match self.poll_frames(cx)? {
+            Poll::Ready(ControlFlow::Break(())) => return Poll::Ready(Ok(ControlFlow::Break(()))),
+            received => received.is_ready(),
+        };
+        if let Some(keepalive) = &mut self.keepalive {
+            keepalive.poll(cx, &mut self.protocol)?;
+        }
+        self.limit_collecting(cx);
+        self.poll_calls();
+        if self.poll_write(cx)?.is_ready() && self.protocol.is_finished() {
+            return Poll::Ready(Ok(ControlFlow::Break(())));
+        }
+        let has_work = (has_input && self.protocol.wants_input()) || self.protocol.has_writable();
+        if has_work || !self.ready.suspend(cx.waker()) {
+            return Poll::Ready(Ok(ControlFlow::Continue(())));
+        }
+        buffers::give_back([&mut self.input, self.protocol.output_buffer()]);
+        Poll::Pending
+    }
+
+    /// Handles frames until the socket has no more. Continues if it stops earlier, and breaks at the
+    /// end of the input.
+    fn poll_frames(&mut self, cx: &mut Context<'_>) -> Poll<Result<ControlFlow<()>, Error>> {
+        let (mut steps, mut early_resets) = (0, 0);
+        let mut first_new = None;
+        loop {
+            let mut input = std::mem::take(&mut self.input);
+            let mut rest = input.as_slice();
+            while steps < TURN_STEPS && self.protocol.wants_input() {
+                let before = rest.len();
+                let event = self.protocol.receive(&mut rest, |head| {
+                    steps += head.bytes / STEP_BYTES;
+                    self.router.route(head)
+                })?;
+                let Some(event) = event else { break };
+                steps += 1 + (before - rest.len()) / STEP_BYTES;
+                match event {
+                    Event::Request { stream, .. } => first_new = first_new.or(Some(stream)),
+                    Event::Reset(stream) if first_new.is_some_and(|first| stream >= first) => {
+                        early_resets += 1
+                    }
+                    _ => {}
+                }
+                if early_resets > EARLY_RESETS_MAX {
+                    Err(ErrorCode::EnhanceYourCalm.because("too many calls were reset at once"))?;
+                }
+                self.handle(event);
+            }
+            input.drain(..input.len() - rest.len());
+            self.input = input;
+            if steps >= TURN_STEPS || !self.protocol.wants_input() {
+                return Poll::Ready(Ok(ControlFlow::Continue(())));
+            }
+            self.input.reserve_exact(INPUT_BYTES - self.input.len());
+            if ready!(pin!(self.socket.read_buf(&mut self.input)).poll(cx))? == 0 {
+                return Poll::Ready(Ok(ControlFlow::Break(())));
+            }
+            if let Some(keepalive) = &mut self.keepalive {
+                keepalive.last_read = Instant::now();
+            }
+        }
+    }
+
+    fn handle(&mut self, event: Event<'_, Arc<Route>>) {
+        match event {
+            Event::Request { stream, head, timeout, end } => {
+                let is_collected = head.is_collected && !end;
+                let mut call = Box::new(Call::new(stream, head, timeout, &self.ready));
+                if is_collected {
+                    self.collecting.insert(stream);
+                } else {
+                    call.start(end, &mut self.router, &mut self.protocol);
+                    self.ready.push(stream);
+                }
+                self.calls.insert(stream, call);
+            }
+            Event::Data { stream, data, end } => {
+                let Some(call) = self.calls.get_mut(&stream) else { return };
+                call.receive(data, end);
+                if end && self.collecting.remove(&stream) {
+                    call.start(true, &mut self.router, &mut self.protocol);
+                    self.ready.push(stream);
+                }
+            }
+            Event::Reset(stream) => {
+                self.calls.remove(&stream);
+                self.collecting.remove(&stream);
+            }
+            Event::Pong => {
+                if let Some(keepalive) = &mut self.keepalive {
+                    keepalive.answered();
+                }
+            }
+            Event::Handled => {}
+        }
+    }
+
+    /// Starts the calls that wait for the end of their request, if they exceed a limit.
+    fn limit_collecting(&mut self, cx: &mut Context<'_>) {
+        if self.collecting.is_empty() {
+            // A running timer is kept, so that it is set rarely.
+            self.collect_timer.take_if(|timer| timer.is_elapsed());
+            return;
+        }
+        let timer = self.collect_timer.get_or_insert_with(|| Box::pin(sleep(COLLECT_MAX)));
+        let bytes = self.collecting.iter().map(|stream| self.calls[stream].collected_bytes());
+        if timer.as_mut().poll(cx).is_pending()
+            && self.collecting.len() <= COLLECTING_CALLS_MAX
+            && bytes.sum::<usize>() <= COLLECTED_BYTES_MAX
+        {
+            return;
+        }
+        self.collect_timer = None;
+        for stream in std::mem::take(&mut self.collecting) {
+            if let Some(call) = self.calls.get_mut(&stream) {
+                call.start(false, &mut self.router, &mut self.protocol);
+                self.ready.push(stream);
+            }
+        }
+    }
+
+    /// Calls are polled also while nothing can be written: they may hold permits that others need.
+    fn poll_calls(&mut self) {
+        let mut steps = 0;
+        while steps < TURN_STEPS
+            && let Some(stream) = self.protocol.next_writable()
+        {
+            self.poll_call(stream);
+            steps += 1;
+        }
+        steps = 0;
+        while steps < TURN_STEPS
+            && let Some(stream) = self.ready.pop()
+        {
+            steps += self.poll_call(stream);
+        }
+    }
+
+    /// Returns the number of steps that this counts as.
+    fn poll_call(&mut self, stream: StreamId) -> usize {
+        let Some(call) = self.calls.get_mut(&stream) else { return 1 };
+        if call.poll(&mut self.protocol).is_pending() {
+            // A large response was expensive to make. It should be sent before more are made.
+            return 1 + call.unsent_bytes() / STEP_BYTES;
+        }
+        self.calls.remove(&stream);
+        1
+    }
+
+    fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        while !self.protocol.output().is_empty() {
+            match ready!(Pin::new(&mut self.socket).poll_write(cx, self.protocol.output()))? {
+                0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+                written => self.protocol.consume_output(written),
+            }
+        }
+        Pin::new(&mut self.socket).poll_flush(cx)
+    }
+
+    async fn close(&mut self, outcome: &Result<(), Error>) -> io::Result<()> {
+        match outcome {
+            Err(Error::Io(_) | Error::Keepalive) => return Ok(()),
+            Err(Error::Protocol(error)) => self.protocol.fail(*error),
+            Ok(()) => {}
+        }
+        poll_fn(|cx| self.poll_write(cx)).await?;
+        close(&mut self.socket).await
+    }
+}
+
+/// Pings a client that has sent nothing for a while.
+struct Keepalive {
+    interval: Duration,
+    timeout: Duration,
+    last_read: Instant,
+    is_waiting: bool,
+    timer: Pin<Box<Sleep>>,
+}
+
+impl Keepalive {
+    fn new(config: &Config) -> Option<Self> {
+        let interval = config.grpc_keepalive_interval;
+        (!interval.is_zero()).then(|| Self {
+            interval,
+            timeout: config.grpc_keepalive_timeout,
+            last_read: Instant::now(),
+            is_waiting: false,
+            timer: Box::pin(sleep(interval)),
+        })
+    }
+
+    fn answered(&mut self) {
+        self.is_waiting = false;
+        self.timer.set(sleep(self.interval));
+    }
+
+    fn poll(&mut self, cx: &mut Context<'_>, protocol: &mut Protocol) -> Result<(), Error> {
+        while self.timer.as_mut().poll(cx).is_ready() {
+            if self.is_waiting {
+                return Err(Error::Keepalive);
+            }
+            let left = self.interval.saturating_sub(self.last_read.elapsed());
+            self.is_waiting = left.is_zero();
+            if self.is_waiting {
+                protocol.ping();
+            }
+            self.timer.set(sleep(if self.is_waiting { self.timeout } else { left }));
+        }
+        Ok(())
+    }
+}

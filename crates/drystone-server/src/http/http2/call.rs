@@ -1,0 +1,175 @@
+//! One call, from its headers to the end of its response.
+
+use super::Protocol;
+use super::body::{self, BodySender};
+use super::route::{Route, Router};
+use super::wake::{CallWaker, ReadyCalls};
+use crate::limits::memory::Reservation;
+use crate::range::pieces::ok_trailers;
+use crate::services::unary::Reply;
+use bytes::{Buf as _, Bytes};
+use drystone_http2::{ErrorCode, HeaderBlock, StreamId, Timeout};
+use futures::future::BoxFuture;
+use http::{HeaderValue, Method, Response, header};
+use http_body::{Body as _, Frame};
+use std::pin::Pin;
+use std::sync::{Arc, LazyLock};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::SystemTime;
+use tonic::body::Body;
+
+static OK_TRAILERS: LazyLock<HeaderBlock> = LazyLock::new(|| HeaderBlock::trailers(&ok_trailers()));
+
+enum State {
+    /// Not started. It has this part of the request's body.
+    Collecting(Vec<u8>),
+    Running(BoxFuture<'static, Reply>),
+    /// Sends a single message, which `grpc-status: 0` follows.
+    SendingMessage {
+        _memory: Reservation,
+    },
+    SendingBody(Body),
+}
+
+/// Dropping a call cancels it.
+pub(super) struct Call {
+    stream: StreamId,
+    route: Arc<Route>,
+    timeout: Option<Timeout>,
+    state: State,
+    /// Set if the service reads the request as a stream.
+    request: Option<BodySender>,
+    /// Data of the response that waits for flow control.
+    unsent: Bytes,
+    wake: Arc<CallWaker>,
+    waker: Waker,
+}
+
+impl Call {
+    pub(super) fn new(
+        stream: StreamId,
+        route: Arc<Route>,
+        timeout: Option<Timeout>,
+        ready: &ReadyCalls,
+    ) -> Self {
+        let wake = ready.waker(stream);
+        let (state, waker) = (State::Collecting(Vec::new()), wake.clone().into());
+        Self { stream, route, timeout, state, request: None, unsent: Bytes::new(), wake, waker }
+    }
+
+    pub(super) fn collected_bytes(&self) -> usize {
+        if let State::Collecting(data) = &self.state { data.len() } else { 0 }
+    }
+
+    pub(super) fn unsent_bytes(&self) -> usize {
+        self.unsent.len()
+    }
+
+    /// Adds a part of the request's body. It is copied, so that no call keeps the input buffer.
+    pub(super) fn receive(&mut self, data: &[u8], end: bool) {
+        if let State::Collecting(collected) = &mut self.state {
+            collected.extend_from_slice(data);
+        } else if let Some(request) = &self.request {
+            request.send(data, end);
+        }
+    }
+
+    /// Passes the request to its service.
+    pub(super) fn start(
+        &mut self,
+        is_complete: bool,
+        router: &mut Router,
+        protocol: &mut Protocol,
+    ) {
+        let State::Collecting(data) = &mut self.state else { return };
+        let data = Bytes::from(std::mem::take(data));
+        if is_complete && let Some(reply) = router.call_unary(&self.route, self.timeout, &data) {
+            protocol.release(self.stream, data.len());
+            self.state = State::Running(reply);
+            return;
+        }
+        let length = self.route.head.content_length;
+        let (sender, body) = body::channel(data.into(), is_complete, length, &self.waker);
+        self.request = Some(sender);
+        self.state = State::Running(router.call(&self.route, self.timeout, Body::new(body)));
+    }
+
+    /// Sends as much of the response as possible. Ready when its stream has ended.
+    pub(super) fn poll(&mut self, protocol: &mut Protocol) -> Poll<()> {
+        let Self { stream, route, state, unsent, .. } = self;
+        let (stream, cx) = (*stream, &mut Context::from_waker(&self.waker));
+        self.wake.rearm();
+        if let Some(bytes @ 1..) = self.request.as_ref().map(BodySender::take_consumed) {
+            protocol.release(stream, bytes);
+        }
+        loop {
+            if !unsent.is_empty() {
+                let end = matches!(state, State::SendingBody(body) if body.is_end_stream());
+                let sent = protocol.send_data(stream, unsent, end);
+                if sent < unsent.len() {
+                    unsent.advance(sent);
+                    return Poll::Pending;
+                }
+                if end {
+                    return Poll::Ready(());
+                }
+                *unsent = Bytes::new();
+            }
+            match state {
+                State::Collecting(_) => return Poll::Pending,
+                State::Running(reply) => match ready!(reply.as_mut().poll(cx)) {
+                    Reply::Message(message, memory) => {
+                        let (_, headers) = route.unary.as_ref().expect("it was a unary call");
+                        protocol.send_headers(stream, headers, false);
+                        (*unsent, *state) = (message, State::SendingMessage { _memory: memory });
+                    }
+                    Reply::Response(mut response) => {
+                        let end =
+                            response.body().is_end_stream() || route.head.method == Method::HEAD;
+                        protocol.send_headers(stream, &headers(&mut response), end);
+                        if end {
+                            return Poll::Ready(());
+                        }
+                        *state = State::SendingBody(response.into_body());
+                    }
+                },
+                State::SendingMessage { .. } => {
+                    protocol.send_headers(stream, &OK_TRAILERS, true);
+                    return Poll::Ready(());
+                }
+                State::SendingBody(body) => {
+                    match ready!(Pin::new(body).poll_frame(cx))
+                        .map(|frame| frame.map(Frame::into_data))
+                    {
+                        Some(Ok(Ok(data))) => {
+                            *unsent = data;
+                            continue;
+                        }
+                        Some(Ok(Err(frame))) => {
+                            let Some(trailers) = frame.trailers_ref() else { continue };
+                            protocol.send_headers(stream, &HeaderBlock::trailers(trailers), true);
+                        }
+                        Some(Err(_)) => protocol.reset(stream, ErrorCode::Internal),
+                        None => _ = protocol.send_data(stream, &[], true),
+                    }
+                    return Poll::Ready(());
+                }
+            }
+        }
+    }
+}
+
+/// The headers of a response. Except in gRPC, its date and a known length are added.
+fn headers(response: &mut Response<Body>) -> HeaderBlock {
+    let length = response.body().size_hint().exact().filter(|length| *length > 0);
+    let headers = response.headers_mut();
+    if headers.get(header::CONTENT_TYPE).is_none_or(|kind| kind != "application/grpc") {
+        if let Ok(date) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now())) {
+            headers.entry(header::DATE).or_insert(date);
+        }
+        if let Some(length) = length {
+            headers.entry(header::CONTENT_LENGTH).or_insert(length.into());
+        }
+    }
+    HeaderBlock::response(response.status()).with(response.headers())
+}

@@ -1,0 +1,226 @@
+//! Range, Put, DeleteRange and Txn without the layers of [`super::stack`], which cost more than these
+//! calls themselves.
+//!
+//! Only the usual case is served here: one valid, uncompressed message, for a member that accepts it.
+//! Deadline, memory limit and observers apply as in the layers. Every other call goes through the
+//! layers, which have the errors for it.
+
+use crate::limits::connection::ConnectionInfo;
+use crate::limits::memory::{Reservation, counted_response, head_bytes};
+use crate::member::access::Caller;
+use crate::member::handles::ClusterView;
+use crate::member::read_batch::ReadBatch;
+use crate::member::shared::Shared;
+use crate::observability::calls::CallEnd;
+use crate::observability::metrics::CallCounters;
+use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
+use crate::range::streamed::RangeReply;
+use crate::services::checks::{has_valid_version, needs_leader};
+use crate::services::kv::{KvService, wire};
+use bytes::Bytes;
+use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb as pb;
+use drystone_api::limits::RESPONSE_BYTES_MAX;
+use futures::future::BoxFuture;
+use http::{HeaderMap, Request, Response};
+use prost::Message;
+use std::sync::Arc;
+use std::time::Duration;
+use tonic::Status;
+use tonic::body::Body;
+use tonic::metadata::MetadataMap;
+
+/// A longer response to a range is not copied into one buffer.
+const RANGE_BYTES_MAX: usize = 16 << 10;
+
+/// The result of a call.
+pub(crate) enum Reply {
+    /// The message of a successful call with gRPC's prefix, and the memory to hold until it is sent.
+    Message(Bytes, Reservation),
+    Response(Response<Body>),
+}
+
+/// The result of a method.
+enum Output {
+    Message(Bytes),
+    Body(Body),
+}
+
+#[derive(Clone, Copy)]
+enum Method {
+    Range,
+    Put,
+    DeleteRange,
+    Txn,
+}
+
+/// What the calls of a connection that have the same headers share.
+pub(crate) struct UnaryRoute {
+    method: Method,
+    kv: KvService,
+    connection: ConnectionInfo,
+    caller: Caller,
+    needs_leader: bool,
+    counters: CallCounters,
+    head_bytes: usize,
+    request_headers: HeaderMap,
+    response_headers: HeaderMap,
+}
+
+/// Starts the unary calls of one connection.
+pub(crate) struct UnaryService {
+    shared: Arc<Shared>,
+    cluster: ClusterView,
+    connection: ConnectionInfo,
+    reads: Arc<ReadBatch>,
+}
+
+impl UnaryService {
+    pub(crate) fn new(shared: Arc<Shared>, connection: ConnectionInfo) -> Self {
+        Self { cluster: ClusterView::new(&shared), shared, connection, reads: Arc::default() }
+    }
+
+    /// The route of gRPC requests with these headers, if they are served here.
+    pub(crate) fn route(
+        &self,
+        request: Request<Body>,
+        response_headers: HeaderMap,
+    ) -> Option<Arc<UnaryRoute>> {
+        let method = match request.uri().path().strip_prefix("/etcdserverpb.KV/")? {
+            "Range" => Method::Range,
+            "Put" => Method::Put,
+            "DeleteRange" => Method::DeleteRange,
+            "Txn" => Method::Txn,
+            _ => return None,
+        };
+        let head_bytes = head_bytes(&request);
+        let (mut head, _) = request.into_parts();
+        let is_compressed =
+            head.headers.get("grpc-encoding").is_some_and(|name| name != "identity");
+        if is_compressed || !has_valid_version(&head.headers) {
+            return None;
+        }
+        head.extensions.insert(self.connection.clone());
+        let metadata = MetadataMap::from_headers(head.headers);
+        Some(Arc::new(UnaryRoute {
+            method,
+            kv: KvService::new(self.shared.clone()),
+            connection: self.connection.clone(),
+            caller: Caller::of(&metadata, &head.extensions),
+            needs_leader: needs_leader(metadata.as_ref()),
+            counters: self.shared.observers.calls.counters(head.uri.path(), metadata.as_ref())?,
+            head_bytes,
+            request_headers: metadata.into_headers(),
+            response_headers,
+        }))
+    }
+
+    /// Starts a call with this body. `None` if it is not the usual case; nothing was done then.
+    pub(crate) fn call(
+        &mut self,
+        route: &Arc<UnaryRoute>,
+        timeout: Option<Duration>,
+        body: &Bytes,
+    ) -> Option<BoxFuture<'static, Reply>> {
+        let (&[0, length @ ..], message) = body.split_first_chunk::<FRAME_HEADER_BYTES>()? else {
+            return None;
+        };
+        if u32::from_be_bytes(length) as usize != message.len()
+            || message.len() > self.shared.config.max_request_bytes
+            || self.cluster.is_learner()
+            || self.cluster.is_quarantined()
+            || (route.needs_leader && !self.cluster.has_leader())
+        {
+            return None;
+        }
+        let memory =
+            self.shared.memory_limit.reserve(&self.connection, route.head_bytes + body.len())?;
+        // Each method has a future of its own, which is no larger than that method needs.
+        macro_rules! start {
+            ($method:ident) => {{
+                let request = Message::decode(body.slice(FRAME_HEADER_BYTES..)).ok()?;
+                let (route, (caller, end)) = (route.clone(), self.begin(route, body));
+                Some(Box::pin(async move {
+                    let output = std::pin::pin!(route.$method(&caller, request));
+                    let output = match timeout {
+                        Some(timeout) => tokio::time::timeout(timeout, output)
+                            .await
+                            .unwrap_or_else(|_| Err(EtcdError::ContextDeadlineExceeded.into())),
+                        None => output.await,
+                    };
+                    route.reply(output, memory, end)
+                }))
+            }};
+        }
+        match route.method {
+            Method::Range => start!(range),
+            Method::Put => start!(put),
+            Method::DeleteRange => start!(delete_range),
+            Method::Txn => start!(txn),
+        }
+    }
+
+    fn begin(&mut self, route: &UnaryRoute, body: &Bytes) -> (Caller, CallEnd) {
+        let peer = self.connection.peer.address;
+        let end =
+            self.shared.observers.begin(&route.counters, peer, &route.request_headers, Some(body));
+        (route.caller.for_call(end.record().clone(), ReadBatch::join(&mut self.reads)), end)
+    }
+}
+
+impl UnaryRoute {
+    async fn range(&self, caller: &Caller, request: pb::RangeRequest) -> Result<Output, Status> {
+        match self.kv.list(caller, Some(&self.connection), request).await? {
+            RangeReply::Whole(range)
+                if range.kvs.iter().map(Bytes::len).sum::<usize>() <= RANGE_BYTES_MAX =>
+            {
+                encode(&range)
+            }
+            range => wire::body(range).map(Output::Body),
+        }
+    }
+
+    async fn put(&self, caller: &Caller, request: pb::PutRequest) -> Result<Output, Status> {
+        encode(&self.kv.serve_put(caller, request).await?)
+    }
+
+    async fn delete_range(
+        &self,
+        caller: &Caller,
+        request: pb::DeleteRangeRequest,
+    ) -> Result<Output, Status> {
+        encode(&self.kv.serve_delete_range(caller, request).await?)
+    }
+
+    async fn txn(&self, caller: &Caller, request: pb::TxnRequest) -> Result<Output, Status> {
+        encode(&self.kv.serve_txn(caller, request).await?)
+    }
+
+    fn reply(&self, output: Result<Output, Status>, memory: Reservation, end: CallEnd) -> Reply {
+        let mut response = match output {
+            Ok(Output::Message(message)) => {
+                // A read can be repeated, so its response may be refused. That of a write may not.
+                match memory.hold_message(message.len(), matches!(self.method, Method::Range)) {
+                    Ok(()) => {
+                        end.succeeded(&message);
+                        return Reply::Message(message, memory);
+                    }
+                    Err(status) => status.into_http(),
+                }
+            }
+            Ok(Output::Body(body)) => counted_response(Response::new(body), Arc::new(memory)),
+            Err(status) => status.into_http(),
+        };
+        response.headers_mut().extend(self.response_headers.clone());
+        Reply::Response(end.observe(response))
+    }
+}
+
+fn encode(message: &impl Message) -> Result<Output, Status> {
+    let length = message.encoded_len();
+    // A length above the limit is refused before any of this memory is touched.
+    let mut bytes = Vec::with_capacity(FRAME_HEADER_BYTES + length.min(RESPONSE_BYTES_MAX));
+    frame(length, &mut bytes)?;
+    message.encode_raw(&mut bytes);
+    Ok(Output::Message(bytes.into()))
+}
