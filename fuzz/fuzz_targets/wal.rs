@@ -28,7 +28,11 @@ fuzz_target!(|data: &[u8]| {
     let open = || Wal::open(Arc::new(disk.clone()), dir, config.clone(), owner, LogIndex(0));
     let Ok((wal, found)) = open() else { return };
     drop(wal);
-    let (_, again) = open().expect("a log that was opened can be opened again");
+    let (_, again) = match open() {
+        // The input claims that the log was opened four billion times, which is the format's limit.
+        Err(error) if error.to_string().contains("no generation left") => return,
+        opened => opened.expect("a log that was opened can be opened again"),
+    };
     assert_eq!(
         (again.hard_state, again.start, again.conf),
         (found.hard_state, found.start, found.conf)

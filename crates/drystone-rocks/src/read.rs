@@ -6,6 +6,9 @@ use drystone_backend::{BackendError, KeyBounds, Table, Visit, bounds_are_empty};
 use rocksdb::{ColumnFamily, DB, ReadOptions};
 use std::ops::Bound;
 
+/// The size of the reads of a scan from the first record on.
+const READAHEAD_BYTES: usize = 256 << 10;
+
 pub(crate) fn column_family(db: &DB, table: Table) -> &ColumnFamily {
     db.cf_handle(table.name()).expect("every table's column family was opened with the database")
 }
@@ -56,7 +59,10 @@ pub(crate) fn scan(
     let (from, to) = bounds;
     // A scan from the first record on (a start, a hash, a snapshot) reads each block once. In the cache
     // they would only replace the blocks that requests use.
-    options.fill_cache(from != Bound::Unbounded);
+    if from == Bound::Unbounded {
+        options.fill_cache(false);
+        options.set_readahead_size(READAHEAD_BYTES);
+    }
     match to {
         Bound::Unbounded => {}
         Bound::Excluded(to) => options.set_iterate_upper_bound(to),

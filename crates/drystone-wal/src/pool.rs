@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 /// How many zeros are written at once. Linux caches a file in units as large as its writes, and
 /// each later sync works through every unit that it has touched.
-const ZERO_BYTES: usize = 16 << 10;
+const ZERO_BYTES: usize = 4 << 10;
 /// A spare file longer than this many segments, because of one oversized batch, is truncated.
 const LONG_SEGMENTS: u64 = 2;
 

@@ -3,7 +3,8 @@
 use drystone_backend::{Backend, BackendError, Batch, Read, Table};
 use drystone_rocks::{Config, RocksBackend};
 use drystone_types::{Applied, LogIndex, Revision, Term};
-use std::ops::{Bound, ControlFlow};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::{Bound, ControlFlow, Range};
 
 fn batch(index: u64, value_bytes: usize) -> Batch {
     let mut batch = Batch::new();
@@ -118,4 +119,33 @@ fn metrics_follow_the_store() {
     assert!(after.memory_table_bytes < before.memory_table_bytes, "{after:?}");
     assert!(after.file_bytes > 0, "{after:?}");
     assert_eq!((after.views, after.background_errors, after.writes_stopped), (0, 0, false));
+}
+
+/// A sweep deletes the oldest revisions while the newest are written.
+#[test]
+fn flushes_during_a_sweep_leave_most_files_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let key = |main| Revision { main, sub: 0 }.to_key(false);
+    // Hashes, so that the value cannot be compressed.
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let value: Vec<u8> = (0..8192).flat_map(|n: u32| hasher.hash_one(n).to_le_bytes()).collect();
+    let flush = |puts: Range<i64>, deletes: Range<i64>| {
+        let mut batch = Batch::new();
+        puts.for_each(|main| batch.put(Table::Key, key(main), value.clone()));
+        deletes.for_each(|main| batch.delete(Table::Key, key(main)));
+        store.write(&batch).unwrap();
+        store.flush().unwrap();
+        let is_idle = |_| {
+            std::thread::sleep(std::time::Duration::from_millis(20));
+            store.metrics().compactions_running == 0
+        };
+        assert!((0..6000).any(is_idle), "a compaction does not end");
+    };
+    (0..48).for_each(|file| flush(64 * file..64 * (file + 1), 0..0));
+    let files = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
+    let files: Vec<_> = files.filter(|path| path.extension() == Some("sst".as_ref())).collect();
+    (0..8).for_each(|n| flush(4000 + n..4001 + n, 4 * n..4 * n + 4));
+    let kept = files.iter().filter(|path| path.exists()).count();
+    assert!(kept > files.len() / 2, "{kept} of {} files were not rewritten", files.len());
 }

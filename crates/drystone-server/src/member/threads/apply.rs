@@ -26,6 +26,8 @@ use std::time::{Duration, Instant};
 
 /// How often the size of the store is compared with the quota.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Revisions that one step of a compaction looks at: a third of a millisecond.
+const SWEEP_STEP_REVISIONS: usize = 200;
 /// Pause before checking again whether the log has recorded a received snapshot.
 const INSTALL_PAUSE: Duration = Duration::from_millis(1);
 
@@ -55,9 +57,11 @@ impl ApplyThread {
         hub: HubHandle,
         open_store: OpenStore,
     ) -> Self {
+        // Puts wait for a step, so a batch is divided into short ones at the same rate.
+        let steps = (shared.config.compaction_batch_revisions / SWEEP_STEP_REVISIONS).max(1);
         let config = ApplyLoopConfig {
-            sweep_revisions: shared.config.compaction_batch_revisions,
-            sweep_pause: shared.config.compaction_sleep,
+            sweep_revisions: shared.config.compaction_batch_revisions / steps,
+            sweep_pause: shared.config.compaction_sleep.div_f64(steps as f64),
             ..ApplyLoopConfig::default()
         };
         let now = shared.now();
