@@ -42,6 +42,13 @@ impl<H: Clone> Connection<H> {
         length
     }
 
+    /// True if the stream's own window is closed. [`Connection::next_writable`] then reports when it
+    /// has opened.
+    pub fn wait_for_window(&mut self, id: StreamId) -> bool {
+        let closed = self.streams.get_mut(&id).filter(|stream| stream.send_window <= 0);
+        closed.map(|stream| stream.is_blocked = true).is_some()
+    }
+
     /// A stream that was blocked and should try again. Streams take turns.
     pub fn next_writable(&mut self) -> Option<StreamId> {
         if !self.has_writable() {

@@ -104,3 +104,15 @@ fn a_client_that_reads_no_answers_is_not_read() {
     assert_eq!(server.sent().len(), 10_000);
     assert!(server.connection.wants_input());
 }
+
+#[test]
+fn a_stream_can_wait_for_its_window_without_data() {
+    let mut server = Server::new(|_| {});
+    server.receive(&frame(SETTINGS, 0, 0, &[0, 4, 0, 0, 0, 0])).unwrap();
+    server.open(1, POST).unwrap();
+    assert!(server.connection.wait_for_window(StreamId(1)));
+    assert_eq!(server.connection.next_writable(), None);
+    server.receive(&frame(WINDOW_UPDATE, 0, 1, &[0, 0, 0, 1])).unwrap();
+    assert_eq!(server.connection.next_writable(), Some(StreamId(1)));
+    assert!(!server.connection.wait_for_window(StreamId(1)));
+}

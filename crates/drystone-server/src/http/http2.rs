@@ -265,8 +265,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     fn poll_call(&mut self, stream: StreamId) -> usize {
         let Some(call) = self.calls.get_mut(&stream) else { return 1 };
         if call.poll(&mut self.protocol).is_pending() {
-            // A large response was expensive to make. It should be sent before more are made.
-            return 1 + call.unsent_bytes() / STEP_BYTES;
+            return 1 + call.work_bytes() / STEP_BYTES;
         }
         self.calls.remove(&stream);
         1

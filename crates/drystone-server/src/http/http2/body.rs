@@ -1,16 +1,21 @@
 //! The body of a request that a service reads as a stream. Flow control bounds its buffer.
 
-use bytes::Bytes;
+use bytes::{Buf as _, Bytes};
 use http_body::{Body, Frame, SizeHint};
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use tonic::Status;
 
+/// A service gets at most this much in one poll of its call. Otherwise it would work through a whole
+/// window of requests before any other call runs, and before flow control can stop its responses.
+const FRAME_BYTES_MAX: usize = 16 << 10;
+
 #[derive(Default)]
 struct Buffer {
-    data: Vec<u8>,
+    data: VecDeque<u8>,
     /// Bytes that were read or dropped, and whose window is not released yet.
     consumed: usize,
     is_complete: bool,
@@ -26,9 +31,10 @@ pub(super) fn channel(
     length: Option<u64>,
     call: &Waker,
 ) -> (BodySender, RequestBody) {
-    let buffer = Arc::new(Mutex::new(Buffer { data, is_complete, ..Buffer::default() }));
+    let buffer =
+        Arc::new(Mutex::new(Buffer { data: data.into(), is_complete, ..Buffer::default() }));
     let sender = BodySender { buffer: buffer.clone(), call: call.clone() };
-    (sender, RequestBody { buffer, left: length, call: call.clone() })
+    (sender, RequestBody { buffer, left: length, must_yield: false, call: call.clone() })
 }
 
 /// The connection's side.
@@ -45,10 +51,15 @@ impl BodySender {
             buffer.consumed += data.len();
             return self.call.wake_by_ref();
         }
-        buffer.data.extend_from_slice(data);
+        buffer.data.extend(data);
         if let Some(reader) = buffer.reader.take() {
             reader.wake();
         }
+    }
+
+    /// Bytes that the service has read since [`BodySender::take_consumed`].
+    pub(super) fn consumed(&self) -> usize {
+        self.buffer.lock().consumed
     }
 
     pub(super) fn take_consumed(&self) -> usize {
@@ -71,17 +82,8 @@ pub(super) struct RequestBody {
     buffer: Arc<Mutex<Buffer>>,
     /// What is left of `content-length`.
     left: Option<u64>,
+    must_yield: bool,
     call: Waker,
-}
-
-impl RequestBody {
-    fn consume(&self, buffer: &mut Buffer) -> Vec<u8> {
-        if !buffer.data.is_empty() {
-            buffer.consumed += buffer.data.len();
-            self.call.wake_by_ref();
-        }
-        std::mem::take(&mut buffer.data)
-    }
 }
 
 impl Body for RequestBody {
@@ -93,11 +95,26 @@ impl Body for RequestBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         let this = self.get_mut();
+        if std::mem::take(&mut this.must_yield) {
+            cx.waker().wake_by_ref();
+            return Poll::Pending;
+        }
         let mut buffer = this.buffer.lock();
-        let data = this.consume(&mut buffer);
-        if !data.is_empty() {
+        if !buffer.data.is_empty() {
+            this.must_yield = buffer.data.len() > FRAME_BYTES_MAX;
+            let data = if this.must_yield {
+                buffer.data.copy_to_bytes(FRAME_BYTES_MAX)
+            } else {
+                Vec::from(std::mem::take(&mut buffer.data)).into()
+            };
+            // A stream that is never read to its end must not keep the memory of a full window.
+            if buffer.data.len() < buffer.data.capacity() / 2 {
+                buffer.data.shrink_to_fit();
+            }
+            buffer.consumed += data.len();
+            this.call.wake_by_ref();
             this.left = this.left.map(|left| left.saturating_sub(data.len() as u64));
-            Poll::Ready(Some(Ok(Frame::data(data.into()))))
+            Poll::Ready(Some(Ok(Frame::data(data))))
         } else if buffer.is_complete {
             Poll::Ready(None)
         } else if buffer.is_closed {
@@ -124,6 +141,30 @@ impl Drop for RequestBody {
     fn drop(&mut self) {
         let mut buffer = self.buffer.lock();
         buffer.is_closed = true;
-        self.consume(&mut buffer);
+        if !buffer.data.is_empty() {
+            buffer.consumed += std::mem::take(&mut buffer.data).len();
+            self.call.wake_by_ref();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt as _;
+    use http_body_util::BodyExt as _;
+
+    #[test]
+    fn one_poll_reads_one_frame_and_only_that_is_released() {
+        let (sender, mut body) = channel(vec![1; FRAME_BYTES_MAX], false, None, Waker::noop());
+        sender.send(&[2; 2 * FRAME_BYTES_MAX], true);
+        for byte in [1, 2] {
+            let frame = body.frame().now_or_never().unwrap().unwrap().unwrap();
+            assert_eq!(frame.into_data().unwrap(), vec![byte; FRAME_BYTES_MAX]);
+            assert!(body.frame().now_or_never().is_none());
+            assert_eq!(sender.take_consumed(), FRAME_BYTES_MAX);
+        }
+        drop(body);
+        assert_eq!(sender.take_consumed(), FRAME_BYTES_MAX, "the unread rest");
     }
 }

@@ -28,6 +28,8 @@ enum State {
     SendingMessage {
         _memory: Reservation,
     },
+    /// A body works when it is polled, which is useless while nothing of it can be sent.
+    AwaitingWindow(Body),
     SendingBody(Body),
 }
 
@@ -61,8 +63,9 @@ impl Call {
         if let State::Collecting(data) = &self.state { data.len() } else { 0 }
     }
 
-    pub(super) fn unsent_bytes(&self) -> usize {
-        self.unsent.len()
+    /// A measure of the last poll's work: the bytes that it read, and those that it could not send.
+    pub(super) fn work_bytes(&self) -> usize {
+        self.request.as_ref().map_or(0, BodySender::consumed) + self.unsent.len()
     }
 
     /// Adds a part of the request's body. It is copied, so that no call keeps the input buffer.
@@ -130,13 +133,17 @@ impl Call {
                         if end {
                             return Poll::Ready(());
                         }
-                        *state = State::SendingBody(response.into_body());
+                        *state = State::AwaitingWindow(response.into_body());
                     }
                 },
                 State::SendingMessage { .. } => {
                     protocol.send_headers(stream, &OK_TRAILERS, true);
                     return Poll::Ready(());
                 }
+                State::AwaitingWindow(_) if protocol.wait_for_window(stream) => {
+                    return Poll::Pending;
+                }
+                State::AwaitingWindow(body) => *state = State::SendingBody(std::mem::take(body)),
                 State::SendingBody(body) => {
                     match ready!(Pin::new(body).poll_frame(cx))
                         .map(|frame| frame.map(Frame::into_data))
