@@ -14,8 +14,8 @@ pub struct Config {
     /// The most concurrent flushes and compactions. At least 2, so that a compaction never delays a
     /// flush.
     pub background_threads: u8,
-    /// Bytes that a compaction or flush writes before it asks the system to start writing them
-    /// back; 0 leaves that to the system. Prevents large files from delaying the syncs of the log.
+    /// Bytes that a compaction or flush writes between two syncs of its file; with 0 it syncs only at
+    /// the end. Prevents large files from delaying the syncs of the log.
     pub writeback_bytes: u32,
     /// Size from which the engine's own log file is rotated; four are kept.
     pub engine_log_bytes_max: usize,

@@ -30,6 +30,8 @@ pub(crate) const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_dela
 /// no option disables: `write_out` in `store.rs` ensures that no writer waits for that.
 /// `avoid_flush_during_shutdown=true`: a flush on closing would be slow, and wrong for a poisoned
 /// store.
+/// `strict_bytes_per_sync=true`: the binding builds RocksDB without `sync_file_range`, so that
+/// `bytes_per_sync` alone has no effect. With this, RocksDB calls `fdatasync` in its place.
 const BASE: &str = "\
 [Version]
   rocksdb_version=10.4.2
@@ -38,6 +40,7 @@ const BASE: &str = "\
 [DBOptions]
   max_bgerror_resume_count=0
   avoid_flush_during_shutdown=true
+  strict_bytes_per_sync=true
 
 [CFOptions \"default\"]
 
@@ -78,6 +81,8 @@ pub(crate) fn database(
     options.set_max_background_jobs(i32::from(config.background_threads.max(2)));
     options.set_max_open_files(i32::from(config.open_files_max));
     options.set_bytes_per_sync(u64::from(config.writeback_bytes));
+    // Otherwise the last reader of a replaced file deletes it, and that can be the apply thread.
+    options.set_avoid_unnecessary_blocking_io(true);
     options.set_max_manifest_file_size(32 << 20);
     options.set_log_level(LogLevel::Warn);
     options.set_keep_log_file_num(4);

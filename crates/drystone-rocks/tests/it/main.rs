@@ -10,3 +10,5 @@ mod kill;
 mod promises;
 #[cfg(test)]
 mod suite;
+#[cfg(test)]
+mod syncs;

@@ -1,0 +1,37 @@
+//! Large files reach the disk in steps, so that a sync of the log never waits for a whole one.
+
+use drystone_backend::{Backend, Batch, Table};
+use drystone_rocks::{Config, RocksBackend};
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::process::Command;
+
+#[test]
+#[ignore = "the child process of the next test"]
+fn flush_12_mib() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    // Hashes, so that the value cannot be compressed.
+    let hasher = BuildHasherDefault::<DefaultHasher>::default();
+    let value: Vec<u8> = (0..8192).flat_map(|n: u32| hasher.hash_one(n).to_le_bytes()).collect();
+    let mut batch = Batch::new();
+    (0..192_u8).for_each(|key| batch.put(Table::Key, vec![key], value.clone()));
+    store.write(&batch).unwrap();
+    store.flush().unwrap();
+}
+
+#[test]
+fn a_file_is_synced_while_it_is_written() {
+    if !Command::new("strace").arg("true").output().is_ok_and(|ran| ran.status.success()) {
+        return eprintln!("skipped: strace is not installed, or may not trace");
+    }
+    let traced = Command::new("strace")
+        .args(["-f", "-y", "-e", "trace=fsync,fdatasync,sync_file_range"])
+        .arg(std::env::current_exe().unwrap())
+        .args(["--ignored", "--exact", "syncs::flush_12_mib"])
+        .output()
+        .unwrap();
+    let trace = String::from_utf8_lossy(&traced.stderr);
+    assert!(traced.status.success(), "{trace}");
+    let syncs = trace.matches(".sst>").count();
+    assert!((5..=13).contains(&syncs), "{syncs} syncs for 12 MiB");
+}
