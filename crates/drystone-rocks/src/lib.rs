@@ -67,6 +67,7 @@ mod config;
 mod error;
 mod metrics;
 mod options;
+mod prefetch;
 mod read;
 mod store;
 mod view;

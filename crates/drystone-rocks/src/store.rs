@@ -2,7 +2,7 @@
 
 use crate::error::{from_engine, from_opening};
 use crate::view::View;
-use crate::{Config, Metrics, options, read};
+use crate::{Config, Metrics, options, prefetch, read};
 use bytes::Bytes;
 use drystone_backend::{
     APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, KeyBounds, Read,
@@ -16,6 +16,7 @@ use rocksdb::{
 };
 use std::fmt;
 use std::fs::{self, File};
+use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -232,7 +233,14 @@ impl Read for RocksBackend {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
-        read::scan(&self.db, ReadOptions::default(), table, bounds, visit)
+        let scan = |visit: &mut Visit<'_>| {
+            read::scan(&self.db, ReadOptions::default(), table, bounds, visit)
+        };
+        // A member reads all revisions before it serves.
+        if table == Table::Key && bounds == (Bound::Unbounded, Bound::Unbounded) {
+            return prefetch::scan(scan, visit);
+        }
+        scan(visit)
     }
 }
 
