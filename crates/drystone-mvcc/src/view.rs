@@ -212,16 +212,6 @@ impl<'a> View<'a> {
         Ok(result)
     }
 
-    /// The pairs of `range` at `at` in key order, no more than `cut`.
-    fn rows(&self, range: &KeyRange, at: i64, cut: usize) -> Vec<Row<'a>> {
-        let mut rows = Vec::new();
-        self.each(range, at == self.revision, &mut |key, entry| {
-            rows.extend(Row::new(key, entry, at));
-            if rows.len() >= cut { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        });
-        rows
-    }
-
     /// Calls `visit` for the entries of `range`, with `live_only` for the currently live ones.
     pub(crate) fn each(
         &self,

@@ -341,7 +341,10 @@ impl Leaf {
         live_only: bool,
         visit: &mut Visit<'a, '_>,
     ) -> ControlFlow<()> {
-        let first = self.keys.search(span.start).unwrap_or_else(|at| at);
+        let first = match span.start {
+            [] => 0,
+            start => self.keys.search(start).unwrap_or_else(|at| at),
+        };
         let last = match span.end {
             Some(end) => self.keys.search(end).unwrap_or_else(|at| at),
             None => self.entries.len(),
@@ -436,16 +439,15 @@ impl Inner {
         visit: &mut Visit<'a, '_>,
     ) -> ControlFlow<()> {
         let first = self.separators.not_above(span.start);
-        for at in first..self.children.len() {
-            if at > first
-                && let Some(end) = span.end
-                && self.separators.key(at - 1) >= end
-            {
-                break;
-            }
-            if !live_only || self.live[at] > 0 {
-                self.children[at].visit(span, live_only, visit)?;
-            }
+        let last = match span.end {
+            Some(end) => self.separators.search(end).unwrap_or_else(|at| at),
+            None => self.separators.len(),
+        };
+        for at in (first..=last).filter(|at| !live_only || self.live[*at] > 0) {
+            // The children between the two ends lie in the span, and need not compare keys.
+            let start = if at == first { span.start } else { b"" };
+            let span = Span { start, end: span.end.filter(|_| at == last) };
+            self.children[at].visit(span, live_only, visit)?;
         }
         ControlFlow::Continue(())
     }

@@ -21,9 +21,20 @@ impl View<'_> {
     ) -> Result<Page, OpError> {
         let at = self.resolve(query.revision)?;
         let pairs_max = pairs_max.max(1);
-        let mut rows = self.rows(&query.range, at, pairs_max.saturating_add(1));
-        let beyond = rows.get(pairs_max).map(key);
-        rows.truncate(pairs_max);
+        let (mut rows, mut beyond, mut known_bytes) = (Vec::new(), None, 0);
+        self.each(&query.range, at == self.revision, &mut |name, entry| {
+            let Some(row) = Row::new(name, entry, at) else { return ControlFlow::Continue(()) };
+            if rows.len() == pairs_max || known_bytes >= bytes_max.max(1) {
+                beyond = Some(key(&row));
+                return ControlFlow::Break(());
+            }
+            // The index has the lengths of newest pairs only.
+            if !query.keys_only && entry.newest().revision() == row.at {
+                known_bytes += entry.length().unwrap_or(0);
+            }
+            rows.push(row);
+            ControlFlow::Continue(())
+        });
 
         let mut kvs = Vec::with_capacity(rows.len());
         let mut bytes = 0;
