@@ -11,8 +11,7 @@ use drystone_probe::mark;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// How many zeros are written at once. Linux caches a file in units as large as its writes, and
-/// each later sync works through every unit that it has touched.
+/// How many zeros are written at once.
 const ZERO_BYTES: usize = 4 << 10;
 /// A spare file longer than this many segments, because of one oversized batch, is truncated.
 const LONG_SEGMENTS: u64 = 2;

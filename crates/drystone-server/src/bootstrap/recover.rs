@@ -42,6 +42,10 @@ const CHECKPOINTS_MAX: usize = 100;
 const OLDER_BYTES_MAX: usize = 32 << 20;
 /// The most bytes that are written to the log at once: many may wait when a slow disk goes on.
 const LOG_BUFFER_BYTES_MAX: usize = 16 << 20;
+/// Size of a log segment. A new member fills one with zeros, and a restart reads the last one whole.
+const SEGMENT_BYTES: u32 = 16 << 20;
+/// Segments that are kept for reuse: twice what one flush of the store frees.
+const SPARE_SEGMENTS_MAX: usize = 8;
 /// Bytes of entries in one message. With 128 messages in flight, a member that catches up is sent no
 /// more than the 32 MiB that it accepts ahead of applying.
 const APPEND_BYTES_MAX: u64 = 256 << 10;
@@ -92,6 +96,8 @@ pub(crate) fn recover(
     layout.create()?;
     let disk: Arc<dyn Disk> = Arc::new(LogDisk::new(metrics.log.work.clone()));
     let wal_config = drystone_wal::Config {
+        segment_bytes: SEGMENT_BYTES,
+        recycle_segments_max: SPARE_SEGMENTS_MAX,
         checksum_seed: seed,
         older_bytes_max: OLDER_BYTES_MAX,
         buffer_bytes_max: LOG_BUFFER_BYTES_MAX,

@@ -14,6 +14,9 @@ const FILE_MODE: u32 = 0o600;
 const DIR_MODE: u32 = 0o700;
 /// How many zeros are written at once where the system cannot preallocate.
 const ZERO_BYTES: usize = 1 << 16;
+/// Size of the writes to a new file. Linux caches a file in units as large as its first writes, and
+/// each later sync works through every unit that it has touched.
+const FIRST_WRITE_BYTES: usize = 4 << 10;
 
 /// The file system of this machine.
 ///
@@ -66,12 +69,12 @@ impl Disk for FsDisk {
         let mut options = OpenOptions::new();
         options.read(true).write(true).create_new(true).mode(FILE_MODE);
         let file = options.open(path)?;
-        Ok(Box::new(FsFile { file }))
+        Ok(Box::new(FsFile { file, is_new: true }))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let file = OpenOptions::new().read(true).write(true).open(path)?;
-        Ok(Box::new(FsFile { file }))
+        Ok(Box::new(FsFile { file, is_new: false }))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -97,6 +100,8 @@ impl DirLock for FsLock {}
 #[derive(Debug)]
 struct FsFile {
     file: File,
+    /// The file was just created, so that none of it is cached.
+    is_new: bool,
 }
 
 impl FsFile {
@@ -145,7 +150,12 @@ impl DiskFile for FsFile {
     }
 
     fn write_at(&mut self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.file.write_all_at(bytes, offset)
+        if !self.is_new {
+            return self.file.write_all_at(bytes, offset);
+        }
+        let offsets = (offset..).step_by(FIRST_WRITE_BYTES);
+        let mut pieces = bytes.chunks(FIRST_WRITE_BYTES).zip(offsets);
+        pieces.try_for_each(|(piece, offset)| self.file.write_all_at(piece, offset))
     }
 
     fn lay_out(&mut self, bytes: u64) -> io::Result<()> {
