@@ -53,6 +53,7 @@ mod serve;
 mod services;
 mod tls;
 mod version;
+mod wakeups;
 
 pub use self::http::set_allocator_report;
 pub use bootstrap::import::import;

@@ -148,8 +148,12 @@ impl Queue {
         let bytes = events_bytes(&watcher.pending.events);
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");
-            let Pending { events, revisions, .. } = std::mem::take(&mut watcher.pending);
-            last.response.events.extend(events);
+            let Pending { mut events, revisions, .. } = std::mem::take(&mut watcher.pending);
+            last.response.events.append(&mut events);
+            if events.capacity() == 1 {
+                // The next event probably joins too, and then needs no allocation.
+                watcher.pending.events = events;
+            }
             last.response.header_revision = last.response.header_revision.max(header_revision);
             last.revisions += revisions;
             last.bytes += bytes;

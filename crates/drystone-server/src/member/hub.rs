@@ -2,6 +2,8 @@
 //!
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
+mod pace;
+
 use crate::member::access::{Authority, Authorized, cancel_reason};
 use crate::member::view::View;
 use crate::observability::metrics::{Metrics, PendingResponses};
@@ -13,6 +15,7 @@ use drystone_member::drive::{Room, WATCH_TICK, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Response, Stats, StreamId, WatchId};
+use pace::Pace;
 use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -149,7 +152,7 @@ impl HubThread {
         let hub = Hub::new(config, seed, revision, compacted);
         Self {
             watches: WatchLoop::new(hub, auth, CATCH_UP_REVISIONS),
-            driver: HubDriver { handle, view, metrics },
+            driver: HubDriver { handle, view, metrics, responses: 0 },
             commands,
             origin,
             idle_waiters: Vec::new(),
@@ -158,7 +161,7 @@ impl HubThread {
 
     /// Runs until [`Command::Stop`].
     pub(crate) fn run(mut self) {
-        let mut is_busy = false;
+        let (mut is_busy, mut pace) = (false, Pace::default());
         loop {
             if is_busy {
                 // Catching up may take long: let threads with shorter work run first.
@@ -187,10 +190,12 @@ impl HubThread {
             });
             let stats = self.watches.hub().stats();
             self.driver.metrics.watches.hub(stats);
+            let responses = std::mem::take(&mut self.driver.responses);
             if !is_busy {
                 for waiter in self.idle_waiters.drain(..) {
                     let _ = waiter.send(stats);
                 }
+                std::thread::sleep(pace.pause(responses, self.origin.elapsed()));
             }
         }
     }
@@ -225,6 +230,8 @@ struct HubDriver {
     handle: HubHandle,
     view: Arc<RwLock<View>>,
     metrics: Arc<Metrics>,
+    /// Responses with events that were delivered in this round.
+    responses: usize,
 }
 
 impl WatchDriver for HubDriver {
@@ -276,6 +283,7 @@ impl WatchDriver for HubDriver {
     }
 
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize) {
+        self.responses += responses.iter().filter(|response| !response.events.is_empty()).count();
         let held = self.metrics.watches.held(&responses, bytes);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.

@@ -44,9 +44,7 @@ pub(super) fn send<T>(reply: oneshot::Sender<T>, answer: T) {
 }
 
 pub(super) fn release(reads: Vec<ReadToken>) {
-    for read in reads {
-        send(read, Ok(()));
-    }
+    crate::wakeups::batch(|| reads.into_iter().for_each(|read| send(read, Ok(()))));
 }
 
 /// The log's thread: writes entries in batches, with one sync for each batch.

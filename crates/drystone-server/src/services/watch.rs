@@ -74,9 +74,11 @@ impl WatchService {
 fn serve(
     open: OpenStream,
     caller: Caller,
-    mut requests: impl Stream<Item = Result<WatchRequest, Status>> + Send + Unpin + 'static,
+    requests: impl Stream<Item = Result<WatchRequest, Status>> + Send + Unpin + 'static,
     mut responses: PieceReceiver,
 ) -> impl Stream<Item = Result<WatchResponse, Status>> + Send {
+    // This polls the layers of the request's body only when they were woken, not for each response.
+    let mut requests = futures::stream::select_all([requests]);
     async_stream::stream! {
         let shared = open.shared.clone();
         let mut reading = true;

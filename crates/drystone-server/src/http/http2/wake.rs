@@ -90,7 +90,7 @@ impl Wake for CallWaker {
             woken.task.take()
         };
         if let Some(task) = task {
-            task.wake();
+            crate::wakeups::wake(task);
         }
     }
 }

@@ -122,7 +122,7 @@ impl ApplyThread {
                         let revision = self.apply.machine().reader().snapshot().revision();
                         backup.recent.push(&batch.entries, batch.before, revision);
                     }
-                    batch.carry_out(self);
+                    crate::wakeups::batch(|| batch.carry_out(self));
                 }
                 // The store must not be replaced before the log has recorded the snapshot: after a
                 // crash the log would not match the store.

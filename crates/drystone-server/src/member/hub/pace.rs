@@ -1,0 +1,46 @@
+//! Pauses the hub while it sends very many responses.
+//!
+//! A response costs the server and the client several times as much as one more event in it. The
+//! events that arrive during a pause share one response for each watcher.
+
+use std::time::Duration;
+
+/// There are no pauses up to one response in this time, which is 200,000 a second.
+const PER_RESPONSE: Duration = Duration::from_micros(5);
+/// The responses of this much time may be sent at once.
+const BURST: Duration = Duration::from_millis(25);
+/// The most that a pause adds to the latency of an event.
+const PAUSE_MAX: Duration = Duration::from_millis(5);
+
+/// A token bucket of responses.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    /// When the bucket is full again.
+    full_at: Duration,
+}
+
+impl Pace {
+    /// The pause after so many responses with events.
+    pub(super) fn pause(&mut self, responses: usize, now: Duration) -> Duration {
+        let cost = PER_RESPONSE * u32::try_from(responses).unwrap_or(u32::MAX);
+        self.full_at = (self.full_at.max(now) + cost).min(now + BURST + PAUSE_MAX);
+        self.full_at.saturating_sub(now + BURST)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_high_rate_is_paused() {
+        let (mut pace, millis) = (Pace::default(), Duration::from_millis);
+        for now in 0..1_000 {
+            assert_eq!(pace.pause(200, millis(now)), Duration::ZERO);
+        }
+        assert_eq!(pace.pause(5_000, millis(1_000)), Duration::ZERO);
+        assert_eq!(pace.pause(400, millis(1_000)), millis(2));
+        assert_eq!(pace.pause(usize::MAX, millis(1_002)), millis(5));
+        assert_eq!(pace.pause(0, millis(1_007)), Duration::ZERO);
+    }
+}

@@ -1,0 +1,67 @@
+//! Wakes connections once for a batch of answers.
+//!
+//! A connection that is woken by the first answer of a batch writes that answer alone. On a busy
+//! machine it also takes the processor from the thread that has the other answers.
+
+use std::cell::RefCell;
+use std::task::Waker;
+
+/// So many tasks are woken without waiting for the end of their batch.
+const DEFERRED_MAX: usize = 128;
+
+thread_local! {
+    /// `Some` during a batch.
+    static DEFERRED: RefCell<Option<Vec<Waker>>> = const { RefCell::new(None) };
+}
+
+/// Runs `answer`, and then wakes the tasks that it passed to [`wake`]. It must not wait for them.
+pub(crate) fn batch<T>(answer: impl FnOnce() -> T) -> T {
+    let outer = DEFERRED.replace(Some(Vec::new()));
+    let result = answer();
+    DEFERRED.replace(outer).into_iter().flatten().for_each(Waker::wake);
+    result
+}
+
+/// Wakes a task at the end of this thread's batch, or now if there is none.
+pub(crate) fn wake(task: Waker) {
+    let Some(mut deferred) = DEFERRED.take() else { return task.wake() };
+    deferred.push(task);
+    if deferred.len() == DEFERRED_MAX {
+        deferred.drain(..).for_each(Waker::wake);
+    }
+    DEFERRED.set(Some(deferred));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    #[derive(Default)]
+    struct Task(AtomicUsize);
+
+    impl std::task::Wake for Task {
+        fn wake(self: Arc<Self>) {
+            self.0.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+
+    #[test]
+    fn tasks_are_woken_when_their_batch_ends_or_is_full() {
+        let task = Arc::new(Task::default());
+        let add = || wake(task.clone().into());
+        let woken = || task.0.swap(0, Ordering::Relaxed);
+        batch(|| {
+            add();
+            assert_eq!(woken(), 0);
+            batch(add);
+            assert_eq!(woken(), 1);
+            (0..DEFERRED_MAX).for_each(|_| add());
+            assert_eq!(woken(), DEFERRED_MAX);
+        });
+        assert_eq!(woken(), 1);
+        add();
+        assert_eq!(woken(), 1);
+    }
+}
