@@ -7,7 +7,7 @@
 use crate::member::{self, Member, Place};
 use crate::{Program, free_ports};
 use drystone_api::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest};
-use drystone_client::{Client, Config};
+use drystone_client::{Client, Config, Retries};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tempfile::TempDir;
@@ -380,8 +380,13 @@ impl Drop for Cluster {
 }
 
 pub(crate) fn client_of(endpoints: &[String], limits: &Limits) -> Client {
+    client_with(endpoints, limits, Retries::default())
+}
+
+pub(crate) fn client_with(endpoints: &[String], limits: &Limits, retries: Retries) -> Client {
     let mut config = Config::parse(endpoints).expect("the harness makes valid endpoints");
     config.timeouts.call = Some(limits.call);
+    config.retries = retries;
     // The servers' bounds are what is tested, so ours lies above theirs.
     config.request_bytes_max = 64 << 20;
     Client::new(config).expect("a config with endpoints and without a token is valid")

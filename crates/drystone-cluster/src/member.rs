@@ -194,7 +194,10 @@ impl Member {
             }
             let read = RangeRequest { key: "ready".into(), count_only: true, ..Default::default() };
             // A client of its own: the lasting one would remember that the port was closed.
-            let client = client_of(std::slice::from_ref(&self.place.client_address), &self.limits);
+            // It does not retry, since its growing pauses would count as the member's time to start.
+            let once = drystone_client::Retries { attempts_max: 1, ..Default::default() };
+            let address = std::slice::from_ref(&self.place.client_address);
+            let client = crate::cluster::client_with(address, &self.limits, once);
             match tokio::time::timeout(PROBE, client.range(read)).await {
                 Ok(Ok(_)) => return Ok(()),
                 // The user is checked after the read index was awaited: the member is up to date.

@@ -200,11 +200,13 @@ impl Run<'_> {
         const PUTS: &str = "put --rate 5000 --connections 16";
         let cluster = Cluster::start(program, &launch(1)).await?;
         self.driver.measure(&cluster, &format!("put {CROWD} --total {revisions}")).await?;
-        let calm = self.timed(&cluster, PUTS).await?;
+        // About as long as the compaction takes.
+        let run = Run { seconds: 3 * self.seconds, ..*self };
+        let calm = run.timed(&cluster, PUTS).await?;
         let client = cluster.client();
         let revision = client.status(StatusRequest {}).await?.header.unwrap_or_default().revision;
         client.compact(CompactionRequest { revision, physical: false }).await?;
-        Ok([self.timed(&cluster, PUTS).await?, calm].map(|puts| vec![p99(puts)]))
+        Ok([run.timed(&cluster, PUTS).await?, calm].map(|puts| vec![p99(puts)]))
     }
 }
 
