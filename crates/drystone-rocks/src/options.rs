@@ -127,7 +127,7 @@ fn column_family(config: &Config, cache: &Cache) -> Options {
 /// until the sweep after a compaction of revisions leaves deletes.
 fn key_column_family(config: &Config, cache: &Cache) -> Options {
     let mut options = column_family(config, cache);
-    // Reads of one value do not fill the cache, so indexes and filters stay with the open files. They
+    // Reads by key do not fill the cache, so indexes and filters stay with the open files. They
     // take about 20 bytes a block and 10 bits a revision, which is little beside the key index.
     let mut format = table_format(cache);
     format.set_cache_index_and_filter_blocks(false);

@@ -32,7 +32,7 @@ pub struct RocksBackend {
     db: Arc<DB>,
     cache: Cache,
     read_options: ReadOptions,
-    /// For single revisions. Their readers have a cache of their own, and adding a block to this one
+    /// For revisions by key. Their readers have a cache of their own, and adding a block to this one
     /// costs as much as reading it.
     uncached: ReadOptions,
     write_options: WriteOptions,
@@ -137,6 +137,10 @@ impl RocksBackend {
         Table::ALL.into_iter().map(of_table).sum()
     }
 
+    fn options_for(&self, table: Table) -> &ReadOptions {
+        if table == Table::Key { &self.uncached } else { &self.read_options }
+    }
+
     fn marks(&self) -> Marks {
         *self.marks.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -219,12 +223,11 @@ impl RocksBackend {
 
 impl Read for RocksBackend {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        let options = if table == Table::Key { &self.uncached } else { &self.read_options };
-        read::get(&self.db, options, table, key)
+        read::get(&self.db, self.options_for(table), table, key)
     }
 
     fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        read::get_many(&self.db, &self.read_options, table, keys)
+        read::get_many(&self.db, self.options_for(table), table, keys)
     }
 
     fn scan(

@@ -30,6 +30,8 @@ impl View {
             let snapshot = db.snapshot();
             let mut options = ReadOptions::default();
             options.set_snapshot(&snapshot);
+            // Views serve long lists, whose blocks would replace all others in the cache.
+            options.fill_cache(false);
             Frozen { db, snapshot, options }
         })
     }

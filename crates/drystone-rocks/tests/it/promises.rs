@@ -121,6 +121,23 @@ fn metrics_follow_the_store() {
     assert_eq!((after.views, after.background_errors, after.writes_stopped), (0, 0, false));
 }
 
+#[test]
+fn lists_do_not_fill_the_block_cache() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let key = |main| bytes::Bytes::from(Revision { main, sub: 0 }.to_key(false));
+    let keys: Vec<_> = (0..4096).map(key).collect();
+    let mut batch = Batch::new();
+    keys.iter().for_each(|key| batch.put(Table::Key, key.clone(), vec![7; 1024]));
+    store.write(&batch).unwrap();
+    store.flush().unwrap();
+    let before = store.metrics().block_cache_bytes;
+    let values = store.view().unwrap().get_many(Table::Key, &keys).unwrap();
+    assert_eq!(values.iter().flatten().count(), keys.len());
+    assert!(store.get_many(Table::Key, &keys).unwrap() == values);
+    assert_eq!(store.metrics().block_cache_bytes, before);
+}
+
 /// A sweep deletes the oldest revisions while the newest are written.
 #[test]
 fn flushes_during_a_sweep_leave_most_files_alone() {
