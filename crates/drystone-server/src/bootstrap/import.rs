@@ -47,10 +47,7 @@ impl NewDataDir {
         if self.is_resumed() {
             crate::member::snapshots::make_room(unfinished)?;
         }
-        let wal_config = drystone_wal::Config {
-            checksum_seed: rand::rng().random(),
-            ..drystone_wal::Config::default()
-        };
+        let wal_config = super::recover::wal_config(rand::rng().random());
         let write = || {
             let mut wal = Wal::create(Arc::new(FsDisk), unfinished, wal_config, identity)?;
             fill_log(&mut wal)?;

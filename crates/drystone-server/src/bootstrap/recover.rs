@@ -95,14 +95,7 @@ pub(crate) fn recover(
 ) -> anyhow::Result<Parts> {
     layout.create()?;
     let disk: Arc<dyn Disk> = Arc::new(LogDisk::new(metrics.log.work.clone()));
-    let wal_config = drystone_wal::Config {
-        segment_bytes: SEGMENT_BYTES,
-        recycle_segments_max: SPARE_SEGMENTS_MAX,
-        checksum_seed: seed,
-        older_bytes_max: OLDER_BYTES_MAX,
-        buffer_bytes_max: LOG_BUFFER_BYTES_MAX,
-        ..drystone_wal::Config::default()
-    };
+    let wal_config = wal_config(seed);
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
     let (mut wal, mut recovered, identity, (store_dir, store)) = match identity {
@@ -410,6 +403,18 @@ fn applier_config(config: &Config) -> ApplierConfig {
         lease_extend: config.election_timeout(),
         expiries_max: EXPIRIES_MAX,
         checkpoints_max: CHECKPOINTS_MAX,
+    }
+}
+
+/// The settings of a member's log.
+pub(super) fn wal_config(checksum_seed: u64) -> drystone_wal::Config {
+    drystone_wal::Config {
+        segment_bytes: SEGMENT_BYTES,
+        recycle_segments_max: SPARE_SEGMENTS_MAX,
+        checksum_seed,
+        older_bytes_max: OLDER_BYTES_MAX,
+        buffer_bytes_max: LOG_BUFFER_BYTES_MAX,
+        ..drystone_wal::Config::default()
     }
 }
 

@@ -44,10 +44,7 @@ impl NewDataDir {
         fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         self.fill_store(fill)?;
-        let wal_config = drystone_wal::Config {
-            checksum_seed: rand::rng().random(),
-            ..drystone_wal::Config::default()
-        };
+        let wal_config = super::recover::wal_config(rand::rng().random());
         create_log(config, &self.layout, Arc::new(FsDisk), wal_config)?;
         self.finish()
     }
