@@ -67,6 +67,7 @@ mod config;
 mod error;
 mod metrics;
 mod options;
+mod pace;
 mod prefetch;
 mod read;
 mod store;

@@ -1,6 +1,7 @@
 //! Configures RocksDB.
 
 use crate::Config;
+use crate::pace::Pace;
 use drystone_backend::{BackendError, Table};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, Env, LogLevel, Options,
@@ -97,11 +98,15 @@ fn write_buffer_bytes(config: &Config) -> usize {
 }
 
 /// The column families with their options.
-pub(crate) fn column_families(config: &Config, cache: &Cache) -> Vec<ColumnFamilyDescriptor> {
+pub(crate) fn column_families(
+    config: &Config,
+    cache: &Cache,
+    pace: &Pace,
+) -> Vec<ColumnFamilyDescriptor> {
     let unused = ColumnFamilyDescriptor::new(UNUSED, column_family(config, cache));
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
-            Table::Key => key_column_family(config, cache),
+            Table::Key => key_column_family(config, cache, pace),
             _ => column_family(config, cache),
         };
         ColumnFamilyDescriptor::new(table.name(), options)
@@ -125,7 +130,7 @@ fn column_family(config: &Config, cache: &Cache) -> Options {
 /// Revisions are written in ascending order and read by exact key, or in order from some revision
 /// on. Files hardly overlap, so compaction mostly moves them to lower levels without reading them,
 /// until the sweep after a compaction of revisions leaves deletes.
-fn key_column_family(config: &Config, cache: &Cache) -> Options {
+fn key_column_family(config: &Config, cache: &Cache, pace: &Pace) -> Options {
     let mut options = column_family(config, cache);
     // Reads by key do not fill the cache, so indexes and filters stay with the open files. They
     // take about 20 bytes a block and 10 bits a revision, which is little beside the key index.
@@ -144,6 +149,7 @@ fn key_column_family(config: &Config, cache: &Cache) -> Options {
     // A file in which half of some range are deletes is compacted early, so that the space of swept
     // revisions is freed and scans do not have to skip them.
     options.add_compact_on_deletion_collector_factory(8192, 4096, 0.5);
+    options.set_compaction_filter_factory(pace.clone());
     options
 }
 

@@ -1,6 +1,7 @@
 //! The store.
 
 use crate::error::{from_engine, from_opening};
+use crate::pace::{Backlog, Pace};
 use crate::view::View;
 use crate::{Config, Metrics, options, prefetch, read};
 use bytes::Bytes;
@@ -20,7 +21,7 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Interval of checks whether the engine accepts writes again.
 const STOPPED_PAUSE: Duration = Duration::from_millis(1);
@@ -42,6 +43,7 @@ pub struct RocksBackend {
     writer: Mutex<()>,
     marks: Mutex<Marks>,
     poisoned: AtomicBool,
+    pace: Pace,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -65,7 +67,8 @@ impl RocksBackend {
         })?;
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
         let database = options::database(dir, &config, &cache)?;
-        let families = options::column_families(&config, &cache);
+        let pace = Pace::default();
+        let families = options::column_families(&config, &cache, &pace);
         let db = DB::open_cf_descriptors(&database, dir, families)
             .map_err(|error| from_opening(dir, &error))?;
         db.set_options_cf(read::column_family(&db, Table::Key), &[options::REWRITE_DELAY])
@@ -86,6 +89,7 @@ impl RocksBackend {
             writer: Mutex::new(()),
             marks: Mutex::new(Marks { applied: Applied::default(), durable: Applied::default() }),
             poisoned: AtomicBool::new(false),
+            pace,
         };
         let found = applied_of(&store)?;
         store.marks = Mutex::new(Marks { applied: found, durable: found });
@@ -135,6 +139,18 @@ impl RocksBackend {
             self.db.property_int_value_cf(family, name).ok().flatten().unwrap_or(0)
         };
         Table::ALL.into_iter().map(of_table).sum()
+    }
+
+    fn backlog(&self) -> Backlog {
+        let files = |table| {
+            let family = read::column_family(&self.db, table);
+            self.db.property_int_value_cf(family, properties::num_files_at_level(0)).ok().flatten()
+        };
+        Backlog {
+            // All tables are compacted by the same thread.
+            flushed_files: Table::ALL.into_iter().filter_map(files).max().unwrap_or(0),
+            bytes: self.sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
+        }
     }
 
     fn options_for(&self, table: Table) -> &ReadOptions {
@@ -263,6 +279,7 @@ impl Backend for RocksBackend {
             return Ok(());
         }
         self.write_out(batch)?;
+        self.pace.wrote(Instant::now(), || self.backlog());
         if let Some(applied) = batch.applied() {
             self.marks.lock().unwrap_or_else(PoisonError::into_inner).applied = applied;
         }

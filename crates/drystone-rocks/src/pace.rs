@@ -1,0 +1,113 @@
+//! Divides RocksDB's compactions into short steps while the store is written.
+//!
+//! At full speed a compaction occupies a processor and the log's disk for hundreds of milliseconds.
+//! A slow one also has less to do, because it merges more flushed files at a time. RocksDB's own rate
+//! limiter would slow flushes down too, so this is a compaction filter that keeps everything.
+
+use rocksdb::compaction_filter::{CompactionFilter, Decision};
+use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
+use std::ffi::CStr;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+/// A compaction pauses after each so many bytes that it keeps, which makes at most 4 MiB a second.
+const STEP_BYTES: usize = 8 << 10;
+const PAUSE: Duration = Duration::from_millis(2);
+/// How often the writer looks at the backlog. Pauses end when it has not looked for twice as long.
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// With this backlog there are no pauses. RocksDB slows writers down from 20 flushed files on.
+const FLUSHED_FILES_MAX: u64 = 8;
+const BACKLOG_BYTES_MAX: u64 = 1 << 30;
+
+/// What waits to be compacted.
+pub(crate) struct Backlog {
+    pub(crate) flushed_files: u64,
+    pub(crate) bytes: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Check {
+    at: Instant,
+    is_behind: bool,
+}
+
+/// Shared by the writer and the compactions.
+#[derive(Clone, Default)]
+pub(crate) struct Pace(Arc<Mutex<Option<Check>>>);
+
+impl Pace {
+    /// Records a write.
+    pub(crate) fn wrote(&self, now: Instant, backlog: impl FnOnce() -> Backlog) {
+        if self.last_check().is_none_or(|check| now >= check.at + CHECK_INTERVAL) {
+            let Backlog { flushed_files, bytes } = backlog();
+            let is_behind = flushed_files >= FLUSHED_FILES_MAX || bytes >= BACKLOG_BYTES_MAX;
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(Check { at: now, is_behind });
+        }
+    }
+
+    fn should_pause(&self, now: Instant) -> bool {
+        self.last_check()
+            .is_some_and(|check| !check.is_behind && now < check.at + 2 * CHECK_INTERVAL)
+    }
+
+    fn last_check(&self) -> Option<Check> {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl CompactionFilterFactory for Pace {
+    type Filter = PacedCompaction;
+
+    fn create(&mut self, context: CompactionFilterContext) -> PacedCompaction {
+        // Somebody waits for a manual compaction.
+        let pace = if context.is_manual_compaction { Pace::default() } else { self.clone() };
+        PacedCompaction { pace, bytes: 0 }
+    }
+
+    fn name(&self) -> &CStr {
+        c"pace"
+    }
+}
+
+pub(crate) struct PacedCompaction {
+    pace: Pace,
+    /// Bytes of the current step.
+    bytes: usize,
+}
+
+impl CompactionFilter for PacedCompaction {
+    fn filter(&mut self, _: u32, key: &[u8], value: &[u8]) -> Decision {
+        self.bytes += key.len() + value.len();
+        if self.bytes >= STEP_BYTES {
+            self.bytes = 0;
+            if self.pace.should_pause(Instant::now()) {
+                std::thread::sleep(PAUSE);
+            }
+        }
+        Decision::Keep
+    }
+
+    fn name(&self) -> &CStr {
+        c"pace"
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn compactions_pause_only_while_writes_go_on_and_the_backlog_is_small() {
+        let (pace, mut now) = (Pace::default(), Instant::now());
+        assert!(!pace.should_pause(now));
+        for (flushed_files, bytes, pauses) in [(8, 0, false), (0, 1 << 30, false), (7, 1, true)] {
+            now += CHECK_INTERVAL;
+            pace.wrote(now, || Backlog { flushed_files, bytes });
+            pace.wrote(now, || unreachable!("it has just looked"));
+            assert_eq!(pace.should_pause(now + CHECK_INTERVAL), pauses);
+        }
+        // This is also the case when RocksDB has stopped the writer.
+        assert!(!pace.should_pause(now + 2 * CHECK_INTERVAL));
+    }
+}
