@@ -34,6 +34,12 @@ use wake::ReadyCalls;
 const CONNECTION_WINDOW_BYTES: u32 = (2 << 20) - (320 << 10);
 /// Size of the input buffer: two frames.
 const INPUT_BYTES: usize = 32 << 10;
+/// Size of the output. With the headers of its frames it fits into two of the kernel's largest
+/// packets, which have a little less than 64 KiB.
+const OUTPUT_BYTES: usize = 127 << 10;
+/// How often a turn fills and writes the output. Each end of a turn may move the task to another
+/// worker, whose cache does not have its data.
+const TURN_WRITES: usize = 8;
 /// Frames that a turn reads, and calls that it polls. Then other connections run.
 const TURN_STEPS: usize = 256;
 /// So many bytes count as one more frame: long headers take long to decode.
@@ -105,6 +111,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     fn new(socket: S, router: Router, config: &Config) -> Self {
         let mut limits = drystone_http2::Config::default();
         limits.connection_window_bytes = CONNECTION_WINDOW_BYTES;
+        limits.output_bytes_max = OUTPUT_BYTES;
         limits.streams_max = config.max_concurrent_streams;
         Self {
             socket,
@@ -131,7 +138,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             keepalive.poll(cx, &mut self.protocol)?;
         }
         self.limit_collecting(cx);
-        self.poll_calls();
+        self.poll_calls(cx)?;
         if self.poll_write(cx)?.is_ready() && self.protocol.is_finished() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }
@@ -245,20 +252,25 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     }
 
     /// Calls are polled also while nothing can be written: they may hold permits that others need.
-    fn poll_calls(&mut self) {
-        let mut steps = 0;
-        while steps < TURN_STEPS
-            && let Some(stream) = self.protocol.next_writable()
-        {
-            self.poll_call(stream);
-            steps += 1;
+    fn poll_calls(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let (mut writable_steps, mut ready_steps) = (0, 0);
+        for _ in 0..TURN_WRITES {
+            while writable_steps < TURN_STEPS
+                && let Some(stream) = self.protocol.next_writable()
+            {
+                self.poll_call(stream);
+                writable_steps += 1;
+            }
+            while ready_steps < TURN_STEPS
+                && let Some(stream) = self.ready.pop()
+            {
+                ready_steps += self.poll_call(stream);
+            }
+            if self.protocol.output().len() < OUTPUT_BYTES || self.poll_write(cx)?.is_pending() {
+                break;
+            }
         }
-        steps = 0;
-        while steps < TURN_STEPS
-            && let Some(stream) = self.ready.pop()
-        {
-            steps += self.poll_call(stream);
-        }
+        Ok(())
     }
 
     /// Returns the number of steps that this counts as.

@@ -110,29 +110,49 @@ impl Pieces {
             return self.tail.take();
         }
         let room = if self.kvs.len() > 1 { PIECE_BYTES } else { 512 };
-        let mut piece = BytesMut::with_capacity(room);
+        let mut piece = Vec::with_capacity(room);
         if let Some(head) = self.head.take() {
             piece.extend_from_slice(&head);
         }
-        // A pair that does not fit begins the next piece, since a buffer that grows is copied.
-        while let Some(next) = self.kvs.as_slice().first()
-            && piece.len() + framed_bytes(next.len().min(SHARE_BYTES)) <= PIECE_BYTES
-            && let Some(kv) = self.kvs.next()
-        {
-            piece.put_u8(self.key);
+        prefetch(self.kvs.as_slice());
+        let mut taken = 0;
+        for kv in self.kvs.as_slice() {
+            // A pair that does not fit begins the next piece, since a buffer that grows is copied.
+            if piece.len() + framed_bytes(kv.len().min(SHARE_BYTES)) > PIECE_BYTES {
+                break;
+            }
+            taken += 1;
+            piece.push(self.key);
             encode_varint(kv.len() as u64, &mut piece);
             if kv.len() >= SHARE_BYTES {
-                self.shared = Some(kv);
-                return Some(piece.freeze());
+                self.shared = Some(kv.clone());
+                break;
             }
-            piece.extend_from_slice(&kv);
+            piece.extend_from_slice(kv);
         }
+        // Dropped afterwards, because a change of a reference count waits for the copy before it.
+        self.kvs.by_ref().take(taken).for_each(drop);
         if self.kvs.len() == 0
+            && self.shared.is_none()
             && let Some(tail) = self.tail.take()
         {
             piece.extend_from_slice(&tail);
         }
-        Some(piece.freeze())
+        Some(piece.into())
+    }
+}
+
+/// Loads the pairs of the next piece into the processor's cache. Here the cache misses overlap; those
+/// of the copies would not.
+fn prefetch(kvs: &[Bytes]) {
+    const CACHE_LINE_BYTES: usize = 64;
+    let mut bytes = 0;
+    for kv in kvs {
+        bytes += framed_bytes(kv.len());
+        if bytes > PIECE_BYTES || kv.len() >= SHARE_BYTES {
+            break;
+        }
+        std::hint::black_box(kv.iter().step_by(CACHE_LINE_BYTES).fold(0, |sum, byte| sum ^ byte));
     }
 }
 
