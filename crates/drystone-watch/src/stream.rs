@@ -11,6 +11,9 @@ use std::time::Duration;
 /// Capacity for responses that an empty queue keeps.
 const IDLE_RESPONSES_MAX: usize = 32;
 
+/// Capacity of a response that a second event joins. More of them usually follow.
+const JOINED_EVENTS: usize = 16;
+
 /// Identifies an open stream; never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub(crate) u64);
@@ -149,6 +152,9 @@ impl Queue {
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");
             let Pending { mut events, revisions, .. } = std::mem::take(&mut watcher.pending);
+            if last.response.events.len() == 1 {
+                last.response.events.reserve(JOINED_EVENTS - 1);
+            }
             last.response.events.append(&mut events);
             if events.capacity() == 1 {
                 // The next event probably joins too, and then needs no allocation.

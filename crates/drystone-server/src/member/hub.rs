@@ -168,7 +168,7 @@ impl HubThread {
                 std::thread::yield_now();
             }
             let wait = if is_busy { Duration::ZERO } else { WATCH_TICK };
-            match self.commands.recv_timeout(wait) {
+            match super::threads::receive(&self.commands, wait) {
                 Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(command) => {
                     self.take(command);
@@ -183,7 +183,8 @@ impl HubThread {
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            let round = self.watches.round(&mut self.driver, self.origin.elapsed());
+            let now = self.origin.elapsed();
+            let round = crate::wakeups::batch(|| self.watches.round(&mut self.driver, now));
             is_busy = round.unwrap_or_else(|error| {
                 tracing::error!(%error, "failed to read old events for watchers that lag");
                 false
@@ -283,8 +284,9 @@ impl WatchDriver for HubDriver {
     }
 
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize) {
-        self.responses += responses.iter().filter(|response| !response.events.is_empty()).count();
-        let held = self.metrics.watches.held(&responses, bytes);
+        let with_events = responses.iter().filter(|response| !response.events.is_empty()).count();
+        self.responses += with_events;
+        let held = self.metrics.watches.held(with_events, bytes);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
         let _ = outlet.pieces.try_send(Piece { responses, held });

@@ -5,12 +5,12 @@
 
 use std::time::Duration;
 
-/// There are no pauses up to one response in this time, which is 200,000 a second.
-const PER_RESPONSE: Duration = Duration::from_micros(5);
+/// There are no pauses up to one response in this time, which is 100,000 a second.
+const PER_RESPONSE: Duration = Duration::from_micros(10);
 /// The responses of this much time may be sent at once.
-const BURST: Duration = Duration::from_millis(25);
+const BURST: Duration = Duration::from_millis(50);
 /// The most that a pause adds to the latency of an event.
-const PAUSE_MAX: Duration = Duration::from_millis(5);
+const PAUSE_MAX: Duration = Duration::from_millis(10);
 
 /// A token bucket of responses.
 #[derive(Debug, Default)]
@@ -36,11 +36,11 @@ mod tests {
     fn only_a_lasting_high_rate_is_paused() {
         let (mut pace, millis) = (Pace::default(), Duration::from_millis);
         for now in 0..1_000 {
-            assert_eq!(pace.pause(200, millis(now)), Duration::ZERO);
+            assert_eq!(pace.pause(100, millis(now)), Duration::ZERO);
         }
         assert_eq!(pace.pause(5_000, millis(1_000)), Duration::ZERO);
-        assert_eq!(pace.pause(400, millis(1_000)), millis(2));
-        assert_eq!(pace.pause(usize::MAX, millis(1_002)), millis(5));
-        assert_eq!(pace.pause(0, millis(1_007)), Duration::ZERO);
+        assert_eq!(pace.pause(200, millis(1_000)), millis(2));
+        assert_eq!(pace.pause(usize::MAX, millis(1_002)), millis(10));
+        assert_eq!(pace.pause(0, millis(1_012)), Duration::ZERO);
     }
 }

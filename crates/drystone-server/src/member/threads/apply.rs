@@ -26,8 +26,8 @@ use std::time::{Duration, Instant};
 
 /// How often the size of the store is compared with the quota.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-/// Revisions that one step of a compaction looks at: a third of a millisecond.
-const SWEEP_STEP_REVISIONS: usize = 200;
+/// Revisions that one step of a compaction looks at: a fifth of a millisecond.
+const SWEEP_STEP_REVISIONS: usize = 100;
 /// Pause before checking again whether the log has recorded a received snapshot.
 const INSTALL_PAUSE: Duration = Duration::from_millis(1);
 
@@ -95,7 +95,7 @@ impl ApplyThread {
             if self.apply.is_sweep_due(now) {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
-            match self.inputs.recv_timeout(self.apply.wait(now)) {
+            match super::receive(&self.inputs, self.apply.wait(now)) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(input) => self
                     .take(input)

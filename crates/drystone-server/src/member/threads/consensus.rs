@@ -47,7 +47,10 @@ impl MemberThread {
         // Apply the committed entries of the log before the first input.
         self.finish_round();
         loop {
-            match self.inbox.recv_deadline(self.origin + self.consensus.next_tick()) {
+            match super::receive(
+                &self.inbox,
+                self.consensus.next_tick().saturating_sub(self.origin.elapsed()),
+            ) {
                 Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(input) => self.take(input),
                 Err(RecvTimeoutError::Timeout) => {}

@@ -105,9 +105,8 @@ impl WatchMetrics {
     }
 
     /// Counts responses that the hub passes to a stream's task, with their size in its queue.
-    pub(crate) fn held(&self, responses: &[Response], bytes: usize) -> PendingResponses {
-        let with_events = responses.iter().filter(|response| !response.events.is_empty());
-        let responses = f64::from(u32::try_from(with_events.count()).unwrap_or(u32::MAX));
+    pub(crate) fn held(&self, with_events: usize, bytes: usize) -> PendingResponses {
+        let responses = f64::from(u32::try_from(with_events).unwrap_or(u32::MAX));
         self.pending.increment(responses);
         self.waiting_bytes.fetch_add(bytes, Ordering::AcqRel);
         let waiting_bytes = self.waiting_bytes.clone();
