@@ -95,6 +95,18 @@ impl Measure {
         })
     }
 
+    /// The turn in the middle by the ratio of its two costs, with the errors of all turns.
+    pub(super) fn median_turn(turns: impl IntoIterator<Item = [Measure; 2]>) -> [Measure; 2] {
+        let mut sorted = Vec::from_iter(turns);
+        let ratio = |[ours, theirs]: &[Measure; 2]| ours.cost / theirs.cost;
+        sorted.sort_by(|one, other| ratio(one).total_cmp(&ratio(other)));
+        let median = sorted.get(sorted.len() / 2).copied().unwrap_or_default();
+        [0, 1].map(|side| Measure {
+            errors: sorted.iter().map(|turn| turn[side].errors).sum(),
+            ..median[side]
+        })
+    }
+
     /// The run in the middle by cost: its own figures, so that they fit together.
     pub(super) fn median(runs: impl IntoIterator<Item = Measure>) -> Measure {
         let mut sorted = Vec::from_iter(runs);

@@ -62,3 +62,11 @@ fn the_table_lists_missed_floors() {
     table.add(put, Measure::of(0.0), Measure::of(0.0));
     assert_eq!(table.missed().len(), 5);
 }
+
+#[test]
+fn the_median_turn_goes_by_the_ratio_and_hides_no_error() {
+    let mut turns = [[1.0, 2.0], [2.0, 20.0], [3.0, 10.0]].map(|turn| turn.map(Measure::of));
+    turns[0][0].errors = 4.0;
+    let [ours, theirs] = Measure::median_turn(turns);
+    assert_eq!((ours.cost, theirs.cost, ours.errors), (3.0, 10.0, 4.0));
+}

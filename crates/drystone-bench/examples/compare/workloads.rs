@@ -9,6 +9,8 @@ use drystone_cluster::{Cluster, Program, Stop, process};
 use std::time::Instant;
 
 const CROWD: &str = "--clients 512 --connections 16";
+/// Turns of each server in a load. A shared machine changes its speed within seconds.
+const TURNS: usize = 5;
 
 /// A run on a new cluster, and the rows that it gives.
 #[derive(Debug)]
@@ -128,7 +130,9 @@ impl Workload {
         for side in [round % 2, 1 - round % 2] {
             let program = programs[side];
             let measured = match &self.kind {
-                Kind::Loads { members, loads } => run.loads(program, *members, loads).await,
+                Kind::Loads { members, loads } => {
+                    return run.loads(programs, *members, loads).await;
+                }
                 Kind::Tls { is_grpc_only, total } => tls::run(program, *is_grpc_only, *total).await,
                 Kind::ManyKeys { keys } => run.many_keys(program, *keys).await,
                 Kind::LargeStore { mib } => return run.large_store(programs[0], *mib).await,
@@ -152,18 +156,33 @@ impl Run<'_> {
         self.driver.measure(cluster, &format!("{load} --duration {}s", self.seconds)).await
     }
 
+    /// Runs a load on two clusters by turns.
+    async fn in_turns(
+        &self,
+        clusters: &[Cluster; 2],
+        load: &str,
+    ) -> anyhow::Result<Vec<[Measure; 2]>> {
+        let load = format!("{load} --duration {}ms", 400 * self.seconds);
+        let mut turns = Vec::new();
+        for _ in 0..TURNS {
+            let first = self.driver.measure(&clusters[0], &load).await?;
+            turns.push([first, self.driver.measure(&clusters[1], &load).await?]);
+        }
+        Ok(turns)
+    }
+
     async fn loads(
         &self,
-        program: &Program,
+        programs: [&Program; 2],
         members: usize,
         loads: &[String],
-    ) -> anyhow::Result<Vec<Measure>> {
-        let cluster = Cluster::start(program, &launch(members)).await?;
-        let mut measures = Vec::new();
+    ) -> anyhow::Result<[Vec<Measure>; 2]> {
+        let clusters = start_both(programs, members).await?;
+        let mut rows = Vec::new();
         for load in loads {
-            measures.push(self.timed(&cluster, load).await?);
+            rows.push(Measure::median_turn(self.in_turns(&clusters, load).await?));
         }
-        Ok(measures)
+        Ok([0, 1].map(|side| rows.iter().map(|row| row[side]).collect()))
     }
 
     async fn many_keys(&self, program: &Program, keys: u32) -> anyhow::Result<Vec<Measure>> {
@@ -184,12 +203,13 @@ impl Run<'_> {
     }
 
     async fn large_store(&self, program: &Program, mib: u32) -> anyhow::Result<[Vec<Measure>; 2]> {
-        let cluster = Cluster::start(program, &launch(1)).await?;
-        let empty = self.timed(&cluster, &format!("put {CROWD}")).await?;
+        let clusters = start_both([program; 2], 1).await?;
         let fill = format!("count --total 1 --prefix large/ --val-size 16384 --keys {}", mib * 64);
-        self.driver.measure(&cluster, &fill).await?;
-        let large = self.timed(&cluster, &format!("put {CROWD} --prefix later/")).await?;
-        Ok([large, empty].map(|puts| vec![Measure::of(1e6 / puts.per_second), p99(puts)]))
+        self.driver.measure(&clusters[0], &fill).await?;
+        let turns = self.in_turns(&clusters, &format!("put {CROWD}")).await?;
+        let rows = [time_per_put, p99]
+            .map(|figure| Measure::median_turn(turns.iter().map(|turn| turn.map(figure))));
+        Ok([0, 1].map(|side| rows.map(|row| row[side]).to_vec()))
     }
 
     async fn compaction(
@@ -208,6 +228,15 @@ impl Run<'_> {
         client.compact(CompactionRequest { revision, physical: false }).await?;
         Ok([run.timed(&cluster, PUTS).await?, calm].map(|puts| vec![p99(puts)]))
     }
+}
+
+async fn start_both(programs: [&Program; 2], members: usize) -> anyhow::Result<[Cluster; 2]> {
+    let first = Cluster::start(programs[0], &launch(members)).await?;
+    Ok([first, Cluster::start(programs[1], &launch(members)).await?])
+}
+
+fn time_per_put(puts: Measure) -> Measure {
+    Measure::of(1e6 / puts.per_second)
 }
 
 fn p99(puts: Measure) -> Measure {
