@@ -1,10 +1,8 @@
-//! Watches a prefix, writes below it, and prints the received events. Pass endpoints as arguments;
-//! the default is `127.0.0.1:2379`.
+//! Watches a prefix, and writes below it while it holds a lock. Pass endpoints as arguments; the
+//! default is `127.0.0.1:2379`.
 
+use drystone_client::{Client, Config, Error, Keys, TryStreamExt as _};
 use std::time::Duration;
-
-use drystone_api::etcdserverpb::{PutRequest, WatchCreateRequest};
-use drystone_client::{Client, Config, Error, WatchOptions};
 
 #[tokio::main]
 #[expect(clippy::print_stdout, reason = "an example shows what it does")]
@@ -13,33 +11,15 @@ async fn main() -> Result<(), Error> {
     if endpoints.is_empty() {
         endpoints.push("127.0.0.1:2379".to_owned());
     }
-    let mut config = Config::parse(&endpoints)?;
-    config.timeouts.call = Some(Duration::from_secs(2));
-    let client = Client::connect(config).await?;
+    let kv = Client::connect(Config::parse(&endpoints)?).await?.kv().namespace("example/");
+    let mut jobs = kv.watch(Keys::prefix("jobs/")).await?;
 
-    let put = |key: &'static str| PutRequest {
-        key: key.into(),
-        value: "stone".into(),
-        ..Default::default()
-    };
-    let first = client.put(put("wall/0")).await?;
-    let start_revision = first.header.map_or(0, |header| header.revision);
-    let request = WatchCreateRequest {
-        key: "wall/".into(),
-        range_end: "wall0".into(),
-        start_revision,
-        ..Default::default()
-    };
-    let mut watch = client.watch(request, WatchOptions::default());
-    client.put(put("wall/1")).await?;
-
-    let mut seen = 0;
-    while seen < 2 {
-        let Some(response) = watch.next().await? else { break };
-        for event in &response.events {
-            println!("{event:?}");
-        }
-        seen += response.events.len();
+    let session = kv.session(Duration::from_secs(10)).await?;
+    let lock = session.lock("scheduler").await?;
+    // The key ends with the session, so that the example leaves nothing behind.
+    let put = kv.put("jobs/1", "running").lease(session.lease());
+    if kv.txn().when(lock.is_owner()).then(put).await?.succeeded {
+        println!("{:?}", jobs.try_next().await?);
     }
-    Ok(())
+    session.close().await
 }

@@ -4,6 +4,7 @@ use std::future::Future;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
+use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::auth_client::AuthClient;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
@@ -13,14 +14,18 @@ use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Code, Status};
+use tracing::Instrument as _;
 
 use crate::dial::SecureDialer;
+use crate::kv::OwnWrites;
 use crate::{Config, Credentials, Dial, Error, Transport};
 
 /// A client of one cluster. Cloning is cheap and shares connections and token.
 #[derive(Clone, Debug)]
 pub struct Client {
     inner: Arc<Inner>,
+    /// Set for the typed API: calls and streams move on from a member that has no leader.
+    pub(crate) follows_leader: bool,
 }
 
 #[derive(Debug)]
@@ -28,6 +33,7 @@ struct Inner {
     config: Config,
     transport: Transport,
     token: RwLock<Option<MetadataValue<Ascii>>>,
+    own_writes: OwnWrites,
 }
 
 /// Whether a call may be retried after an error or a lost connection.
@@ -52,7 +58,8 @@ macro_rules! unary {
                 $(#[$doc])*
                 pub async fn $name(&self, request: pb::$request) -> Result<pb::$response, Error> {
                     let bytes_max = self.inner.config.response_bytes_max;
-                    self.call(Repeat::$repeat, request, move |transport, request| async move {
+                    let (method, repeat) = (stringify!($name), Repeat::$repeat);
+                    self.call(method, repeat, request, move |transport, request| async move {
                         $service::new(transport)
                             .max_decoding_message_size(bytes_max)
                             .max_encoding_message_size(usize::MAX)
@@ -163,7 +170,13 @@ impl Client {
             Credentials::None | Credentials::Password { .. } => None,
         };
         let transport = Transport::over(&config, dial)?;
-        Ok(Client { inner: Arc::new(Inner { config, transport, token: RwLock::new(token) }) })
+        let inner = Inner {
+            config,
+            transport,
+            token: RwLock::new(token),
+            own_writes: OwnWrites::default(),
+        };
+        Ok(Client { inner: Arc::new(inner), follows_leader: false })
     }
 
     /// [`Client::new`], then opens a connection and, with a password, fetches a token. It is no
@@ -189,14 +202,26 @@ impl Client {
         self.inner.transport.clone()
     }
 
+    pub(crate) fn own_writes(&self) -> &OwnWrites {
+        &self.inner.own_writes
+    }
+
+    /// Returns this client for as long as another handle of it exists.
+    pub(crate) fn downgrade(&self) -> impl Fn() -> Option<Client> + use<> {
+        let (inner, follows_leader) = (Arc::downgrade(&self.inner), self.follows_leader);
+        move || Some(Client { inner: inner.upgrade()?, follows_leader })
+    }
+
     /// Fetches a token with the configured password; does nothing without one.
-    async fn authenticate(&self) -> Result<(), Error> {
+    pub(crate) async fn authenticate(&self) -> Result<(), Error> {
         let Credentials::Password { user, password } = &self.inner.config.credentials else {
             return Ok(());
         };
         let request = pb::AuthenticateRequest { name: user.clone(), password: password.clone() };
         let response =
-            Box::pin(self.repeat(Repeat::Read, request, |transport, request| async move {
+            Box::pin(self.repeat(Repeat::Read, request, |transport, mut request| async move {
+                // Some versions of etcd refuse this call if it has an invalid token.
+                request.metadata_mut().remove("token");
                 AuthClient::new(transport).authenticate(request).await
             }))
             .await?;
@@ -211,7 +236,7 @@ impl Client {
         if let Some(token) = token.as_ref() {
             metadata.insert("token", token.clone());
         }
-        if require_leader || self.inner.config.require_leader {
+        if require_leader || self.follows_leader || self.inner.config.require_leader {
             metadata.insert("hasleader", MetadataValue::from_static("true"));
         }
     }
@@ -220,6 +245,7 @@ impl Client {
     /// is refused.
     pub(crate) async fn call<Q, R, F, A>(
         &self,
+        method: &'static str,
         repeat: Repeat,
         request: Q,
         attempt: F,
@@ -243,9 +269,22 @@ impl Client {
                 done => done,
             }
         };
+        let began = Instant::now();
+        let result =
+            self.with_deadline(whole).instrument(tracing::debug_span!("etcd", method)).await;
+        let outcome = result.as_ref().map_or_else(|error| error.kind().label(), |_| "ok");
+        metrics::histogram!("drystone_client_call_seconds", "method" => method, "outcome" => outcome).record(began.elapsed());
+        result
+    }
+
+    /// Limits a call to [`Timeouts::call`](crate::Timeouts::call).
+    pub(crate) async fn with_deadline<T>(
+        &self,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
         match self.inner.config.timeouts.call {
-            Some(limit) => tokio::time::timeout(limit, whole).await.unwrap_or(Err(Error::Deadline)),
-            None => whole.await,
+            Some(limit) => tokio::time::timeout(limit, call).await.unwrap_or(Err(Error::Deadline)),
+            None => call.await,
         }
     }
 
@@ -277,14 +316,22 @@ impl Client {
         if matches!(error, Error::Unreachable { .. }) {
             return true;
         }
+        // A member checks for a leader before it looks at the request.
+        if self.follows_leader && (error.is(EtcdError::NoLeader) || error.is(EtcdError::Busy)) {
+            return true;
+        }
         if error.is_server(TEXT_LEARNER) {
             return self.inner.transport.endpoints() > 1;
         }
         repeat == Repeat::Read && error.code() == Code::Unavailable
     }
 
-    fn wants_new_token(&self, error: &Error) -> bool {
+    pub(crate) fn has_password(&self) -> bool {
         matches!(self.inner.config.credentials, Credentials::Password { .. })
+    }
+
+    pub(crate) fn wants_new_token(&self, error: &Error) -> bool {
+        self.has_password()
             && [TEXT_USER_EMPTY, TEXT_TOKEN_INVALID, TEXT_AUTH_OLD]
                 .iter()
                 .any(|text| error.is_server(text))
@@ -325,6 +372,14 @@ impl Backoff {
             return false;
         }
         self.attempts_left -= 1;
+        self.wait(error).await;
+        true
+    }
+
+    /// Waits if necessary, however many attempts there were.
+    pub(crate) async fn wait(&mut self, error: &Error) {
+        tracing::debug!(%error, "retrying");
+        metrics::counter!("drystone_client_retries_total").increment(1);
         self.in_round += 1;
         // `Unreachable` means that the transport has already tried all endpoints.
         if self.in_round >= self.round || matches!(error, Error::Unreachable { .. }) {
@@ -332,6 +387,5 @@ impl Backoff {
             tokio::time::sleep(self.pause).await;
             self.pause = self.pause.saturating_mul(2).min(self.pause_max);
         }
-        true
     }
 }

@@ -3,6 +3,7 @@
 use std::error::Error as _;
 use std::fmt;
 
+use drystone_api::errors::EtcdError;
 use tonic::{Code, Status};
 
 use crate::EndpointError;
@@ -58,6 +59,46 @@ pub enum Error {
         /// The limit.
         bytes_max: usize,
     },
+    /// The lease of a [`Session`](crate::Session) was revoked, or not renewed in time.
+    #[error("the session has ended; start a new one")]
+    SessionLost,
+    /// The key of a lock or of a candidate was deleted.
+    #[error("the key of the lock or election was deleted; acquire it again")]
+    LockLost,
+    /// A [`DoubleBarrier`](crate::DoubleBarrier) has all its participants already.
+    #[error("the barrier has all its participants already")]
+    BarrierFull,
+}
+
+/// What to do about an [`Error`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The call had no effect. Try again later.
+    Unavailable,
+    /// A write may have happened, or may still happen. Repeat it only if a comparison guards it.
+    Indeterminate,
+    /// The revision is no longer kept. Read again at the current one.
+    Compacted,
+    /// A lease, session or lock is gone. Stop the work that it protected.
+    Expired,
+    /// The credentials or permissions must be corrected.
+    Denied,
+    /// The call fails again until the request, the configuration or the cluster's state changes.
+    Rejected,
+}
+
+impl ErrorKind {
+    pub(crate) fn label(self) -> &'static str {
+        match self {
+            ErrorKind::Unavailable => "unavailable",
+            ErrorKind::Indeterminate => "indeterminate",
+            ErrorKind::Compacted => "compacted",
+            ErrorKind::Expired => "expired",
+            ErrorKind::Denied => "denied",
+            ErrorKind::Rejected => "rejected",
+        }
+    }
 }
 
 impl Error {
@@ -65,6 +106,7 @@ impl Error {
     pub fn code(&self) -> Code {
         match self {
             Error::Server { code, .. } => *code,
+            Error::SessionLost | Error::LockLost | Error::BarrierFull => Code::FailedPrecondition,
             Error::Deadline => Code::DeadlineExceeded,
             Error::RequestTooLarge { .. } => Code::ResourceExhausted,
             Error::NoEndpoints | Error::Unreachable { .. } | Error::Lost { .. } => {
@@ -77,6 +119,40 @@ impl Error {
     /// Whether this is a server's error with exactly this text.
     pub fn is_server(&self, text: &str) -> bool {
         matches!(self, Error::Server { message, .. } if message == text)
+    }
+
+    /// Whether this is that error of etcd.
+    pub fn is(&self, error: EtcdError) -> bool {
+        self.is_server(error.message())
+    }
+
+    /// What to do about it.
+    pub fn kind(&self) -> ErrorKind {
+        match self {
+            Error::Server { code, message } => server_kind(*code, message),
+            Error::Unreachable { .. } => ErrorKind::Unavailable,
+            Error::Deadline | Error::Lost { .. } => ErrorKind::Indeterminate,
+            Error::SessionLost | Error::LockLost => ErrorKind::Expired,
+            Error::Token => ErrorKind::Denied,
+            Error::NoEndpoints
+            | Error::Endpoint(_)
+            | Error::Tls { .. }
+            | Error::RequestTooLarge { .. }
+            | Error::BarrierFull => ErrorKind::Rejected,
+        }
+    }
+
+    /// Whether a read, or a write that is safe to repeat, may succeed later.
+    pub fn is_transient(&self) -> bool {
+        matches!(self.kind(), ErrorKind::Unavailable | ErrorKind::Indeterminate)
+    }
+
+    /// The error of a cancelled watch. Its reason may be a whole status, as Go prints it.
+    pub(crate) fn from_cancel_reason(reason: &str) -> Error {
+        let message = reason.split_once(" desc = ").map_or(reason, |(_, message)| message);
+        let known = EtcdError::from_message(message).map(|error| Status::from(error).code());
+        let code = known.filter(|code| *code != Code::Unknown).unwrap_or(Code::FailedPrecondition);
+        Error::Server { code, message: message.to_owned() }
     }
 
     pub(crate) fn from_status(status: &Status) -> Error {
@@ -92,6 +168,37 @@ impl Error {
             return Error::Lost { message: chain(status) };
         }
         Error::Server { code: status.code(), message: status.message().to_owned() }
+    }
+}
+
+fn server_kind(code: Code, message: &str) -> ErrorKind {
+    use EtcdError as Etcd;
+    match (Etcd::from_message(message), code) {
+        (Some(Etcd::NoLeader | Etcd::Busy | Etcd::RequestTooManyRequests), _) => {
+            ErrorKind::Unavailable
+        }
+        (Some(Etcd::Compacted), _) => ErrorKind::Compacted,
+        (Some(Etcd::LeaseNotFound), _) => ErrorKind::Expired,
+        (Some(Etcd::AuthFailed | Etcd::UserEmpty), _)
+        | (_, Code::PermissionDenied | Code::Unauthenticated) => ErrorKind::Denied,
+        (
+            Some(
+                Etcd::MemberNotEnoughStarted
+                | Etcd::PasswordTooLong
+                | Etcd::PasswordForNoPasswordUser
+                | Etcd::VerifyOnlyKey,
+            ),
+            _,
+        ) => ErrorKind::Rejected,
+        (
+            _,
+            Code::Unavailable
+            | Code::DeadlineExceeded
+            | Code::Cancelled
+            | Code::Unknown
+            | Code::Internal,
+        ) => ErrorKind::Indeterminate,
+        _ => ErrorKind::Rejected,
     }
 }
 

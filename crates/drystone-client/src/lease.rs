@@ -1,5 +1,6 @@
 //! Keeping a lease alive.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
@@ -10,6 +11,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use crate::client::Backoff;
+use crate::transport::Node;
 use crate::{Client, Error};
 
 /// Renews one lease for as long as [`KeepAlive::next`] is awaited.
@@ -34,6 +36,7 @@ pub struct KeepAlive {
 struct Stream {
     requests: mpsc::Sender<pb::LeaseKeepAliveRequest>,
     responses: Streaming<pb::LeaseKeepAliveResponse>,
+    member: Option<Arc<Node>>,
 }
 
 impl Client {
@@ -56,14 +59,7 @@ impl Client {
     /// # Errors
     /// [`Error::Deadline`] after [`Timeouts::call`](crate::Timeouts::call), if that is set.
     pub async fn keep_alive_once(&self, id: i64) -> Result<pb::LeaseKeepAliveResponse, Error> {
-        let mut keeper = self.keep_alive(id);
-        let answer = keeper.answer();
-        match self.config().timeouts.call {
-            Some(limit) => {
-                tokio::time::timeout(limit, answer).await.unwrap_or(Err(Error::Deadline))
-            }
-            None => answer.await,
-        }
+        self.with_deadline(self.keep_alive(id).answer()).await
     }
 }
 
@@ -100,9 +96,22 @@ impl KeepAlive {
         Ok(Some(response))
     }
 
+    /// One renewal, now. If it takes longer than `limit`, the next one goes to another member.
+    pub(crate) async fn renew_within(&mut self, limit: Duration) -> Result<i64, Error> {
+        (self.due, self.backoff) = (Instant::now(), Backoff::new(self.client.config()));
+        let Ok(answer) = tokio::time::timeout(limit, self.answer()).await else {
+            if let Some(member) = self.stream.take().and_then(|stream| stream.member) {
+                member.suspect();
+            }
+            return Err(Error::Deadline);
+        };
+        Ok(answer?.ttl)
+    }
+
     /// One renewal, over new streams if necessary.
     async fn answer(&mut self) -> Result<pb::LeaseKeepAliveResponse, Error> {
         tokio::time::sleep_until(self.due).await;
+        let mut has_new_token = false;
         loop {
             match self.exchange().await {
                 Ok(response) => {
@@ -117,6 +126,12 @@ impl KeepAlive {
                 Err(error) => {
                     self.stream = None;
                     self.awaiting = false;
+                    if self.client.wants_new_token(&error)
+                        && !std::mem::replace(&mut has_new_token, true)
+                    {
+                        self.client.authenticate().await?;
+                        continue;
+                    }
                     let again = matches!(error.code(), Code::Unavailable | Code::Internal);
                     if !again || !self.backoff.another(&error).await {
                         return Err(error);
@@ -156,6 +171,10 @@ impl KeepAlive {
             .lease_keep_alive(request)
             .await
             .map_err(|status| Error::from_status(&status))?;
-        Ok(Stream { requests, responses: response.into_inner() })
+        Ok(Stream {
+            member: response.extensions().get().cloned(),
+            requests,
+            responses: response.into_inner(),
+        })
     }
 }

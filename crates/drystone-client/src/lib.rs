@@ -1,16 +1,4 @@
-//! A client for etcd v3 servers: Drystone and etcd.
-//!
-//! # What it is
-//! [`Client`] makes the unary calls with etcd's retry rules, and reads long lists in chunks
-//! ([`RangeStream`]). [`Watch`] and [`KeepAlive`] are streams that continue over new connections.
-//! Requests and responses are the messages of `drystone-api`, neither wrapped nor renamed.
-//! [`Transport`] is the layer below: a gRPC service that distributes calls over the endpoints and
-//! skips those that are down. [`discover_endpoints`] finds the endpoints of a domain.
-//!
-//! # What it is not
-//! TLS is implemented by `drystone-tls`, with the settings in [`Config::tls`]. The client has no
-//! cache, no session and no background task except its connections; locks, elections and namespaces
-//! can be built on top of it.
+#![doc = include_str!("../README.md")]
 //!
 //! # Model
 //! There is one HTTP/2 connection per endpoint, opened on first use. Calls go to the connected
@@ -20,47 +8,46 @@
 //! one. Reads are retried on `UNAVAILABLE`; writes only if nothing was sent, which the transport
 //! always knows.
 //!
-//! # Example
-//! ```no_run
-//! use drystone_api::etcdserverpb::{PutRequest, RangeRequest};
-//! use drystone_client::{Client, Config};
-//!
-//! # async fn run() -> Result<(), drystone_client::Error> {
-//! let client = Client::connect(Config::parse(["127.0.0.1:2379", "127.0.0.1:22379"])?).await?;
-//! let put = PutRequest { key: "a".into(), value: "1".into(), ..Default::default() };
-//! client.put(put).await?;
-//! let range = RangeRequest { key: "a".into(), ..Default::default() };
-//! assert_eq!(client.range(range).await?.kvs[0].value, "1");
-//! # Ok(())
-//! # }
-//! ```
-//!
 //! # Invariants
-//! * A write is sent on at most one connection.
+//! * A write is sent again only if it is known to have had no effect.
 //! * A watch returns each event once, in order, and complete revisions.
-//! * Every wait has a limit in [`Config`], except streams and calls whose [`Timeouts::call`] is
-//!   `None` and whose [`Retries::attempts_max`] allows it.
+//! * Every wait has a limit in [`Config`], except streams, waits for other clients (locks, barriers,
+//!   queues), and calls whose [`Timeouts::call`] is `None` and whose [`Retries::attempts_max`] allows it.
 
+mod cache;
 mod client;
+mod concurrency;
 mod config;
 mod dial;
 mod endpoint;
 mod error;
+mod kv;
 mod lease;
 mod list;
+mod members;
 mod srv;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod transport;
 mod watch;
 
+pub use cache::Cache;
 pub use client::Client;
+pub use concurrency::{
+    Barrier, DoubleBarrier, Isolation, Leadership, LockGuard, Queue, Session, Stm,
+};
 pub use config::{Config, Credentials, Retries, Timeouts, Windows};
 pub use dial::{Dial, Dialing, Stream, SystemDialer};
+/// etcd's messages and errors.
+pub use drystone_api::{errors::EtcdError, etcdserverpb, mvccpb};
 /// TLS settings: trusted authorities and client certificates.
 pub use drystone_tls::{Pair, Settings as TlsSettings};
 pub use endpoint::{Endpoint, EndpointError, Target};
-pub use error::Error;
+pub use error::{Error, ErrorKind};
+/// Methods for the streams of this crate, such as `try_next`.
+#[doc(no_inline)]
+pub use futures::TryStreamExt;
+pub use kv::{Call, Compare, Field, Keys, Kv, Update, Watcher};
 pub use lease::KeepAlive;
 pub use list::RangeStream;
 pub use srv::{Resolver, SrvError, SrvTarget, discover_endpoints, lookup_srv};

@@ -60,7 +60,7 @@ impl Client {
         let config = self.config();
         let bytes_max = config.response_bytes_max;
         let responses = self
-            .call(Repeat::Read, request, move |transport, request| async move {
+            .call("range_stream", Repeat::Read, request, move |transport, request| async move {
                 KvClient::new(transport)
                     .max_decoding_message_size(bytes_max)
                     .max_encoding_message_size(usize::MAX)

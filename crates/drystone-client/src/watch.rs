@@ -1,5 +1,7 @@
 //! Watches that continue over new connections.
 
+use std::sync::Arc;
+
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
@@ -8,6 +10,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use crate::client::Backoff;
+use crate::transport::Node;
 use crate::{Client, Error};
 
 /// Options of a watch in addition to its [`pb::WatchCreateRequest`].
@@ -34,18 +37,37 @@ pub struct Watch {
     options: WatchOptions,
     stream: Option<Stream>,
     /// The revision to continue from after a lost connection; 0 before the first response.
-    next_revision: i64,
+    pub(crate) next_revision: i64,
     backoff: Backoff,
     announced: bool,
     fragments: Option<pb::WatchResponse>,
     progress_wanted: bool,
     ended: bool,
+    /// The token was refused, so a new one is fetched before the watch is created again.
+    needs_token: bool,
 }
 
 #[derive(Debug)]
 struct Stream {
     requests: mpsc::Sender<pb::WatchRequest>,
     responses: Streaming<pb::WatchResponse>,
+    /// The member, if the watch moves on when it fails.
+    member: Option<Arc<Node>>,
+}
+
+impl Stream {
+    async fn receive(&mut self) -> Result<pb::WatchResponse, Error> {
+        let lost = |message: &str| Error::Lost { message: message.into() };
+        let failed = futures::future::OptionFuture::from(self.member.as_deref().map(Node::failed));
+        let message = tokio::select! {
+            biased;
+            message = self.responses.message() => message,
+            Some(()) = failed => return Err(lost("the member failed its check")),
+        };
+        message
+            .map_err(|status| Error::from_status(&status))?
+            .ok_or_else(|| lost("the watch stream ended"))
+    }
 }
 
 /// The most queued requests of a watch: its creation, then progress requests.
@@ -67,6 +89,7 @@ impl Client {
             fragments: None,
             progress_wanted: false,
             ended: false,
+            needs_token: false,
         }
     }
 }
@@ -85,12 +108,7 @@ impl Watch {
                 self.open().await?;
                 continue;
             };
-            let received = match stream.responses.message().await {
-                Ok(Some(response)) => Ok(response),
-                Ok(None) => Err(Error::Lost { message: "the watch stream ended".into() }),
-                Err(status) => Err(Error::from_status(&status)),
-            };
-            match received {
+            match stream.receive().await {
                 Ok(response) => {
                     if let Some(whole) = self.take_in(response) {
                         return Ok(Some(whole));
@@ -119,6 +137,11 @@ impl Watch {
 
     async fn open(&mut self) -> Result<(), Error> {
         self.fragments = None;
+        if self.needs_token
+            && let Err(error) = self.client.with_deadline(self.client.authenticate()).await
+        {
+            return self.mend(error).await;
+        }
         let (requests, queue) = mpsc::channel(REQUESTS_MAX);
         let mut create = self.request.clone();
         create.start_revision = self.next_revision;
@@ -130,18 +153,25 @@ impl Watch {
         let mut watch = WatchClient::new(self.client.transport())
             .max_decoding_message_size(self.client.config().response_bytes_max)
             .max_encoding_message_size(usize::MAX);
-        match watch.watch(request).await {
+        let opening = async { watch.watch(request).await.map_err(|it| Error::from_status(&it)) };
+        let moves = self.client.follows_leader;
+        match if moves { self.client.with_deadline(opening).await } else { opening.await } {
             Ok(response) => {
-                self.stream = Some(Stream { requests, responses: response.into_inner() });
+                let member = response.extensions().get().filter(|_| moves).cloned();
+                self.stream = Some(Stream { requests, responses: response.into_inner(), member });
                 Ok(())
             }
-            Err(status) => self.mend(Error::from_status(&status)).await,
+            Err(error) => self.mend(error).await,
         }
     }
 
     /// Waits until the watch may be opened again, or ends it with `error`.
     async fn mend(&mut self, error: Error) -> Result<(), Error> {
         self.stream = None;
+        if self.client.follows_leader && error.is_transient() {
+            self.backoff.wait(&error).await;
+            return Ok(());
+        }
         let again = matches!(error.code(), Code::Unavailable | Code::Internal)
             && !error.is_server(TEXT_NO_LEADER);
         if again && self.backoff.another(&error).await {
@@ -156,11 +186,17 @@ impl Watch {
         self.backoff = Backoff::new(self.client.config());
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         if response.canceled {
-            self.ended = true;
             self.stream = None;
-            return Some(response);
+            let reason = Error::from_cancel_reason(&response.cancel_reason);
+            // etcd 3.4 and early versions of 3.5 report an invalid token as a missing permission.
+            let is_token = self.client.wants_new_token(&reason)
+                || (reason.code() == Code::PermissionDenied && self.client.has_password());
+            self.ended = !(response.created && is_token) || self.needs_token;
+            self.needs_token = true;
+            return self.ended.then_some(response);
         }
         if response.created {
+            self.needs_token = false;
             if self.next_revision <= 0 {
                 self.next_revision = revision + 1;
             }

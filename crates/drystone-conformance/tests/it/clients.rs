@@ -5,6 +5,7 @@
 use drystone_cluster::{Cluster, Launch, Program};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use tempfile::{NamedTempFile, TempPath};
 
 /// Set to 1, this variable makes the tests run that need Python and the network.
 const SWITCH: &str = "DRYSTONE_PYTHON_TESTS";
@@ -53,6 +54,42 @@ fn python(library: &Library) -> Result<PathBuf, String> {
     if works(&python) { Ok(python) } else { Err(format!("{module} does not import")) }
 }
 
+/// Builds a package or file with etcd's Go client; `None` without Go.
+pub(crate) async fn go_program(source: &Path) -> Option<TempPath> {
+    if drystone_cluster::built().is_none() {
+        eprintln!("skipped: needs Go");
+        return None;
+    }
+    let program = NamedTempFile::new().unwrap().into_temp_path();
+    let mut go = Command::new("go");
+    go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-cluster/go"));
+    // The settings of `go/build`, which has compiled the client already.
+    go.env("CGO_ENABLED", "0")
+        .args(["build", "-trimpath", "-buildvcs=false", "-o"])
+        .arg(&program)
+        .arg(source);
+    tokio::task::spawn_blocking(move || run(&mut go)).await.unwrap().unwrap();
+    Some(program)
+}
+
+/// The first program of docs/clients.md that has `text` in it, for the address of `cluster`.
+fn snippet(text: &str, cluster: &Cluster) -> String {
+    let mut blocks = include_str!("../../../../docs/clients.md").split("```").skip(1).step_by(2);
+    let (_language, code) =
+        blocks.find(|block| block.contains(text)).unwrap().split_once('\n').unwrap();
+    code.replace("2379", cluster.endpoints()[0].rsplit(':').next().unwrap())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_go_program_of_the_documentation() {
+    let cluster = Cluster::start(&Program::drystone().unwrap(), &Launch::of(1)).await.unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let source = folder.path().join("main.go");
+    std::fs::write(&source, snippet("package main", &cluster)).unwrap();
+    let Some(program) = go_program(&source).await else { return };
+    assert_eq!(run(&mut Command::new(&program)).unwrap(), "hello\n");
+}
+
 async fn passes(library: &Library) {
     if std::env::var_os(SWITCH).is_none_or(|value| value != "1") {
         eprintln!(
@@ -64,11 +101,13 @@ async fn passes(library: &Library) {
     let drystone = Program::drystone().unwrap_or_else(|error| panic!("{error}"));
     let cluster = Cluster::start(&drystone, &Launch::of(1)).await.unwrap();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join(library.script);
-    let mut command = Command::new(python);
+    let mut command = Command::new(&python);
     command.arg(script).args(cluster.endpoints());
     let printed = tokio::task::spawn_blocking(move || run(&mut command)).await.unwrap();
     let printed = printed.unwrap_or_else(|error| panic!("{error}\n{}", cluster.logs()));
     assert!(printed.trim_end().ends_with("all passed"), "{printed}");
+    let documented = snippet(&format!("import {}\n", library.module), &cluster);
+    assert_eq!(run(Command::new(python).args(["-c", &documented])).unwrap(), "hello\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]

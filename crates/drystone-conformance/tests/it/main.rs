@@ -5,6 +5,7 @@ mod clients;
 mod gateway;
 mod h2spec;
 mod metrics;
+mod rust_client;
 mod secure;
 mod tables;
 mod turns;

@@ -1,0 +1,186 @@
+//! A copy of a prefix in memory: listed once, then updated by a watch.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use drystone_api::mvccpb::event::EventType;
+use drystone_api::mvccpb::{Event, KeyValue};
+use drystone_types::KeyRange;
+use futures::TryStreamExt as _;
+use parking_lot::RwLock;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::kv::{LastWrite, revision};
+use crate::{Error, ErrorKind, Keys, Kv, Update};
+
+/// Keys that are listed at a time.
+const PAGE_KEYS: u32 = 256;
+/// Memory of a pair besides its key and value.
+const PAIR_BYTES: usize = 256;
+/// The pause before the keys are listed again: after an error or a compaction, and when they did not
+/// fit.
+const RELOAD_PAUSE: Duration = Duration::from_secs(1);
+const TOO_LARGE_PAUSE: Duration = Duration::from_secs(60);
+
+/// The keys of a prefix in memory. Clones share them.
+///
+/// A read returns the keys of one revision. It sees every acknowledged write through a [`Kv`] of the
+/// same client; until the copy has such a write, the server answers. Writes of others appear when the
+/// watch reports them, so reads are stale while the cluster cannot be reached.
+///
+/// The server also answers for keys outside the prefix, and while the keys do not fit into the limit.
+#[derive(Clone, Debug)]
+pub struct Cache {
+    shared: Arc<Shared>,
+    _task: Arc<AbortOnDropHandle<()>>,
+}
+
+#[derive(Debug)]
+struct Shared {
+    kv: Kv,
+    keys: Keys,
+    bytes_max: usize,
+    last_write: Arc<LastWrite>,
+    content: RwLock<Option<Content>>,
+}
+
+#[derive(Debug, Default)]
+struct Content {
+    pairs: BTreeMap<Bytes, KeyValue>,
+    revision: i64,
+    bytes: usize,
+}
+
+impl Kv {
+    /// Loads the keys that begin with `prefix`, and follows their changes in the background. The copy
+    /// takes about `bytes_max` at most, and one response of the server comes on top.
+    pub async fn cache(&self, prefix: impl AsRef<[u8]>, bytes_max: usize) -> Result<Cache, Error> {
+        let keys = Keys::prefix(prefix);
+        let (start, end) = self.fields(keys.clone());
+        let last_write = self.client.own_writes().follow(KeyRange::from_fields(start, end));
+        let shared = Arc::new(Shared {
+            kv: self.clone(),
+            keys,
+            bytes_max,
+            last_write,
+            content: RwLock::default(),
+        });
+        let loaded = shared.load().await?;
+        let task = AbortOnDropHandle::new(tokio::spawn(shared.clone().run(loaded)));
+        Ok(Cache { shared, _task: Arc::new(task) })
+    }
+}
+
+impl Cache {
+    /// Reads one key. It includes the prefix.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<KeyValue>, Error> {
+        if !self.shared.keys.0.contains(key.as_ref()) {
+            return self.shared.kv.get(key).await;
+        }
+        Ok(self.read(key.into()).await?.pop())
+    }
+
+    /// All keys of the prefix, in ascending order.
+    pub async fn list(&self) -> Result<Vec<KeyValue>, Error> {
+        self.read(self.shared.keys.clone()).await
+    }
+
+    /// The estimated memory of the copy; `None` while there is none.
+    pub fn bytes(&self) -> Option<usize> {
+        self.shared.content.read().as_ref().map(|content| content.bytes)
+    }
+
+    async fn read(&self, keys: Keys) -> Result<Vec<KeyValue>, Error> {
+        let Shared { kv, last_write, content, .. } = &*self.shared;
+        let written = last_write.revision();
+        let revision = match &*content.read() {
+            Some(content) if content.revision >= written => {
+                metrics::counter!("drystone_client_cache_hits_total").increment(1);
+                let pairs = content.pairs.range::<[u8], _>(keys.0.bounds());
+                return Ok(pairs.map(|(_, pair)| pair.clone()).collect());
+            }
+            // Not the current revision, or the next read from the copy could be older than this one.
+            Some(_) => written,
+            None => 0,
+        };
+        metrics::counter!("drystone_client_cache_misses_total").increment(1);
+        let range = kv.range(keys);
+        match range.clone().revision(revision).await {
+            Err(error) if error.kind() == ErrorKind::Compacted => Ok(range.await?.kvs),
+            answer => Ok(answer?.kvs),
+        }
+    }
+}
+
+impl Shared {
+    async fn run(self: Arc<Self>, loaded: Option<i64>) {
+        let mut loaded = Ok(loaded);
+        loop {
+            let pause = match loaded {
+                Ok(Some(revision)) => self.follow(revision).await.map(|()| RELOAD_PAUSE),
+                Ok(None) => Ok(TOO_LARGE_PAUSE),
+                Err(error) => Err(error),
+            };
+            *self.content.write() = None;
+            let pause = pause.inspect_err(|error| tracing::warn!(%error, "cannot update a cache"));
+            tokio::time::sleep(pause.unwrap_or(RELOAD_PAUSE)).await;
+            loaded = self.load().await;
+        }
+    }
+
+    /// Lists the keys, and returns their revision; `None` if they do not fit.
+    async fn load(&self) -> Result<Option<i64>, Error> {
+        let mut content = Content::default();
+        let mut pages = self.kv.range(self.keys.clone()).pages(PAGE_KEYS);
+        while let Some(page) = pages.try_next().await? {
+            content.revision = revision(page.header);
+            page.kvs.iter().for_each(|pair| content.insert(pair));
+            if content.bytes > self.bytes_max {
+                tracing::warn!(
+                    bytes_max = self.bytes_max,
+                    "the keys of a cache exceed its limit; reads go to the server"
+                );
+                return Ok(None);
+            }
+        }
+        Ok(Some(self.content.write().insert(content).revision))
+    }
+
+    /// Applies changes until some were missed, or the keys no longer fit.
+    async fn follow(&self, revision: i64) -> Result<(), Error> {
+        let watch = self.kv.watch(self.keys.clone()).start_revision(revision + 1);
+        let mut watcher = self.kv.retry(|| watch.clone()).await?;
+        while let Some(Update::Events(events)) = watcher.try_next().await? {
+            let Some(content) = &mut *self.content.write() else { break };
+            events.iter().for_each(|event| content.apply(event));
+            if content.bytes > self.bytes_max {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Content {
+    fn apply(&mut self, event: &Event) {
+        let Some(pair) = &event.kv else { return };
+        self.revision = pair.mod_revision;
+        self.bytes -= self.pairs.remove(&pair.key).as_ref().map_or(0, size);
+        if event.r#type() == EventType::Put {
+            self.insert(pair);
+        }
+    }
+
+    fn insert(&mut self, pair: &KeyValue) {
+        // Copies, because a slice would keep its whole response in memory.
+        let [key, value] = [&pair.key, &pair.value].map(|bytes| Bytes::copy_from_slice(bytes));
+        self.bytes += size(pair);
+        self.pairs.insert(key.clone(), KeyValue { key, value, ..*pair });
+    }
+}
+
+fn size(pair: &KeyValue) -> usize {
+    pair.key.len() + pair.value.len() + PAIR_BYTES
+}

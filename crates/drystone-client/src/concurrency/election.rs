@@ -1,0 +1,89 @@
+//! Leader elections, shared with Go's `concurrency.Election` and `etcdctl elect`.
+
+use bytes::Bytes;
+use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
+use drystone_api::etcdserverpb::{Compare, RangeRequest};
+use futures::stream::BoxStream;
+
+use super::claim::Claim;
+use crate::kv::revision;
+use crate::{Call, Error, Keys, Kv, Session};
+
+/// A won election. Dropping it resigns in the background. It can be lost at any time, as a
+/// [`LockGuard`](crate::LockGuard) can.
+#[derive(Debug)]
+#[must_use = "the leader resigns when this is dropped"]
+pub struct Leadership(Claim);
+
+impl Session {
+    /// Waits until this session leads. Observers then see `value`. Order, names and cancellation are
+    /// as for [`Session::lock`].
+    pub async fn campaign(
+        &self,
+        name: impl AsRef<[u8]>,
+        value: impl AsRef<[u8]>,
+    ) -> Result<Leadership, Error> {
+        let claim = Claim::join(self, name.as_ref(), value.as_ref()).await?;
+        claim.reach_front().await?;
+        Ok(Leadership(claim))
+    }
+}
+
+impl Leadership {
+    /// The condition, for a transaction, that this session still leads.
+    pub fn is_leader(&self) -> Compare {
+        self.0.exists()
+    }
+
+    /// A number that is higher for each later leader.
+    pub fn fencing_token(&self) -> i64 {
+        self.0.revision
+    }
+
+    /// Changes the value that observers see, without a new election.
+    pub async fn proclaim(&self, value: impl AsRef<[u8]>) -> Result<(), Error> {
+        self.0.set_value(value.as_ref()).await
+    }
+
+    /// Returns when the leadership is lost: its session ended, or its key was deleted.
+    pub async fn lost(&self) {
+        self.0.lost().await;
+    }
+
+    /// Resigns, and waits until the next candidate can lead.
+    pub async fn resign(self) -> Result<(), Error> {
+        self.0.release().await
+    }
+}
+
+impl Kv {
+    /// The value of an election's leader.
+    pub async fn leader(&self, name: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
+        Ok(oldest(&self.below(name)).await?.kvs.pop().map(|leader| leader.value))
+    }
+
+    /// The value of an election's leader, now and after each change. Of changes in quick succession
+    /// only the last may be reported.
+    pub fn observe(
+        &self,
+        name: impl AsRef<[u8]>,
+    ) -> BoxStream<'static, Result<Option<Bytes>, Error>> {
+        let line = self.below(name);
+        Box::pin(async_stream::try_stream! {
+            let mut reported = None;
+            loop {
+                let mut found = line.retry(|| oldest(&line)).await?;
+                let leader = found.kvs.pop();
+                let keys = leader.as_ref().map_or_else(Keys::all, |leader| Keys::from(&leader.key));
+                if reported.replace(leader.clone()).as_ref() != Some(&leader) {
+                    yield leader.map(|leader| leader.value);
+                }
+                line.wait_for_change(keys, revision(found.header)).await?;
+            }
+        })
+    }
+}
+
+fn oldest(line: &Kv) -> Call<RangeRequest> {
+    line.range(Keys::all()).sort(SortTarget::Create, SortOrder::Ascend).limit(1)
+}

@@ -1,0 +1,69 @@
+//! A queue, with the keys of Go's `recipes.Queue`.
+
+use std::time::SystemTime;
+
+use bytes::Bytes;
+use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
+
+use crate::kv::revision;
+use crate::{Error, Keys, Kv};
+
+/// First in, first out, for many producers and consumers. An item is taken at most once: it is lost if
+/// a pop is cancelled or has an indeterminate error after it deleted the item.
+///
+/// The server looks at all items to find the first, so this suits thousands of them, not millions.
+#[derive(Clone, Debug)]
+pub struct Queue(Kv);
+
+impl Kv {
+    /// The queue whose items are the keys below `name/`.
+    pub fn queue(&self, name: impl AsRef<[u8]>) -> Queue {
+        Queue(self.below(name))
+    }
+}
+
+impl Queue {
+    /// Adds an item.
+    pub async fn push(&self, value: impl AsRef<[u8]>) -> Result<(), Error> {
+        let kv = &self.0;
+        loop {
+            // The time only makes the key unique. The order is that of the revisions.
+            let key = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_string();
+            let create =
+                kv.txn().when(kv.compare(&key).missing()).then(kv.put(&key, value.as_ref()));
+            if create.await?.succeeded {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Takes the first item, and waits for one if the queue is empty.
+    pub async fn pop(&self) -> Result<Bytes, Error> {
+        loop {
+            match self.take().await? {
+                (Some(item), _) => return Ok(item),
+                (None, revision) => self.0.wait_for_change(Keys::all(), revision).await?,
+            }
+        }
+    }
+
+    /// Takes the first item, if there is one.
+    pub async fn try_pop(&self) -> Result<Option<Bytes>, Error> {
+        Ok(self.take().await?.0)
+    }
+
+    /// The first item, and the revision at which it was looked for.
+    async fn take(&self) -> Result<(Option<Bytes>, i64), Error> {
+        let kv = &self.0;
+        loop {
+            let mut found =
+                kv.range(Keys::all()).sort(SortTarget::Mod, SortOrder::Ascend).limit(1).await?;
+            let revision = revision(found.header);
+            let Some(item) = found.kvs.pop() else { return Ok((None, revision)) };
+            let is_there = kv.compare(&item.key).mod_revision().eq(item.mod_revision);
+            if kv.txn().when(is_there).then(kv.delete(&item.key)).await?.succeeded {
+                return Ok((Some(item.value), revision));
+            }
+        }
+    }
+}

@@ -1,0 +1,148 @@
+//! A lease that is renewed in the background.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use drystone_api::etcdserverpb::{LeaseGrantRequest, LeaseRevokeRequest};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, sleep_until};
+use tokio_util::sync::{CancellationToken, DropGuard};
+
+use crate::{Error, ErrorKind, Kv};
+
+/// The pause after a renewal has failed.
+const RENEW_PAUSE: Duration = Duration::from_millis(50);
+
+/// A lease that is renewed in the background. Keys, locks and leaderships that use it end with it.
+///
+/// Clones share the lease, which is revoked when they and their locks are all dropped. A session whose
+/// renewals fail for a whole TTL is lost for good. The TTL counts from when the last successful renewal
+/// was sent, so the session ends here before the server ends it, if both clocks run at the same rate.
+#[derive(Clone, Debug)]
+pub struct Session {
+    pub(super) lease: Arc<Lease>,
+    _end_on_drop: Arc<DropGuard>,
+}
+
+#[derive(Debug)]
+pub(super) struct Lease {
+    pub(super) kv: Kv,
+    pub(super) id: i64,
+    expires: Mutex<Instant>,
+    ended: CancellationToken,
+    /// A session has one key for each name of a lock, so its own tasks take turns by these.
+    turns: Mutex<BTreeMap<Vec<u8>, Weak<tokio::sync::Mutex<()>>>>,
+}
+
+impl Kv {
+    /// Starts a session. `ttl` is rounded up to seconds, and to the server's minimum. It should cover
+    /// an election and a failover: 10 s or more with the server's defaults.
+    pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
+        let ttl = i64::try_from(ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
+        let sent = Instant::now();
+        let granted = self.client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
+        let ttl = seconds(granted.ttl);
+        let lease = Arc::new(Lease {
+            kv: self.clone(),
+            id: granted.id,
+            expires: Mutex::new(sent + ttl),
+            ended: CancellationToken::new(),
+            turns: Mutex::default(),
+        });
+        tokio::spawn(lease.clone().run(ttl));
+        Ok(Session { _end_on_drop: Arc::new(lease.ended.clone().drop_guard()), lease })
+    }
+}
+
+impl Session {
+    /// The id of the lease, to attach keys to it.
+    pub fn lease(&self) -> i64 {
+        self.lease.id
+    }
+
+    /// False once the session is lost or closed. A revocation by others shows at the next renewal.
+    pub fn is_alive(&self) -> bool {
+        self.lease.is_alive()
+    }
+
+    /// Returns when the session is lost or closed.
+    pub async fn lost(&self) {
+        self.lease.ended.cancelled().await;
+    }
+
+    /// Ends the session for all its clones, and waits until its keys are deleted.
+    pub async fn close(self) -> Result<(), Error> {
+        self.lease.ended.cancel();
+        self.lease.revoke().await
+    }
+}
+
+impl Lease {
+    pub(super) fn is_alive(&self) -> bool {
+        !self.ended.is_cancelled() && Instant::now() < *self.expires.lock()
+    }
+
+    /// Runs `work` until it is done or the session ends.
+    pub(super) async fn while_alive<T>(
+        &self,
+        work: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        let done = self.ended.run_until_cancelled(work).await;
+        done.filter(|_| self.is_alive()).unwrap_or(Err(Error::SessionLost))
+    }
+
+    pub(super) fn turn(&self, name: &[u8]) -> Arc<tokio::sync::Mutex<()>> {
+        let mut turns = self.turns.lock();
+        turns.get(name).and_then(Weak::upgrade).unwrap_or_else(|| {
+            if turns.len().is_power_of_two() {
+                turns.retain(|_, turn| turn.strong_count() > 0);
+            }
+            let turn = Arc::default();
+            turns.insert(name.to_vec(), Arc::downgrade(&turn));
+            turn
+        })
+    }
+
+    async fn run(self: Arc<Self>, ttl: Duration) {
+        match self.ended.run_until_cancelled(self.renew(ttl)).await {
+            Some(error) => {
+                self.ended.cancel();
+                tracing::warn!(lease = self.id, %error, "lost a session");
+                metrics::counter!("drystone_client_sessions_lost_total").increment(1);
+            }
+            // If this fails, the lease expires.
+            None => drop(self.revoke().await),
+        }
+    }
+
+    /// Renews the lease until that fails for good.
+    async fn renew(&self, ttl: Duration) -> Error {
+        let mut keeper = self.kv.client.keep_alive(self.id);
+        loop {
+            let expires = *self.expires.lock();
+            sleep_until(expires - ttl * 2 / 3).await;
+            let sent = Instant::now();
+            // The time that is left allows tries at three members.
+            match keeper.renew_within((ttl / 4).min(expires - sent)).await {
+                answer if !self.is_alive() => return answer.err().unwrap_or(Error::Deadline),
+                Ok(1..) => *self.expires.lock() = sent + ttl,
+                Ok(_) => return Error::SessionLost,
+                Err(error) if !error.is_transient() => return error,
+                Err(_) => sleep(RENEW_PAUSE.min(expires - Instant::now())).await,
+            }
+        }
+    }
+
+    async fn revoke(&self) -> Result<(), Error> {
+        match self.kv.client.lease_revoke(LeaseRevokeRequest { id: self.id }).await {
+            Err(error) if error.kind() != ErrorKind::Expired => Err(error),
+            _ => Ok(()),
+        }
+    }
+}
+
+/// A TTL of the server, limited so that it can be added to a time.
+fn seconds(ttl: i64) -> Duration {
+    Duration::from_secs(ttl.clamp(0, u32::MAX.into()).unsigned_abs())
+}

@@ -1,0 +1,145 @@
+//! Software transactional memory, with the isolation levels of Go's `concurrency.NewSTM`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use drystone_api::mvccpb::KeyValue;
+
+use crate::kv::revision;
+use crate::{Error, ErrorKind, Kv};
+
+/// What a transaction of [`Kv::stm`] sees, and which changes by others make it run again.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Isolation {
+    /// As `Serializable`. It also runs again if a key that it writes was put after its first read.
+    #[default]
+    SerializableSnapshot,
+    /// All reads are of one revision. It runs again if a key that it read has changed.
+    Serializable,
+    /// Each key is read at the time of its first use. It runs again if one of them has changed.
+    RepeatableReads,
+    /// Reads as `RepeatableReads`, but never runs again. Updates can be lost.
+    ReadCommitted,
+}
+
+/// One run of a transaction. Its writes are sent together at the end.
+#[derive(Debug)]
+pub struct Stm(Arc<Run>);
+
+#[derive(Debug)]
+struct Run {
+    kv: Kv,
+    isolation: Isolation,
+    reads: tokio::sync::Mutex<Reads>,
+    /// `None` for a delete.
+    writes: parking_lot::Mutex<BTreeMap<Vec<u8>, Option<Bytes>>>,
+}
+
+#[derive(Debug, Default)]
+struct Reads {
+    pairs: BTreeMap<Vec<u8>, Option<KeyValue>>,
+    /// The revision of all reads, once a serializable transaction has made one.
+    revision: Option<i64>,
+    is_compacted: bool,
+}
+
+impl Kv {
+    /// Runs `body` and commits its writes atomically. After a conflict it runs again, so it should have
+    /// no other effects. If it returns an error, nothing is written. The server's `--max-txn-ops`
+    /// limits the number of keys.
+    ///
+    /// ```
+    /// # use drystone_client::{Error, Isolation, Kv};
+    /// # async fn example(kv: Kv) -> Result<(), Error> {
+    /// kv.stm(Isolation::default(), |stm| async move {
+    ///     if let Some(job) = stm.get("waiting").await? {
+    ///         stm.delete("waiting");
+    ///         stm.put("running", job);
+    ///     }
+    ///     Ok(())
+    /// })
+    /// .await
+    /// # }
+    /// ```
+    pub async fn stm<T, E, F>(
+        &self,
+        isolation: Isolation,
+        mut body: impl FnMut(Stm) -> F,
+    ) -> Result<T, E>
+    where
+        E: From<Error>,
+        F: Future<Output = Result<T, E>>,
+    {
+        loop {
+            let (reads, writes) = Default::default();
+            let run = Arc::new(Run { kv: self.clone(), isolation, reads, writes });
+            let result = body(Stm(run.clone())).await;
+            let reads = run.reads.lock().await;
+            if !reads.is_compacted && (result.is_err() || run.commit(&reads).await?) {
+                return result;
+            }
+        }
+    }
+}
+
+impl Stm {
+    /// The value of a key, with the writes of this run.
+    pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
+        let (Run { kv, isolation, reads, writes }, key) = (&*self.0, key.as_ref());
+        if let Some(written) = writes.lock().get(key) {
+            return Ok(written.clone());
+        }
+        let mut reads = reads.lock().await;
+        if !reads.pairs.contains_key(key) {
+            let found = kv.range(key).revision(reads.revision.unwrap_or(0)).await;
+            let mut found = found
+                .inspect_err(|error| reads.is_compacted |= error.kind() == ErrorKind::Compacted)?;
+            if matches!(isolation, Isolation::SerializableSnapshot | Isolation::Serializable) {
+                reads.revision.get_or_insert(revision(found.header));
+            }
+            reads.pairs.insert(key.to_vec(), found.kvs.pop());
+        }
+        Ok(reads.pairs[key].as_ref().map(|pair| pair.value.clone()))
+    }
+
+    /// Writes a key.
+    pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
+        self.0
+            .writes
+            .lock()
+            .insert(key.as_ref().to_vec(), Some(Bytes::copy_from_slice(value.as_ref())));
+    }
+
+    /// Deletes a key.
+    pub fn delete(&self, key: impl AsRef<[u8]>) {
+        self.0.writes.lock().insert(key.as_ref().to_vec(), None);
+    }
+}
+
+impl Run {
+    /// False after a conflict.
+    async fn commit(&self, reads: &Reads) -> Result<bool, Error> {
+        let Run { kv, isolation, .. } = self;
+        let mut txn = kv.txn();
+        if *isolation != Isolation::ReadCommitted {
+            for (key, pair) in &reads.pairs {
+                let read = pair.as_ref().map_or(0, |pair| pair.mod_revision);
+                txn = txn.when(kv.compare(key).mod_revision().eq(read));
+            }
+        }
+        let snapshot = reads.revision.filter(|_| *isolation == Isolation::SerializableSnapshot);
+        for (key, value) in self.writes.lock().iter() {
+            if let Some(snapshot) = snapshot
+                && !reads.pairs.contains_key(key)
+            {
+                txn = txn.when(kv.compare(key).mod_revision().lt(snapshot + 1));
+            }
+            txn = match value {
+                Some(value) => txn.then(kv.put(key, value)),
+                None => txn.then(kv.delete(key)),
+            };
+        }
+        Ok(txn.await?.succeeded)
+    }
+}

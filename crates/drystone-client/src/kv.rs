@@ -1,0 +1,103 @@
+//! The typed API for keys, and its namespaces.
+
+mod compare;
+mod keys;
+mod own_writes;
+mod read;
+mod watch;
+mod write;
+
+pub use compare::{Compare, Field};
+pub use keys::Keys;
+pub(crate) use own_writes::{LastWrite, OwnWrites};
+pub use watch::{Update, Watcher};
+
+use bytes::{Buf as _, Bytes};
+use drystone_api::etcdserverpb::ResponseHeader;
+use drystone_api::mvccpb::KeyValue;
+
+use crate::client::Backoff;
+use crate::{Client, Error};
+
+/// The keys of a cluster, or of one namespace in it. Cloning is cheap.
+///
+/// Keys and values are anything that is `AsRef<[u8]>`. A call that a member refuses because it has no
+/// leader goes to another member.
+#[derive(Clone, Debug)]
+pub struct Kv {
+    pub(crate) client: Client,
+    prefix: Bytes,
+}
+
+/// A request that is sent when it is awaited. Its methods set options.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is sent until the call is awaited"]
+pub struct Call<R> {
+    kv: Kv,
+    request: R,
+}
+
+impl<R> Call<R> {
+    /// Changes etcd's message, for options that have no method. Its keys include the namespace.
+    pub fn with(mut self, change: impl FnOnce(&mut R)) -> Self {
+        change(&mut self.request);
+        self
+    }
+}
+
+impl Client {
+    /// The typed API for keys, watches, locks and all that is built on them.
+    pub fn kv(&self) -> Kv {
+        let mut client = self.clone();
+        client.follows_leader = true;
+        Kv { client, prefix: Bytes::new() }
+    }
+}
+
+impl Kv {
+    /// The keys that begin with `prefix`. It is added to the keys of requests, and removed from those
+    /// of responses.
+    #[must_use]
+    pub fn namespace(&self, prefix: impl AsRef<[u8]>) -> Kv {
+        Kv { client: self.client.clone(), prefix: self.full_key(prefix.as_ref()) }
+    }
+
+    fn call<R>(&self, request: R) -> Call<R> {
+        Call { kv: self.clone(), request }
+    }
+
+    fn full_key(&self, key: &[u8]) -> Bytes {
+        [&self.prefix, key].concat().into()
+    }
+
+    /// The fields `key` and `range_end` of a request.
+    pub(crate) fn fields(&self, keys: impl Into<Keys>) -> (Bytes, Bytes) {
+        keys.into().fields(&self.prefix)
+    }
+
+    /// A transaction may have operations of another namespace. Their keys stay whole.
+    fn strip<'a>(&self, pairs: impl IntoIterator<Item = &'a mut KeyValue>) {
+        for pair in pairs.into_iter().filter(|pair| pair.key.starts_with(&self.prefix)) {
+            pair.key.advance(self.prefix.len());
+        }
+    }
+
+    /// Repeats a call that is safe to repeat, for as long as its errors are transient.
+    pub(crate) async fn retry<T, F>(&self, mut call: impl FnMut() -> F) -> Result<T, Error>
+    where
+        F: IntoFuture<Output = Result<T, Error>>,
+    {
+        let mut backoff = Backoff::new(self.client.config());
+        loop {
+            match call().await {
+                Err(error) if error.is_transient() => backoff.wait(&error).await,
+                done => return done,
+            }
+        }
+    }
+}
+
+/// The store's revision in a response.
+pub(crate) fn revision(header: Option<ResponseHeader>) -> i64 {
+    header.map_or(0, |header| header.revision)
+}

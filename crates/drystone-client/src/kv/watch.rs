@@ -1,0 +1,109 @@
+//! Watches as streams that go on after every failure of a member, and after compactions.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use drystone_api::etcdserverpb::WatchCreateRequest;
+use drystone_api::mvccpb::Event;
+use futures::TryStreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::BoxStream;
+
+use crate::{Call, Error, Keys, Kv, WatchOptions};
+
+/// How long [`Kv::wait_for_change`] relies on its watch. etcd before 3.5.16 does not report a delete
+/// whose revision was just compacted.
+const WAIT_MAX: Duration = Duration::from_secs(60);
+
+/// The updates of a watch, in order and each once.
+///
+/// It reconnects for as long as it is polled, and ends only with an error that another member would
+/// give too, such as a missing permission. Dropping it cancels the watch.
+pub type Watcher = BoxStream<'static, Result<Update, Error>>;
+
+/// What a [`Watcher`] returns.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Update {
+    /// The changes of one or more whole revisions.
+    Events(Vec<Event>),
+    /// These revisions were compacted before they were received. The watch goes on after them, so
+    /// read the keys again if you keep a copy.
+    Missed(RangeInclusive<i64>),
+}
+
+impl Kv {
+    /// Watches keys. When the call returns, all later changes will be reported. To continue from a
+    /// read, set `start_revision` to the revision after that of its header.
+    pub fn watch(&self, keys: impl Into<Keys>) -> Call<WatchCreateRequest> {
+        let (key, range_end) = self.fields(keys);
+        // Progress notifications keep the position of an idle watch ahead of compactions.
+        self.call(WatchCreateRequest {
+            key,
+            range_end,
+            progress_notify: true,
+            fragment: true,
+            ..Default::default()
+        })
+    }
+
+    /// Returns when one of `keys` may have changed after `revision`.
+    pub(crate) async fn wait_for_change(
+        &self,
+        keys: impl Into<Keys>,
+        revision: i64,
+    ) -> Result<(), Error> {
+        let watch = self.watch(keys).start_revision(revision + 1);
+        let changed = async { self.retry(|| watch.clone()).await?.try_next().await.map(drop) };
+        tokio::time::timeout(WAIT_MAX, changed).await.unwrap_or(Ok(()))
+    }
+}
+
+impl Call<WatchCreateRequest> {
+    /// Begins with the changes of this revision.
+    pub fn start_revision(self, revision: i64) -> Self {
+        self.with(|it| it.start_revision = revision)
+    }
+
+    /// Adds the pair before the change to each event.
+    pub fn prev_kv(self) -> Self {
+        self.with(|it| it.prev_kv = true)
+    }
+
+    async fn open(self) -> Result<Watcher, Error> {
+        let Call { kv, mut request } = self;
+        let options = WatchOptions { created_notify: true, ..Default::default() };
+        let mut watch = kv.client.watch(request.clone(), options);
+        let mut next = kv.client.with_deadline(watch.next()).await?;
+        if let Some(refusal) = next.as_ref().filter(|it| it.canceled && it.compact_revision <= 0) {
+            return Err(Error::from_cancel_reason(&refusal.cancel_reason));
+        }
+        Ok(Box::pin(async_stream::try_stream! {
+            while let Some(mut response) = next {
+                if response.compact_revision > 0 {
+                    // Older versions of etcd lose the deletes of the compacted revision itself.
+                    let missed = watch.next_revision..=response.compact_revision;
+                    request.start_revision = missed.end() + 1;
+                    watch = kv.client.watch(request.clone(), options);
+                    yield Update::Missed(missed);
+                } else if response.canceled {
+                    Err(Error::from_cancel_reason(&response.cancel_reason))?;
+                } else if !response.events.is_empty() {
+                    for event in &mut response.events {
+                        kv.strip(event.kv.iter_mut().chain(&mut event.prev_kv));
+                    }
+                    yield Update::Events(response.events);
+                }
+                next = watch.next().await?;
+            }
+        }))
+    }
+}
+
+impl IntoFuture for Call<WatchCreateRequest> {
+    type Output = Result<Watcher, Error>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.open())
+    }
+}

@@ -1,0 +1,38 @@
+//! Takes the endpoints from the cluster's member list.
+
+use std::time::Duration;
+
+use drystone_api::etcdserverpb::MemberListRequest;
+
+use crate::{Client, Endpoint, Error};
+
+impl Client {
+    /// Replaces the endpoints by the client URLs that the voting members advertise. A client that was
+    /// configured with TLS takes only URLs with TLS, and any other only those without.
+    ///
+    /// # Errors
+    /// Those of the call; [`Error::NoEndpoints`] if no URL fits. The endpoints then stay.
+    pub async fn sync_endpoints(&self) -> Result<(), Error> {
+        let members = self.member_list(MemberListRequest { linearizable: true }).await?.members;
+        let is_secure = |endpoint: &Endpoint| endpoint.is_secure(self.config().tls.is_some());
+        let wants_tls = self.config().endpoints.iter().any(is_secure);
+        let urls = members.iter().filter(|it| !it.is_learner).flat_map(|it| &it.client_ur_ls);
+        let endpoints = urls.filter_map(|url| Endpoint::parse(url).ok());
+        self.transport().set_endpoints(endpoints.filter(|it| is_secure(it) == wants_tls).collect())
+    }
+
+    /// Runs [`Client::sync_endpoints`] in the background, now and after each `interval`, until all
+    /// clones of this client are dropped. Failures are logged.
+    pub fn sync_endpoints_every(&self, interval: Duration) {
+        let upgrade = self.downgrade();
+        tokio::spawn(async move {
+            while let Some(client) = upgrade() {
+                if let Err(error) = client.sync_endpoints().await {
+                    tracing::warn!(%error, "cannot update the endpoints from the member list");
+                }
+                drop(client);
+                tokio::time::sleep(interval).await;
+            }
+        });
+    }
+}

@@ -1,0 +1,74 @@
+//! `drystone-client` on Drystone and on etcd. `ETCD_BIN` selects another etcd.
+
+#![cfg(test)]
+
+mod concurrency;
+mod connection;
+mod go;
+mod keys;
+
+use drystone_client::{Keys, Kv, Session};
+use drystone_cluster::{Cluster, Launch, Program};
+use std::time::Duration;
+
+/// Limit on a case, which would hang if it went wrong.
+const HANG_MAX: Duration = Duration::from_secs(300);
+
+async fn start(program: &Program) -> (Cluster, Kv) {
+    let launch = Launch { flags: vec!["--bcrypt-cost=4".to_owned()], ..Launch::of(1) };
+    let cluster = Cluster::start(program, &launch).await.unwrap();
+    let kv = cluster.client().kv();
+    (cluster, kv)
+}
+
+async fn session(kv: &Kv) -> Session {
+    kv.session(HANG_MAX).await.unwrap()
+}
+
+async fn until(mut holds: impl AsyncFnMut() -> bool) {
+    while !holds().await {
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
+}
+
+async fn until_count(kv: &Kv, prefix: &str, count: i64) {
+    until(async || kv.range(Keys::prefix(prefix)).count_only().await.unwrap().count == count).await;
+}
+
+macro_rules! cases {
+    ($($module:ident::$case:ident,)*) => {
+        cases!(drystone: $($module::$case,)*);
+        cases!(etcd: $($module::$case,)*);
+    };
+    ($server:ident: $($module:ident::$case:ident,)*) => {
+        mod $server {
+            use super::*;
+            $(
+                #[tokio::test]
+                async fn $case() {
+                    let program = Program::$server().unwrap();
+                    tokio::time::timeout(HANG_MAX, $module::$case(&program)).await.unwrap();
+                }
+            )*
+        }
+    };
+}
+
+cases! {
+    concurrency::keys_end_with_their_session,
+    concurrency::a_lock_excludes_sessions_and_tasks,
+    concurrency::a_waiter_that_gives_up_leaves_the_line,
+    concurrency::observers_see_each_leader,
+    concurrency::barriers_make_all_wait,
+    concurrency::a_queue_gives_each_item_once_and_in_order,
+    concurrency::each_isolation_level_has_its_conflicts,
+    connection::endpoints_follow_the_member_list,
+    connection::calls_and_streams_renew_their_token,
+    connection::a_new_certificate_is_used_without_a_new_client,
+    go::go_and_rust_take_turns,
+    keys::a_namespace_has_only_its_own_keys,
+    keys::conditions_compare_their_fields,
+    keys::pages_are_of_one_revision,
+    keys::a_watch_resumes_and_says_what_it_missed,
+    keys::a_cache_sees_own_writes_at_once_and_keeps_its_limit,
+}
