@@ -178,6 +178,21 @@ pub fn refusal(error: OpError) -> Result<EtcdError, drystone_mvcc::Error> {
     }
 }
 
+/// etcd's error for a request that is refused before it is proposed.
+#[must_use]
+pub fn invalid(error: drystone_mvcc::validate::InvalidRequest) -> EtcdError {
+    use drystone_mvcc::validate::InvalidRequest as Invalid;
+    match error {
+        Invalid::EmptyKey => EtcdError::EmptyKey,
+        Invalid::MissingOp => EtcdError::KeyNotFound,
+        Invalid::InvalidSort => EtcdError::InvalidSortOption,
+        Invalid::ValueProvided => EtcdError::ValueProvided,
+        Invalid::LeaseProvided => EtcdError::LeaseProvided,
+        Invalid::DuplicateKey => EtcdError::DuplicateKey,
+        _ => EtcdError::TooManyOps,
+    }
+}
+
 /// etcd's error for a missing permission.
 #[must_use]
 pub fn denial(denied: Denied) -> EtcdError {

@@ -311,6 +311,13 @@ impl<R> Node<R> {
         voters != [self.replica.id()] || self.replica.campaign().is_ok()
     }
 
+    /// Starts an election if there is no leader and this member may lead.
+    pub fn campaign(&mut self) {
+        if self.replica.leader().is_none() {
+            let _ = self.replica.campaign();
+        }
+    }
+
     /// Hands leadership to the follower with the most of the log, if this member leads and there is
     /// one; returns its id.
     pub fn hand_over(&mut self) -> Option<MemberId> {

@@ -6,7 +6,6 @@ use crate::tls::Listeners;
 use anyhow::{Context, bail};
 use drystone_backend::{Backend, Read};
 use drystone_machine::{Machine, MachineConfig, Membership};
-use drystone_rocks::RocksBackend;
 use drystone_tls::Expiry;
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{DirLock, Disk as _, FsDisk, Identity, Reader, Recovered, Wal};
@@ -181,7 +180,6 @@ fn copy_and_open(from: &Path, to: &Path) -> anyhow::Result<Arc<dyn Backend>> {
         Ok(())
     };
     copy().with_context(|| format!("cannot copy {} to {}", from.display(), to.display()))?;
-    let store = RocksBackend::open(to, drystone_rocks::Config::default())
-        .with_context(|| format!("cannot open a copy of {}", from.display()))?;
-    Ok(Arc::new(store))
+    crate::storage::open_offline(to)
+        .with_context(|| format!("cannot open a copy of {}", from.display()))
 }

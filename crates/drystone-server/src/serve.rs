@@ -24,6 +24,7 @@ use crate::observability::metrics::Metrics;
 use crate::observability::metrics::peers::follow_peers;
 use crate::observability::milestones::{self, Started};
 use crate::observe::Observer;
+use crate::storage::Storage;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
 use drystone_peer::{Listen, Transport};
@@ -81,7 +82,21 @@ impl Server {
     /// # Errors
     /// What could not be opened or bound, and why.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        let mut config = config;
+        Self::bind_and_start(config, None).await
+    }
+
+    /// [`Server::start`] with the log and the store in `storage`.
+    ///
+    /// # Errors
+    /// Those of [`Server::start`].
+    pub async fn start_with(config: Config, storage: Arc<dyn Storage>) -> anyhow::Result<Self> {
+        Self::bind_and_start(config, Some(storage)).await
+    }
+
+    async fn bind_and_start(
+        mut config: Config,
+        storage: Option<Arc<dyn Storage>>,
+    ) -> anyhow::Result<Self> {
         tls::prepare(&mut config)?;
         let listeners = tls::Listeners::open(&config)?;
         milestones::configuring_listeners(&config);
@@ -111,7 +126,7 @@ impl Server {
         let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
         let metrics = Metrics::new(config.metrics_extensive);
         let starting =
-            Self::start_at(config, metrics.clone(), peers, clients.chain(http).collect());
+            Self::start_at(config, storage, metrics.clone(), peers, clients.chain(http).collect());
         let mut server = crate::http::while_loading(&mut probes, &metrics, starting).await?;
         server.serve_probes(probes);
         server.addresses = addresses;
@@ -133,18 +148,20 @@ impl Server {
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
         let metrics = Metrics::new(config.metrics_extensive);
-        Self::start_at(config, metrics, peers, clients).await
+        Self::start_at(config, None, metrics, peers, clients).await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
         config: Config,
+        storage: Option<Arc<dyn Storage>>,
         metrics: Arc<Metrics>,
         peers: Vec<Box<dyn Listen>>,
         clients: Vec<Listener<A>>,
     ) -> anyhow::Result<Self> {
         let (mut config, mut peers) = (config, peers);
         let admission = Admission::open(&config)?;
-        let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
+        let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
+        layout.storage = storage;
         layout.refuse_unfinished()?;
         let start_mode = founding::start_mode(&mut config, &layout, &mut peers).await?;
         let initialized = matches!(start_mode, StartMode::Restored);
@@ -289,6 +306,24 @@ impl Server {
         // The sender lives in what this server holds.
         let _ = self.shared.left.subscribe().wait_for(|left| *left).await;
         tokio::time::sleep(REMOVED_PAUSE).await;
+    }
+
+    /// Whether this member leads.
+    #[must_use]
+    pub fn is_leader(&self) -> bool {
+        self.shared.status.is_leader.load(Ordering::Acquire)
+    }
+
+    /// Starts an election now if this member knows no leader, instead of after an election timeout.
+    pub fn campaign(&self) {
+        self.shared.status.should_campaign.store(true, Ordering::Release);
+        self.shared.wake();
+    }
+
+    /// Ends the member's threads without answering open calls or transferring leadership. Blocks. Shut
+    /// its runtime down first, which closes its connections.
+    pub fn abort(self) {
+        end_threads(&self.shared, self.threads);
     }
 
     /// Answers open calls, transfers leadership, flushes the store and ends all threads.

@@ -276,6 +276,11 @@ impl<C: Replies> ConsensusLoop<C> {
         self.next_tick
     }
 
+    /// See [`Node::campaign`].
+    pub fn campaign(&mut self) {
+        self.node.campaign();
+    }
+
     /// True when the round has enough inputs. It must end then, so that the first ones do not wait
     /// long.
     #[must_use]

@@ -16,7 +16,7 @@ use drystone_machine::member_id;
 use drystone_member::Founding;
 use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, serve_as_new};
 use drystone_types::MemberId;
-use drystone_wal::{FsDisk, Wal};
+use drystone_wal::Wal;
 use futures::future::join_all;
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ pub(crate) async fn start_mode(
     layout: &Layout,
     peers: &mut [Box<dyn Listen>],
 ) -> anyhow::Result<StartMode> {
-    if Wal::exists(&FsDisk, layout.wal())? {
+    if Wal::exists(&*layout.log_disk(), layout.wal())? {
         if matches!(config.bootstrap, Bootstrap::Registry(_)) {
             tracing::warn!(
                 "discovery token is ignored since cluster already initialized; valid logs are \

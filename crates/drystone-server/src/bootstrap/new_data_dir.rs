@@ -3,7 +3,6 @@
 use crate::member::layout::Layout;
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
-use drystone_rocks::RocksBackend;
 use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -69,9 +68,9 @@ impl NewDataDir {
         fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         let dir = self.layout.current_store()?;
-        let store = RocksBackend::open(&dir, drystone_rocks::Config::default())
+        let store = crate::storage::open_offline(&dir)
             .with_context(|| format!("cannot create the store in {}", dir.display()))?;
-        fill(&store)?;
+        fill(&*store)?;
         drop(store);
         self.layout.set_current_store(&dir)?;
         self.layout.sync_stores()

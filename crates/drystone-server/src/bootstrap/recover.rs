@@ -3,7 +3,6 @@
 use crate::bootstrap::founding::StartMode;
 use crate::bootstrap::join::Joining;
 use crate::config::{Bootstrap, Config};
-use crate::limits::admission::{descriptors, store_files};
 use crate::member::inputs::ReadToken;
 use crate::member::layout::Layout;
 use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
@@ -14,7 +13,6 @@ use drystone_member::{
     Applier, ApplierConfig, ForcedFrom, Founding, LogWriter, Node, NodeConfig, force_alone,
 };
 use drystone_raft::{Recovered, Replica};
-use drystone_rocks::RocksBackend;
 use drystone_types::{Applied, ClusterId, Entry, EntryKind, LogIndex, MemberId};
 use drystone_wal::{Disk, Identity, Wal};
 use rand::SeedableRng;
@@ -68,21 +66,45 @@ pub(crate) struct Parts {
     pub(crate) applied: Applied,
 }
 
-/// Opens the store in a directory with the configured memory.
+/// Opens the store in a directory.
 pub(crate) fn open_store(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    dir: &Path,
+) -> anyhow::Result<Arc<dyn Backend>> {
+    let open = || match &layout.storage {
+        Some(storage) => {
+            std::fs::create_dir_all(dir)?;
+            storage.open_store(dir)
+        }
+        None => open_rocksdb(config, metrics, dir),
+    };
+    let store = open().with_context(|| format!("cannot open the store in {}", dir.display()))?;
+    Ok(Arc::new(MeasuredStore::new(store, &metrics.store)))
+}
+
+#[cfg(not(feature = "rocksdb"))]
+fn open_rocksdb(_: &Config, _: &Metrics, _: &Path) -> anyhow::Result<Arc<dyn Backend>> {
+    bail!(crate::storage::NO_ROCKSDB)
+}
+
+#[cfg(feature = "rocksdb")]
+fn open_rocksdb(
     config: &Config,
     metrics: &Metrics,
     dir: &Path,
 ) -> anyhow::Result<Arc<dyn Backend>> {
+    use crate::limits::admission::{descriptors, store_files};
     let settings = drystone_rocks::Config {
         block_cache_bytes: config.block_cache_bytes,
         write_buffer_bytes: config.write_buffer_bytes,
         open_files_max: store_files(descriptors()),
         ..drystone_rocks::Config::default()
     };
-    let store = RocksBackend::open(dir, settings)
-        .with_context(|| format!("cannot open the store in {}", dir.display()))?;
-    Ok(Arc::new(MeasuredStore::new(store, &metrics.store)))
+    let store = Arc::new(drystone_rocks::RocksBackend::open(dir, settings)?);
+    *metrics.store.current.lock() = Arc::downgrade(&store);
+    Ok(store)
 }
 
 /// Creates a new member, or restores the one in the data directory.
@@ -94,15 +116,18 @@ pub(crate) fn recover(
     start_mode: &StartMode,
 ) -> anyhow::Result<Parts> {
     layout.create()?;
-    let disk: Arc<dyn Disk> = Arc::new(LogDisk::new(metrics.log.work.clone()));
-    let wal_config = wal_config(seed);
+    let disk: Arc<dyn Disk> = Arc::new(LogDisk::new(layout.log_disk(), metrics.log.work.clone()));
+    let mut wal_config = wal_config(seed);
+    if let Some(storage) = &layout.storage {
+        wal_config.segment_bytes = storage.segment_bytes();
+    }
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
     let (mut wal, mut recovered, identity, (store_dir, store)) = match identity {
         Some((cluster, member)) if has_log => {
             let identity = Identity { cluster, member };
             refuse_a_second_process(disk.as_ref(), layout)?;
-            let current = Store::open(config, metrics, layout.current_store()?)?;
+            let current = Store::open(config, layout, metrics, layout.current_store()?)?;
             // Entries that the store contains are only needed for members that lag behind.
             let from = current.applied().next();
             let (wal, recovered) = Wal::open(disk, layout.wal(), wal_config, identity, from)?;
@@ -137,7 +162,7 @@ pub(crate) fn recover(
     layout.sweep(&store_dir)?;
     let store = match store {
         Some(store) => store,
-        None => open_store(config, metrics, &store_dir)?,
+        None => open_store(config, layout, metrics, &store_dir)?,
     };
     layout.sync_stores()?;
     let applier = Applier::open(store, applier_config(config))?;
@@ -285,8 +310,13 @@ struct Store {
 }
 
 impl Store {
-    fn open(config: &Config, metrics: &Metrics, dir: PathBuf) -> anyhow::Result<Self> {
-        let store = dir.exists().then(|| open_store(config, metrics, &dir)).transpose()?;
+    fn open(
+        config: &Config,
+        layout: &Layout,
+        metrics: &Metrics,
+        dir: PathBuf,
+    ) -> anyhow::Result<Self> {
+        let store = dir.exists().then(|| open_store(config, layout, metrics, &dir)).transpose()?;
         Ok(Self { dir, store })
     }
 
@@ -308,7 +338,7 @@ fn choose_store(
     if applied >= log_start {
         return Ok(current);
     }
-    let incoming = Store::open(config, metrics, layout.store_at(log_start))?;
+    let incoming = Store::open(config, layout, metrics, layout.store_at(log_start))?;
     if incoming.applied() < log_start {
         bail!(
             "the store in {} ends at entry {applied}, but the log in {} begins after entry \

@@ -11,6 +11,7 @@
 //! ```
 
 use crate::member::rejoin_note::{Note, read_note};
+use crate::storage::Storage;
 use anyhow::{Context, bail};
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{Disk, FsDisk};
@@ -19,6 +20,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const IDENTITY: &str = "identity.json";
 const REJOINING: &str = "rejoining.json";
@@ -33,6 +35,8 @@ const DIR_MODE: u32 = 0o700;
 pub(crate) struct Layout {
     member: PathBuf,
     wal: PathBuf,
+    /// What takes the place of the log's files and of RocksDB.
+    pub(crate) storage: Option<Arc<dyn Storage>>,
 }
 
 impl Layout {
@@ -40,7 +44,12 @@ impl Layout {
     pub(crate) fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Self {
         let member = data_dir.join("member");
         let wal = wal_dir.map_or_else(|| member.join("wal"), Path::to_path_buf);
-        Self { member, wal }
+        Self { member, wal, storage: None }
+    }
+
+    /// The file system of the log.
+    pub(crate) fn log_disk(&self) -> Arc<dyn Disk> {
+        self.storage.as_ref().map_or(Arc::new(FsDisk), |storage| storage.disk())
     }
 
     /// Creates missing directories durably, with access for this user only. Existing directories

@@ -39,6 +39,8 @@ pub(crate) struct Status {
     pub(crate) elected_millis: AtomicU64,
     pub(crate) term: AtomicU64,
     pub(crate) is_leader: AtomicBool,
+    /// Asks the member's thread to start an election.
+    pub(crate) should_campaign: AtomicBool,
     /// This member has no vote (yet).
     pub(crate) is_learner: AtomicBool,
     pub(crate) committed: AtomicU64,

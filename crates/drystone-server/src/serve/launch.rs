@@ -166,7 +166,8 @@ fn apply_thread(
     flush: Sender<()>,
 ) -> ApplyThread {
     let (config, metrics) = (shared.config.clone(), shared.metrics.clone());
-    let open_store = Box::new(move |dir: &Path| open_store(&config, &metrics, dir));
+    let layout = shared.layout.clone();
+    let open_store = Box::new(move |dir: &Path| open_store(&config, &layout, &metrics, dir));
     ApplyThread::new(shared.clone(), applier, inputs, flush, shared.hub.clone(), open_store)
 }
 

@@ -411,17 +411,7 @@ impl Kv for KvService {
 }
 
 fn invalid(error: validate::InvalidRequest) -> Status {
-    use validate::InvalidRequest as Invalid;
-    match error {
-        Invalid::EmptyKey => EtcdError::EmptyKey,
-        Invalid::MissingOp => EtcdError::KeyNotFound,
-        Invalid::InvalidSort => EtcdError::InvalidSortOption,
-        Invalid::ValueProvided => EtcdError::ValueProvided,
-        Invalid::LeaseProvided => EtcdError::LeaseProvided,
-        Invalid::DuplicateKey => EtcdError::DuplicateKey,
-        _ => EtcdError::TooManyOps,
-    }
-    .into()
+    convert::invalid(error).into()
 }
 
 #[cfg(test)]

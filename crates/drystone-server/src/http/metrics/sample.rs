@@ -16,6 +16,7 @@ pub(super) fn sample(shared: &Shared) {
     queues(shared, registry);
     keys(shared, registry);
     cluster(shared, registry);
+    #[cfg(feature = "rocksdb")]
     engine(metrics, registry);
     if let Some(transport) = shared.transport.get() {
         for peer in transport.peers() {
@@ -173,6 +174,7 @@ fn cluster(shared: &Shared, registry: &Registry) {
     }
 }
 
+#[cfg(feature = "rocksdb")]
 fn engine(metrics: &Metrics, registry: &Registry) {
     let Some(engine) = metrics.store.engine() else { return };
     number(registry, "etcd_mvcc_db_open_read_transactions", engine.views);

@@ -80,6 +80,9 @@ impl MemberThread {
 
     fn finish_round(&mut self) {
         let status = &self.shared.status;
+        if status.should_campaign.swap(false, Ordering::AcqRel) {
+            self.consensus.campaign();
+        }
         // The other threads have stored these counters. A stale value only delays a step.
         let progress = Progress {
             persisted: status.persisted.load(Ordering::Acquire),

@@ -1,7 +1,7 @@
 //! The log's file system with metrics of writes and syncs.
 
 use drystone_metrics::{Counter, Gauge, Histogram, Registry};
-use drystone_wal::{DirLock, Disk, DiskFile, FsDisk};
+use drystone_wal::{DirLock, Disk, DiskFile};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -45,13 +45,13 @@ impl LogWork {
 /// The file system, as the log uses it.
 #[derive(Debug)]
 pub(crate) struct LogDisk {
-    disk: FsDisk,
+    disk: Arc<dyn Disk>,
     work: Arc<LogWork>,
 }
 
 impl LogDisk {
-    pub(crate) fn new(work: Arc<LogWork>) -> Self {
-        Self { disk: FsDisk, work }
+    pub(crate) fn new(disk: Arc<dyn Disk>, work: Arc<LogWork>) -> Self {
+        Self { disk, work }
     }
 
     fn measured(&self, file: Box<dyn DiskFile>) -> Box<dyn DiskFile> {
@@ -199,7 +199,7 @@ mod tests {
         let registry = Registry::new();
         let metrics = LogMetrics::new(&registry);
         let dir = tempfile::tempdir().unwrap();
-        let disk = LogDisk::new(metrics.work.clone());
+        let disk = LogDisk::new(Arc::new(drystone_wal::FsDisk), metrics.work.clone());
         let mut file = disk.create(&dir.path().join("a")).unwrap();
         file.write_at(0, b"laid out before").unwrap();
         let before = metrics.work.mark();

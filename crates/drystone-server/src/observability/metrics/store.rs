@@ -3,11 +3,9 @@
 use bytes::Bytes;
 use drystone_backend::{Backend, BackendError, Batch, Change, KeyBounds, Read, Size, Table, Visit};
 use drystone_metrics::{Counter, Histogram, Registry};
-use drystone_rocks::RocksBackend;
 use drystone_types::Applied;
-use parking_lot::Mutex;
 use std::path::Path;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Instant;
 
 /// Handles for the operations of the store.
@@ -25,7 +23,8 @@ struct Handles {
 pub(crate) struct StoreMetrics {
     handles: Handles,
     /// The current store. The reference is weak, so that metrics do not keep a replaced store open.
-    current: Mutex<Weak<RocksBackend>>,
+    #[cfg(feature = "rocksdb")]
+    pub(crate) current: parking_lot::Mutex<std::sync::Weak<drystone_rocks::RocksBackend>>,
 }
 
 impl StoreMetrics {
@@ -38,10 +37,15 @@ impl StoreMetrics {
             copy: histogram("etcd_disk_backend_snapshot_duration_seconds"),
             compacted: registry.counter("etcd_debugging_mvcc_db_compaction_keys_total", &[]),
         };
-        Self { handles, current: Mutex::default() }
+        Self {
+            handles,
+            #[cfg(feature = "rocksdb")]
+            current: parking_lot::Mutex::default(),
+        }
     }
 
     /// Metrics of the storage engine, if a store is open.
+    #[cfg(feature = "rocksdb")]
     pub(crate) fn engine(&self) -> Option<drystone_rocks::Metrics> {
         let current = self.current.lock().upgrade();
         current.map(|store| store.metrics())
@@ -51,14 +55,12 @@ impl StoreMetrics {
 /// A store that records the time of writes. Reads are not recorded.
 #[derive(Debug)]
 pub(crate) struct MeasuredStore {
-    store: Arc<RocksBackend>,
+    store: Arc<dyn Backend>,
     handles: Handles,
 }
 
 impl MeasuredStore {
-    pub(crate) fn new(store: RocksBackend, metrics: &StoreMetrics) -> Self {
-        let store = Arc::new(store);
-        *metrics.current.lock() = Arc::downgrade(&store);
+    pub(crate) fn new(store: Arc<dyn Backend>, metrics: &StoreMetrics) -> Self {
         Self { store, handles: metrics.handles.clone() }
     }
 }
