@@ -141,7 +141,8 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-utl",
             "drystone-proxy",
             "drystone-bench",
-            // In tests: snapshots and certificates.
+            // In tests: free ports, snapshots and certificates.
+            "drystone-cluster",
             "drystone-backend",
             "drystone-snapshot",
             "drystone-tls",
@@ -178,6 +179,18 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-tls",
         ],
     ),
+    (
+        "drystone-testing",
+        &[
+            "drystone-api",
+            "drystone-backend",
+            "drystone-client",
+            "drystone-judge",
+            "drystone-server",
+            "drystone-sim",
+            "drystone-wal",
+        ],
+    ),
     ("drystone-cluster", &["drystone-api", "drystone-client", "drystone-tls"]),
     (
         "drystone-stress",
@@ -189,6 +202,8 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-judge",
             "drystone-tls",
             "drystone-wal",
+            // In tests: the client's workload on a simulated cluster.
+            "drystone-testing",
         ],
     ),
     (
@@ -198,6 +213,8 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-api",
             "drystone-auth",
             "drystone-backend",
+            "drystone-bolt",
+            "drystone-http2",
             "drystone-client",
             "drystone-gateway",
             "drystone-lease",
@@ -243,6 +260,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "drystone-conformance",
             "drystone-cluster",
             "drystone-stress",
+            "drystone-testing",
         ],
     ),
     (
@@ -257,6 +275,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
             "drystone-compat",
             "drystone-conformance",
             "drystone-stress",
+            "drystone-testing",
         ],
     ),
 ];

@@ -440,6 +440,20 @@ fn faults(seed: u64, knobs: &Knobs) -> Vec<Step> {
 
 const FAULT_KINDS: u32 = 24;
 
+/// A fault that leaves no disk damaged.
+pub(crate) fn draw_passing_fault(rng: &mut StdRng, knobs: &Knobs) -> Fault {
+    loop {
+        let kind = rng.random_range(0..FAULT_KINDS);
+        match draw_fault(rng, knobs, kind) {
+            Fault::LoseDisk { .. }
+            | Fault::FlipBit { .. }
+            | Fault::OldDisk { .. }
+            | Fault::Misread { .. } => {}
+            fault => return fault,
+        }
+    }
+}
+
 fn draw_fault(rng: &mut StdRng, knobs: &Knobs, kind: u32) -> Fault {
     let member = rng.random_range(0..knobs.members);
     let other = rng.random_range(0..knobs.members);

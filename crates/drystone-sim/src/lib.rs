@@ -30,6 +30,7 @@ pub use report::{Counts, Report};
 pub use saved_plan::SavedPlan;
 pub use shrink::{Shrunk, shrink};
 pub use tally::{Passed, Tally};
+pub use world::{LiveCall, LiveCluster};
 
 /// The earlier name of [`SavedPlan`].
 #[deprecated(note = "it is called `SavedPlan`")]

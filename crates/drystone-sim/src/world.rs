@@ -4,6 +4,7 @@ mod apply;
 mod client;
 mod fault;
 mod life;
+mod live;
 mod log;
 mod members;
 mod node;
@@ -12,6 +13,7 @@ mod serve;
 mod settle;
 mod watch;
 
+pub use live::{LiveCall, LiveCluster};
 pub(crate) use serve::response;
 
 use crate::attempt::PANIC;

@@ -60,7 +60,8 @@ pub(super) struct Call {
     member: usize,
     /// Its place in the history.
     operation: usize,
-    ask: Ask,
+    /// The step of the plan that it is for.
+    ask: Option<Ask>,
     /// The newest membership that any client had seen before.
     seen_before: u64,
 }
@@ -104,6 +105,17 @@ impl World {
             let compacted = &mut self.clients[client].seen.compacted;
             *compacted = (*compacted).max(request.revision);
         }
+        self.send_call(client, m, request, Some(ask));
+    }
+
+    /// Sends a request, and returns the number of its call.
+    pub(super) fn send_call(
+        &mut self,
+        client: usize,
+        m: usize,
+        request: Request,
+        ask: Option<Ask>,
+    ) -> u64 {
         let id = self.fresh_id();
         self.clients[client].busy = true;
         let member = self.hosts[m].id;
@@ -139,6 +151,7 @@ impl World {
                 self.after(MILLISECOND, Event::Answer(id, Box::new(refused)));
             }
         }
+        id
     }
 
     /// The member that a client turns to: the one it wants, or often the next that it can
@@ -199,7 +212,7 @@ impl World {
     }
 
     fn end_call(&mut self, call: Call, outcome: Outcome) {
-        let Call { client, member, operation, mut ask, seen_before } = call;
+        let Call { client, member, operation, ask, seen_before } = call;
         if let Outcome::Answered(Response::Members(list)) = &outcome {
             let request = self.history.operations[operation].request.clone();
             self.check_members(&request, list, seen_before);
@@ -228,7 +241,11 @@ impl World {
                 again = true;
             }
         }
-        if again && ask.retries > 0 && !self.settle.has_begun() {
+        if again
+            && let Some(mut ask) = ask
+            && ask.retries > 0
+            && !self.settle.has_begun()
+        {
             ask.retries -= 1;
             ask.member = ask.member.wrapping_add(1);
             self.after(10 * MILLISECOND, Event::Retry(client, Box::new(ask)));

@@ -45,7 +45,7 @@ impl World {
         self.now + ms * MILLISECOND
     }
 
-    fn strike(&mut self, fault: Fault) {
+    pub(super) fn strike(&mut self, fault: Fault) {
         match fault {
             Fault::Crash { member, crash, moment, ms } => {
                 self.schedule_crash(self.member(member), ScheduledCrash { crash, moment, ms });

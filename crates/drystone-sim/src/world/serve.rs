@@ -382,8 +382,7 @@ fn check(request: &Request) -> Result<(), EtcdError> {
         Request::Txn(txn) => validate::txn(&convert::txn(txn.clone()), TXN_OPS_MAX),
         _ => Ok(()),
     };
-    // Which of etcd's texts it is does not matter here: it never reaches the log.
-    checked.map_err(|_| EtcdError::InvalidAuthMgmt)
+    checked.map_err(convert::invalid)
 }
 
 /// True when every range of both branches is serializable, as in the server's service.

@@ -36,7 +36,7 @@ pub(super) struct Stream {
     member: usize,
     incarnation: u64,
     /// Its place in the history.
-    record: usize,
+    pub(super) record: usize,
     open: bool,
     /// Pieces on their way, in order, each with when it arrives.
     travelling: VecDeque<(Micros, Vec<InFlightResponse>)>,
@@ -161,7 +161,7 @@ impl World {
     }
 
     /// Sends a command from a stream's client to the hub, in order.
-    fn send_to_hub(&mut self, stream: usize, command: HubCommand) {
+    pub(super) fn send_to_hub(&mut self, stream: usize, command: HubCommand) {
         let span = self.between(self.knobs.client_us);
         let entry = &mut self.streams[stream];
         let free = self.now.max(self.network.clients_back_at(entry.member));
@@ -233,7 +233,7 @@ impl World {
         self.send_to_hub(stream, command);
     }
 
-    fn open_stream(&mut self, client: usize, slot: usize, m: usize) -> Option<usize> {
+    pub(super) fn open_stream(&mut self, client: usize, slot: usize, m: usize) -> Option<usize> {
         let serving = self.hosts[m].process.as_ref().is_some_and(|process| process.serving);
         // A learner serves no watches.
         if !serving || self.is_learner(m) || self.network.is_client_cut(m, self.now) {
@@ -267,7 +267,7 @@ impl World {
     }
 
     /// A stream ends for its client: nothing more arrives.
-    fn cut_stream(&mut self, stream: usize) {
+    pub(super) fn cut_stream(&mut self, stream: usize) {
         let entry = &mut self.streams[stream];
         entry.open = false;
         entry.travelling.clear();

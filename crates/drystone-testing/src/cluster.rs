@@ -1,0 +1,190 @@
+//! Real members in this process.
+
+use crate::member::{Member, Port};
+use crate::memory::Memory;
+use anyhow::{Context as _, anyhow, bail, ensure};
+use drystone_client::{Client, Config};
+use drystone_server::{Parsed, Server, Storage};
+use futures::FutureExt as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tempfile::TempDir;
+
+/// How long members may take to serve, and how often that is checked.
+const READY_MAX: Duration = Duration::from_secs(30);
+const READY_POLL: Duration = Duration::from_millis(1);
+/// How long the first election may take before it is started again. It doubles each time.
+const CAMPAIGN_PAUSE: Duration = Duration::from_millis(20);
+/// Where a cluster in memory keeps its few files, so that their syncs take no time.
+const MEMORY_DIR: &str = "/dev/shm";
+
+/// Running members, numbered from 0. Dropping it stops them and removes their data.
+///
+/// Its methods block. As in any Drystone server, a failure of the disk ends the process.
+#[derive(Debug)]
+pub struct Cluster {
+    members: Vec<Member>,
+    /// For clients and for peers.
+    ports: Vec<[Port; 2]>,
+    _dir: TempDir,
+}
+
+/// The settings of a [`Cluster`]. By default it has one member, in memory.
+#[derive(Clone, Debug)]
+#[must_use]
+pub struct Builder {
+    members: usize,
+    flags: Vec<String>,
+    is_in_memory: bool,
+}
+
+impl Builder {
+    /// Sets the number of members.
+    pub fn members(self, members: usize) -> Self {
+        Self { members, ..self }
+    }
+
+    /// Gives each member one more flag, such as `--max-txn-ops=1000`. Names, URLs and directories are
+    /// set already. `ETCD_*` variables are ignored.
+    pub fn flag(mut self, flag: impl Into<String>) -> Self {
+        self.flags.push(flag.into());
+        self
+    }
+
+    /// Keeps the data in a temporary directory, with RocksDB and real syncs.
+    #[cfg(feature = "rocksdb")]
+    pub fn on_disk(self) -> Self {
+        Self { is_in_memory: false, ..self }
+    }
+
+    /// Starts the members, and waits until all of them serve.
+    ///
+    /// # Errors
+    /// An invalid flag, or what could not be created.
+    pub fn start(self) -> anyhow::Result<Cluster> {
+        ensure!(self.members > 0, "a cluster needs at least one member");
+        let in_memory = self.is_in_memory.then(|| TempDir::new_in(MEMORY_DIR).ok()).flatten();
+        let dir =
+            in_memory.map_or_else(TempDir::new, Ok).context("cannot make a temporary directory")?;
+        let ports = (0..self.members).map(|_| Ok([Port::reserve()?, Port::reserve()?]));
+        let ports: Vec<_> =
+            ports.collect::<std::io::Result<_>>().context("cannot find free ports")?;
+        let members = (0..self.members).map(|n| self.member(n, &ports, &dir));
+        let mut cluster = Cluster { members: members.collect::<Result<_, _>>()?, ports, _dir: dir };
+        off_runtime(|| cluster.members.iter_mut().try_for_each(Member::start))?;
+        cluster.wait_until_ready(cluster.members[0].server())?;
+        Ok(cluster)
+    }
+
+    fn member(&self, n: usize, ports: &[[Port; 2]], dir: &TempDir) -> anyhow::Result<Member> {
+        let [client, peer] = ports[n].each_ref().map(|port| &port.url);
+        let all = ports.iter().enumerate().map(|(n, [_, peer])| format!("m{n}={}", peer.url));
+        let own = [
+            format!("--name=m{n}"),
+            format!("--data-dir={}/m{n}", dir.path().display()),
+            format!("--listen-client-urls={client}"),
+            format!("--advertise-client-urls={client}"),
+            format!("--listen-peer-urls={peer}"),
+            format!("--initial-advertise-peer-urls={peer}"),
+            format!("--initial-cluster={}", Vec::from_iter(all).join(",")),
+            // The lowest cost, since a hash takes seconds without optimisation.
+            "--bcrypt-cost=4".to_owned(),
+        ];
+        let flags = own.into_iter().chain(self.flags.iter().cloned());
+        let parsed = drystone_server::parse(flags, []).map_err(|error| anyhow!(error.message))?;
+        let Parsed::Run { config, .. } = parsed else {
+            bail!("the flags {:?} do not start a server", self.flags);
+        };
+        let storage = self.is_in_memory.then(|| Arc::new(Memory::new()) as Arc<dyn Storage>);
+        Ok(Member::new(*config, storage))
+    }
+}
+
+impl Cluster {
+    /// Starts so many members in memory.
+    ///
+    /// # Panics
+    /// If they cannot start. [`Builder::start`] returns the error instead.
+    #[must_use = "the members stop when this is dropped"]
+    pub fn start(members: usize) -> Cluster {
+        Cluster::builder().members(members).start().expect("cannot start a cluster")
+    }
+
+    /// A cluster with other settings.
+    pub fn builder() -> Builder {
+        Builder { members: 1, flags: Vec::new(), is_in_memory: true }
+    }
+
+    /// The first member's URL for clients, such as `http://127.0.0.1:40213`.
+    pub fn endpoint(&self) -> &str {
+        &self.ports[0][0].url
+    }
+
+    /// Each member's URL for clients. A restart keeps it.
+    pub fn endpoints(&self) -> Vec<&str> {
+        self.ports.iter().map(|[client, _]| client.url.as_str()).collect()
+    }
+
+    /// A new client of all members.
+    pub fn client(&self) -> Client {
+        Config::parse(self.endpoints()).and_then(Client::new).expect("the URLs are valid")
+    }
+
+    /// The member that leads; `None` during an election.
+    pub fn leader(&self) -> Option<usize> {
+        self.members.iter().position(|member| member.server().is_some_and(Server::is_leader))
+    }
+
+    /// Stops a member as a crash of its process would: connections break, and its data stays.
+    pub fn kill(&mut self, member: usize) {
+        off_runtime(|| self.members[member].kill());
+    }
+
+    /// Starts a member again with its data, and kills it first if it runs. If a majority runs then,
+    /// waits until they all serve.
+    ///
+    /// # Errors
+    /// Why the member does not start or serve.
+    pub fn restart(&mut self, member: usize) -> anyhow::Result<()> {
+        off_runtime(|| self.members[member].start())?;
+        if self.servers().count() > self.members.len() / 2 {
+            self.wait_until_ready(None)?;
+        }
+        Ok(())
+    }
+
+    fn servers(&self) -> impl Iterator<Item = &Server> {
+        self.members.iter().filter_map(Member::server)
+    }
+
+    /// `candidate` starts elections meanwhile. A short election timeout would do that too, but would
+    /// also change the leader whenever the machine is busy.
+    fn wait_until_ready(&self, candidate: Option<&Server>) -> anyhow::Result<()> {
+        let (began, mut campaign_at) = (Instant::now(), Duration::ZERO);
+        let is_ready =
+            |server: &Server| tokio::task::unconstrained(server.ready()).now_or_never().is_some();
+        while !self.servers().all(is_ready) {
+            ensure!(began.elapsed() < READY_MAX, "the members did not serve within {READY_MAX:?}");
+            if let Some(candidate) = candidate
+                && began.elapsed() >= campaign_at
+            {
+                candidate.campaign();
+                campaign_at = 2 * began.elapsed() + CAMPAIGN_PAUSE;
+            }
+            std::thread::sleep(READY_POLL);
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        off_runtime(|| self.members.iter_mut().for_each(Member::kill));
+    }
+}
+
+/// Runs `work` on another thread, because the caller's may belong to a runtime.
+fn off_runtime<T: Send>(work: impl FnOnce() -> T + Send) -> T {
+    std::thread::scope(|scope| scope.spawn(work).join())
+        .unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+}

@@ -1,0 +1,42 @@
+//! The simulation itself.
+
+use drystone_api::etcdserverpb::PutRequest;
+use drystone_api::etcdserverpb::kv_client::KvClient;
+use drystone_testing::Simulation;
+use std::time::Duration;
+
+#[test]
+fn a_seed_repeats_its_run() {
+    let run = |seed| {
+        Simulation::run(seed, async |sim| {
+            for _ in 0..3 {
+                let kv = sim.host().client().kv();
+                tokio::spawn(async move {
+                    loop {
+                        let Ok(session) = kv.session(Duration::from_secs(5)).await else {
+                            continue;
+                        };
+                        let _lock = session.lock("lock").await;
+                        tokio::time::sleep(Duration::from_millis(300)).await;
+                    }
+                });
+            }
+            sim.inject_random_faults(Duration::from_secs(40)).await;
+            sim.trace_hash()
+        })
+    };
+    let hashes = [1, 2, 3].map(run);
+    assert_eq!(hashes, [1, 2, 3].map(run));
+    assert_ne!(hashes[0], hashes[1]);
+}
+
+#[test]
+fn any_client_on_tonic_gets_etcd_s_answers() {
+    Simulation::run(1, async |sim| {
+        let mut kv = KvClient::new(sim.host().channel(2));
+        let put = kv.put(PutRequest { key: "a".into(), ..Default::default() }).await.unwrap();
+        assert_eq!(put.into_inner().header.unwrap().revision, 2);
+        let refused = kv.put(PutRequest::default()).await.unwrap_err();
+        assert_eq!(refused.message(), "etcdserver: key is not provided");
+    });
+}
