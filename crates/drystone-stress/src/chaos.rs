@@ -11,6 +11,7 @@
 //! Namespaces, mounts and processes of its own. All of them are removed when it ends, unless it is
 //! killed. The namespace that it is started in gets no link and no address.
 
+mod client;
 mod environment;
 mod figures;
 mod finish;
@@ -20,6 +21,7 @@ mod rules;
 mod schedule;
 mod trace;
 
+pub use client::run_client;
 pub use figures::Figures;
 pub use schedule::{Fault, FaultTarget, Kind, Round, Schedule};
 
@@ -86,24 +88,32 @@ pub struct Outcome {
 /// # Errors
 /// What kept it from being done; what it found is in the [`Outcome`].
 pub fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
+    in_sandbox(config.members, async |sandbox, dir| run_inside(program, config, sandbox, dir).await)
+}
+
+/// Makes a sandbox for so many members, and runs `clients` in it.
+fn in_sandbox<T: Send>(
+    members: usize,
+    clients: impl AsyncFnOnce(Sandbox, TempDir) -> anyhow::Result<T> + Send,
+) -> anyhow::Result<T> {
     tools::check()?;
     let dir = tempfile::Builder::new().prefix("drystone-chaos-").tempdir();
     let dir = dir.context("cannot make a temporary directory")?;
     let prefix = format!("drystone-chaos-{}", std::process::id());
-    let sandbox = Sandbox::create(&prefix, config.members, dir.path())?;
-    let clients = sandbox.network.clients();
+    let sandbox = Sandbox::create(&prefix, members, dir.path())?;
+    let namespace = sandbox.network.clients();
     // The threads of the clients live in the clients' namespace, this thread among them.
-    let (program, config) = (program.clone(), config.clone());
-    let inside = std::thread::spawn(move || -> anyhow::Result<Outcome> {
-        clients.enter()?;
+    let inside = move || {
+        namespace.enter()?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(CLIENT_THREADS)
             .enable_all()
             .build()
             .context("cannot make a runtime")?;
-        runtime.block_on(until_signalled(run_inside(&program, &config, sandbox, dir)))
-    });
-    inside.join().map_err(|_| anyhow::anyhow!("the run panicked"))?
+        runtime.block_on(until_signalled(clients(sandbox, dir)))
+    };
+    std::thread::scope(|scope| scope.spawn(inside).join())
+        .map_err(|_| anyhow::anyhow!("the run panicked"))?
 }
 
 async fn run_inside(

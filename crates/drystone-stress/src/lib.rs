@@ -40,6 +40,7 @@
 pub mod archive;
 mod bulk_writer;
 pub mod chaos;
+pub mod client_load;
 mod commit_log;
 pub mod counts;
 pub mod frozen_leader;

@@ -55,6 +55,8 @@ enum Run {
     /// Inject faults into processes, disks and networks under load. Every answer and every event is
     /// checked. Needs root.
     Chaos(ChaosArgs),
+    /// Kill members and cut them off while drystone-client writes, watches and locks. Needs root.
+    Client(ClientArgs),
     /// Freeze the leader's disk under load: it must lose the leadership within two election
     /// timeouts, and catch up afterwards. Needs root and loop devices.
     FrozenLeader(FrozenArgs),
@@ -260,6 +262,15 @@ struct ChaosArgs {
 }
 
 #[derive(Debug, Args)]
+struct ClientArgs {
+    #[command(flatten)]
+    server: Server,
+    /// Rounds of nine faults, 90 seconds each.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    rounds: u8,
+}
+
+#[derive(Debug, Args)]
 struct FrozenArgs {
     #[command(flatten)]
     server: Server,
@@ -289,11 +300,7 @@ struct SiegeArgs {
 #[tokio::main]
 async fn main() -> anyhow::Result<ExitCode> {
     let run = Cli::parse().run;
-    if let Run::Chaos(args) = &run {
-        // Its clients run in a network namespace, on a runtime of their own that handles signals.
-        return chaos(args).await;
-    }
-    until_signalled(async {
+    let running = async {
         match &run {
             Run::Torture(args) => torture(args).await,
             Run::Rejoin(args) => rejoin(args).await,
@@ -306,13 +313,18 @@ async fn main() -> anyhow::Result<ExitCode> {
             Run::RoundTrip(args) => upkeep(args, Sequence::RoundTrip).await,
             Run::Snapshot(args) => snapshot(args).await,
             Run::Chaos(args) => chaos(args).await,
+            Run::Client(args) => client(args).await,
             Run::FrozenLeader(args) => frozen_leader(args).await,
             Run::Archive(args) => archive(args).await,
             Run::List(args) => list(args).await,
             Run::Siege(args) => siege(args).await,
         }
-    })
-    .await
+    };
+    match run {
+        // Their clients run in a network namespace, on a runtime of their own that handles signals.
+        Run::Chaos(_) | Run::Client(_) => running.await,
+        _ => until_signalled(running).await,
+    }
 }
 
 async fn torture(args: &TortureArgs) -> anyhow::Result<ExitCode> {
@@ -438,6 +450,14 @@ async fn frozen_leader(args: &FrozenArgs) -> anyhow::Result<ExitCode> {
     let outcome = frozen_leader::run(&program, &args.server.flags, frozen).await?;
     print(&outcome.to_string())?;
     Ok(finish("frozen-leader", &outcome.faults(), None))
+}
+
+async fn client(args: &ClientArgs) -> anyhow::Result<ExitCode> {
+    let (program, flags, rounds) =
+        (args.server.program()?, args.server.flags.clone(), args.rounds.into());
+    let run = tokio::task::spawn_blocking(move || chaos::run_client(&program, &flags, rounds));
+    print(&format!("{:#?}\n", run.await.context("the run died")??))?;
+    Ok(ExitCode::SUCCESS)
 }
 
 async fn chaos(args: &ChaosArgs) -> anyhow::Result<ExitCode> {

@@ -1,6 +1,7 @@
 //! Stress runs in small; the full ones are subcommands of `cargo xtask cluster`.
 
 mod backups;
+mod client;
 mod rotation;
 mod siege;
 mod small;
