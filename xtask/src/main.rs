@@ -7,6 +7,7 @@ mod codegen;
 mod etcd;
 mod image;
 mod layers;
+mod libraries;
 mod modules;
 mod package;
 mod prerequisites;
@@ -48,6 +49,11 @@ enum Verb {
     Package(package::Args),
     /// Check that the Dockerfile installs every shared library that the binary needs.
     Image,
+    /// Use the last commit from outside the checkout: install the server, and run each library's example
+    /// in a new project.
+    Outside,
+    /// Check that the libraries can be packaged, and that they keep the public items of a release.
+    Semver(libraries::SemverArgs),
     /// Check prerequisites, then run every test.
     Test,
     /// Run all checks of CI: formatting, lints, layers, generated code, docs and tests.
@@ -70,6 +76,8 @@ fn main() -> anyhow::Result<()> {
         Verb::Sim(args) => sim::run(&args, &root),
         Verb::Package(args) => package::run(&args, &root),
         Verb::Image => image::run(&root),
+        Verb::Outside => libraries::outside(&root),
+        Verb::Semver(args) => libraries::semver(&args, &root),
         Verb::Test => checks::test(&root),
         Verb::Ci(args) => checks::ci(&args, &root),
         Verb::Fix => checks::fix(&root),

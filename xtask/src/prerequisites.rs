@@ -27,6 +27,11 @@ const BUILD: &[Need] = &[
 
 const COMPARE: &[Need] = &[
     Need {
+        what: "curl and openssl, for the commands in the guides",
+        packages: &["curl", "openssl"],
+        found: || in_path("curl") && in_path("openssl"),
+    },
+    Need {
         what: "etcd to compare with, from Go or installed",
         packages: &["etcd-server"],
         found: || etcd_found("etcd"),

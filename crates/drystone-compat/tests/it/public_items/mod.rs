@@ -53,8 +53,10 @@ macro_rules! variants {
 
 mod auth;
 mod backend;
+mod bolt;
 mod client;
 mod gateway;
+mod http2;
 mod lease;
 mod machine;
 mod member;
