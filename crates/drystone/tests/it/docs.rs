@@ -8,6 +8,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const START_MAX: Duration = Duration::from_secs(60);
+const PAGES_MAX: &str = "240s";
 
 /// Ends the server in any case.
 struct Server(Child);
@@ -104,4 +105,39 @@ fn the_commands_of_the_page_on_backups_work() {
         let (is_good, text) = run(block);
         assert!(is_good, "{text}");
     }
+}
+
+/// Runs the commands of these pages in one shell, with free ports in place of the usual ones.
+fn run_pages(pages: &[&str]) {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let mut script = "trap 'kill -KILL $(jobs -p)' EXIT\n".to_owned();
+    for page in pages {
+        let page = fs::read_to_string(docs.join(page)).unwrap();
+        assert!(!commands(&page).is_empty());
+        script += &(commands(&page).join("\n") + "\n");
+    }
+    let usual = ["2379", "2380", "12379", "12380", "22379", "22380"];
+    for (usual, free) in usual.into_iter().zip(drystone_cluster::free_ports(usual.len()).unwrap()) {
+        // The mark keeps a new port from being replaced again.
+        script = script.replace(&format!(":{usual}"), &format!(":\0{free}"));
+    }
+    let folder = tempfile::tempdir().unwrap();
+    let bin = Path::new(env!("CARGO_BIN_EXE_drystone")).parent().unwrap();
+    let mut shell = Command::new("timeout");
+    shell.args([PAGES_MAX, "bash", "-ex", "-c", &script.replace('\0', "")]).current_dir(&folder);
+    let output = shell
+        .env("PATH", format!("{}:{}", bin.display(), std::env::var("PATH").unwrap()))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
+#[test]
+fn the_commands_of_the_guides_for_operators_work() {
+    run_pages(&["quick-start.md", "sizing.md", "monitoring.md", "upgrades.md", "recovery.md"]);
+}
+
+#[test]
+fn the_commands_of_the_page_on_tls_work() {
+    run_pages(&["tls.md"]);
 }

@@ -1,0 +1,48 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+env:
+  CARGO_INCREMENTAL: 0
+
+jobs:
+  check:
+    name: ${{ matrix.name }}
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          # A fixed version, because a new one brings new lints.
+          - { name: tests, rust: "1.95", run: .ci/run }
+          - { name: semver, rust: stable, run: cargo xtask semver }
+          # With the oldest supported version.
+          - { name: outside, rust: "1.90", run: cargo xtask outside }
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: crates/drystone-cluster/go/go.mod
+          cache-dependency-path: crates/drystone-cluster/go/go.sum
+      - name: Cache RocksDB and etcd
+        uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/drystone/*
+            !~/.cache/drystone/ci-target
+          key: ${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'crates/drystone-cluster/go/*') }}
+          restore-keys: ${{ matrix.name }}-
+      - run: |
+          rustup toolchain install ${{ matrix.rust }} --profile minimal --component clippy,rustfmt
+          rustup default ${{ matrix.rust }}
+      - run: ${{ matrix.run }}
