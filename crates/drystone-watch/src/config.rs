@@ -24,7 +24,7 @@ pub struct Config {
     pub catch_up_watchers_max: usize,
     /// The approximate number of revisions times watchers in one piece of history: where many
     /// watchers are at the same revision, pieces are short, so that new events are not delayed by
-    /// old ones.
+    /// old ones. It also limits the new events that are queued in one step.
     pub catch_up_deliveries_max: usize,
     /// How often idle watchers that requested it receive a progress notification. Up to a tenth is
     /// added, a different part for each stream; below 100 ms counts as 100 ms.

@@ -67,7 +67,8 @@ pub struct Hub {
     ticks: BTreeSet<(Duration, StreamId)>,
     random: Random,
     encoder: Encoder,
-    touched: Vec<Slot>,
+    /// Watchers with pending live events, and the first revision of those.
+    touched: Vec<(Slot, i64)>,
     /// Position of the sweep through history.
     sweep_at: i64,
     sweep_next: bool,

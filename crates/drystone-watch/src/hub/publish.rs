@@ -1,10 +1,33 @@
 //! The live path.
 
 use super::Hub;
-use crate::History;
 use crate::watcher::{Pending, State};
+use crate::{Config, History};
 use drystone_probe::{mark, mutant};
 use drystone_types::RevisionEvents;
+
+/// A [`Run`] ends at these sizes, or at those of a response if they are smaller.
+const RUN_REVISIONS_MAX: usize = 32;
+const RUN_BYTES_MAX: usize = 64 << 10;
+
+/// Consecutive revisions whose events are queued together. That costs a watcher much less than
+/// queueing each.
+#[derive(Default)]
+struct Run {
+    revisions: usize,
+    /// The most bytes of one watcher.
+    bytes: usize,
+    /// The events of all watchers.
+    deliveries: usize,
+}
+
+impl Run {
+    fn is_full(&self, config: &Config) -> bool {
+        self.revisions >= config.response_revisions_max.min(RUN_REVISIONS_MAX)
+            || self.bytes >= config.response_bytes_max.min(RUN_BYTES_MAX)
+            || self.deliveries >= config.catch_up_deliveries_max
+    }
+}
 
 impl Hub {
     /// Publishes changes that the store has just made visible, in order; [`Hub::revision`] moves on
@@ -17,18 +40,25 @@ impl Hub {
     ///
     /// Revisions that were published before are ignored. Skipped revisions are read from history.
     pub fn publish(&mut self, batches: &[RevisionEvents], history: &dyn History) {
-        for batch in batches {
+        let mut run = Run::default();
+        for (later, batch) in (0..batches.len()).rev().zip(batches) {
             if batch.revision <= self.revision {
                 continue;
             }
             // Revisions are missing: the watchers read them from history.
             if batch.revision > self.revision + 1 {
+                self.end_run(&mut run);
                 self.restored(batch.revision - 1);
             }
             self.revision = batch.revision;
             self.reach_futures();
-            self.publish_batch(batch, history);
+            let expected = later.min(RUN_REVISIONS_MAX - 1 - run.revisions);
+            self.match_batch(batch, &mut run, expected, history);
+            if run.is_full(&self.config) {
+                self.end_run(&mut run);
+            }
         }
+        self.end_run(&mut run);
     }
 
     /// The store is at `revision` now and the changes up to it were not published (a member was
@@ -74,42 +104,62 @@ impl Hub {
         }
     }
 
-    fn publish_batch(&mut self, batch: &RevisionEvents, history: &dyn History) {
-        let revision = batch.revision;
-        let mut touched = std::mem::take(&mut self.touched);
-        let Self { watchers, index, encoder, compacted, .. } = self;
+    /// Adds a revision's events to the pending ones of their watchers, and to `run`. `expected` is the
+    /// number of revisions that may follow in the run.
+    fn match_batch(
+        &mut self,
+        batch: &RevisionEvents,
+        run: &mut Run,
+        expected: usize,
+        history: &dyn History,
+    ) {
+        let Self { watchers, index, encoder, compacted, touched, .. } = self;
         encoder.begin(batch.events.len());
         for (place, event) in batch.events.iter().enumerate() {
+            let mut bytes = 0;
             index.visit(&event.key, |slot| {
                 let watcher = &mut watchers[slot];
-                if !watcher.matches_live(revision, event.kind) {
+                if !watcher.matches_live(batch.revision, event.kind) {
                     return;
                 }
-                if watcher.pending.events.is_empty() && !watcher.pending.failed {
-                    touched.push(slot);
+                match watcher.pending.events.len() {
+                    0 if !watcher.pending.failed => touched.push((slot, batch.revision)),
+                    1 => watcher.pending.events.reserve(1 + expected),
+                    _ => {}
                 }
-                let prev_kv = watcher.wants.prev_kv;
-                match encoder.event(batch, place, prev_kv, *compacted, history) {
-                    Ok(event) => watcher.pending.push(revision, event),
+                run.deliveries += 1;
+                match encoder.event(batch, place, watcher.wants.prev_kv, *compacted, history) {
+                    Ok(event) => {
+                        bytes = bytes.max(event.len());
+                        watcher.pending.push(batch.revision, event);
+                    }
                     Err(_) => watcher.pending.failed = true,
                 }
             });
+            run.bytes += bytes;
         }
-        for slot in touched.drain(..) {
-            // A replaced pair could not be read: the watcher gets the event from history later.
+        run.revisions += 1;
+    }
+
+    /// Queues the pending events. A watcher whose events cannot be queued reads them from history.
+    fn end_run(&mut self, run: &mut Run) {
+        *run = Run::default();
+        let mut touched = std::mem::take(&mut self.touched);
+        for (slot, first) in touched.drain(..) {
+            // A replaced pair could not be read.
             if self.watchers[slot].pending.failed {
                 self.watchers[slot].pending = Pending::default();
-                self.set_unsynced(slot, revision);
-            } else if !self.hand_over(slot, revision) {
+                self.set_unsynced(slot, first);
+            } else if !self.hand_over(slot, self.revision) {
                 mark!("watch.live_watcher_overflowed");
                 if !mutant!("watch.stalled_watcher_loses_events") {
-                    self.set_unsynced(slot, revision);
+                    self.set_unsynced(slot, first);
                 }
             } else if mutant!("watch.event_twice_after_overflow") {
                 // The fault: the queue is checked only after the events were added.
                 let stream = &self.streams[self.watchers[slot].stream];
                 if stream.queue.is_full(&self.config, self.queued_bytes) {
-                    self.set_unsynced(slot, revision);
+                    self.set_unsynced(slot, first);
                 }
             }
         }

@@ -81,16 +81,33 @@ impl History for Store {
 enum Action {
     Open,
     Close(usize),
-    Create { stream: usize, create: Create, start: Start },
-    Cancel { stream: usize, id: i64 },
-    Revoke { stream: usize, key: u8 },
+    Create {
+        stream: usize,
+        create: Create,
+        start: Start,
+    },
+    Cancel {
+        stream: usize,
+        id: i64,
+    },
+    Revoke {
+        stream: usize,
+        key: u8,
+    },
     Refuse(usize),
     Progress(usize),
-    Drain { stream: usize, bytes_max: usize },
+    Drain {
+        stream: usize,
+        bytes_max: usize,
+    },
     Write(Vec<(u8, bool)>),
-    Publish,
+    /// So many revisions at once.
+    Publish(usize),
     Restore,
-    Compact { back: i64, report: bool },
+    Compact {
+        back: i64,
+        report: bool,
+    },
     CatchUp(usize),
     Tick(u64),
     Fail(bool),
@@ -162,7 +179,7 @@ fn action() -> impl Strategy<Value = Action> {
             .prop_map(|(stream, bytes_max)| Action::Drain { stream, bytes_max }),
         14 => proptest::collection::vec((0_u8..4, proptest::bool::weighted(0.7)), 1..4)
             .prop_map(Action::Write),
-        14 => Just(Action::Publish),
+        14 => prop_oneof![3 => Just(1), 1 => 2_usize..8].prop_map(Action::Publish),
         1 => Just(Action::Restore),
         3 => (0_i64..6, any::<bool>()).prop_map(|(back, report)| Action::Compact { back, report }),
         8 => (1_usize..10).prop_map(Action::CatchUp),
@@ -303,7 +320,7 @@ impl World {
                 self.drain(stream, bytes_max)?;
             }
             Action::Write(keys) => self.write(&keys),
-            Action::Publish => self.publish()?,
+            Action::Publish(revisions) => self.publish(revisions)?,
             Action::Restore => {
                 self.unpublished.clear();
                 self.hub.restored(self.store.revision());
@@ -405,22 +422,25 @@ impl World {
         self.unpublished.push_back(batch);
     }
 
-    fn publish(&mut self) -> Result<(), TestCaseError> {
-        let Some(batch) = self.unpublished.pop_front() else { return Ok(()) };
+    fn publish(&mut self, revisions: usize) -> Result<(), TestCaseError> {
+        let batches =
+            Vec::from_iter(self.unpublished.drain(..revisions.min(self.unpublished.len())));
+        let Some(last) = batches.last() else { return Ok(()) };
+        let events = || batches.iter().flat_map(|batch| &batch.events);
         let lookups = self.store.lookups.get();
-        self.hub.publish(std::slice::from_ref(&batch), &self.store);
+        self.hub.publish(&batches, &self.store);
         let lookups = self.store.lookups.get() - lookups;
         let wanted = |create: &Create| {
-            let matches = batch.events.iter().any(|event| create.range.contains(&event.key));
+            let matches = events().any(|event| create.range.contains(&event.key));
             create.prev_kv && matches
         };
         let anyone = self.clients.iter().any(|client| client.ids.values().any(wanted));
-        prop_assert!(lookups <= batch.events.len());
+        prop_assert!(lookups <= events().count());
         prop_assert!(
             anyone || lookups == 0,
             "{lookups} look-ups without a watcher that needs them"
         );
-        prop_assert_eq!(self.hub.revision(), batch.revision);
+        prop_assert_eq!(self.hub.revision(), last.revision);
         Ok(())
     }
 
@@ -558,7 +578,7 @@ impl World {
     fn settle(&mut self) -> Result<(), TestCaseError> {
         self.store.failing.set(false);
         while !self.unpublished.is_empty() {
-            self.publish()?;
+            self.publish(usize::MAX)?;
         }
         self.hub.compacted(self.store.compacted());
         for round in 0.. {
