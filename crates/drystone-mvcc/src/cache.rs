@@ -14,14 +14,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 #[cfg(test)]
 mod tests;
 
-/// Caches below this many bytes are one shard, because smaller shards would hold next to nothing.
-const SHARED_BYTES_MIN: usize = 16 << 20;
-const SHARDS: usize = 16;
+/// A small cache has fewer shards, because smaller ones would hold next to nothing.
+const SHARD_BYTES_MIN: usize = 1 << 20;
+const SHARDS_MAX: usize = 16;
 /// Memory of a cached pair besides its bytes: its slots in the table and in the queue, and the
 /// reference count.
 const SLOT_BYTES: usize = 128;
-/// The share of the budget for pairs that were just replaced, which watchers read as `prev_kv`.
-const REPLACED_SHARE: usize = 8;
+/// The share of the budget for pairs that were just replaced, which watchers read as `prev_kv`
+/// some milliseconds later.
+const REPLACED_SHARE: usize = 32;
 /// A full cache takes one in so many of the pairs that were read from the backend. Pairs that are
 /// read often still get in soon, and the others rarely cost an eviction.
 const OFFERS_PER_INSERT: usize = 16;
@@ -129,7 +130,7 @@ impl Slot {
 
 impl Lru {
     fn new(bytes_max: usize) -> Self {
-        let shards = if bytes_max < SHARED_BYTES_MIN { 1 } else { SHARDS };
+        let shards = 1 << (bytes_max / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX).ilog2();
         Self {
             shards: (0..shards).map(|_| RwLock::default()).collect(),
             shard_bytes_max: bytes_max / shards,

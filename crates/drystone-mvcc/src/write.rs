@@ -94,6 +94,10 @@ impl<'s> Change<'s> {
         };
 
         self.note_lease(&put.key, before.map_or(0, |(_, numbers)| numbers.lease), numbers.lease);
+        if self.events.is_empty() {
+            // Most revisions have one event.
+            self.events.reserve_exact(1);
+        }
         self.events.push(Event {
             kind: EventKind::Put,
             key: codec::shared_key(&pair, &put.key),

@@ -29,7 +29,8 @@ impl Revision {
     /// The stored key: `main` big-endian, `_`, `sub` big-endian, and `t` after a tombstone's.
     #[must_use]
     pub fn to_key(self, tombstone: bool) -> Vec<u8> {
-        let mut key = Vec::with_capacity(TOMBSTONE_KEY_BYTES);
+        // With spare capacity, `Bytes` would need a second allocation for it.
+        let mut key = Vec::with_capacity(KEY_BYTES + usize::from(tombstone));
         key.extend_from_slice(&self.main.to_be_bytes());
         key.push(b'_');
         key.extend_from_slice(&self.sub.to_be_bytes());

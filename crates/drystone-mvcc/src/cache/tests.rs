@@ -8,6 +8,11 @@ fn pair(length: usize) -> Bytes {
     Bytes::from(vec![7; length])
 }
 
+/// A cache with room for so many current pairs of 100 bytes.
+fn cache_of(pairs: usize) -> Cache {
+    Cache::new(pairs * (100 + SLOT_BYTES) * REPLACED_SHARE / (REPLACED_SHARE - 1) + 8)
+}
+
 #[test]
 fn the_budget_holds_whatever_comes() {
     for budget in [0, 1000, 100_000, 40 << 20] {
@@ -25,7 +30,7 @@ fn the_budget_holds_whatever_comes() {
 
 #[test]
 fn what_is_read_stays_longer() {
-    let cache = Cache::new((10 * (100 + SLOT_BYTES)) * 8 / 7 + 8);
+    let cache = cache_of(10);
     for main in 0..10 {
         cache.insert(revision(main), pair(100));
     }
@@ -40,7 +45,7 @@ fn what_is_read_stays_longer() {
 
 #[test]
 fn a_full_cache_takes_what_is_read_often_and_survives_a_scan() {
-    let cache = Cache::new((100 * (100 + SLOT_BYTES)) * 8 / 7 + 8);
+    let cache = cache_of(100);
     let first: Vec<Revision> = (0..100).map(revision).collect();
     (0..260).for_each(|main| cache.offer(revision(main), &pair(100)));
     assert_eq!(cache.get_many(&first).iter().flatten().count(), 90);
