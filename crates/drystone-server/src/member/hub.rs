@@ -168,7 +168,7 @@ impl HubThread {
                 std::thread::yield_now();
             }
             let wait = if is_busy { Duration::ZERO } else { WATCH_TICK };
-            match super::threads::receive(&self.commands, wait) {
+            match self.commands.recv_timeout(wait) {
                 Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(command) => {
                     self.take(command);

@@ -4,6 +4,9 @@
 //! `uncommitted_bytes_max` and `unapplied_bytes_max` bound the entries in progress, and further
 //! proposals are refused. Progress is reported through atomic counters, so that no two threads can
 //! wait for each other.
+//!
+//! A receiver yields a few times before it sleeps. That is wanted: without it, batches under load are
+//! a third smaller and a put costs more.
 
 mod apply;
 mod consensus;
@@ -21,7 +24,6 @@ use drystone_types::Applied;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
@@ -55,7 +57,7 @@ pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInpu
     let mut log = LogLoop::new(log, LogLoopConfig::default());
     loop {
         let received = match log.idle_pause() {
-            Some(pause) => receive(inputs, pause),
+            Some(pause) => inputs.recv_timeout(pause),
             None => inputs.recv().map_err(RecvTimeoutError::from),
         };
         let first = match received {
@@ -117,13 +119,5 @@ pub(crate) fn run_flusher(shared: &Shared, requests: &Receiver<()>) {
             }
             Err(error) => fatal("failed to flush the store", &error),
         }
-    }
-}
-
-/// [`Receiver::recv_timeout`] without its spinning, which takes the processor from the senders.
-pub(super) fn receive<T>(inputs: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
-    crossbeam_channel::select! {
-        recv(inputs) -> input => Ok(input?),
-        default(timeout) => Err(RecvTimeoutError::Timeout),
     }
 }

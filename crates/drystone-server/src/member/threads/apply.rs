@@ -95,7 +95,7 @@ impl ApplyThread {
             if self.apply.is_sweep_due(now) {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
-            match super::receive(&self.inputs, self.apply.wait(now)) {
+            match self.inputs.recv_timeout(self.apply.wait(now)) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(input) => self
                     .take(input)

@@ -47,10 +47,8 @@ impl MemberThread {
         // Apply the committed entries of the log before the first input.
         self.finish_round();
         loop {
-            match super::receive(
-                &self.inbox,
-                self.consensus.next_tick().saturating_sub(self.origin.elapsed()),
-            ) {
+            let wait = self.consensus.next_tick().saturating_sub(self.origin.elapsed());
+            match self.inbox.recv_timeout(wait) {
                 Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(input) => self.take(input),
                 Err(RecvTimeoutError::Timeout) => {}
