@@ -90,3 +90,35 @@ fn repository_root() -> PathBuf {
     let manifest = PathBuf::from(env!("CARGO_MANIFEST_DIR"));
     manifest.parent().expect("xtask lies one level below the root").to_path_buf()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use clap::CommandFactory as _;
+
+    const GUIDE: &str = include_str!("../../CONTRIBUTING.md");
+
+    /// What stands between backticks.
+    fn quoted() -> impl Iterator<Item = &'static str> {
+        GUIDE.split('`').skip(1).step_by(2)
+    }
+
+    #[test]
+    fn the_guide_for_contributors_has_exactly_these_commands() {
+        let table = GUIDE.split("\n\n").find(|it| it.starts_with("| command | what it does"));
+        let rows = table.unwrap().lines().filter_map(|row| row.strip_prefix("| `"));
+        let named: std::collections::BTreeSet<_> =
+            rows.filter_map(|row| row.split([' ', '`']).next()).collect();
+        assert_eq!(named, Args::command().get_subcommands().map(|it| it.get_name()).collect());
+    }
+
+    #[test]
+    fn the_files_that_the_guide_names_exist() {
+        let folders = ["crates/", "xtask/", "proto/", "fuzz/", ".ci/", ".github/"];
+        let paths = quoted().filter(|text| folders.iter().any(|it| text.starts_with(it)));
+        let (found, missing): (Vec<_>, Vec<_>) = paths
+            .filter_map(|command| command.split(' ').next())
+            .partition(|path| repository_root().join(path).exists());
+        assert!(found.len() > 20 && missing.is_empty(), "{missing:?}");
+    }
+}
