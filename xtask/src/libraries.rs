@@ -48,9 +48,9 @@ pub(crate) fn outside(root: &Path) -> anyhow::Result<()> {
     prerequisites::build(root)?;
     let folder = tempfile::tempdir()?;
     let outside = Outside { root, url: format!("file://{}", root.display()) };
-    outside
-        .cargo(folder.path())
-        .args("install --locked --root . drystone --git")
+    // A new target directory: in a used one, cargo installs what it built from an earlier commit.
+    Step::cargo(folder.path())
+        .args("install --locked --debug --target-dir target --root . drystone --git")
         .arg(&outside.url)
         .run()?;
     let endpoint = format!("unix://{}/socket", folder.path().display());
