@@ -24,8 +24,13 @@ jobs:
           # A fixed version, because a new one brings new lints.
           - { name: tests, rust: "1.95", run: .ci/run }
           - { name: semver, rust: stable, run: cargo xtask semver }
-          # With the oldest supported version.
-          - { name: outside, rust: "1.90", run: cargo xtask outside }
+          - { name: outside, rust: stable, run: cargo xtask outside }
+          # Its cargo cannot read the checkout's configuration, which users of the crates do not get.
+          - name: oldest
+            rust: "1.90"
+            run: >-
+              rm .cargo/config.toml && cargo check --locked
+              -p drystone-client -p drystone-http2 -p drystone-testing -p drystone-bolt
     steps:
       - uses: actions/checkout@v4
         with:
