@@ -2,7 +2,7 @@
 
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
-use crate::observability::metrics::{Metrics, peers, process};
+use crate::observability::metrics::{peers, process};
 use drystone_metrics::Registry;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -175,7 +175,7 @@ fn cluster(shared: &Shared, registry: &Registry) {
 }
 
 #[cfg(feature = "rocksdb")]
-fn engine(metrics: &Metrics, registry: &Registry) {
+fn engine(metrics: &crate::observability::metrics::Metrics, registry: &Registry) {
     let Some(engine) = metrics.store.engine() else { return };
     number(registry, "etcd_mvcc_db_open_read_transactions", engine.views);
     number(registry, "drystone_store_memory_table_bytes", engine.memory_table_bytes);
