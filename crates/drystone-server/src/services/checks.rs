@@ -19,6 +19,9 @@ const FOR_LEARNERS: [&str; 2] =
 /// message.
 const RANGE: &str = "/etcdserverpb.KV/Range";
 
+/// The metadata key with which a call requires a leader.
+pub(crate) const REQUIRE_LEADER: &str = "hasleader";
+
 /// A stream with `hasleader` ends after so many election timeouts without a leader.
 const LEADERLESS_CHECKS_MAX: u32 = 3;
 
@@ -53,7 +56,7 @@ impl<S> Layer<S> for CallChecksLayer {
 
 /// Whether a call requires a leader.
 pub(crate) fn needs_leader(headers: &HeaderMap) -> bool {
-    headers.get("hasleader").is_some_and(|value| value == "true")
+    headers.get(REQUIRE_LEADER).is_some_and(|value| value == "true")
 }
 
 /// False if the client's version is not text.

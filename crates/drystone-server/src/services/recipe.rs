@@ -5,6 +5,7 @@
 //! inner calls use the caller's credentials and permissions.
 
 use crate::member::shared::Shared;
+use crate::services::checks::REQUIRE_LEADER;
 use crate::services::kv::KvService;
 use crate::services::lease::{LeaseService, renew};
 use crate::services::watch::WatchService;
@@ -50,7 +51,9 @@ impl Recipes {
 
     /// A recipe with the credentials of a request, and the request's message.
     pub(crate) fn of<T>(&self, request: Request<T>) -> (Recipe, T) {
-        let (metadata, extensions, message) = request.into_parts();
+        let (mut metadata, extensions, message) = request.into_parts();
+        // The outer call checks for a leader. The error of an inner one would have another code.
+        metadata.remove(REQUIRE_LEADER);
         (Recipe { shared: self.shared.clone(), metadata, extensions }, message)
     }
 }
@@ -181,8 +184,15 @@ impl Recipe {
         plain(self.kv().txn(self.asks(request)).await?.into_inner())
     }
 
+    /// Repeats a read that a change of leader interrupted. The caller would get that error as
+    /// UNKNOWN, which clients do not retry.
     pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
-        plain(self.kv().range(self.asks(request)).await?.into_inner())
+        loop {
+            match self.kv().range(self.asks(request.clone())).await {
+                Err(error) if error.message() == EtcdError::LeaderChanged.message() => {}
+                answer => return plain(answer?.into_inner()),
+            }
+        }
     }
 
     pub(crate) async fn delete(

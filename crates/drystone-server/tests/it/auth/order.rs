@@ -234,3 +234,36 @@ async fn streams_that_require_a_leader_end_without_one() {
     assert!(patient.message().now_or_never().is_none(), "it did not require a leader");
     alone.stop().await;
 }
+
+/// Regression: the stream ended with UNKNOWN "leader changed" if its first read was interrupted.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_observer_outlasts_the_leader_that_its_read_waits_for() {
+    let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let (servers, channels) = members::cluster(&folders).await;
+    let root = login(&channels[0], ROOT).await;
+    let mut status = MaintenanceClient::new(channels[0].clone());
+    let leader =
+        status.status(by(Some(&root), StatusRequest {})).await.unwrap().into_inner().leader;
+    let (mut alone, mut followers) = (None, Vec::new());
+    for (server, channel) in servers.into_iter().zip(channels) {
+        let token = login(&channel, ROOT).await;
+        let mut status = MaintenanceClient::new(channel.clone());
+        let header = status.status(by(Some(&token), StatusRequest {})).await.unwrap();
+        if header.into_inner().header.unwrap().member_id == leader {
+            alone = Some((server, channel, token));
+        } else {
+            followers.push(server);
+        }
+    }
+    let (alone, channel, token) = alone.unwrap();
+    futures::future::join_all(followers.into_iter().map(Server::stop)).await;
+
+    // The leader steps down an election timeout after it has lost its quorum.
+    let mut request = by(Some(&token), LeaderRequest { name: "election".into() });
+    request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
+    let mut elections = ElectionClient::new(channel);
+    let observed = async { elections.observe(request).await?.into_inner().message().await };
+    let ended = tokio::time::timeout(HANG_MAX, observed).await.expect("it stays open");
+    refused(ended, Code::Unavailable, "etcdserver: no leader");
+    alone.stop().await;
+}
