@@ -2,6 +2,9 @@
 //!
 //! It holds every revision in the store, and no value. It is a persistent B+tree: a reader keeps
 //! the root it started with, and the writer copies only the nodes that such a root still shares.
+//!
+//! The most frequent change copies nothing: a new version of a live key goes into the shared leaf.
+//! So an entry can have versions that are newer than its reader's revision.
 
 mod entry;
 mod keys;
@@ -10,4 +13,4 @@ mod tree;
 pub(crate) use entry::{Entry, Pruned, Version};
 #[cfg(test)]
 pub(crate) use tree::visits;
-pub(crate) use tree::{Span, Tree};
+pub(crate) use tree::{EntryRef, Span, Tree};

@@ -17,7 +17,8 @@ use std::sync::Arc;
 
 mod changes;
 
-/// A handle for reading a store from any thread. It never waits for the writer.
+/// A handle for reading a store from any thread. It waits for the writer only while that changes
+/// one key.
 #[derive(Clone, Debug)]
 pub struct Reader {
     shared: Arc<Shared>,
@@ -157,6 +158,24 @@ impl Snapshot {
         bytes_max: usize,
     ) -> Result<Page, OpError> {
         self.view().page(query, pairs_max, bytes_max)
+    }
+
+    /// Calls `visit` for the first stored pairs of a range in key order, ignoring the rest of the
+    /// query: no more than `pairs_max` and `bytes_max`. Returns the key to continue with, if any.
+    ///
+    /// It never reads the backend, and stops at a pair that is replaced or not cached, which may be
+    /// the first. [`Snapshot::page`] reads those. `visit` must only copy: the writer may wait for it.
+    ///
+    /// # Errors
+    /// Those of [`Snapshot::range`].
+    pub fn visit_cached(
+        &self,
+        query: &RangeQuery,
+        pairs_max: usize,
+        bytes_max: usize,
+        visit: &mut dyn FnMut(&[u8]),
+    ) -> Result<Option<Bytes>, OpError> {
+        self.view().visit_cached(query, pairs_max, bytes_max, visit)
     }
 
     /// The sum of `cost` over the lengths, in bytes, of the first `pairs_max` stored pairs of a

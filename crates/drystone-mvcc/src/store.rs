@@ -61,8 +61,8 @@ pub struct Store {
 pub(crate) struct Staged {
     /// New pairs by ascending revision.
     pub(crate) pairs: Vec<(Revision, Bytes)>,
-    /// Revisions that are no longer their keys' newest.
-    pub(crate) replaced: Vec<Revision>,
+    /// Revisions that are no longer their keys' newest, with the lengths of their pairs.
+    pub(crate) replaced: Vec<(Revision, usize)>,
     pub(crate) deltas: Vec<Delta>,
     pub(crate) events: Vec<RevisionEvents>,
     /// The digests up to each new revision.
@@ -199,9 +199,7 @@ impl Store {
         for (revision, pair) in staged.pairs {
             cache.insert(revision, pair);
         }
-        for revision in staged.replaced {
-            cache.replaced(revision);
-        }
+        cache.replaced(staged.replaced);
         self.shared.deltas.extend(staged.deltas.into_iter());
         self.shared.digest_history.extend(staged.marks.into_iter());
         self.show();

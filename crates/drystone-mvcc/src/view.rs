@@ -4,7 +4,7 @@ use crate::cache::Cache;
 use crate::codec::{self, Fields, Numbers};
 use crate::deltas::{self, Delta, DeltaLog};
 use crate::error::{Error, OpError};
-use crate::index::{Entry, Span, Tree};
+use crate::index::{Entry, EntryRef, Span, Tree};
 use crate::outcome::RangeResult;
 use crate::request::{Compare, CompareResult, CompareTarget, RangeQuery, SortOrder, SortTarget};
 use bytes::Bytes;
@@ -103,7 +103,7 @@ fn missing(revision: Revision) -> Error {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct View<'a> {
     pub(crate) tree: &'a Tree,
-    /// The current revision; no version in the tree is newer.
+    /// The current revision; newer versions in the tree are of keys that are live at it.
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
     pub(crate) values: Values<'a>,
@@ -144,6 +144,12 @@ pub(crate) fn fields(revision: Revision, pair: &[u8]) -> Result<Fields, Error> {
         .map_err(|_| Error::corrupt(Table::Key, &revision.to_key(false), "not an encoded pair"))
 }
 
+/// The numbers in the stored pair of `revision`.
+fn numbers(revision: Revision, pair: &[u8]) -> Result<Numbers, Error> {
+    let Fields { create_revision, version, lease, .. } = fields(revision, pair)?;
+    Ok(Numbers { create_revision, mod_revision: revision.main, version, lease })
+}
+
 impl<'a> View<'a> {
     /// The revision at which a read of `requested` is answered.
     pub(crate) fn resolve(&self, requested: i64) -> Result<i64, OpError> {
@@ -160,7 +166,7 @@ impl<'a> View<'a> {
     }
 
     pub(crate) fn exists(&self, key: &[u8]) -> bool {
-        self.tree.get(key).is_some_and(Entry::is_live)
+        self.tree.get(key).is_some_and(|entry| entry.is_live())
     }
 
     /// Answers a read.
@@ -173,9 +179,8 @@ impl<'a> View<'a> {
         }
         // The most frequent read has nothing to filter, sort or cut.
         if query.range.is_single() && !query.keys_only && !query.filters() {
-            if let Some(version) =
-                self.single(&query.range).and_then(|(_, entry)| entry.live_at(at))
-            {
+            let version = self.single(&query.range).and_then(|(_, entry)| entry.live_at(at));
+            if let Some(version) = version {
                 result.kvs = vec![self.values.get_one(version.revision(), at == self.revision)?];
                 result.count = 1;
             }
@@ -217,12 +222,12 @@ impl<'a> View<'a> {
         &self,
         range: &KeyRange,
         live_only: bool,
-        visit: &mut dyn FnMut(&'a [u8], &'a Entry) -> ControlFlow<()>,
+        visit: &mut dyn FnMut(&'a [u8], &Entry) -> ControlFlow<()>,
     ) {
         // The visitor itself records that it stopped early.
         let _ = if range.is_single() {
             match self.single(range) {
-                Some((key, entry)) if entry.is_live() || !live_only => visit(key, entry),
+                Some((key, entry)) if entry.is_live() || !live_only => visit(key, &entry),
                 _ => ControlFlow::Continue(()),
             }
         } else {
@@ -231,7 +236,7 @@ impl<'a> View<'a> {
     }
 
     /// The entry of a range of one key. No request can mean the empty key (see [`Span::of`]).
-    fn single(&self, range: &KeyRange) -> Option<(&'a [u8], &'a Entry)> {
+    fn single(&self, range: &KeyRange) -> Option<(&'a [u8], EntryRef<'a>)> {
         self.tree.get_pair(&range.start).filter(|(key, _)| !key.is_empty())
     }
 
@@ -284,9 +289,7 @@ impl<'a> View<'a> {
             let pairs = self.values.get_many(rows.iter().map(|row| row.at), newest)?;
             for (row, pair) in rows.iter_mut().zip(pairs) {
                 if row.numbers.is_none() {
-                    let Fields { create_revision, version, lease, .. } = fields(row.at, &pair)?;
-                    let mod_revision = row.at.main;
-                    row.numbers = Some(Numbers { create_revision, mod_revision, version, lease });
+                    row.numbers = Some(numbers(row.at, &pair)?);
                 }
                 // Only sorting by value needs the pairs now; others are fetched once the final rows
                 // are known.
@@ -326,13 +329,15 @@ impl<'a> View<'a> {
     }
 
     fn satisfies(&self, compare: &Compare, entry: &Entry) -> Result<bool, Error> {
+        let version = entry.at(self.revision).expect("the key is live at the view's revision");
+        let revision = version.revision();
         let order = match &compare.target {
             CompareTarget::Value(value) => {
-                let revision = entry.newest().revision();
                 let pair = self.values.get(revision)?;
                 pair[fields(revision, &pair)?.value].cmp(value.as_ref())
             }
-            target => order_of(target, entry.numbers()),
+            target if version == entry.newest() => order_of(target, entry.numbers()),
+            target => order_of(target, numbers(revision, &self.values.get(revision)?)?),
         };
         Ok(found(compare.result, order))
     }

@@ -69,13 +69,14 @@ impl<'s> Change<'s> {
     /// Writes a key whose preconditions hold; returns the pair it replaced if `put` requests it.
     pub(crate) fn put(&mut self, put: &Put) -> Result<Option<Bytes>, Error> {
         let next = self.next();
-        let entry = self.store.tree.get(&put.key);
+        let locked = self.store.tree.get(&put.key);
+        let entry = locked.as_deref();
         // An event has the pair before the whole transaction, not the one before this operation.
         let prev_event = entry.and_then(|entry| entry.live_at(before_change(next.main)));
         let before = entry.filter(|entry| entry.is_live());
-        let before = before.map(|entry| (entry.newest().revision(), entry.numbers()));
+        let before = before.map(|entry| (entry.newest_pair(), entry.numbers()));
         let old = match before {
-            Some((revision, _)) if put.prev_kv || put.ignore_value => {
+            Some(((revision, _), _)) if put.prev_kv || put.ignore_value => {
                 Some((revision, self.view().values.get(revision)?))
             }
             _ => None,
@@ -85,6 +86,7 @@ impl<'s> Change<'s> {
             Some(entry) if mutant!("mvcc.version_survives_delete") => Some(entry.numbers()),
             _ => numbers,
         };
+        drop(locked);
         let numbers = next_numbers(next.main, put, numbers);
         let pair = match &old {
             Some((revision, old)) if put.ignore_value => {
@@ -115,12 +117,16 @@ impl<'s> Change<'s> {
         self.out.put(Table::Key, stored_key, pair.clone());
         let staged = &mut self.store.staged;
         match before {
-            Some((revision, _)) => staged.replaced.push(revision),
+            Some((replaced, _)) => staged.replaced.push(replaced),
             None => staged.deltas.push(delta(next.main, true, &put.key)),
         }
         let length = pair.len();
         staged.pairs.push((next.revision(), pair));
-        self.store.tree.set(&put.key, |before| Entry::put(before, next, numbers, length));
+        let change = |before| Entry::put(before, next, numbers, length);
+        match before {
+            Some(_) => self.store.tree.add_version(&put.key, change),
+            None => self.store.tree.set(&put.key, change),
+        }
         Ok(old.map(|(_, pair)| pair).filter(|_| put.prev_kv))
     }
 
@@ -152,8 +158,9 @@ impl<'s> Change<'s> {
         let Some(entry) = self.store.tree.get(key).filter(|entry| entry.is_live()) else {
             return false;
         };
-        let (newest, lease) = (entry.newest().revision(), entry.numbers().lease);
+        let (newest, lease) = (entry.newest_pair(), entry.numbers().lease);
         let prev = entry.live_at(before_change(next.main)).map(Version::revision);
+        drop(entry);
         let (event_pair, record) = deleted(key, next.main);
         if !mutant!("mvcc.delete_keeps_lease") {
             self.note_lease(key, lease, 0);

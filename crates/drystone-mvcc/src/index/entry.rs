@@ -112,6 +112,11 @@ impl Entry {
         (length < LENGTH_MAX).then_some(length)
     }
 
+    /// The newest revision, and the bytes of its pair up to [`LENGTH_MAX`].
+    pub(crate) fn newest_pair(&self) -> (Revision, usize) {
+        (self.newest().revision(), self.length().unwrap_or(LENGTH_MAX))
+    }
+
     /// The newest version whose main revision is not above `main`, tombstones included.
     pub(crate) fn at(&self, main: i64) -> Option<Version> {
         if self.main <= main {

@@ -4,6 +4,7 @@ use super::entry::Entry;
 use super::keys::{KEYS_MAX, Keys};
 use drystone_probe::mark;
 use drystone_types::{KeyRange, RangeEnd};
+use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
@@ -82,7 +83,8 @@ enum Node {
 #[derive(Debug, Default)]
 struct Leaf {
     keys: Keys,
-    entries: Vec<Entry>,
+    /// Locked for [`Tree::add_version`] only.
+    entries: RwLock<Vec<Entry>>,
 }
 
 #[derive(Clone, Debug)]
@@ -100,7 +102,10 @@ struct Split {
     right: Node,
 }
 
-type Visit<'a, 'f> = dyn FnMut(&'a [u8], &'a Entry) -> ControlFlow<()> + 'f;
+/// An entry that cannot change while this is held.
+pub(crate) type EntryRef<'a> = MappedRwLockReadGuard<'a, Entry>;
+
+type Visit<'a, 'f> = dyn FnMut(&'a [u8], &Entry) -> ControlFlow<()> + 'f;
 
 impl Default for Tree {
     fn default() -> Self {
@@ -115,22 +120,38 @@ impl Tree {
         self.live
     }
 
-    pub(crate) fn get(&self, key: &[u8]) -> Option<&Entry> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<EntryRef<'_>> {
         self.get_pair(key).map(|(_, entry)| entry)
     }
 
     /// The entry of `key`, with the key as the tree holds it.
-    pub(crate) fn get_pair(&self, key: &[u8]) -> Option<(&[u8], &Entry)> {
+    pub(crate) fn get_pair(&self, key: &[u8]) -> Option<(&[u8], EntryRef<'_>)> {
+        let (leaf, at) = self.find(key)?;
+        let entry = RwLockReadGuard::map(leaf.entries.read(), |entries| &entries[at]);
+        Some((leaf.keys.key(at), entry))
+    }
+
+    fn find(&self, key: &[u8]) -> Option<(&Leaf, usize)> {
         let mut node = &*self.root;
         loop {
             match node {
-                Node::Leaf(leaf) => {
-                    let at = leaf.keys.search(key).ok()?;
-                    return Some((leaf.keys.key(at), &leaf.entries[at]));
-                }
+                Node::Leaf(leaf) => return Some((leaf, leaf.keys.search(key).ok()?)),
                 Node::Inner(inner) => node = &inner.children[inner.separators.not_above(key)],
             }
         }
+    }
+
+    /// [`Tree::set`] for a key that is live and stays so. No count changes, so the clones of this
+    /// tree may get the version too, and nothing is copied.
+    pub(crate) fn add_version(&mut self, key: &[u8], change: impl FnOnce(Option<Entry>) -> Entry) {
+        // The writer does not wait for a reader of the leaf, which may be reading from the disk.
+        if let Some((leaf, at)) = self.find(key)
+            && let Some(mut entries) = leaf.entries.try_write()
+        {
+            let delta = replace(&mut entries[at], change);
+            return debug_assert_eq!(delta, 0);
+        }
+        self.set(key, change);
     }
 
     /// Replaces the entry of `key` by the result of `change`.
@@ -197,7 +218,7 @@ impl Tree {
             match node {
                 Node::Leaf(leaf) => {
                     let at = leaf.keys.search(key).unwrap_or_else(|at| at);
-                    return rank + leaf.entries[..at].iter().filter(|e| e.is_live()).count();
+                    return rank + count_live(&leaf.entries.read()[..at]);
                 }
                 Node::Inner(inner) => {
                     let at = inner.separators.not_above(key);
@@ -212,7 +233,7 @@ impl Tree {
 impl Node {
     fn live(&self) -> usize {
         match self {
-            Self::Leaf(leaf) => leaf.entries.iter().filter(|entry| entry.is_live()).count(),
+            Self::Leaf(leaf) => count_live(&leaf.entries.read()),
             Self::Inner(inner) => inner.live.iter().sum(),
         }
     }
@@ -220,7 +241,7 @@ impl Node {
     /// Entries or children.
     fn len(&self) -> usize {
         match self {
-            Self::Leaf(leaf) => leaf.entries.len(),
+            Self::Leaf(leaf) => leaf.keys.len(),
             Self::Inner(inner) => inner.children.len(),
         }
     }
@@ -269,7 +290,7 @@ impl Node {
         match (self, right) {
             (Self::Leaf(left), Self::Leaf(right)) => {
                 left.keys.append(&right.keys);
-                left.entries.extend(right.entries);
+                left.entries.get_mut().extend(right.entries.into_inner());
             }
             (Self::Inner(left), Self::Inner(right)) => {
                 left.separators.insert(left.separators.len(), separator);
@@ -285,9 +306,9 @@ impl Node {
 impl Clone for Leaf {
     /// Leaves room for one more entry: a leaf is copied because it is about to change.
     fn clone(&self) -> Self {
-        let mut entries = Vec::with_capacity(self.entries.len() + 1);
-        entries.extend_from_slice(&self.entries);
-        Self { keys: self.keys.clone(), entries }
+        let mut entries = Vec::with_capacity(self.keys.len() + 1);
+        entries.extend_from_slice(&self.entries.read());
+        Self { keys: self.keys.clone(), entries: entries.into() }
     }
 }
 
@@ -297,34 +318,27 @@ impl Leaf {
         key: &[u8],
         change: impl FnOnce(Option<Entry>) -> Entry,
     ) -> (isize, Option<Split>) {
+        let entries = self.entries.get_mut();
         let at = match self.keys.search(key) {
-            Ok(at) => {
-                let place = &mut self.entries[at];
-                let before = place.is_live();
-                // Take the entry out: a clone would keep its history shared, and the change would
-                // copy it.
-                let taken = std::mem::replace(place, Entry::delete(None, 0, 0));
-                *place = change(Some(taken));
-                return (isize::from(place.is_live()) - isize::from(before), None);
-            }
+            Ok(at) => return (replace(&mut entries[at], change), None),
             Err(at) => at,
         };
         let entry = change(None);
         let delta = isize::from(entry.is_live());
         self.keys.insert(at, key);
-        if self.entries.len() == self.entries.capacity() {
-            self.entries.reserve_exact(4);
+        if entries.len() == entries.capacity() {
+            entries.reserve_exact(4);
         }
-        self.entries.insert(at, entry);
+        entries.insert(at, entry);
         (delta, self.split_if_full(at))
     }
 
     fn split_if_full(&mut self, inserted: usize) -> Option<Split> {
-        let cut = cut(self.entries.len(), LEAF_ENTRIES_MAX, self.keys.bytes(), inserted)?;
+        let cut = cut(self.keys.len(), LEAF_ENTRIES_MAX, self.keys.bytes(), inserted)?;
         mark!("mvcc.index_leaf_split");
         let keys = self.keys.split_off(cut);
-        let entries = self.entries.split_off(cut);
-        self.entries.shrink_to_fit();
+        let entries = self.entries.get_mut().split_off(cut).into();
+        self.entries.get_mut().shrink_to_fit();
         let separator = shortest_separator(self.keys.key(cut - 1), keys.key(0));
         Some(Split { separator, right: Node::Leaf(Self { keys, entries }) })
     }
@@ -332,7 +346,7 @@ impl Leaf {
     fn remove(&mut self, key: &[u8]) -> isize {
         let Ok(at) = self.keys.search(key) else { return 0 };
         self.keys.remove(at);
-        -isize::from(self.entries.remove(at).is_live())
+        -isize::from(self.entries.get_mut().remove(at).is_live())
     }
 
     fn visit<'a>(
@@ -347,10 +361,11 @@ impl Leaf {
         };
         let last = match span.end {
             Some(end) => self.keys.search(end).unwrap_or_else(|at| at),
-            None => self.entries.len(),
+            None => self.keys.len(),
         };
+        let entries = self.entries.read();
         for at in first..last {
-            let entry = &self.entries[at];
+            let entry = &entries[at];
             if !live_only || entry.is_live() {
                 visit(self.keys.key(at), entry)?;
             }
@@ -451,6 +466,19 @@ impl Inner {
         }
         ControlFlow::Continue(())
     }
+}
+
+/// Replaces an entry by the result of `change`; returns how the number of live keys changes.
+fn replace(entry: &mut Entry, change: impl FnOnce(Option<Entry>) -> Entry) -> isize {
+    let before = entry.is_live();
+    // Take the entry out: a clone would keep its history shared, and the change would copy it.
+    let taken = std::mem::replace(entry, Entry::delete(None, 0, 0));
+    *entry = change(Some(taken));
+    isize::from(entry.is_live()) - isize::from(before)
+}
+
+fn count_live(entries: &[Entry]) -> usize {
+    entries.iter().filter(|entry| entry.is_live()).count()
 }
 
 /// Where to split a node of `length` parts after an insertion at `inserted`, if it is too large.

@@ -71,6 +71,7 @@ fn event(snapshot: &Snapshot, key: &[u8], value: &[u8]) -> Result<Option<(i64, E
     }
     let (main, compacted) = (revision.main, snapshot.compacted());
     let entry = snapshot.state.tree.get(name);
+    let entry = entry.as_deref();
     // A sweep removes those changes of the compacted revision that a later change in the same
     // revision replaced. Skip them here too, so that the answer does not depend on the sweep.
     if main == compacted && !tombstone {

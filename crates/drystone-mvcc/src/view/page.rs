@@ -52,6 +52,33 @@ impl View<'_> {
         Ok(Page { kvs, next: beyond })
     }
 
+    /// Visits the first pairs of a range, as far as they are cached; returns the key to continue with.
+    pub(crate) fn visit_cached(
+        &self,
+        query: &RangeQuery,
+        pairs_max: usize,
+        bytes_max: usize,
+        visit: &mut dyn FnMut(&[u8]),
+    ) -> Result<Option<Bytes>, OpError> {
+        let at = self.resolve(query.revision)?;
+        let (mut keys, mut revisions, mut bytes) = (Vec::new(), Vec::new(), 0);
+        self.each(&query.range, at == self.revision, &mut |key, entry| {
+            let Some(version) = entry.live_at(at) else { return ControlFlow::Continue(()) };
+            keys.push(key);
+            // The index has the lengths of newest pairs only.
+            match entry.length().filter(|_| entry.newest() == version) {
+                Some(length) if revisions.len() < pairs_max && bytes + length <= bytes_max => {
+                    bytes += length;
+                    revisions.push(version.revision());
+                    ControlFlow::Continue(())
+                }
+                _ => ControlFlow::Break(()),
+            }
+        });
+        let visited = self.values.cache.visit(&revisions, visit);
+        Ok(keys.get(visited).copied().map(Bytes::copy_from_slice))
+    }
+
     fn group(
         &self,
         rows: &mut [Row<'_>],

@@ -234,13 +234,20 @@ impl Pair {
             Step::Hold => self.held.push((self.snapshot(), self.model.clone())),
             Step::Release => self.release(),
             Step::Range(query) => {
-                let answer = plain(self.snapshot().range(query));
-                assert_eq!(answer, self.model.range(query), "{query:?}");
+                for (snapshot, model) in self.snapshots() {
+                    assert_eq!(plain(snapshot.range(query)), model.range(query), "{query:?}");
+                }
             }
-            Step::Pages(query, pairs, bytes) => self.pages(query, *pairs, *bytes),
+            Step::Pages(query, pairs, bytes) => {
+                for (snapshot, model) in self.snapshots() {
+                    Self::pages(&snapshot, model, query, *pairs, *bytes);
+                }
+            }
             Step::Read(txn) => {
-                let answer = plain(self.snapshot().txn_read_only(txn));
-                assert_eq!(answer, self.model.txn_read_only(txn), "{txn:?}");
+                for (snapshot, model) in self.snapshots() {
+                    let answer = plain(snapshot.txn_read_only(txn));
+                    assert_eq!(answer, model.txn_read_only(txn), "{txn:?}");
+                }
             }
             Step::Changes(from, to, revisions, bytes) => {
                 let answer = plain(self.snapshot().changes(*from, *to, *revisions, *bytes));
@@ -256,18 +263,40 @@ impl Pair {
         }
     }
 
+    /// The published state and the kept ones.
+    fn snapshots(&self) -> impl Iterator<Item = (Snapshot, &Model)> {
+        let held = self.held.iter().map(|(snapshot, model)| (snapshot.clone(), model));
+        held.chain([(self.snapshot(), &self.model)])
+    }
+
     /// Pages together equal one read in key order, and none exceeds its limits.
-    fn pages(&self, query: &RangeQuery, pairs_max: usize, bytes_max: usize) {
-        let snapshot = self.snapshot();
+    fn pages(
+        snapshot: &Snapshot,
+        model: &Model,
+        query: &RangeQuery,
+        pairs_max: usize,
+        bytes_max: usize,
+    ) {
         let mut query = RangeQuery {
             keys_only: query.keys_only,
             revision: query.revision,
             ..RangeQuery::new(query.range.clone())
         };
-        let whole = self.model.range(&query);
+        let whole = model.range(&query);
         let start = query.range.start.clone();
         let mut kvs = Vec::new();
         let answer = loop {
+            if !query.keys_only {
+                let before = kvs.len();
+                let copy = &mut |pair: &[u8]| kvs.push(Bytes::copy_from_slice(pair));
+                let next = plain(snapshot.visit_cached(&query, pairs_max, bytes_max, copy));
+                assert!(kvs.len() - before <= pairs_max);
+                assert!(kvs[before..].iter().map(Bytes::len).sum::<usize>() <= bytes_max);
+                match next {
+                    Ok(Some(next)) => query.range.start = next,
+                    ended => break ended.map(|_| kvs),
+                }
+            }
             let page = match plain(snapshot.page(&query, pairs_max, bytes_max)) {
                 Ok(page) => page,
                 Err(refused) => break Err(refused),

@@ -41,8 +41,8 @@ fn check_node(node: &Node, low: Option<&[u8]>, high: Option<&[u8]>) -> (usize, u
     let inside = |key: &[u8]| low.is_none_or(|low| key >= low) && high.is_none_or(|h| key < h);
     match node {
         Node::Leaf(leaf) => {
-            assert_eq!(leaf.keys.len(), leaf.entries.len());
-            assert!(leaf.entries.len() <= LEAF_ENTRIES_MAX);
+            assert_eq!(leaf.keys.len(), leaf.entries.read().len());
+            assert!(leaf.keys.len() <= LEAF_ENTRIES_MAX);
             assert!((0..leaf.keys.len()).all(|at| inside(leaf.keys.key(at))));
             (1, node.live())
         }
@@ -142,6 +142,23 @@ proptest! {
 }
 
 #[test]
+fn a_new_version_copies_a_leaf_only_while_it_is_read() {
+    let mut tree = Tree::default();
+    for number in 0..1000 {
+        tree.set(&key(number), |before| entry(before, 1, true));
+    }
+    let held = tree.clone();
+    tree.add_version(&key(7), |before| entry(before, 2, true));
+    assert!(Arc::ptr_eq(&tree.root, &held.root));
+
+    let reading = held.get(&key(7)).unwrap();
+    tree.add_version(&key(7), |before| entry(before, 3, true));
+    let mains = |entry: &Entry| entry.versions().map(|version| version.main).collect::<Vec<_>>();
+    assert_eq!(mains(&reading), [1, 2]);
+    assert_eq!(mains(&tree.get(&key(7)).unwrap()), [1, 2, 3]);
+}
+
+#[test]
 fn a_tree_that_is_emptied_can_be_filled_again() {
     let mut tree = Tree::default();
     for round in 0..2 {
@@ -175,8 +192,9 @@ fn heap_bytes(node: &Node) -> usize {
     let own = 2 * size_of::<usize>() + size_of::<Node>();
     own + match node {
         Node::Leaf(leaf) => {
-            let entries: usize = leaf.entries.iter().map(Entry::heap_bytes).sum();
-            leaf.keys.heap_bytes() + leaf.entries.capacity() * size_of::<Entry>() + entries
+            let entries = leaf.entries.read();
+            let histories: usize = entries.iter().map(Entry::heap_bytes).sum();
+            leaf.keys.heap_bytes() + entries.capacity() * size_of::<Entry>() + histories
         }
         Node::Inner(inner) => {
             let children: usize = inner.children.iter().map(|child| heap_bytes(child)).sum();
