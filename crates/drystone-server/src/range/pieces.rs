@@ -1,7 +1,7 @@
 //! Splits messages with many pairs or events into pieces of about 64 KiB, which are made when the
 //! connection is ready for them.
 
-use crate::range::streamed::{StreamedRange, framed_bytes};
+use crate::range::streamed::{COPY_PAIRS_MAX, StreamedRange, framed_bytes};
 use bytes::{BufMut, Bytes, BytesMut};
 use drystone_api::limits::RESPONSE_BYTES_MAX;
 use drystone_api::raw;
@@ -19,6 +19,8 @@ pub(crate) const FRAME_HEADER_BYTES: usize = 5;
 const PIECE_BYTES: usize = 64 << 10;
 /// Pairs of at least this size are sent without copying them into a piece.
 const SHARE_BYTES: usize = 16 << 10;
+/// Bytes of the key and the length of a pair that fits into a piece.
+const FIELD_HEADER_BYTES_MAX: usize = 4;
 /// The key of `RangeResponse.kvs`: field 2, length-delimited.
 const KVS_KEY: u8 = 2 << 3 | 2;
 /// The key of `WatchResponse.events`: field 11, length-delimited.
@@ -122,8 +124,7 @@ impl Pieces {
                 break;
             }
             taken += 1;
-            piece.push(self.key);
-            encode_varint(kv.len() as u64, &mut piece);
+            begin_field(self.key, kv.len(), &mut piece);
             if kv.len() >= SHARE_BYTES {
                 self.shared = Some(kv.clone());
                 break;
@@ -140,6 +141,17 @@ impl Pieces {
         }
         Some(piece.into())
     }
+}
+
+/// Writes the key and the length of a field. prost's function takes longer than the copy of a short
+/// value.
+pub(crate) fn begin_field(key: u8, mut length: usize, out: &mut Vec<u8>) {
+    out.push(key);
+    while length >= 0x80 {
+        out.push(length.to_le_bytes()[0] | 0x80);
+        length >>= 7;
+    }
+    out.push(length.to_le_bytes()[0]);
 }
 
 /// Loads the pairs of the next piece into the processor's cache. Here the cache misses overlap; those
@@ -212,6 +224,23 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
             let mut pieces = Pieces::on(head.take(), page);
             while let Some(piece) = pieces.next_piece() {
                 yield Frame::data(piece);
+            }
+            // Cached pairs need no other thread, and no reference counts. Short pieces go the other
+            // way: the connection would take many in one turn, and delay its worker's other work.
+            while let Some(more) = rest.take() {
+                let mut piece = Vec::with_capacity(PIECE_BYTES);
+                rest = more.copy_cached(PIECE_BYTES - COPY_PAIRS_MAX * FIELD_HEADER_BYTES_MAX, |kv| {
+                    begin_field(KVS_KEY, kv.len(), &mut piece);
+                    piece.extend_from_slice(kv);
+                })?;
+                let bytes = piece.len();
+                sent += bytes;
+                if bytes > 0 {
+                    yield Frame::data(piece.into());
+                }
+                if bytes < PIECE_BYTES / 2 {
+                    break;
+                }
             }
             let Some(more) = rest.take() else { break };
             (rest, page) = more.next().await?;

@@ -22,6 +22,8 @@ const HELD_BYTES_MAX: usize = 4 << 20;
 const PAGE_PAIRS_MAX: usize = 4_096;
 /// Approximate size of a page.
 const PAGE_BYTES: usize = 1 << 20;
+/// Maximum number of pairs that are copied from the cache at once, on a worker.
+pub(crate) const COPY_PAIRS_MAX: usize = 256;
 /// How long a response may keep its snapshot, which keeps removed data in memory and on disk. After
 /// that it reads its revision from the current state, and fails if that revision was compacted.
 const HOLD_MAX: Duration = Duration::from_secs(600);
@@ -148,20 +150,39 @@ impl RemainingPages {
         page.map_err(read_error)
     }
 
-    fn read(mut self) -> Result<(Option<Self>, Vec<Bytes>), OpError> {
+    /// Calls `copy` for the next pairs, as far as they are cached and have at most `bytes_max`. Does
+    /// not block. Returns no rest after the last pair.
+    ///
+    /// # Errors
+    /// The revision was compacted.
+    pub(crate) fn copy_cached(
+        mut self,
+        bytes_max: usize,
+        mut copy: impl FnMut(&[u8]),
+    ) -> Result<Option<Self>, Status> {
+        let (snapshot, pairs_max) = (self.snapshot(), self.left.min(COPY_PAIRS_MAX));
+        let next = snapshot.visit_cached(&self.query, pairs_max, bytes_max, &mut |pair| {
+            self.left -= 1;
+            copy(pair);
+        });
+        Ok(self.continue_at(next.map_err(read_error)?))
+    }
+
+    fn snapshot(&self) -> Snapshot {
         // All pages have the same revision, which the caller was allowed to read. So its
         // permissions are not checked again.
-        let now = || self.reader.snapshot_for_rest(&self.authority);
-        let snapshot = self.held.get().unwrap_or_else(now);
-        let page = snapshot.page(&self.query, self.left.min(PAGE_PAIRS_MAX), PAGE_BYTES)?;
+        self.held.get().unwrap_or_else(|| self.reader.snapshot_for_rest(&self.authority))
+    }
+
+    fn continue_at(mut self, next: Option<Bytes>) -> Option<Self> {
+        self.query.range.start = next.filter(|_| self.left > 0)?;
+        Some(self)
+    }
+
+    fn read(mut self) -> Result<(Option<Self>, Vec<Bytes>), OpError> {
+        let page = self.snapshot().page(&self.query, self.left.min(PAGE_PAIRS_MAX), PAGE_BYTES)?;
         self.left -= page.kvs.len();
-        match page.next {
-            Some(next) if self.left > 0 => {
-                self.query.range.start = next;
-                Ok((Some(self), page.kvs))
-            }
-            _ => Ok((None, page.kvs)),
-        }
+        Ok((self.continue_at(page.next), page.kvs))
     }
 }
 

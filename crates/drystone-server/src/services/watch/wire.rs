@@ -6,14 +6,15 @@
 //! holds no buffer. Short responses that are ready at the same time are sent together.
 
 use super::{Responses, WatchService};
-use crate::range::pieces::{EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, frame, ok_trailers};
+use crate::range::pieces::{
+    EVENTS_KEY, FRAME_HEADER_BYTES, Pieces, begin_field, frame, ok_trailers,
+};
 use crate::range::streamed::framed_bytes;
 use bytes::Bytes;
 use drystone_api::raw::WatchResponse;
 use http::{HeaderMap, HeaderValue, Request, Response, header};
 use http_body::{Body as HttpBody, Frame};
 use prost::Message as _;
-use prost::encoding::encode_varint;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -133,8 +134,7 @@ impl WatchBody {
         frame(length, &mut self.short)?;
         response.encode_raw(&mut self.short);
         for event in &events {
-            self.short.push(EVENTS_KEY);
-            encode_varint(event.len() as u64, &mut self.short);
+            begin_field(EVENTS_KEY, event.len(), &mut self.short);
             self.short.extend_from_slice(event);
         }
         Ok(())
