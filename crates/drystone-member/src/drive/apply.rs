@@ -233,8 +233,8 @@ impl<C: Replies> ApplyLoop<C> {
         !self.work.is_empty()
     }
 
-    /// Takes one input. Call it only when there is no work left, so that a question is answered
-    /// from a store that contains all earlier inputs.
+    /// Takes one input. Except for [`ApplyInput::Work`], call it only when there is no work left, so
+    /// that a question is answered from a store that contains all earlier inputs.
     pub fn take(&mut self, input: ApplyInput<C>, now: Duration) -> Option<ApplyAnswer<C>> {
         match input {
             ApplyInput::Work(work) => {

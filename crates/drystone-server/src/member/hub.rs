@@ -5,6 +5,7 @@
 mod pace;
 
 use crate::member::access::{Authority, Authorized, cancel_reason};
+use crate::member::threads::receive;
 use crate::member::view::View;
 use crate::observability::metrics::{Metrics, PendingResponses};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError};
@@ -168,7 +169,7 @@ impl HubThread {
                 std::thread::yield_now();
             }
             let wait = if is_busy { Duration::ZERO } else { WATCH_TICK };
-            match self.commands.recv_timeout(wait) {
+            match receive(&self.commands, wait) {
                 Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(command) => {
                     self.take(command);

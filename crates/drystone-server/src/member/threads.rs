@@ -4,26 +4,29 @@
 //! `uncommitted_bytes_max` and `unapplied_bytes_max` bound the entries in progress, and further
 //! proposals are refused. Progress is reported through atomic counters, so that no two threads can
 //! wait for each other.
-//!
-//! A receiver yields a few times before it sleeps. That is wanted: without it, batches under load are
-//! a third smaller and a put costs more.
 
 mod apply;
 mod consensus;
+mod delay;
+mod load;
 
 pub(crate) use apply::ApplyThread;
 pub(crate) use consensus::MemberThread;
+pub(super) use load::receive;
 
 use crate::member::access::Authority;
 use crate::member::inputs::{Input, ReadToken};
 use crate::member::shared::Shared;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
+use delay::SyncDelay;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
+use load::Load;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
@@ -55,12 +58,11 @@ pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInpu
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(Mutex::new(log.reader()));
     let mut log = LogLoop::new(log, LogLoopConfig::default());
+    let (mut load, mut delay) = (Load::new(), SyncDelay::new());
     loop {
-        let received = match log.idle_pause() {
-            Some(pause) => inputs.recv_timeout(pause),
-            None => inputs.recv().map_err(RecvTimeoutError::from),
-        };
-        let first = match received {
+        let committed = shared.status.committed.load(Ordering::Acquire);
+        let first = match load.receive(committed, inputs, log.idle_pause().unwrap_or(Duration::MAX))
+        {
             Ok(first) => first,
             Err(RecvTimeoutError::Timeout) => {
                 // Idle time is used to prepare the next segment, and to mark the last batch as
@@ -72,9 +74,8 @@ pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInpu
             Err(RecvTimeoutError::Disconnected) => break,
         };
         let work = shared.metrics.log.work.mark();
-        // Everything that is queued by now shares one sync.
-        let waiting = std::iter::once(first).chain(inputs.try_iter());
-        let gathered = log.gather(waiting, |wanted| read_back(shared, &reader, wanted));
+        let batch = delay.batch(first, inputs, load.is_high());
+        let gathered = log.gather(batch, |wanted| read_back(shared, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
         if let Some(number) = number {

@@ -92,6 +92,12 @@ impl World {
             self.reply(m, answer);
         }
         let Some(process) = &mut self.hosts[m].process else { return };
+        // As in the server, entries that are queued next share the batch.
+        if matches!(process.apply_inputs.front(), Some(ApplyInput::Work(_)))
+            && let Some(work) = process.apply_inputs.pop_front()
+        {
+            process.apply.take(work, clock);
+        }
         match process.apply.advance(clock, process.persisted) {
             Ok(ApplyStep::Idle) => {}
             Ok(ApplyStep::Applied(batch)) => self.applied(m, batch),

@@ -1,6 +1,7 @@
 //! The apply thread: applies committed entries to the store, and sends the results to the requests
 //! that wait for them.
 
+use super::load::Load;
 use super::{fatal, release, send};
 use crate::member::hub::HubHandle;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
@@ -28,6 +29,8 @@ use std::time::{Duration, Instant};
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Revisions that one step of a compaction looks at: a fifth of a millisecond.
 const SWEEP_STEP_REVISIONS: usize = 100;
+/// Inputs with entries that join an earlier one. Leases and compactions wait for them.
+const JOINED_INPUTS_MAX: usize = 4;
 /// Pause before checking again whether the log has recorded a received snapshot.
 const INSTALL_PAUSE: Duration = Duration::from_millis(1);
 
@@ -80,6 +83,7 @@ impl ApplyThread {
 
     /// Runs until [`ApplyInput::Stop`].
     pub(crate) fn run(mut self) {
+        let (mut load, mut next) = (Load::new(), None);
         loop {
             let now = self.shared.now();
             if now >= self.next_quota_check {
@@ -95,23 +99,36 @@ impl ApplyThread {
             if self.apply.is_sweep_due(now) {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
-            match self.inputs.recv_timeout(self.apply.wait(now)) {
+            let committed = self.shared.status.committed.load(Ordering::Acquire);
+            let receive = || load.receive(committed, &self.inputs, self.apply.wait(now));
+            match next.take().map_or_else(receive, Ok) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(input) => self
-                    .take(input)
-                    .unwrap_or_else(|e| fatal("failed to apply committed entries", &e)),
+                Ok(input) => next = self.take(input),
                 Err(RecvTimeoutError::Timeout) => {}
             }
+            self.apply_all().unwrap_or_else(|e| fatal("failed to apply committed entries", &e));
         }
     }
 
-    /// Handles an input, and applies all entries that are ready.
-    fn take(&mut self, input: ApplyInput) -> Result<(), MachineError> {
-        let mut now = self.shared.now();
+    /// Handles an input, and the entries that are queued behind it, so that they share a batch.
+    /// Returns the input after these, which must wait until they are applied.
+    fn take(&mut self, input: ApplyInput) -> Option<ApplyInput> {
+        let now = self.shared.now();
         if let Some(answer) = self.apply.take(input, now) {
             self.reply(answer);
         }
+        for input in self.inputs.try_iter().take(JOINED_INPUTS_MAX) {
+            match input {
+                ApplyInput::Work(_) => drop(self.apply.take(input, now)),
+                other => return Some(other),
+            }
+        }
+        None
+    }
+
+    fn apply_all(&mut self) -> Result<(), MachineError> {
         while self.apply.has_work() {
+            let now = self.shared.now();
             let began = Instant::now();
             let persisted = self.shared.status.persisted.load(Ordering::Acquire);
             match self.apply.advance(now, persisted)? {
@@ -128,9 +145,6 @@ impl ApplyThread {
                 // crash the log would not match the store.
                 ApplyStep::WaitForLog => std::thread::sleep(INSTALL_PAUSE),
                 ApplyStep::Install(snapshot) => self.install(&snapshot)?,
-            }
-            if self.apply.has_work() {
-                now = self.shared.now();
             }
         }
         Ok(())

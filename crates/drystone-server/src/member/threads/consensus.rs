@@ -1,5 +1,6 @@
 //! The member's thread: runs raft, and answers the requests that wait for it.
 
+use super::load::Load;
 use super::{fatal, release, send};
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
 use crate::member::shared::Shared;
@@ -14,6 +15,9 @@ use drystone_types::LogIndex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
+
+/// How often a round with proposals yields under high load, so that more of them join it.
+const YIELDS_MAX: usize = 4;
 
 /// The member's thread: it runs the consensus loop.
 pub(crate) struct MemberThread {
@@ -46,19 +50,26 @@ impl MemberThread {
     pub(crate) fn run(mut self) {
         // Apply the committed entries of the log before the first input.
         self.finish_round();
+        let mut load = Load::new();
         loop {
             let wait = self.consensus.next_tick().saturating_sub(self.origin.elapsed());
-            match self.inbox.recv_timeout(wait) {
+            let committed = self.shared.status.committed.load(Ordering::Acquire);
+            let mut has_proposals = match load.receive(committed, &self.inbox, wait) {
                 Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(input) => self.take(input),
-                Err(RecvTimeoutError::Timeout) => {}
-            }
+                Err(RecvTimeoutError::Timeout) => false,
+            };
+            let mut yields = if load.is_high() { YIELDS_MAX } else { 0 };
             // Handle more inputs in the same round: they share one append, one sync and one message
             // to each member.
             while !self.consensus.is_full() {
                 match self.inbox.try_recv() {
                     Ok(Input::Stop) => return,
-                    Ok(input) => self.take(input),
+                    Ok(input) => has_proposals |= self.take(input),
+                    Err(_) if has_proposals && yields > 0 => {
+                        yields -= 1;
+                        std::thread::yield_now();
+                    }
                     Err(_) => break,
                 }
             }
@@ -66,7 +77,9 @@ impl MemberThread {
         }
     }
 
-    fn take(&mut self, input: Input) {
+    /// Returns whether the input was a proposal.
+    fn take(&mut self, input: Input) -> bool {
+        let is_proposal = matches!(input, Input::Propose { .. });
         if let Err(error) = self.consensus.take(input) {
             fatal(
                 "two processes run from copies of one data directory: keep one of them, and remove \
@@ -74,6 +87,7 @@ impl MemberThread {
                 &error,
             )
         }
+        is_proposal
     }
 
     fn finish_round(&mut self) {
