@@ -2,7 +2,7 @@
 
 use crate::member::handles::ClusterView;
 use crate::member::shared::Shared;
-use crate::services::checks::{needs_leader, while_led};
+use crate::services::checks::{REQUIRE_LEADER, needs_leader, while_led};
 use crate::services::recipe::{
     CallerGone, Recipe, Recipes, delete, made_at, op, queue, run_to_completion, unknown,
 };
@@ -173,9 +173,11 @@ impl Election for ElectionService {
 
     async fn observe(
         &self,
-        request: Request<LeaderRequest>,
+        mut request: Request<LeaderRequest>,
     ) -> Result<Response<Self::ObserveStream>, Status> {
         let needs_leader = needs_leader(request.metadata().as_ref());
+        // The inner watch must not check too: its error would be returned as UNKNOWN.
+        request.metadata_mut().remove(REQUIRE_LEADER);
         let (recipe, request) = self.recipes.of(request);
         let leaders = observe(recipe, self.shared.clone(), request.name);
         Ok(Response::new(Box::pin(while_led(

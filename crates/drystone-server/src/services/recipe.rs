@@ -5,7 +5,6 @@
 //! inner calls use the caller's credentials and permissions.
 
 use crate::member::shared::Shared;
-use crate::services::checks::REQUIRE_LEADER;
 use crate::services::kv::KvService;
 use crate::services::lease::{LeaseService, renew};
 use crate::services::watch::WatchService;
@@ -51,9 +50,7 @@ impl Recipes {
 
     /// A recipe with the credentials of a request, and the request's message.
     pub(crate) fn of<T>(&self, request: Request<T>) -> (Recipe, T) {
-        let (mut metadata, extensions, message) = request.into_parts();
-        // The outer call checks for a leader. The error of an inner one would have another code.
-        metadata.remove(REQUIRE_LEADER);
+        let (metadata, extensions, message) = request.into_parts();
         (Recipe { shared: self.shared.clone(), metadata, extensions }, message)
     }
 }
