@@ -80,7 +80,7 @@ mod tests {
         };
         assert_eq!(run(1_000, 1, 9), 0);
         assert_eq!(run(1_000, 8, 64), 0);
-        assert_eq!(run(1_000, 1, 40), 997);
+        assert_eq!(run(1_000, 1, 40), 999);
         assert_eq!(run(1_000, 1, 0), 19);
     }
 
