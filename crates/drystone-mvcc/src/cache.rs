@@ -50,10 +50,11 @@ impl Cache {
         }
     }
 
-    /// The shard of a revision, and its place there. Each row of consecutive revisions has one in
-    /// every shard. The rows are rotated, so that periodic writes fill all shards too.
+    /// The shard of a revision, and its place there. Consecutive revisions go to the shards in
+    /// turn, and each such round is a row. A row begins at a hashed shard, so that keys which are
+    /// written at a fixed interval do not all fall into one.
     fn locate(&self, revision: Revision) -> (usize, Place) {
-        // The first changes of all main revisions are one series; the other changes of each are one.
+        // Single puts count up `main`, and the further changes of a transaction count up `sub`.
         let Revision { main, sub } = revision;
         let (series, number) = if sub == 0 { (-1, main) } else { (main, sub) };
         let (series, number) = (series.cast_unsigned(), number.cast_unsigned());

@@ -4,8 +4,8 @@
 //! # What it is
 //! [`Store`] is the single writer. It applies operations one after another, each at its own
 //! revision, to a working state and to a batch for the backend ([`drystone_backend::Backend`]).
-//! [`Reader`] returns [`Snapshot`]s of the published state; readers and the writer wait for each
-//! other only while one key or one cached pair changes.
+//! [`Reader`] returns [`Snapshot`]s of the published state. Readers and the writer share only
+//! short locks on memory: neither waits while the other uses the backend.
 //!
 //! # What it is not
 //! It replicates nothing, knows leases only by their ids ([`Leases`] returns whether one exists),

@@ -17,8 +17,8 @@ use std::sync::Arc;
 
 mod changes;
 
-/// A handle for reading a store from any thread. It waits for the writer only while that changes
-/// one key.
+/// A handle for reading a store from any thread. It waits only while the writer changes one key
+/// or a shard of the cache.
 #[derive(Clone, Debug)]
 pub struct Reader {
     shared: Arc<Shared>,

@@ -101,8 +101,13 @@ impl Shard {
         self.pair_bytes -= pair.len() + PAIR_BYTES;
         self.empty_pages += usize::from(page.is_empty());
         if 2 * self.empty_pages > self.pages.len() {
-            let Self { pages, queue, .. } = self;
-            queue.retain(|id| !pages[id].is_empty() || pages.remove(id).is_none());
+            self.queue.retain(|id| {
+                let is_empty = self.pages[id].is_empty();
+                if is_empty {
+                    self.pages.remove(id);
+                }
+                !is_empty
+            });
             self.empty_pages = 0;
         }
     }

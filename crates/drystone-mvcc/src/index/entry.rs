@@ -112,6 +112,11 @@ impl Entry {
         (length < LENGTH_MAX).then_some(length)
     }
 
+    /// Bytes of the stored pair of `revision`. The index has those of newest pairs only.
+    pub(crate) fn length_of(&self, revision: Revision) -> Option<usize> {
+        self.length().filter(|_| self.newest().revision() == revision)
+    }
+
     /// The newest revision, and the bytes of its pair up to [`LENGTH_MAX`].
     pub(crate) fn newest_pair(&self) -> (Revision, usize) {
         (self.newest().revision(), self.length().unwrap_or(LENGTH_MAX))

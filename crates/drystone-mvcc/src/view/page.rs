@@ -28,9 +28,8 @@ impl View<'_> {
                 beyond = Some(key(&row));
                 return ControlFlow::Break(());
             }
-            // The index has the lengths of newest pairs only.
-            if !query.keys_only && entry.newest().revision() == row.at {
-                known_bytes += entry.length().unwrap_or(0);
+            if !query.keys_only {
+                known_bytes += entry.length_of(row.at).unwrap_or(0);
             }
             rows.push(row);
             ControlFlow::Continue(())
@@ -65,8 +64,7 @@ impl View<'_> {
         self.each(&query.range, at == self.revision, &mut |key, entry| {
             let Some(version) = entry.live_at(at) else { return ControlFlow::Continue(()) };
             keys.push(key);
-            // The index has the lengths of newest pairs only.
-            match entry.length().filter(|_| entry.newest() == version) {
+            match entry.length_of(version.revision()) {
                 Some(length) if revisions.len() < pairs_max && bytes + length <= bytes_max => {
                     bytes += length;
                     revisions.push(version.revision());
@@ -112,7 +110,7 @@ impl View<'_> {
                 return ControlFlow::Break(());
             }
             pairs += 1;
-            match entry.length().filter(|_| entry.newest() == version) {
+            match entry.length_of(version.revision()) {
                 Some(length) => total = total.saturating_add(cost(length)),
                 None => unknown.push(version.revision()),
             }

@@ -240,7 +240,9 @@ impl Pair {
             }
             Step::Pages(query, pairs, bytes) => {
                 for (snapshot, model) in self.snapshots() {
-                    Self::pages(&snapshot, model, query, *pairs, *bytes);
+                    for visits_cached in [false, true] {
+                        Self::pages(&snapshot, model, query, (*pairs, *bytes), visits_cached);
+                    }
                 }
             }
             Step::Read(txn) => {
@@ -269,13 +271,14 @@ impl Pair {
         held.chain([(self.snapshot(), &self.model)])
     }
 
-    /// Pages together equal one read in key order, and none exceeds its limits.
+    /// Pages together equal one read in key order, and none exceeds its limits. With
+    /// `visits_cached`, the cached pairs before each page are read by [`Snapshot::visit_cached`].
     fn pages(
         snapshot: &Snapshot,
         model: &Model,
         query: &RangeQuery,
-        pairs_max: usize,
-        bytes_max: usize,
+        (pairs_max, bytes_max): (usize, usize),
+        visits_cached: bool,
     ) {
         let mut query = RangeQuery {
             keys_only: query.keys_only,
@@ -286,7 +289,7 @@ impl Pair {
         let start = query.range.start.clone();
         let mut kvs = Vec::new();
         let answer = loop {
-            if !query.keys_only {
+            if visits_cached && !query.keys_only {
                 let before = kvs.len();
                 let copy = &mut |pair: &[u8]| kvs.push(Bytes::copy_from_slice(pair));
                 let next = plain(snapshot.visit_cached(&query, pairs_max, bytes_max, copy));

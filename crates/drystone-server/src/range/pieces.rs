@@ -225,8 +225,9 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
             while let Some(piece) = pieces.next_piece() {
                 yield Frame::data(piece);
             }
-            // Cached pairs need no other thread, and no reference counts. Short pieces go the other
-            // way: the connection would take many in one turn, and delay its worker's other work.
+            // Cached pairs need no other thread, and no reference counts. After a short piece the
+            // pool reads a page: the connection would take many short pieces in one turn, and delay
+            // the other calls of its worker.
             while let Some(more) = rest.take() {
                 let mut piece = Vec::with_capacity(PIECE_BYTES);
                 rest = more.copy_cached(PIECE_BYTES - COPY_PAIRS_MAX * FIELD_HEADER_BYTES_MAX, |kv| {

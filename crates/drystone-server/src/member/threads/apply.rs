@@ -29,7 +29,8 @@ use std::time::{Duration, Instant};
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Revisions that one step of a compaction looks at: a fifth of a millisecond.
 const SWEEP_STEP_REVISIONS: usize = 100;
-/// Inputs with entries that join an earlier one. Leases and compactions wait for them.
+/// The most queued inputs whose entries are added to a batch. The expiry of leases and the steps of a
+/// compaction wait until that batch is applied.
 const JOINED_INPUTS_MAX: usize = 4;
 /// Pause before checking again whether the log has recorded a received snapshot.
 const INSTALL_PAUSE: Duration = Duration::from_millis(1);

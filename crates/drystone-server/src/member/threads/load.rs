@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 /// The load is high above one entry in this time, which is 10,000 a second. So yields cannot slow a
 /// member down below that rate.
 const PER_ENTRY: Duration = Duration::from_micros(100);
-/// The surplus from which the load is high, and the most that is counted.
+/// Each entry adds [`PER_ENTRY`] to the bucket, which drains in real time. The load is high above the
+/// first level, and the bucket is full at the second.
 const SURPLUS_MIN: Duration = Duration::from_millis(10);
 const SURPLUS_MAX: Duration = Duration::from_millis(30);
 
