@@ -20,6 +20,9 @@ use std::time::Duration;
 /// How often the leader looks for leases that ran out. Often and a few at a time, so that ends of
 /// leases come between clients' writes and do not hold them up (etcd: 500 every 500 ms).
 const LEASE_TICK: Duration = Duration::from_millis(100);
+/// The consensus loop learns at once of an applied batch with so many bytes, because raft limits the
+/// bytes that are not applied. Of a smaller one it learns in its next round.
+const REPORTED_BYTES_MIN: usize = 16 << 10;
 
 /// What the apply loop takes in.
 #[derive(Debug)]
@@ -144,6 +147,7 @@ pub struct AppliedBatch<C: Replies> {
 impl<C: Replies> AppliedBatch<C> {
     /// Reports the batch to watchers, readers, raft and callers. The order of these steps matters.
     pub fn carry_out(self, driver: &mut impl ApplyDriver<C>) {
+        let is_awaited = self.is_awaited();
         let Self { done, revision, compacted, is_snapshot, .. } = self;
         if is_snapshot {
             // The new store is published first: watchers read the events that they missed from it.
@@ -175,7 +179,19 @@ impl<C: Replies> AppliedBatch<C> {
         if done.flush_wanted {
             driver.flush();
         }
-        driver.wake_consensus();
+        if is_awaited {
+            driver.wake_consensus();
+        }
+    }
+
+    /// Whether raft may wait for this batch. A change of membership waits for the one before it, and
+    /// for the empty entry that begins a term.
+    fn is_awaited(&self) -> bool {
+        let sizes = || self.entries.iter().map(|entry| entry.data.len());
+        self.is_snapshot
+            || !self.done.membership.is_empty()
+            || sizes().any(|bytes| bytes == 0)
+            || sizes().sum::<usize>() >= REPORTED_BYTES_MIN
     }
 }
 
@@ -443,7 +459,7 @@ impl<C: Replies> ApplyLoop<C> {
         clock: impl FnOnce() -> Duration,
     ) -> Result<Option<Swept<C>>, MachineError> {
         self.applier.machine_mut().sweep(self.config.sweep_revisions)?;
-        // While a reader still uses old revisions, a step may remove nothing and more must follow.
+        // While a reader uses old revisions or the store purges, a step may remove nothing and more must follow.
         self.is_sweeping = self.machine().is_sweeping();
         if self.is_sweeping {
             self.next_sweep = clock() + self.config.sweep_pause;

@@ -4,7 +4,7 @@
 use super::{ApplyInput, LogInput, Read, Replies};
 use crate::lead::LeaderCommand;
 use crate::learner::NotReady;
-use crate::node::{Effects, Leadership, Node};
+use crate::node::{Append, Effects, Leadership, Node};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Answer, Change};
@@ -233,6 +233,8 @@ pub struct ConsensusLoop<C: Replies> {
     answers: Vec<ConsensusAnswer<C>>,
     /// The progress of the other loops that the node knows of.
     reported: Progress,
+    /// An append that nothing waits for; see [`ConsensusLoop::defer_appends`].
+    deferred: Option<Append>,
     next_tick: Duration,
     has_campaigned: bool,
     has_lost_entries: bool,
@@ -253,6 +255,7 @@ impl<C: Replies> ConsensusLoop<C> {
             changes: Vec::new(),
             answers: Vec::new(),
             reported: Progress::default(),
+            deferred: None,
             next_tick,
             has_lost_entries: false,
         }
@@ -387,15 +390,15 @@ impl<C: Replies> ConsensusLoop<C> {
         is_waiting: impl Fn(u64) -> bool,
     ) -> Round<C> {
         (self.inputs, self.proposal_bytes) = (0, 0);
-        self.propose();
-        self.propose_changes(&is_waiting);
-        // Before the effects are collected: a sync may have committed entries, and applied entries
-        // make room for new ones.
-        if progress.persisted > self.reported.persisted {
-            self.node.persisted(progress.persisted);
-        }
+        // First, because applied entries make room for new ones.
         if progress.applied > self.reported.applied {
             self.node.applied(progress.applied);
+        }
+        self.propose();
+        self.propose_changes(&is_waiting);
+        // Before the effects are collected: a sync may have committed entries.
+        if progress.persisted > self.reported.persisted {
+            self.node.persisted(progress.persisted);
         }
         self.reported = progress;
         let has_ticked = now >= self.next_tick;
@@ -417,7 +420,8 @@ impl<C: Replies> ConsensusLoop<C> {
             self.next_tick = (self.next_tick + self.config.tick).max(now);
         }
         self.has_campaigned = self.has_campaigned || self.node.campaign_alone();
-        let effects = self.node.effects();
+        let mut effects = self.node.effects();
+        self.defer_appends(&mut effects.append, has_ticked);
         if effects.leadership.is_some() {
             // The effects of this round are already collected: these leave with the next one.
             self.propose_parked(&is_waiting);
@@ -430,6 +434,33 @@ impl<C: Replies> ConsensusLoop<C> {
             committed: self.node.committed(),
             answers: std::mem::take(&mut self.answers),
         }
+    }
+
+    /// Keeps back an append that has no more than a new commit index, until the next append or tick.
+    /// The log would only buffer it, and two threads would be woken for that.
+    fn defer_appends(&mut self, appends: &mut Vec<Append>, has_ticked: bool) {
+        if let Some(first) = appends.first_mut()
+            && let Some(deferred) = self.deferred.take()
+        {
+            first.hard_state = first.hard_state.or(deferred.hard_state);
+        }
+        if has_ticked {
+            appends.extend(self.deferred.take());
+        } else if let [append] = appends.as_slice()
+            && !append.must_sync
+            && append.snapshot.is_none()
+            && append.entries.is_empty()
+            && append.then_send.is_empty()
+        {
+            self.deferred = appends.pop();
+        }
+    }
+
+    /// Ends the loop. Returns what the log lacks to know the last commit index; it may be dropped, as
+    /// in a crash.
+    #[must_use]
+    pub fn stop(self) -> Option<LogInput> {
+        self.deferred.map(LogInput::Append)
     }
 
     /// Proposes what the round gathered: together if raft has room for all, else one by one.

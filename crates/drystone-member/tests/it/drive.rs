@@ -274,3 +274,50 @@ fn a_snapshot_from_before_a_change_of_membership_is_not_offered() {
     assert!(matches!(offer(2), Input::SnapshotFailed(OTHER)));
     assert!(matches!(offer(3), Input::SnapshotReady(OTHER, meta) if meta.index == LogIndex(3)));
 }
+
+#[test]
+fn a_commit_index_reaches_the_log_with_the_next_entry_the_next_tick_or_the_stop() {
+    let (mut consensus, mut recorder) = (consensus(&["a"]), Recorder::default());
+    // Returns by how much the log's commit index is behind.
+    let mut round = |consensus: &mut ConsensusLoop<_>, now| {
+        let progress = Progress { persisted: recorder.persisted, ..Progress::default() };
+        consensus.finish_round(now, progress, |_| true).carry_out(&mut recorder);
+        consensus.node().committed().0 - recorder.hard_state.unwrap().commit.0
+    };
+    let propose = |consensus: &mut ConsensusLoop<_>| {
+        consensus.take(Input::Propose { id: 1, data: put(1).data }).unwrap();
+    };
+    let behind = [(); 4].map(|()| round(&mut consensus, Duration::ZERO));
+    assert_eq!(behind[3], 1, "the first entry of the term is committed");
+    assert_eq!(round(&mut consensus, TICK), 0);
+    for _ in 0..2 {
+        propose(&mut consensus);
+        assert_eq!([(); 3].map(|()| round(&mut consensus, TICK)), [0, 1, 1]);
+    }
+    let committed = consensus.node().committed();
+    let Some(LogInput::Append(last)) = consensus.stop() else { panic!("nothing was kept back") };
+    assert_eq!(last.hard_state.unwrap().commit, committed);
+}
+
+#[test]
+fn the_consensus_loop_is_woken_for_a_new_term_and_for_many_bytes() {
+    let (mut apply, mut index) = (apply(5_000), 0);
+    let mut wakes = |entries, is_empty: bool| {
+        let entry = |_| {
+            index += 1;
+            if is_empty { Entry { data: bytes::Bytes::new(), ..put(index) } } else { put(index) }
+        };
+        applied(&mut apply, (0..entries).map(entry).collect()).calls.contains(&"wake")
+    };
+    assert_eq!([wakes(1, true), wakes(10, false), wakes(5_000, false)], [true, false, true]);
+}
+
+/// Applies entries, and returns what was reported.
+fn applied(apply: &mut ApplyLoop<ByNumber>, entries: Vec<Entry>) -> Recorder {
+    let mut recorder = Recorder::default();
+    apply.take(ApplyInput::Work(vec![Work::Entries(entries)]), Duration::ZERO);
+    while let ApplyStep::Applied(batch) = apply.advance(Duration::ZERO, 0).unwrap() {
+        batch.carry_out(&mut recorder);
+    }
+    recorder
+}

@@ -48,6 +48,13 @@ impl MemberThread {
 
     /// Runs until [`Input::Stop`].
     pub(crate) fn run(mut self) {
+        self.run_rounds();
+        if let Some(last) = self.consensus.stop() {
+            let _ = self.log.send(last);
+        }
+    }
+
+    fn run_rounds(&mut self) {
         // Apply the committed entries of the log before the first input.
         self.finish_round();
         let mut load = Load::new();
