@@ -29,6 +29,12 @@ impl Encoder {
         self.forms.resize(events, Forms::default());
     }
 
+    /// Event `place` of `batch` without the replaced pair.
+    #[inline]
+    pub(crate) fn plain(&mut self, batch: &RevisionEvents, place: usize) -> &Bytes {
+        self.forms[place].plain.get_or_insert_with(|| encode(&batch.events[place], None))
+    }
+
     /// Event `place` of `batch`, including the replaced pair when `prev_kv` is set. History is read
     /// at most once per event, and not at all when there was no pair or the revision before is
     /// below the compacted one.
@@ -40,12 +46,11 @@ impl Encoder {
         compacted: i64,
         history: &dyn History,
     ) -> Result<Bytes, HistoryError> {
-        let forms = &mut self.forms[place];
-        if prev_kv && let Some(with_prev) = &forms.with_prev {
+        if prev_kv && let Some(with_prev) = &self.forms[place].with_prev {
             return with_prev.clone();
         }
         let event = &batch.events[place];
-        let plain = forms.plain.get_or_insert_with(|| encode(event, None)).clone();
+        let plain = self.plain(batch, place).clone();
         if !prev_kv {
             return Ok(plain);
         }
@@ -56,7 +61,7 @@ impl Encoder {
             // Compacted meanwhile: send the event without it.
             None | Some(Ok(None) | Err(HistoryError::Compacted { .. })) => Ok(plain),
         };
-        forms.with_prev = Some(with_prev.clone());
+        self.forms[place].with_prev = Some(with_prev.clone());
         with_prev
     }
 }

@@ -84,6 +84,7 @@ pub(crate) struct Pending {
 }
 
 impl Pending {
+    #[inline]
     pub(crate) fn push(&mut self, revision: i64, event: Bytes) {
         if self.events.is_empty() {
             // Most responses hold one event.

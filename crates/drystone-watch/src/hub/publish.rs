@@ -128,7 +128,13 @@ impl Hub {
                     _ => {}
                 }
                 run.deliveries += 1;
-                match encoder.event(batch, place, watcher.wants.prev_kv, *compacted, history) {
+                // The usual case needs no history, and so no result to copy.
+                if !watcher.wants.prev_kv {
+                    let event = encoder.plain(batch, place);
+                    bytes = bytes.max(event.len());
+                    return watcher.pending.push(batch.revision, event.clone());
+                }
+                match encoder.event(batch, place, true, *compacted, history) {
                     Ok(event) => {
                         bytes = bytes.max(event.len());
                         watcher.pending.push(batch.revision, event);

@@ -17,6 +17,7 @@ use http_body::{Body as HttpBody, Frame};
 use prost::Message as _;
 use std::convert::Infallible;
 use std::future::Future;
+use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use tonic::Status;
@@ -102,6 +103,9 @@ struct WatchBody {
     short: Vec<u8>,
     /// Their size the last time, and so the size of the next buffer.
     short_bytes: usize,
+    /// The events of the last short response, and where they are in `short`. Other watchers of the
+    /// same keys get the same, and one copy is faster than one for each event.
+    last_events: Option<(Vec<Bytes>, Range<usize>)>,
     /// The unsent part of a long response, which follows the short ones.
     long: Option<Pieces>,
     /// The final status.
@@ -114,6 +118,7 @@ impl WatchBody {
             responses: Some(responses),
             short: Vec::new(),
             short_bytes: 0,
+            last_events: None,
             long: None,
             trailers: None,
         }
@@ -121,7 +126,12 @@ impl WatchBody {
 
     /// Adds the next response to the buffers.
     fn take(&mut self, mut response: WatchResponse) -> Result<(), Status> {
-        let bytes: usize = response.events.iter().map(|event| framed_bytes(event.len())).sum();
+        let copied = self.last_events.as_ref().filter(|(last, _)| are_same(last, &response.events));
+        let copied = copied.map(|(_, place)| place.clone());
+        let bytes = match &copied {
+            Some(place) => place.len(),
+            None => response.events.iter().map(|event| framed_bytes(event.len())).sum(),
+        };
         if bytes >= TOGETHER_BYTES {
             self.long = Some(Pieces::of_events(response)?);
             return Ok(());
@@ -133,10 +143,16 @@ impl WatchBody {
         self.short.reserve(expected.max(FRAME_HEADER_BYTES + length));
         frame(length, &mut self.short)?;
         response.encode_raw(&mut self.short);
+        if let Some(place) = copied {
+            self.short.extend_from_within(place);
+            return Ok(());
+        }
+        let start = self.short.len();
         for event in &events {
             begin_field(EVENTS_KEY, event.len(), &mut self.short);
             self.short.extend_from_slice(event);
         }
+        self.last_events = Some((events, start..self.short.len()));
         Ok(())
     }
 
@@ -150,6 +166,11 @@ impl WatchBody {
             |()| Ok(ok_trailers()),
         ));
     }
+}
+
+/// Whether these are the same buffers, not only equal ones.
+fn are_same(one: &[Bytes], other: &[Bytes]) -> bool {
+    one.len() == other.len() && one.iter().zip(other).all(|(a, b)| std::ptr::eq(&a[..], &b[..]))
 }
 
 impl HttpBody for WatchBody {
@@ -177,7 +198,7 @@ impl HttpBody for WatchBody {
                 Poll::Pending if !self.short.is_empty() => {
                     // `take` leaves an empty buffer without memory.
                     let short = Bytes::from(std::mem::take(&mut self.short));
-                    self.short_bytes = short.len();
+                    (self.short_bytes, self.last_events) = (short.len(), None);
                     return Poll::Ready(Some(Ok(Frame::data(short))));
                 }
                 Poll::Pending if self.long.is_some() => {
@@ -281,6 +302,24 @@ mod tests {
         sender.send(Ok(response(7, &[1]))).unwrap();
         let data = body.frame().await.unwrap().unwrap().into_data().unwrap();
         assert!(data == framed(&[response(7, &[1])]));
+    }
+
+    #[tokio::test]
+    async fn responses_that_share_all_or_some_events_are_sent_unchanged() {
+        let [a, b, c] = [1, 2, 3].map(|byte| Bytes::from(vec![byte; 300]));
+        let short = a.slice(..299);
+        let lists: [&[&Bytes]; 7] =
+            [&[&a, &b], &[&a, &b], &[&a, &c], &[&a], &[&short], &[], &[&a, &b]];
+        // Enough for several frames.
+        let all = (0..700).map(|id| WatchResponse {
+            events: lists[id / 3 % 7].iter().map(|event| (*event).clone()).collect(),
+            ..response(id.try_into().unwrap(), &[])
+        });
+        let all = Vec::from_iter(all);
+        let (sender, body) = watch_body();
+        all.iter().for_each(|response| sender.send(Ok(response.clone())).unwrap());
+        drop(sender);
+        assert!(body.collect().await.unwrap().to_bytes() == framed(&all));
     }
 
     #[tokio::test]
