@@ -47,12 +47,14 @@
 //!
 //! # Invariants
 //! * `durable() <= applied()`, and both only grow while a store is open.
-//! * What a store holds is always the result of a prefix of the batches written to it.
+//! * What a store holds is always the result of a prefix of the batches written to it, less
+//!   some of the [`Garbage`] that it was given after a batch of that prefix.
 //! * A view never changes. What it shows was the visible state at one moment.
 //! * After one failed write or flush nothing is accepted until the store is opened again.
 
 mod batch;
 mod error;
+mod garbage;
 mod marks;
 mod mem;
 mod store;
@@ -62,6 +64,7 @@ pub mod testing;
 
 pub use batch::{Batch, Change};
 pub use error::BackendError;
+pub use garbage::Garbage;
 pub use marks::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, applied_of, bounds_are_empty};
 pub use mem::{MemBackend, MemConfig};
 pub use store::{Backend, KeyBounds, Read, Size, Visit};

@@ -5,8 +5,8 @@ mod checkpoint;
 mod tests;
 
 use crate::{
-    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, KeyBounds, Read,
-    Size, Table, Visit, bounds_are_empty,
+    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
+    Read, Size, Table, Visit, bounds_are_empty,
 };
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
@@ -14,6 +14,7 @@ use drystone_types::Applied;
 use rpds::RedBlackTreeMapSync;
 use std::collections::VecDeque;
 use std::fmt;
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -308,6 +309,19 @@ impl Backend for MemBackend {
         let newest = Arc::clone(&inner.visible);
         inner.unflushed.push_back(newest);
         Ok(())
+    }
+
+    /// Looks at two of every three records only, so that tests meet the gaps that a purge may leave.
+    fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
+        let (mut batch, mut seen) = (Batch::new(), 0);
+        self.scan(Table::Key, garbage.bounds(), &mut |key, _| {
+            if seen % 3 != 0 && garbage.contains(key) {
+                batch.delete(Table::Key, Bytes::copy_from_slice(key));
+            }
+            seen += 1;
+            ControlFlow::Continue(())
+        })?;
+        self.write(&batch)
     }
 
     fn applied(&self) -> Applied {

@@ -1,6 +1,6 @@
 //! The traits of a store.
 
-use crate::{BackendError, Batch, Table};
+use crate::{BackendError, Batch, Garbage, Table};
 use bytes::Bytes;
 use drystone_types::Applied;
 use std::fmt::Debug;
@@ -57,7 +57,8 @@ pub trait Read: Send + Sync + Debug {
 /// newest state; reads that must agree with each other go through one [`Backend::view`].
 pub trait Backend: Read {
     /// A frozen state: what is visible now, however the store changes later. Cheap to take;
-    /// holding one keeps the engine from reclaiming space, so drop it when done.
+    /// holding one keeps the engine from reclaiming space, so drop it when done. During a
+    /// [`Backend::purge`] it may wait for the disk.
     fn view(&self) -> Result<Arc<dyn Read>, BackendError>;
 
     /// Applies all of `batch`, visible on return, durable after a later flush. May block while
@@ -71,6 +72,21 @@ pub trait Backend: Read {
     /// [`BackendError::AppliedBackwards`] leaves the store as it was; any other error poisons it,
     /// and of the batch nothing becomes visible.
     fn write(&self, batch: &Batch) -> Result<(), BackendError>;
+
+    /// Lets the engine remove garbage in the background, where that is cheaper than deletes. It
+    /// may remove any part of it, also none: when [`Backend::is_purging`] is false again, the caller
+    /// deletes the rest. No removal is durable before the batches that were written before this call.
+    ///
+    /// # Errors
+    /// Any error is final: the store is poisoned.
+    fn purge(&self, _garbage: Garbage) -> Result<(), BackendError> {
+        Ok(())
+    }
+
+    /// True while the last [`Backend::purge`] may still remove records.
+    fn is_purging(&self) -> bool {
+        false
+    }
 
     /// The newest entry whose effects are visible; all zero for a new store.
     fn applied(&self) -> Applied;

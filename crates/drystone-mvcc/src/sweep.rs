@@ -3,20 +3,23 @@
 //! A compaction has two parts. First the index is walked: versions that no read can see any more
 //! are removed from it, and the remaining revisions up to the compacted one are collected. Then the
 //! records up to the compacted revision are read in order; those that were not collected are
-//! deleted, and all of them go into the hash that members compare. Either part may stop after any
+//! removed, and all of them go into the hash that members compare. Either part may stop after any
 //! number of keys or records, and a restart begins again with the first part: records that were
 //! removed before are simply not there.
+
+mod records;
 
 use crate::error::Error;
 use crate::hash::KvHasher;
 use crate::index::{Pruned, Span, Tree};
 use crate::state::Pin;
-use crate::store::{Store, record_bytes};
+use crate::store::Store;
 use drystone_backend::{Batch, Table};
-use drystone_probe::{mark, mutant};
+use drystone_probe::mark;
 use drystone_types::Revision;
+use records::Records;
 use std::collections::VecDeque;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 
 /// How many compactions may be queued behind the one that is being swept. When there are more, the
@@ -58,13 +61,7 @@ enum Part {
         /// Revisions up to the compacted one that stay.
         keep: Vec<Revision>,
     },
-    Records {
-        /// The first record to continue with, in stored form.
-        next: Vec<u8>,
-        /// As above; ascending.
-        keep: Vec<Revision>,
-        hasher: KvHasher,
-    },
+    Records(Records),
 }
 
 impl Sweeper {
@@ -143,7 +140,7 @@ impl Store {
     /// Removes the next piece of compacted records: examines no more than `budget_revisions` keys
     /// or records, at least one, and returns the batch to be written, which may be empty. `None`
     /// when there is nothing to do, or nothing yet because a snapshot from before the compaction
-    /// exists ([`Store::is_sweeping`] distinguishes the two).
+    /// exists or the backend purges ([`Store::is_sweeping`] distinguishes the two).
     ///
     /// The result of reads does not change. Call it between entries, when every batch has been
     /// written, and write its batch before the next call.
@@ -166,25 +163,31 @@ impl Store {
                 }
                 match next {
                     Some(next) => Part::Index { next, keep },
-                    None => records_part(&compaction, keep),
+                    None => {
+                        let Compaction { previous, revision, .. } = compaction;
+                        Part::Records(Records::new(previous, revision, keep, budget))
+                    }
                 }
             }
             // Readers of an older snapshot may still fetch these records.
-            part @ Part::Records { .. } if compaction.is_held() => {
+            part @ Part::Records(_) if compaction.is_held() => {
                 mark!("mvcc.sweep_held_by_reader");
                 self.sweeper.running = Some(Running { compaction, part });
                 return Ok(None);
             }
-            Part::Records { next, keep, mut hasher } => {
-                let Removed { next, bytes } =
-                    remove(self, &compaction, next, (&keep, &mut hasher), budget, &mut batch)?;
-                self.live_bytes = self.live_bytes.saturating_sub(bytes);
-                let Some(next) = next else {
+            part @ Part::Records(_) if self.shared.backend.is_purging() => {
+                self.sweeper.running = Some(Running { compaction, part });
+                return Ok(None);
+            }
+            Part::Records(mut records) => {
+                let removed = records.remove(&*self.shared.backend, budget, &mut batch)?;
+                self.live_bytes = self.live_bytes.saturating_sub(removed.bytes);
+                if removed.is_last {
                     mark!("mvcc.sweep_finished");
-                    self.finish(&compaction, &hasher, &mut batch);
+                    self.finish(&compaction, records.hasher(), &mut batch);
                     return Ok(Some(batch));
-                };
-                Part::Records { next, keep, hasher }
+                }
+                Part::Records(records)
             }
         };
         self.sweeper.running = Some(Running { compaction, part });
@@ -199,13 +202,6 @@ impl Store {
             self.shared.hashes.lock().push(hasher.finish());
         }
     }
-}
-
-fn records_part(compaction: &Compaction, mut keep: Vec<Revision>) -> Part {
-    keep.sort_unstable();
-    keep.shrink_to_fit();
-    let hasher = KvHasher::new(compaction.previous, compaction.revision);
-    Part::Records { next: Revision::first(0).to_key(false), keep, hasher }
 }
 
 /// Prunes the entries of up to `budget` keys from `next` on; returns the key to continue with.
@@ -239,51 +235,4 @@ fn prune(
         }
     }
     rest
-}
-
-/// The result of removing one piece.
-struct Removed {
-    /// The record to continue with, if any.
-    next: Option<Vec<u8>>,
-    /// Bytes of the records that were deleted.
-    bytes: u64,
-}
-
-/// Deletes, among up to `budget` records from `next` on, those that are not kept.
-fn remove(
-    store: &Store,
-    compaction: &Compaction,
-    next: Vec<u8>,
-    (keep, hasher): (&[Revision], &mut KvHasher),
-    budget: usize,
-    batch: &mut Batch,
-) -> Result<Removed, Error> {
-    let beyond = i64::from(mutant!("mvcc.sweep_goes_one_too_far"));
-    let end = Revision::first(compaction.revision + 1 + beyond).to_key(false);
-    let (mut seen, mut bytes, mut rest, mut damaged) = (0, 0, None, None);
-    let bounds = (Bound::Included(next.as_slice()), Bound::Excluded(end.as_slice()));
-    store.shared.backend.scan(Table::Key, bounds, &mut |key, value| {
-        if seen == budget {
-            mark!("mvcc.sweep_paused_in_records");
-            rest = Some(key.to_vec());
-            return ControlFlow::Break(());
-        }
-        seen += 1;
-        let Some((revision, _)) = Revision::from_key(key) else {
-            damaged = Some(Error::corrupt(Table::Key, key, "not a revision"));
-            return ControlFlow::Break(());
-        };
-        // Tombstones that the previous compaction kept are not in `keep` of a later one. `keep` is
-        // never empty, because the change at the compacted revision itself is always kept.
-        hasher.add(revision, keep, key, value);
-        if keep.binary_search(&revision).is_err() {
-            bytes += record_bytes(key, value);
-            batch.delete(Table::Key, bytes::Bytes::copy_from_slice(key));
-        }
-        ControlFlow::Continue(())
-    })?;
-    match damaged {
-        Some(error) => Err(error),
-        None => Ok(Removed { next: rest, bytes }),
-    }
 }

@@ -69,6 +69,7 @@ mod metrics;
 mod options;
 mod pace;
 mod prefetch;
+mod purge;
 mod read;
 mod store;
 mod view;

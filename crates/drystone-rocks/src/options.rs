@@ -140,9 +140,9 @@ fn key_column_family(config: &Config, cache: &Cache, pace: &Pace) -> Options {
     // Reads only request keys that exist according to the key index: filters are useful above the
     // last level only, and those of the last level would be nine tenths of their memory.
     options.set_optimize_filters_for_hits(true);
-    // During a sweep each flushed file has deletes of the oldest revisions and puts of the newest, so
-    // it overlaps the whole first level. That level is small, and its files are cut where they would
-    // overlap much of the next. Otherwise each flush would rewrite up to 256 MiB.
+    // While a sweep deletes, each flushed file has deletes of the oldest revisions and puts of the
+    // newest, so it overlaps the whole first level. That level is small, and its files are cut where
+    // they would overlap much of the next. Otherwise each flush would rewrite up to 256 MiB.
     options.set_max_bytes_for_level_base(16 << 20);
     options.set_target_file_size_base(16 << 20);
     options.set_max_compaction_bytes(48 << 20);

@@ -2,8 +2,11 @@
 //!
 //! At full speed a compaction occupies a processor and the log's disk for hundreds of milliseconds.
 //! A slow one also has less to do, because it merges more flushed files at a time. RocksDB's own rate
-//! limiter would slow flushes down too, so this is a compaction filter that keeps everything.
+//! limiter would slow flushes down too, so this is a compaction filter. It drops nothing but the
+//! garbage of a purge.
 
+use crate::purge::Gate;
+use drystone_backend::Garbage;
 use rocksdb::compaction_filter::{CompactionFilter, Decision};
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
 use std::ffi::CStr;
@@ -13,6 +16,8 @@ use std::time::{Duration, Instant};
 /// A compaction pauses after each so many bytes that it keeps, which makes at most 4 MiB a second.
 const STEP_BYTES: usize = 8 << 10;
 const PAUSE: Duration = Duration::from_millis(2);
+/// So many dropped bytes count as one that is kept: they are neither compressed nor written.
+const DROPPED_PER_KEPT: usize = 8;
 /// How often the writer looks at the backlog. Pauses end when it has not looked for twice as long.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// With this backlog there are no pauses. RocksDB slows writers down from 20 flushed files on.
@@ -33,7 +38,10 @@ struct Check {
 
 /// Shared by the writer and the compactions.
 #[derive(Clone, Default)]
-pub(crate) struct Pace(Arc<Mutex<Option<Check>>>);
+pub(crate) struct Pace {
+    check: Arc<Mutex<Option<Check>>>,
+    pub(crate) gate: Gate,
+}
 
 impl Pace {
     /// Records a write.
@@ -41,7 +49,7 @@ impl Pace {
         if self.last_check().is_none_or(|check| now >= check.at + CHECK_INTERVAL) {
             let Backlog { flushed_files, bytes } = backlog();
             let is_behind = flushed_files >= FLUSHED_FILES_MAX || bytes >= BACKLOG_BYTES_MAX;
-            *self.0.lock().unwrap_or_else(PoisonError::into_inner) =
+            *self.check.lock().unwrap_or_else(PoisonError::into_inner) =
                 Some(Check { at: now, is_behind });
         }
     }
@@ -49,10 +57,11 @@ impl Pace {
     fn should_pause(&self, now: Instant) -> bool {
         self.last_check()
             .is_some_and(|check| !check.is_behind && now < check.at + 2 * CHECK_INTERVAL)
+            && !self.gate.is_urgent()
     }
 
     fn last_check(&self) -> Option<Check> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.check.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -60,9 +69,11 @@ impl CompactionFilterFactory for Pace {
     type Filter = PacedCompaction;
 
     fn create(&mut self, context: CompactionFilterContext) -> PacedCompaction {
-        // Somebody waits for a manual compaction.
-        let pace = if context.is_manual_compaction { Pace::default() } else { self.clone() };
-        PacedCompaction { pace, bytes: 0 }
+        let garbage = if context.is_manual_compaction { self.gate.garbage() } else { None };
+        // Somebody waits for any other manual compaction.
+        let is_awaited = context.is_manual_compaction && garbage.is_none();
+        let pace = if is_awaited { Pace::default() } else { self.clone() };
+        PacedCompaction { pace, garbage, bytes: 0 }
     }
 
     fn name(&self) -> &CStr {
@@ -72,20 +83,22 @@ impl CompactionFilterFactory for Pace {
 
 pub(crate) struct PacedCompaction {
     pace: Pace,
+    garbage: Option<Arc<Garbage>>,
     /// Bytes of the current step.
     bytes: usize,
 }
 
 impl CompactionFilter for PacedCompaction {
     fn filter(&mut self, _: u32, key: &[u8], value: &[u8]) -> Decision {
-        self.bytes += key.len() + value.len();
+        let is_garbage = self.garbage.as_ref().is_some_and(|garbage| garbage.contains(key));
+        self.bytes += (key.len() + value.len()) / if is_garbage { DROPPED_PER_KEPT } else { 1 };
         if self.bytes >= STEP_BYTES {
             self.bytes = 0;
             if self.pace.should_pause(Instant::now()) {
                 std::thread::sleep(PAUSE);
             }
         }
-        Decision::Keep
+        if is_garbage { Decision::Remove } else { Decision::Keep }
     }
 
     fn name(&self) -> &CStr {

@@ -57,10 +57,12 @@ pub(crate) fn scan(
         return Ok(());
     }
     let (from, to) = bounds;
-    // A scan from the first record on (a start, a hash, a snapshot) reads each block once. In the cache
-    // they would only replace the blocks that requests use.
-    if from == Bound::Unbounded {
+    // A scan of revisions or from the first record on (a start, a hash, a snapshot) reads each block
+    // once. In the cache they would only replace the blocks that requests use.
+    if table == Table::Key || from == Bound::Unbounded {
         options.fill_cache(false);
+    }
+    if from == Bound::Unbounded {
         options.set_readahead_size(READAHEAD_BYTES);
     }
     match to {

@@ -2,12 +2,13 @@
 
 use crate::error::{from_engine, from_opening};
 use crate::pace::{Backlog, Pace};
+use crate::purge::Purger;
 use crate::view::View;
 use crate::{Config, Metrics, options, prefetch, read};
 use bytes::Bytes;
 use drystone_backend::{
-    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, KeyBounds, Read,
-    Size, Table, Visit, applied_of,
+    APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
+    Read, Size, Table, Visit, applied_of,
 };
 use drystone_types::Applied;
 use rocksdb::checkpoint::Checkpoint;
@@ -44,6 +45,7 @@ pub struct RocksBackend {
     marks: Mutex<Marks>,
     poisoned: AtomicBool,
     pace: Pace,
+    purger: Purger,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -89,6 +91,7 @@ impl RocksBackend {
             writer: Mutex::new(()),
             marks: Mutex::new(Marks { applied: Applied::default(), durable: Applied::default() }),
             poisoned: AtomicBool::new(false),
+            purger: Purger::new(pace.gate.clone()),
             pace,
         };
         let found = applied_of(&store)?;
@@ -122,6 +125,8 @@ impl RocksBackend {
     /// # Errors
     /// Any error is final: the store is poisoned.
     pub fn rewrite(&self) -> Result<(), BackendError> {
+        // The filter cannot tell this compaction from that of a purge.
+        let _hold = self.purger.gate.hold();
         self.flush()?;
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
@@ -265,7 +270,7 @@ impl Read for RocksBackend {
 
 impl Backend for RocksBackend {
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
-        Ok(Arc::new(View::of(&self.db)))
+        Ok(Arc::new(View::of(&self.db, self.purger.gate.hold())))
     }
 
     fn write(&self, batch: &Batch) -> Result<(), BackendError> {
@@ -284,6 +289,16 @@ impl Backend for RocksBackend {
             self.marks.lock().unwrap_or_else(PoisonError::into_inner).applied = applied;
         }
         Ok(())
+    }
+
+    fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
+        self.check_sound()?;
+        self.purger.start(&self.db, garbage);
+        Ok(())
+    }
+
+    fn is_purging(&self) -> bool {
+        self.purger.is_running()
     }
 
     fn applied(&self) -> Applied {

@@ -1,5 +1,6 @@
 //! A frozen state of the store.
 
+use crate::purge::Hold;
 use crate::read;
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit};
@@ -13,6 +14,7 @@ struct Frozen<'db> {
     snapshot: Snapshot<'db>,
     /// Read options that use `snapshot`.
     options: ReadOptions,
+    _hold: Hold,
 }
 
 self_cell!(
@@ -25,14 +27,14 @@ self_cell!(
 );
 
 impl View {
-    pub(crate) fn of(db: &Arc<DB>) -> Self {
+    pub(crate) fn of(db: &Arc<DB>, hold: Hold) -> Self {
         Self::new(Arc::clone(db), |db| {
             let snapshot = db.snapshot();
             let mut options = ReadOptions::default();
             options.set_snapshot(&snapshot);
             // Views serve long lists, whose blocks would replace all others in the cache.
             options.fill_cache(false);
-            Frozen { db, snapshot, options }
+            Frozen { db, snapshot, options, _hold: hold }
         })
     }
 }

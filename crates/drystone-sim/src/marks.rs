@@ -71,6 +71,7 @@ pub const MARKS: &[&str] = &[
     "mvcc.sweep_held_by_reader",
     "mvcc.sweep_paused_in_index",
     "mvcc.sweep_paused_in_records",
+    "mvcc.sweep_purged",
     "mvcc.sweep_resumed_after_restart",
     "mvcc.tombstone_kept_at_compaction",
     "mvcc.txn_nested",

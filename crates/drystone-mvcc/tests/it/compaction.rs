@@ -281,3 +281,48 @@ fn more_compactions_than_can_wait_become_one() {
     rig.sweep(100);
     assert_eq!((rig.store.swept(), rig.records().len()), (39, 3));
 }
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(48))]
+
+    /// Small steps make the backend purge. One large step deletes all records in order.
+    #[test]
+    fn a_purge_ends_like_deletes_wherever_a_restart_interrupts_it(
+        writes in proptest::collection::vec((0..4_usize, proptest::bool::weighted(0.7)), 80..120),
+        first in 0..20_i64,
+        behind in 0..5_i64,
+        budget in 1..3_usize,
+    ) {
+        let [mut purged, mut deleted] = [(); 2].map(|()| {
+            let mut rig = Rig::new();
+            for (key, is_put) in &writes {
+                let key = ["a", "b", "c", "d"][*key];
+                if *is_put { drop(rig.put(key, "1")) } else { drop(rig.delete(key, "")) }
+            }
+            rig.compact(first).unwrap();
+            rig.sweep(1_000);
+            rig.compact(rig.store.revision() - behind).unwrap();
+            rig
+        });
+        let answers = |rig: &Rig| {
+            let all = |revision| RangeQuery { revision, ..RangeQuery::new(KeyRange::all()) };
+            let ranges = [0, rig.store.compacted()].map(|at| rig.range(&all(at)).unwrap());
+            (ranges, rig.snapshot().hash_kv(0).unwrap())
+        };
+        let left = |rig: &Rig| (rig.records(), rig.store.live_bytes());
+        deleted.sweep(1_000);
+        let (records, mut deletes) = (purged.records().len(), 0);
+        while let Some(batch) = purged.store.sweep(budget).unwrap() {
+            purged.backend.write(&batch).unwrap();
+            deletes += batch.changes().len();
+            let mut restarted = purged.restarted();
+            assert_eq!(answers(&restarted), answers(&deleted));
+            restarted.sweep(budget);
+            assert_eq!(left(&restarted), left(&deleted));
+        }
+        assert!(deletes < records - purged.records().len(), "nothing was purged");
+        assert_eq!(left(&purged), left(&deleted));
+        let hash = |rig: &Rig| rig.snapshot().hash_kv(rig.store.compacted()).unwrap();
+        assert_eq!(hash(&purged), hash(&deleted));
+    }
+}

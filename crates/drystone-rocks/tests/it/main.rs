@@ -9,6 +9,8 @@ mod kill;
 #[cfg(test)]
 mod promises;
 #[cfg(test)]
+mod purge;
+#[cfg(test)]
 mod suite;
 #[cfg(test)]
 mod syncs;

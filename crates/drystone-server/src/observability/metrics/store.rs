@@ -1,7 +1,9 @@
 //! The store with metrics of writes, flushes and checkpoints.
 
 use bytes::Bytes;
-use drystone_backend::{Backend, BackendError, Batch, Change, KeyBounds, Read, Size, Table, Visit};
+use drystone_backend::{
+    Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Size, Table, Visit,
+};
 use drystone_metrics::{Counter, Histogram, Registry};
 use drystone_types::Applied;
 use std::path::Path;
@@ -101,6 +103,20 @@ impl Backend for MeasuredStore {
             self.handles.compacted.increment(removed as u64);
         }
         Ok(())
+    }
+
+    fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
+        let (start, end) = (garbage.start().to_vec(), garbage.end().to_vec());
+        let compacted = self.handles.compacted.clone();
+        self.store.purge(Garbage::new(start, end, garbage.bytes(), move |key| {
+            let is_removed = garbage.contains(key);
+            compacted.increment(is_removed.into());
+            is_removed
+        }))
+    }
+
+    fn is_purging(&self) -> bool {
+        self.store.is_purging()
     }
 
     fn applied(&self) -> Applied {

@@ -1,0 +1,69 @@
+//! Records that an engine may remove in its own way.
+
+use crate::KeyBounds;
+use std::fmt;
+use std::ops::{Bound, RangeBounds};
+
+type Test = dyn Fn(&[u8]) -> bool + Send + Sync;
+
+/// Records of [`Table::Key`](crate::Table::Key) that nothing reads or writes any more, for
+/// [`Backend::purge`](crate::Backend::purge).
+pub struct Garbage {
+    start: Vec<u8>,
+    end: Vec<u8>,
+    bytes: u64,
+    test: Box<Test>,
+}
+
+impl Garbage {
+    /// The records from `start` up to `end`, without `end`, whose keys pass `test`. They have about
+    /// `bytes` together.
+    pub fn new(
+        start: Vec<u8>,
+        end: Vec<u8>,
+        bytes: u64,
+        test: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        Self { start, end, bytes, test: Box::new(test) }
+    }
+
+    /// The first key that may be garbage.
+    #[must_use]
+    pub fn start(&self) -> &[u8] {
+        &self.start
+    }
+
+    /// The first key after all garbage.
+    #[must_use]
+    pub fn end(&self) -> &[u8] {
+        &self.end
+    }
+
+    /// From [`Garbage::start`] up to [`Garbage::end`].
+    #[must_use]
+    pub fn bounds(&self) -> KeyBounds<'_> {
+        (Bound::Included(&self.start), Bound::Excluded(&self.end))
+    }
+
+    /// About how many bytes the records have.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Whether the record of `key` is garbage. An engine asks only if it would remove the record
+    /// then, so that the test can count removed records.
+    #[must_use]
+    pub fn contains(&self, key: &[u8]) -> bool {
+        RangeBounds::<[u8]>::contains(&self.bounds(), key) && (self.test)(key)
+    }
+}
+
+impl fmt::Debug for Garbage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Garbage")
+            .field("bounds", &self.bounds())
+            .field("bytes", &self.bytes)
+            .finish_non_exhaustive()
+    }
+}

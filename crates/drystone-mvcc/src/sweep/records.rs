@@ -1,0 +1,146 @@
+//! The second part of a compaction: hashes the records, and removes those that are not kept.
+//!
+//! Where a compaction leaves little of the revisions since the previous one, deleting them one by one
+//! is costly. The first pass over them then only hashes. The backend purges what it can, and a second
+//! pass deletes the rest.
+//!
+//! A key must not come back after a crash, so its tombstone must not go before its older puts. Deletes
+//! ensure that by their ascending order. A purge has no order, so it gets no tombstones.
+
+use crate::error::Error;
+use crate::hash::KvHasher;
+use crate::store::record_bytes;
+use bytes::Bytes;
+use drystone_backend::{Backend, Batch, Garbage, Table};
+use drystone_probe::{mark, mutant};
+use drystone_types::Revision;
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
+
+/// Revisions that fit into fewer steps are deleted in the first pass.
+const PURGED_STEPS_MIN: usize = 10;
+
+#[derive(Debug)]
+pub(super) struct Records {
+    /// The compacted revision.
+    revision: i64,
+    /// The revisions up to it that stay, ascending.
+    keep: Arc<[Revision]>,
+    /// The record to continue with, in stored form.
+    next: Vec<u8>,
+    /// How many of `keep` are before it.
+    passed: usize,
+    hasher: KvHasher,
+    pass: Pass,
+}
+
+#[derive(Debug)]
+enum Pass {
+    /// Hashes all records, and deletes those before the revision `purged_from`.
+    First { purged_from: i64, garbage_bytes: u64 },
+    /// Deletes what the purge has left.
+    Second,
+}
+
+/// The result of one step.
+pub(super) struct Removed {
+    /// Bytes of records that count as removed from now on.
+    pub(super) bytes: u64,
+    pub(super) is_last: bool,
+}
+
+impl Records {
+    /// For the compaction at `revision`, in steps of about `budget` records.
+    pub(super) fn new(
+        previous: i64,
+        revision: i64,
+        mut keep: Vec<Revision>,
+        budget: usize,
+    ) -> Self {
+        keep.sort_unstable();
+        let first_new = previous.max(0) + 1;
+        let new = usize::try_from(revision - previous.max(0)).unwrap_or(0);
+        let kept = keep.len() - keep.partition_point(|kept| kept.main < first_new);
+        let purges = new / PURGED_STEPS_MIN >= budget && kept <= new / 2;
+        let purged_from = if purges { first_new } else { i64::MAX };
+        Self {
+            revision,
+            keep: keep.into(),
+            next: Revision::first(0).to_key(false),
+            passed: 0,
+            hasher: KvHasher::new(previous, revision),
+            pass: Pass::First { purged_from, garbage_bytes: 0 },
+        }
+    }
+
+    pub(super) fn hasher(&self) -> &KvHasher {
+        &self.hasher
+    }
+
+    /// Looks at up to `budget` records, and adds their deletes to `batch`.
+    pub(super) fn remove(
+        &mut self,
+        backend: &dyn Backend,
+        budget: usize,
+        batch: &mut Batch,
+    ) -> Result<Removed, Error> {
+        let beyond = i64::from(mutant!("mvcc.sweep_goes_one_too_far"));
+        let end = Revision::first(self.revision + 1 + beyond).to_key(false);
+        let (mut seen, mut bytes, mut rest, mut damaged) = (0, 0, None, None);
+        let bounds = (Bound::Included(self.next.as_slice()), Bound::Excluded(end.as_slice()));
+        backend.scan(Table::Key, bounds, &mut |key, value| {
+            if seen == budget {
+                mark!("mvcc.sweep_paused_in_records");
+                rest = Some(key.to_vec());
+                return ControlFlow::Break(());
+            }
+            seen += 1;
+            let Some((revision, _)) = Revision::from_key(key) else {
+                damaged = Some(Error::corrupt(Table::Key, key, "not a revision"));
+                return ControlFlow::Break(());
+            };
+            self.passed += self.keep[self.passed..].iter().take_while(|it| **it < revision).count();
+            let mut deletes = self.keep.get(self.passed) != Some(&revision);
+            if let Pass::First { purged_from, garbage_bytes } = &mut self.pass {
+                // Tombstones that the previous compaction kept are not in `keep` of a later one.
+                // `keep` is never empty, because the change at the compacted revision is kept.
+                self.hasher.add(revision, &self.keep, key, value);
+                let removed = if deletes { record_bytes(key, value) } else { 0 };
+                bytes += removed;
+                if revision.main >= *purged_from {
+                    *garbage_bytes += removed;
+                    deletes = false;
+                }
+            }
+            if deletes {
+                batch.delete(Table::Key, Bytes::copy_from_slice(key));
+            }
+            ControlFlow::Continue(())
+        })?;
+        if let Some(error) = damaged {
+            return Err(error);
+        }
+        match (rest, &self.pass) {
+            (Some(rest), _) => self.next = rest,
+            (None, &Pass::First { purged_from, garbage_bytes: bytes @ 1.. }) => {
+                mark!("mvcc.sweep_purged");
+                (self.next, self.pass) = (Revision::first(purged_from).to_key(false), Pass::Second);
+                self.passed = self.keep.partition_point(|kept| kept.main < purged_from);
+                backend.purge(self.garbage(bytes))?;
+            }
+            (None, _) => return Ok(Removed { bytes, is_last: true }),
+        }
+        Ok(Removed { bytes, is_last: false })
+    }
+
+    /// The puts that are not kept, from the next record on.
+    fn garbage(&self, bytes: u64) -> Garbage {
+        let (keep, end) = (self.keep.clone(), Revision::first(self.revision + 1).to_key(false));
+
+        Garbage::new(self.next.clone(), end, bytes, move |key| {
+            Revision::from_key(key).is_some_and(|(revision, is_tombstone)| {
+                !is_tombstone && keep.binary_search(&revision).is_err()
+            })
+        })
+    }
+}

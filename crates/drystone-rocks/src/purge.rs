@@ -1,0 +1,180 @@
+//! Removes garbage by rewriting its files through the compaction filter.
+//!
+//! Deletes would go through the memory tables, and each flushed file would then reach from the oldest
+//! revision to the newest. RocksDB would rewrite the same records again and again.
+//!
+//! A compaction filter ignores snapshots, but a view must not change. So files are rewritten a few at
+//! a time, and only while there is no view. A new view waits until those few are done.
+
+use crate::read;
+use drystone_backend::{Garbage, Table};
+use rocksdb::{CompactOptions, DB, FlushOptions};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+/// Less garbage is not worth a flush and a rewrite.
+const GARBAGE_BYTES_MIN: u64 = 8 << 20;
+/// About so many bytes of files are rewritten at a time.
+const PART_BYTES: usize = 16 << 20;
+/// A purge ends early when it has waited so long, in all, for views to be dropped.
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// A purge makes no more pauses after this time, so that it keeps up with any rate of writes.
+const PACED_MAX: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+struct State {
+    /// Set while a part is rewritten, with the time at which the purge began.
+    garbage: Option<(Arc<Garbage>, Instant)>,
+    /// Whether a filter has been given that garbage.
+    is_dropping: bool,
+    /// The number of [`Hold`]s.
+    holds: usize,
+    is_closing: bool,
+}
+
+/// Keeps purges and views apart. Shared with the compaction filters.
+#[derive(Clone, Default)]
+pub(crate) struct Gate(Arc<(Mutex<State>, Condvar)>);
+
+/// No records are purged while this exists.
+pub(crate) struct Hold(Gate);
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        self.0.change(|state| state.holds -= 1);
+    }
+}
+
+impl Gate {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        change(&mut self.lock());
+        self.0.1.notify_all();
+    }
+
+    /// Waits for the part that is being purged, if any.
+    pub(crate) fn hold(&self) -> Hold {
+        let mut state = self.lock();
+        state.holds += 1;
+        drop(self.0.1.wait_while(state, |state| state.is_dropping));
+        Hold(self.clone())
+    }
+
+    /// What the filter of a manual compaction that begins now may drop.
+    pub(crate) fn garbage(&self) -> Option<Arc<Garbage>> {
+        let mut state = self.lock();
+        let (garbage, _) = state.garbage.clone().filter(|_| state.holds == 0)?;
+        state.is_dropping = true;
+        Some(garbage)
+    }
+
+    /// Whether no compaction may pause. A purge waits for the others, which have the same thread.
+    pub(crate) fn is_urgent(&self) -> bool {
+        let state = self.lock();
+        let Some((_, began)) = &state.garbage else { return false };
+        state.holds > 0 || state.is_closing || began.elapsed() >= PACED_MAX
+    }
+
+    /// Waits until nothing is held, and takes that time from `patience`. False if the purge is to end.
+    fn await_turn(&self, patience: &mut Duration) -> bool {
+        let began = Instant::now();
+        let is_held = |state: &mut State| state.holds > 0 && !state.is_closing;
+        let waited = self.0.1.wait_timeout_while(self.lock(), *patience, is_held);
+        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        *patience = patience.saturating_sub(began.elapsed());
+        state.holds == 0 && !state.is_closing
+    }
+}
+
+/// Runs one purge at a time. Dropping it ends the purge after the current part.
+pub(crate) struct Purger {
+    pub(crate) gate: Gate,
+    thread: Mutex<Option<JoinHandle<()>>>,
+}
+
+impl Purger {
+    pub(crate) fn new(gate: Gate) -> Self {
+        Self { gate, thread: Mutex::default() }
+    }
+
+    fn thread(&self) -> MutexGuard<'_, Option<JoinHandle<()>>> {
+        self.thread.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn start(&self, db: &Arc<DB>, garbage: Garbage) {
+        let mut thread = self.thread();
+        if garbage.bytes() < GARBAGE_BYTES_MIN || is_running(thread.as_ref()) {
+            return;
+        }
+        let (db, gate) = (db.clone(), self.gate.clone());
+        let builder = std::thread::Builder::new().name("purge".to_owned());
+        // Without a thread nothing is purged, which is allowed.
+        *thread = builder.spawn(move || purge(&db, &gate, &Arc::new(garbage))).ok();
+    }
+
+    pub(crate) fn is_running(&self) -> bool {
+        is_running(self.thread().as_ref())
+    }
+}
+
+fn is_running(thread: Option<&JoinHandle<()>>) -> bool {
+    thread.is_some_and(|thread| !thread.is_finished())
+}
+
+impl Drop for Purger {
+    fn drop(&mut self) {
+        self.gate.change(|state| state.is_closing = true);
+        if let Some(thread) = self.thread().take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+/// RocksDB counts a failed flush or compaction as a background error, which the next write finds.
+fn purge(db: &DB, gate: &Gate, garbage: &Arc<Garbage>) {
+    // Rewritten files are durable at once. So the batches that made the garbage must be durable first.
+    let families = Table::ALL.map(|table| read::column_family(db, table));
+    let mut flush = FlushOptions::default();
+    flush.set_wait(true);
+    if db.flush_cfs_opt(&families, &flush).is_err() {
+        return;
+    }
+    let mut options = CompactOptions::default();
+    options.set_exclusive_manual_compaction(false);
+    let (began, mut patience) = (Instant::now(), WAIT_MAX);
+    for (first, last) in parts(db, garbage) {
+        if !gate.await_turn(&mut patience) {
+            return;
+        }
+        gate.change(|state| state.garbage = Some((garbage.clone(), began)));
+        let family = read::column_family(db, Table::Key);
+        db.compact_range_cf_opt(family, Some(first), Some(last), &options);
+        gate.change(|state| (state.garbage, state.is_dropping) = (None, false));
+    }
+}
+
+/// Divides the garbage's range at the ends of files. Returns the first and last key of each part.
+fn parts(db: &DB, garbage: &Garbage) -> Vec<(Vec<u8>, Vec<u8>)> {
+    let files = db.live_files().unwrap_or_default().into_iter();
+    let mut ends: Vec<_> = files
+        .filter(|file| file.column_family_name == Table::Key.name())
+        .filter_map(|file| Some((file.end_key?, file.size)))
+        .filter(|(end, _)| (garbage.start()..garbage.end()).contains(&end.as_slice()))
+        .collect();
+    ends.sort_unstable();
+    let (mut parts, mut first, mut bytes) = (Vec::new(), garbage.start().to_vec(), 0);
+    for (end, size) in ends {
+        bytes += size;
+        if bytes >= PART_BYTES && end >= first {
+            let next = [&end[..], &[0]].concat();
+            parts.push((std::mem::replace(&mut first, next), end));
+            bytes = 0;
+        }
+    }
+    parts.push((first, garbage.end().to_vec()));
+    parts
+}

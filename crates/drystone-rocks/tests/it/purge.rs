@@ -1,0 +1,136 @@
+//! Garbage that is removed by rewriting files.
+
+use drystone_backend::{Backend, Batch, Garbage, Read, Table};
+use drystone_rocks::{Config, RocksBackend};
+use drystone_types::{Applied, LogIndex, Term};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::{Bound, ControlFlow};
+use std::path::Path;
+use std::sync::{Mutex, mpsc};
+use std::time::Duration;
+
+/// Records of 16 KiB: enough for several parts.
+const RECORDS: u64 = 3_000;
+const PATIENCE: Duration = Duration::from_secs(120);
+
+fn filled(dir: &Path) -> RocksBackend {
+    let config = Config { write_buffer_bytes: 16 << 20, ..Config::default() };
+    let store = RocksBackend::open(dir, config).unwrap();
+    let random = BuildHasherDefault::<DefaultHasher>::default();
+    // It does not compress, as each record has a block of its own.
+    let value: Vec<u8> = (0..2_048).flat_map(|n| random.hash_one(n).to_be_bytes()).collect();
+    for index in 1..=RECORDS {
+        let mut batch = Batch::new();
+        batch.put(Table::Key, index.to_be_bytes().to_vec(), value.clone());
+        batch.set_applied(Applied { index: LogIndex(index), term: Term(1) });
+        store.write(&batch).unwrap();
+    }
+    store
+}
+
+fn number(key: &[u8]) -> u64 {
+    u64::from_be_bytes(key.try_into().unwrap())
+}
+
+/// Nine of ten records from 105 up to 2,995. `asked` runs in the engine's thread.
+fn garbage(bytes: u64, asked: impl Fn() + Send + Sync + 'static) -> Garbage {
+    let [start, end] = [105_u64, 2_995].map(|number| number.to_be_bytes().to_vec());
+    Garbage::new(start, end, bytes, move |key| {
+        asked();
+        !number(key).is_multiple_of(10)
+    })
+}
+
+fn is_kept(number: &u64) -> bool {
+    !(105..2_995).contains(number) || number.is_multiple_of(10)
+}
+
+fn numbers(store: &dyn Read) -> Vec<u64> {
+    let mut found = Vec::new();
+    let visit = &mut |key: &[u8], _: &[u8]| {
+        found.push(number(key));
+        ControlFlow::Continue(())
+    };
+    store.scan(Table::Key, (Bound::Unbounded, Bound::Unbounded), visit).unwrap();
+    found
+}
+
+fn await_purge(store: &RocksBackend) {
+    let began = std::time::Instant::now();
+    while store.is_purging() {
+        assert!(began.elapsed() < PATIENCE, "the purge does not end");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+/// Returns when a purge has begun to drop records.
+fn begin_purge(store: &RocksBackend) {
+    let (asked, begun) = mpsc::sync_channel(1);
+    store.purge(garbage(40 << 20, move || asked.try_send(()).unwrap_or(()))).unwrap();
+    begun.recv_timeout(PATIENCE).unwrap();
+}
+
+#[test]
+fn a_purge_frees_the_space_of_garbage_after_a_flush_and_asks_once_for_each_record() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    let (asked, questions) = mpsc::channel();
+    let inner = garbage(40 << 20, || ());
+    let (start, end) = (inner.start().to_vec(), inner.end().to_vec());
+    let counted = move |key: &[u8]| inner.contains(key) && asked.send(()).is_ok();
+    store.purge(Garbage::new(start, end, 40 << 20, counted)).unwrap();
+    await_purge(&store);
+    drop(store);
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let kept = Vec::from_iter((1..=RECORDS).filter(is_kept));
+    assert_eq!(store.applied().index, LogIndex(RECORDS));
+    assert_eq!(numbers(&store), kept);
+    assert_eq!((questions.try_iter().count() + kept.len()) as u64, RECORDS);
+    assert!(store.metrics().file_bytes < 8 << 20, "{:?}", store.metrics());
+}
+
+#[test]
+fn nothing_is_purged_below_a_view_or_when_it_is_little() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    store.purge(garbage(1 << 20, || ())).unwrap();
+    assert!(!store.is_purging());
+    let view = store.view().unwrap();
+    store.purge(garbage(40 << 20, || ())).unwrap();
+    await_purge(&store);
+    assert_eq!(numbers(&*view), Vec::from_iter(1..=RECORDS));
+}
+
+#[test]
+fn a_view_that_is_taken_during_a_purge_does_not_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    // The filter stands at its first record until the view was read, or has plainly had to wait.
+    let (asked, begun) = mpsc::channel();
+    let (was_read, read) = mpsc::channel::<()>();
+    let first = Mutex::new(Some(read));
+    let stand = move || {
+        if let Some(read) = first.lock().unwrap().take() {
+            asked.send(()).unwrap();
+            let _ = read.recv_timeout(Duration::from_secs(1));
+        }
+    };
+    store.purge(garbage(40 << 20, stand)).unwrap();
+    begun.recv_timeout(PATIENCE).unwrap();
+    let view = store.view().unwrap();
+    let before = numbers(&*view);
+    drop(was_read);
+    await_purge(&store);
+    assert!(numbers(&*view) == before && before.len() < 2_900);
+}
+
+#[test]
+fn a_store_that_is_closed_during_a_purge_opens_with_all_but_garbage() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    begin_purge(&store);
+    drop(store);
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    assert_eq!(store.applied().index, LogIndex(RECORDS));
+    assert!(numbers(&store).into_iter().filter(is_kept).eq((1..=RECORDS).filter(is_kept)));
+}
