@@ -65,6 +65,9 @@ pub struct Load {
     pub bytes: u64,
     /// Latencies of the successful requests.
     pub latency_us: Latency,
+    /// The same as a histogram, so that runs can be added up: the upper bound of each bucket in
+    /// microseconds, and its count. A bound is 2 % above the last; empty buckets are left out.
+    pub latency_buckets_us: Vec<(u64, u64)>,
 }
 
 /// Latencies in microseconds.
@@ -86,7 +89,7 @@ fn is_zero(number: &u64) -> bool {
 impl Load {
     pub(crate) fn new(recorder: &Recorder, took: Duration) -> Load {
         let done = recorder.done.load(Ordering::Relaxed);
-        let seconds = took.as_secs_f64();
+        let (seconds, histogram) = (took.as_secs_f64(), recorder.histogram());
         Load {
             done,
             errors: recorder.failed(),
@@ -94,9 +97,18 @@ impl Load {
             per_second: if seconds > 0.0 { done as f64 / seconds } else { 0.0 },
             items: recorder.items.load(Ordering::Relaxed),
             bytes: recorder.bytes.load(Ordering::Relaxed),
-            latency_us: Latency::new(&recorder.histogram()),
+            latency_us: Latency::new(&histogram),
+            latency_buckets_us: buckets(&histogram),
         }
     }
+}
+
+fn buckets(histogram: &Histogram<u64>) -> Vec<(u64, u64)> {
+    // From 50 µs on, 2 % are at least a microsecond.
+    let all = histogram.iter_log(50_000, 1.02);
+    all.map(|bucket| (bucket.value_iterated_to() / 1_000, bucket.count_since_last_iteration()))
+        .filter(|(_, count)| *count > 0)
+        .collect()
 }
 
 impl Latency {

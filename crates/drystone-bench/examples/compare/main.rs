@@ -6,6 +6,7 @@
 //! are compared by processor time per operation: they share the machine with the load generator,
 //! so that rates depend on the generator too.
 
+mod compaction;
 mod driver;
 mod instructions;
 mod soak;

@@ -70,3 +70,15 @@ fn the_median_turn_goes_by_the_ratio_and_hides_no_error() {
     let [ours, theirs] = Measure::median_turn(turns);
     assert_eq!((ours.cost, theirs.cost, ours.errors), (3.0, 10.0, 4.0));
 }
+
+#[test]
+fn the_p99_of_several_turns_is_that_of_all_their_requests() {
+    let turn = |buckets: &[(u64, u64)]| serde_json::json!({ "load": { "errors": 1, "latency_buckets_us": buckets } });
+    let mut all = compaction::Latencies::default();
+    all.add(&turn(&[(1_000, 495), (2_000, 5)])).unwrap();
+    all.add(&turn(&[(1_000, 490), (9_000, 10)])).unwrap();
+    assert_eq!((all.p99().cost, all.p99().errors), (2.0, 2.0));
+    all.add(&turn(&[(8_000, 1)])).unwrap();
+    assert_eq!(all.p99().cost, 8.0);
+    assert!(all.add(&json(1, [0.0; 2])).is_err());
+}

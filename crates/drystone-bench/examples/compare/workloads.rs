@@ -2,9 +2,8 @@
 
 use super::driver::{Driver, Measure, pid};
 use super::table::Target;
-use super::{launch, tls};
+use super::{compaction, launch, tls};
 use anyhow::Context as _;
-use drystone_api::etcdserverpb::{CompactionRequest, StatusRequest};
 use drystone_cluster::{Cluster, Program, Stop, process};
 use std::time::Instant;
 
@@ -217,16 +216,11 @@ impl Run<'_> {
         program: &Program,
         revisions: u32,
     ) -> anyhow::Result<[Vec<Measure>; 2]> {
-        const PUTS: &str = "put --rate 5000 --connections 16";
-        let cluster = Cluster::start(program, &launch(1)).await?;
-        self.driver.measure(&cluster, &format!("put {CROWD} --total {revisions}")).await?;
-        // About as long as the compaction takes.
-        let run = Run { seconds: 3 * self.seconds, ..*self };
-        let calm = run.timed(&cluster, PUTS).await?;
-        let client = cluster.client();
-        let revision = client.status(StatusRequest {}).await?.header.unwrap_or_default().revision;
-        client.compact(CompactionRequest { revision, physical: false }).await?;
-        Ok([run.timed(&cluster, PUTS).await?, calm].map(|puts| vec![p99(puts)]))
+        let clusters = start_both([program; 2], 1).await?;
+        for cluster in &clusters {
+            self.driver.measure(cluster, &format!("put {CROWD} --total {revisions}")).await?;
+        }
+        Ok(compaction::run(&clusters, self.driver).await?.map(|p99| vec![p99]))
     }
 }
 

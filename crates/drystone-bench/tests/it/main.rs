@@ -21,6 +21,10 @@ async fn puts() {
     let report = bench(&fake, "put --total 50 --keys 20 --sequential --val-size 9").await;
     assert_eq!((report.load.done, report.load.errors), (50, 0));
     assert!(report.load.latency_us.p50 > 0.0 && report.load.per_second > 0.0);
+    let buckets = &report.load.latency_buckets_us;
+    assert_eq!(buckets.iter().map(|(_, count)| count).sum::<u64>(), report.load.done);
+    let (last, max) = (buckets.last().unwrap().0 as f64, report.load.latency_us.max);
+    assert!((last / max - 1.01).abs() < 0.02, "{last} {max}");
     let pairs = fake.pairs();
     assert_eq!((pairs.len(), fake.revision()), (20, 51));
     assert!(pairs.iter().all(|kv| kv.key.len() == 32 && kv.value.len() == 9));
