@@ -72,7 +72,8 @@ impl Gate {
         Some(garbage)
     }
 
-    /// Whether no compaction may pause. A purge waits for the others, which have the same thread.
+    /// Whether the purge must end soon. Then no compaction may pause, since RocksDB runs them all
+    /// on one thread.
     pub(crate) fn is_urgent(&self) -> bool {
         let state = self.lock();
         let Some((_, began)) = &state.garbage else { return false };

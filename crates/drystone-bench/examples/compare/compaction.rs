@@ -1,8 +1,8 @@
 //! The latency of puts from the start of a compaction to its end.
 //!
 //! On a shared machine the p99 of one server changes severalfold within a minute. So a second server
-//! with the same history, which is not compacted, gets the same puts by turns. The one whose turn it
-//! is not is suspended.
+//! with the same history, which is not compacted, gets the same puts by turns. Each is suspended
+//! during the turn of the other.
 
 use super::driver::{Driver, Measure, RUN_MAX};
 use anyhow::{Context as _, ensure};

@@ -459,7 +459,8 @@ impl<C: Replies> ApplyLoop<C> {
         clock: impl FnOnce() -> Duration,
     ) -> Result<Option<Swept<C>>, MachineError> {
         self.applier.machine_mut().sweep(self.config.sweep_revisions)?;
-        // While a reader uses old revisions or the store purges, a step may remove nothing and more must follow.
+        // While a reader uses old revisions or the store purges, a step may remove nothing and
+        // more must follow.
         self.is_sweeping = self.machine().is_sweeping();
         if self.is_sweeping {
             self.next_sweep = clock() + self.config.sweep_pause;

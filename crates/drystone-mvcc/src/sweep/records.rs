@@ -17,7 +17,7 @@ use drystone_types::Revision;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Revisions that fit into fewer steps are deleted in the first pass.
+/// A compaction purges only if its new revisions fill at least so many steps.
 const PURGED_STEPS_MIN: usize = 10;
 
 #[derive(Debug)]
@@ -136,7 +136,6 @@ impl Records {
     /// The puts that are not kept, from the next record on.
     fn garbage(&self, bytes: u64) -> Garbage {
         let (keep, end) = (self.keep.clone(), Revision::first(self.revision + 1).to_key(false));
-
         Garbage::new(self.next.clone(), end, bytes, move |key| {
             Revision::from_key(key).is_some_and(|(revision, is_tombstone)| {
                 !is_tombstone && keep.binary_search(&revision).is_err()
