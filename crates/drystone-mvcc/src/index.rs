@@ -11,6 +11,7 @@ mod keys;
 mod tree;
 
 pub(crate) use entry::{Entry, Pruned, Version};
+pub(crate) use keys::Key;
 #[cfg(test)]
 pub(crate) use tree::visits;
 pub(crate) use tree::{EntryRef, Span, Tree};

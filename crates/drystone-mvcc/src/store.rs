@@ -212,7 +212,7 @@ impl Store {
         let _ = self.tree.visit(crate::index::Span::ALL, true, &mut |key, entry| {
             let Numbers { lease, .. } = entry.numbers();
             if lease != 0 {
-                visit(LeaseId(lease), key);
+                visit(LeaseId(lease), &key.to_vec());
             }
             ControlFlow::Continue(())
         });

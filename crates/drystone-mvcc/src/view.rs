@@ -4,7 +4,7 @@ use crate::cache::Cache;
 use crate::codec::{self, Fields, Numbers};
 use crate::deltas::{self, Delta, DeltaLog};
 use crate::error::{Error, OpError};
-use crate::index::{Entry, EntryRef, Span, Tree};
+use crate::index::{Entry, EntryRef, Key, Span, Tree};
 use crate::outcome::RangeResult;
 use crate::request::{Compare, CompareResult, CompareTarget, RangeQuery, SortOrder, SortTarget};
 use bytes::Bytes;
@@ -114,7 +114,7 @@ pub(crate) struct View<'a> {
 
 /// A pair of a range that is a candidate for the answer.
 struct Row<'a> {
-    key: &'a [u8],
+    key: Key<'a>,
     at: Revision,
     /// All numbers, if they are known; the index has those of newest versions only.
     numbers: Option<Numbers>,
@@ -131,7 +131,7 @@ impl<'a> Row<'a> {
         Ok(&pair[fields(self.at, pair)?.value])
     }
 
-    fn new(key: &'a [u8], entry: &Entry, main: i64) -> Option<Self> {
+    fn new(key: Key<'a>, entry: &Entry, main: i64) -> Option<Self> {
         let version = entry.live_at(main)?;
         let numbers = (entry.newest() == version).then(|| entry.numbers());
         Some(Self { key, at: version.revision(), numbers, pair: None })
@@ -222,7 +222,7 @@ impl<'a> View<'a> {
         &self,
         range: &KeyRange,
         live_only: bool,
-        visit: &mut dyn FnMut(&'a [u8], &Entry) -> ControlFlow<()>,
+        visit: &mut dyn FnMut(Key<'a>, &Entry) -> ControlFlow<()>,
     ) {
         // The visitor itself records that it stopped early.
         let _ = if range.is_single() {
@@ -236,8 +236,8 @@ impl<'a> View<'a> {
     }
 
     /// The entry of a range of one key. No request can mean the empty key (see [`Span::of`]).
-    fn single(&self, range: &KeyRange) -> Option<(&'a [u8], EntryRef<'a>)> {
-        self.tree.get_pair(&range.start).filter(|(key, _)| !key.is_empty())
+    fn single(&self, range: &KeyRange) -> Option<(Key<'a>, EntryRef<'a>)> {
+        self.tree.get_pair(&range.start).filter(|_| !range.start.is_empty())
     }
 
     /// Live keys of `range` at `at`.
@@ -374,7 +374,7 @@ fn sort(rows: &mut [Row<'_>], target: SortTarget, descend: bool) -> Result<(), E
     match target {
         SortTarget::Key | SortTarget::Unknown(_) => {
             if descend {
-                rows.sort_by(|left, right| right.key.cmp(left.key));
+                rows.sort_by(|left, right| right.key.bytes().cmp(left.key.bytes()));
             }
         }
         SortTarget::Version => rows.sort_by(by_number(|numbers| numbers.version)),
@@ -398,7 +398,7 @@ fn sort(rows: &mut [Row<'_>], target: SortTarget, descend: bool) -> Result<(), E
 fn without_value(row: &Row<'_>, lease: bool) -> Bytes {
     let numbers = row.numbers();
     let lease = if lease { numbers.lease } else { 0 };
-    codec::encode(row.key, Numbers { lease, ..numbers }, b"")
+    codec::encode(&row.key.to_vec(), Numbers { lease, ..numbers }, b"")
 }
 
 fn order_of(target: &CompareTarget, numbers: Numbers) -> Ordering {

@@ -1,4 +1,4 @@
-//! The sorted keys of one node.
+//! The sorted keys of one node. The prefix that they share is stored once.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -6,21 +6,57 @@ use std::sync::Arc;
 /// The most keys of a node, including the one that makes it split.
 pub(super) const KEYS_MAX: usize = 33;
 
+/// A key of the index, in the two parts in which it is stored.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Key<'a> {
+    prefix: &'a [u8],
+    rest: &'a [u8],
+}
+
+impl<'a> Key<'a> {
+    fn whole(key: &'a [u8]) -> Self {
+        Self { prefix: &[], rest: key }
+    }
+
+    pub(crate) fn to_vec(self) -> Vec<u8> {
+        [self.prefix, self.rest].concat()
+    }
+
+    pub(crate) fn bytes(self) -> impl Iterator<Item = &'a u8> {
+        self.prefix.iter().chain(self.rest)
+    }
+
+    fn len(self) -> usize {
+        self.prefix.len() + self.rest.len()
+    }
+
+    /// The length of the prefix that both have.
+    pub(super) fn shared_with(self, other: Key<'_>) -> usize {
+        self.bytes().zip(other.bytes()).take_while(|(a, b)| a == b).count()
+    }
+
+    /// Appends all but its first `skipped` bytes.
+    fn append_to(self, out: &mut Vec<u8>, skipped: usize) {
+        out.extend_from_slice(self.prefix.get(skipped..).unwrap_or_default());
+        out.extend_from_slice(&self.rest[skipped.saturating_sub(self.prefix.len())..]);
+    }
+}
+
 /// Ascending byte strings. Copies of a node share them until a key is added or removed.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys(Arc<Packed>);
 
 #[derive(Debug)]
 struct Packed {
-    /// All keys, one after the other.
+    /// A prefix that all keys have, and then the rest of each key.
     bytes: Vec<u8>,
     len: usize,
-    /// The length of a prefix that all keys have.
+    /// The length of that prefix.
     shared: usize,
-    /// The four bytes after that prefix in each key. A search compares these first, because reading
-    /// the keys themselves would miss the processor's cache at each step.
+    /// The first four bytes of each rest. A search compares these first, because reading the keys
+    /// themselves would miss the processor's cache at each step.
     heads: [u32; KEYS_MAX],
-    /// Where each key ends in `bytes`.
+    /// Where each rest ends in `bytes`.
     ends: [u32; KEYS_MAX],
 }
 
@@ -33,7 +69,7 @@ impl Default for Packed {
 impl Clone for Packed {
     /// Leaves room for one more key: they are copied because they are about to change.
     fn clone(&self) -> Self {
-        let spare = self.bytes.len() / self.len.max(1) + 16;
+        let spare = (self.bytes.len() - self.shared) / self.len.max(1) + 16;
         let mut bytes = Vec::with_capacity(self.bytes.len() + spare);
         bytes.extend_from_slice(&self.bytes);
         Self { bytes, ..*self }
@@ -41,21 +77,32 @@ impl Clone for Packed {
 }
 
 impl Packed {
-    fn start(&self, at: usize) -> usize {
-        if at == 0 { 0 } else { self.ends[at - 1] as usize }
+    fn prefix(&self) -> &[u8] {
+        &self.bytes[..self.shared]
     }
 
-    fn key(&self, at: usize) -> &[u8] {
+    fn start(&self, at: usize) -> usize {
+        if at == 0 { self.shared } else { self.ends[at - 1] as usize }
+    }
+
+    fn rest(&self, at: usize) -> &[u8] {
         &self.bytes[self.start(at)..self.ends[at] as usize]
     }
 
-    /// Computes the prefix and all heads anew.
-    fn index(&mut self) {
-        let Some(last) = self.len.checked_sub(1) else { return self.shared = 0 };
-        self.shared = self.key(0).iter().zip(self.key(last)).take_while(|(a, b)| a == b).count();
-        for at in 0..self.len {
-            self.heads[at] = head(&self.key(at)[self.shared..]);
+    fn insert(&mut self, at: usize, rest: &[u8]) {
+        let (start, len, before) = (self.start(at), self.len, self.bytes.len());
+        // Grown in small steps: nodes are many, and doubling would leave a third of them empty.
+        if self.bytes.capacity() - before < rest.len() {
+            self.bytes.reserve_exact(rest.len() * 2 + 32);
         }
+        self.bytes.extend_from_slice(rest);
+        self.bytes.copy_within(start..before, start + rest.len());
+        self.bytes[start..start + rest.len()].copy_from_slice(rest);
+        self.ends.copy_within(at..len, at + 1);
+        self.heads.copy_within(at..len, at + 1);
+        (self.ends[at], self.heads[at]) = (offset(start), head(rest));
+        self.ends[at..=len].iter_mut().for_each(|end| *end += offset(rest.len()));
+        self.len += 1;
     }
 }
 
@@ -69,18 +116,25 @@ fn offset(bytes: usize) -> u32 {
 }
 
 impl Keys {
-    fn of<'a>(keys: impl Iterator<Item = &'a [u8]>, bytes: usize) -> Self {
-        let mut packed = Packed { bytes: Vec::with_capacity(bytes), ..Packed::default() };
-        for key in keys {
-            packed.bytes.extend_from_slice(key);
-            packed.ends[packed.len] = offset(packed.bytes.len());
-            packed.len += 1;
+    fn of<'a>(keys: impl Iterator<Item = Key<'a>> + Clone) -> Self {
+        let Some((first, last)) = keys.clone().next().zip(keys.clone().last()) else {
+            return Self::default();
+        };
+        let shared = first.shared_with(last);
+        let rests: usize = keys.clone().map(|key| key.len() - shared).sum();
+        let mut packed =
+            Packed { bytes: Vec::with_capacity(shared + rests), shared, ..Packed::default() };
+        first.append_to(&mut packed.bytes, 0);
+        packed.bytes.truncate(shared);
+        for (at, key) in keys.enumerate() {
+            key.append_to(&mut packed.bytes, shared);
+            (packed.ends[at], packed.len) = (offset(packed.bytes.len()), at + 1);
+            packed.heads[at] = head(packed.rest(at));
         }
-        packed.index();
         Self(Arc::new(packed))
     }
 
-    fn iter(&self) -> impl Iterator<Item = &[u8]> {
+    fn iter(&self) -> impl Iterator<Item = Key<'_>> + Clone {
         (0..self.len()).map(|at| self.key(at))
     }
 
@@ -88,9 +142,9 @@ impl Keys {
         self.0.len
     }
 
-    /// Bytes of all keys.
+    /// Bytes of all keys, each with the prefix: one new key can leave them without any to share.
     pub(crate) fn bytes(&self) -> usize {
-        self.0.bytes.len()
+        self.0.bytes.len() + self.0.shared * self.len().saturating_sub(1)
     }
 
     /// Bytes of memory held.
@@ -99,23 +153,22 @@ impl Keys {
         2 * size_of::<usize>() + size_of::<Packed>() + self.0.bytes.capacity()
     }
 
-    pub(crate) fn key(&self, at: usize) -> &[u8] {
-        self.0.key(at)
+    pub(crate) fn key(&self, at: usize) -> Key<'_> {
+        Key { prefix: self.0.prefix(), rest: self.0.rest(at) }
     }
 
     /// The place of `key`, or the place it would take.
     pub(crate) fn search(&self, key: &[u8]) -> Result<usize, usize> {
-        let Packed { bytes, len, shared, heads, .. } = &*self.0;
-        let prefix = &bytes[..*shared];
-        let Some(rest) = key.strip_prefix(prefix) else {
-            return Err(if key < prefix { 0 } else { *len });
+        let packed = &*self.0;
+        let Some(rest) = key.strip_prefix(packed.prefix()) else {
+            return Err(if key < packed.prefix() { 0 } else { packed.len });
         };
-        let (wanted, heads) = (head(rest), &heads[..*len]);
+        let (wanted, heads) = (head(rest), &packed.heads[..packed.len]);
         let mut low = heads.iter().filter(|head| **head < wanted).count();
         let mut high = low + heads[low..].iter().take_while(|head| **head == wanted).count();
         while low < high {
             let middle = usize::midpoint(low, high);
-            match self.key(middle)[*shared..].cmp(rest) {
+            match packed.rest(middle).cmp(rest) {
                 Ordering::Less => low = middle + 1,
                 Ordering::Greater => high = middle,
                 Ordering::Equal => return Ok(middle),
@@ -133,42 +186,25 @@ impl Keys {
     }
 
     pub(crate) fn insert(&mut self, at: usize, key: &[u8]) {
-        let packed = Arc::make_mut(&mut self.0);
-        let (start, len, before) = (packed.start(at), packed.len, packed.bytes.len());
-        let rest = key.strip_prefix(&packed.bytes[..packed.shared]).filter(|_| len > 0);
-        // Grown in small steps: nodes are many, and doubling would leave a third of them empty.
-        if packed.bytes.capacity() - before < key.len() {
-            packed.bytes.reserve_exact(key.len() * 2 + 64);
+        if let Some(rest) = key.strip_prefix(self.0.prefix()).filter(|_| self.len() > 0) {
+            return Arc::make_mut(&mut self.0).insert(at, rest);
         }
-        packed.bytes.extend_from_slice(key);
-        packed.bytes.copy_within(start..before, start + key.len());
-        packed.bytes[start..start + key.len()].copy_from_slice(key);
-        packed.ends.copy_within(at..len, at + 1);
-        packed.heads.copy_within(at..len, at + 1);
-        packed.ends[at] = offset(start);
-        packed.len += 1;
-        packed.ends[at..=len].iter_mut().for_each(|end| *end += offset(key.len()));
-        match rest {
-            Some(rest) => packed.heads[at] = head(rest),
-            None => packed.index(),
-        }
+        *self = Self::of(self.iter().take(at).chain([Key::whole(key)]).chain(self.iter().skip(at)));
     }
 
     pub(crate) fn remove(&mut self, at: usize) {
-        let others = self.iter().take(at).chain(self.iter().skip(at + 1));
-        *self = Self::of(others, self.bytes() - self.key(at).len());
+        *self = Self::of(self.iter().take(at).chain(self.iter().skip(at + 1)));
     }
 
     /// Cuts the keys from `at` on off and returns them.
     pub(crate) fn split_off(&mut self, at: usize) -> Self {
-        let start = self.0.start(at);
-        let right = Self::of(self.iter().skip(at), self.bytes() - start);
-        *self = Self::of(self.iter().take(at), start);
+        let right = Self::of(self.iter().skip(at));
+        *self = Self::of(self.iter().take(at));
         right
     }
 
     pub(crate) fn append(&mut self, other: &Self) {
-        *self = Self::of(self.iter().chain(other.iter()), self.bytes() + other.bytes());
+        *self = Self::of(self.iter().chain(other.iter()));
     }
 }
 
@@ -194,6 +230,8 @@ mod tests {
                         keys.insert(at, key);
                     }
                 }
+                prop_assert_eq!(&Vec::from_iter(keys.iter().map(Key::to_vec)), &sorted);
+                prop_assert_eq!(keys.bytes(), sorted.concat().len());
                 for key in &all {
                     prop_assert_eq!(keys.search(key), sorted.binary_search(key));
                 }

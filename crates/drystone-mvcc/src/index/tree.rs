@@ -1,7 +1,7 @@
 //! The persistent B+tree under the index.
 
 use super::entry::Entry;
-use super::keys::{KEYS_MAX, Keys};
+use super::keys::{KEYS_MAX, Key, Keys};
 use drystone_probe::mark;
 use drystone_types::{KeyRange, RangeEnd};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
@@ -105,7 +105,7 @@ struct Split {
 /// An entry that cannot change while this is held.
 pub(crate) type EntryRef<'a> = MappedRwLockReadGuard<'a, Entry>;
 
-type Visit<'a, 'f> = dyn FnMut(&'a [u8], &Entry) -> ControlFlow<()> + 'f;
+type Visit<'a, 'f> = dyn FnMut(Key<'a>, &Entry) -> ControlFlow<()> + 'f;
 
 impl Default for Tree {
     fn default() -> Self {
@@ -125,7 +125,7 @@ impl Tree {
     }
 
     /// The entry of `key`, with the key as the tree holds it.
-    pub(crate) fn get_pair(&self, key: &[u8]) -> Option<(&[u8], EntryRef<'_>)> {
+    pub(crate) fn get_pair(&self, key: &[u8]) -> Option<(Key<'_>, EntryRef<'_>)> {
         let (leaf, at) = self.find(key)?;
         let entry = RwLockReadGuard::map(leaf.entries.read(), |entries| &entries[at]);
         Some((leaf.keys.key(at), entry))
@@ -441,7 +441,7 @@ impl Inner {
         }
         mark!("mvcc.index_nodes_joined");
         let right = Arc::unwrap_or_clone(self.children.remove(at + 1));
-        Arc::make_mut(&mut self.children[at]).append(self.separators.key(at), right);
+        Arc::make_mut(&mut self.children[at]).append(&self.separators.key(at).to_vec(), right);
         self.separators.remove(at);
         self.live[at] += self.live.remove(at + 1);
         true
@@ -490,9 +490,8 @@ fn cut(length: usize, length_max: usize, key_bytes: usize, inserted: usize) -> O
 }
 
 /// The shortest key above `left` and not above `right`.
-fn shortest_separator(left: &[u8], right: &[u8]) -> Vec<u8> {
-    let shared = left.iter().zip(right).take_while(|(left, right)| left == right).count();
-    right[..right.len().min(shared + 1)].to_vec()
+fn shortest_separator(left: Key<'_>, right: Key<'_>) -> Vec<u8> {
+    right.bytes().take(left.shared_with(right) + 1).copied().collect()
 }
 
 fn add(count: usize, delta: isize) -> usize {

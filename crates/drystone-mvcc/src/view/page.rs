@@ -74,7 +74,7 @@ impl View<'_> {
             }
         });
         let visited = self.values.cache.visit(&revisions, visit);
-        Ok(keys.get(visited).copied().map(Bytes::copy_from_slice))
+        Ok(keys.get(visited).map(|key| key.to_vec().into()))
     }
 
     fn group(
@@ -140,5 +140,5 @@ impl View<'_> {
 }
 
 fn key(row: &Row<'_>) -> Bytes {
-    Bytes::copy_from_slice(row.key)
+    row.key.to_vec().into()
 }

@@ -43,7 +43,7 @@ fn check_node(node: &Node, low: Option<&[u8]>, high: Option<&[u8]>) -> (usize, u
         Node::Leaf(leaf) => {
             assert_eq!(leaf.keys.len(), leaf.entries.read().len());
             assert!(leaf.keys.len() <= LEAF_ENTRIES_MAX);
-            assert!((0..leaf.keys.len()).all(|at| inside(leaf.keys.key(at))));
+            assert!((0..leaf.keys.len()).all(|at| inside(&leaf.keys.key(at).to_vec())));
             (1, node.live())
         }
         Node::Inner(inner) => {
@@ -51,10 +51,12 @@ fn check_node(node: &Node, low: Option<&[u8]>, high: Option<&[u8]>) -> (usize, u
             assert_eq!(inner.live.len(), inner.children.len());
             assert!(inner.children.len() <= CHILDREN_MAX);
             let mut depths = Vec::new();
+            let separators =
+                (0..inner.separators.len()).map(|at| inner.separators.key(at).to_vec());
+            let separators = Vec::from_iter(separators);
             for (at, child) in inner.children.iter().enumerate() {
-                let low = if at == 0 { low } else { Some(inner.separators.key(at - 1)) };
-                let last = at + 1 == inner.children.len();
-                let high = if last { high } else { Some(inner.separators.key(at)) };
+                let low = if at == 0 { low } else { Some(&separators[at - 1][..]) };
+                let high = separators.get(at).map(Vec::as_slice).or(high);
                 assert!(child.len() > 0);
                 let (depth, live) = check_node(child, low, high);
                 assert_eq!(live, inner.live[at]);
@@ -205,16 +207,18 @@ fn heap_bytes(node: &Node) -> usize {
 }
 
 #[test]
-fn a_key_of_one_version_costs_less_than_150_bytes_beside_itself() {
+fn a_key_of_one_version_costs_less_than_110_bytes_if_its_neighbours_share_its_prefix() {
     const KEYS: usize = 50_000;
     for stride in [1usize, 7919] {
-        let (mut tree, mut key_bytes) = (Tree::default(), 0);
+        let mut tree = Tree::default();
         for number in 0..KEYS {
-            let key = format!("/registry/pods/{:010}", number * stride % KEYS);
-            key_bytes += key.len();
+            let key = format!(
+                "/registry/pods/kube-system/kube-controller-manager-{:010}",
+                number * stride % KEYS
+            );
             tree.set(key.as_bytes(), |before| entry(before, 1, true));
         }
-        let overhead = (heap_bytes(&tree.root) - key_bytes) / KEYS;
-        assert!(overhead < 120, "{overhead} bytes a key");
+        let bytes = heap_bytes(&tree.root) / KEYS;
+        assert!(bytes < 110, "{bytes} bytes a key");
     }
 }
