@@ -6,16 +6,16 @@
 //! A compaction filter ignores snapshots, but a view must not change. So files are rewritten a few at
 //! a time, and only while there is no view. A new view waits until those few are done.
 
-use crate::read;
+use crate::{read, store};
 use drystone_backend::{Garbage, Table};
-use rocksdb::{CompactOptions, DB, FlushOptions};
+use rocksdb::{CompactOptions, DB};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 /// Less garbage is not worth a flush and a rewrite.
 const GARBAGE_BYTES_MIN: u64 = 8 << 20;
-/// About so many bytes of files are rewritten at a time.
+/// So many bytes of files are rewritten at a time, and the files that overlap them.
 const PART_BYTES: usize = 16 << 20;
 /// A purge ends early when it has waited so long, in all, for views to be dropped.
 const WAIT_MAX: Duration = Duration::from_secs(2);
@@ -138,10 +138,7 @@ impl Drop for Purger {
 /// RocksDB counts a failed flush or compaction as a background error, which the next write finds.
 fn purge(db: &DB, gate: &Gate, garbage: &Arc<Garbage>) {
     // Rewritten files are durable at once. So the batches that made the garbage must be durable first.
-    let families = Table::ALL.map(|table| read::column_family(db, table));
-    let mut flush = FlushOptions::default();
-    flush.set_wait(true);
-    if db.flush_cfs_opt(&families, &flush).is_err() {
+    if store::flush(db).is_err() {
         return;
     }
     let mut options = CompactOptions::default();
@@ -171,8 +168,7 @@ fn parts(db: &DB, garbage: &Garbage) -> Vec<(Vec<u8>, Vec<u8>)> {
     for (end, size) in ends {
         bytes += size;
         if bytes >= PART_BYTES && end >= first {
-            let next = [&end[..], &[0]].concat();
-            parts.push((std::mem::replace(&mut first, next), end));
+            parts.push((std::mem::replace(&mut first, read::after(&end)), end));
             bytes = 0;
         }
     }

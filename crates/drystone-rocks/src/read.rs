@@ -86,6 +86,6 @@ pub(crate) fn scan(
 }
 
 /// The smallest key above `key`.
-fn after(key: &[u8]) -> Vec<u8> {
+pub(crate) fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

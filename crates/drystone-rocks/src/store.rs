@@ -242,6 +242,13 @@ impl RocksBackend {
     }
 }
 
+/// Writes the memory tables of all tables to files, and waits for that.
+pub(crate) fn flush(db: &DB) -> Result<(), rocksdb::Error> {
+    let mut options = FlushOptions::default();
+    options.set_wait(true);
+    db.flush_cfs_opt(&Table::ALL.map(|table| read::column_family(db, table)), &options)
+}
+
 impl Read for RocksBackend {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         read::get(&self.db, self.options_for(table), table, key)
@@ -324,10 +331,7 @@ impl Backend for RocksBackend {
 
     fn flush(&self) -> Result<Applied, BackendError> {
         self.check_sound()?;
-        let families = Table::ALL.map(|table| read::column_family(&self.db, table));
-        let mut options = FlushOptions::default();
-        options.set_wait(true);
-        self.db.flush_cfs_opt(&families, &options).map_err(|error| self.poison("flush", &error))?;
+        flush(&self.db).map_err(|error| self.poison("flush", &error))?;
         self.check_sound()?;
         Ok(self.durable())
     }

@@ -25,7 +25,7 @@ pub(super) struct Records {
     /// The compacted revision.
     revision: i64,
     /// The revisions up to it that stay, ascending.
-    keep: Arc<[Revision]>,
+    keep: Arc<Vec<Revision>>,
     /// The record to continue with, in stored form.
     next: Vec<u8>,
     /// How many of `keep` are before it.
@@ -65,7 +65,7 @@ impl Records {
         let purged_from = if purges { first_new } else { i64::MAX };
         Self {
             revision,
-            keep: keep.into(),
+            keep: Arc::new(keep),
             next: Revision::first(0).to_key(false),
             passed: 0,
             hasher: KvHasher::new(previous, revision),
