@@ -21,17 +21,21 @@ const TURNS_MAX: usize = 600;
 pub(super) struct Latencies {
     /// Requests by microseconds.
     buckets: BTreeMap<u64, u64>,
+    /// Of the runs without a histogram, from an older generator. The p99 of all is not higher.
+    highest_p99_us: f64,
     errors: f64,
 }
 
 impl Latencies {
     pub(super) fn add(&mut self, report: &Value) -> anyhow::Result<()> {
         let load = &report["load"];
-        let buckets: Vec<(u64, u64)> =
-            serde_json::from_value(load["latency_buckets_us"].clone())
-                .context("no latency_buckets_us in the report of the load generator")?;
-        for (micros, count) in buckets {
-            *self.buckets.entry(micros).or_default() += count;
+        if let Some(buckets) = load.get("latency_buckets_us") {
+            for (micros, count) in serde_json::from_value::<Vec<(u64, u64)>>(buckets.clone())? {
+                *self.buckets.entry(micros).or_default() += count;
+            }
+        } else {
+            let p99 = load["latency_us"]["p99"].as_f64().context("no p99 in the report")?;
+            self.highest_p99_us = self.highest_p99_us.max(p99);
         }
         self.errors += load["errors"].as_f64().context("no errors in the report")?;
         Ok(())
@@ -44,14 +48,15 @@ impl Latencies {
             seen += **count;
             seen > slowest
         });
-        let millis = bucket.map_or(0.0, |(micros, _)| *micros as f64 / 1e3);
-        Measure { errors: self.errors, ..Measure::of(millis) }
+        let micros = bucket.map_or(self.highest_p99_us, |(micros, _)| *micros as f64);
+        Measure { errors: self.errors, ..Measure::of(micros / 1e3) }
     }
 }
 
-/// Compacts the first of two servers with the same history. Returns the p99 of each.
-pub(super) async fn run(clusters: &[Cluster; 2], driver: &Driver) -> anyhow::Result<[Measure; 2]> {
-    let members = clusters.each_ref().map(|cluster| &cluster.members()[0]);
+/// Compacts the first of two servers with the same history. Returns the p99 of each, and leaves
+/// both suspended.
+pub(super) async fn run(clusters: [&Cluster; 2], driver: &Driver) -> anyhow::Result<[Measure; 2]> {
+    let members = clusters.map(|cluster| &cluster.members()[0]);
     members[1].signal(Signal::STOP)?;
     let client = clusters[0].client();
     let revision = client.status(StatusRequest {}).await?.header.unwrap_or_default().revision;
@@ -66,7 +71,8 @@ pub(super) async fn run(clusters: &[Cluster; 2], driver: &Driver) -> anyhow::Res
             latencies[side].add(&report?)?;
         }
         if has_compacted(members[0])? {
-            eprintln!("bench: the compaction took {turn} s");
+            let [ours, calm] = latencies.each_ref().map(|side| side.p99().cost);
+            eprintln!("bench: the compaction took {turn} s; p99 {ours} ms, without it {calm} ms");
             break;
         }
     }

@@ -80,5 +80,15 @@ fn the_p99_of_several_turns_is_that_of_all_their_requests() {
     assert_eq!((all.p99().cost, all.p99().errors), (2.0, 2.0));
     all.add(&turn(&[(8_000, 1)])).unwrap();
     assert_eq!(all.p99().cost, 8.0);
-    assert!(all.add(&json(1, [0.0; 2])).is_err());
+}
+
+#[test]
+fn without_histograms_the_p99_of_several_turns_is_the_highest() {
+    let mut all = compaction::Latencies::default();
+    for p99 in [2_000, 9_000, 3_000] {
+        all.add(&serde_json::json!({ "load": { "errors": 0, "latency_us": { "p99": p99 } } }))
+            .unwrap();
+    }
+    assert_eq!(all.p99().cost, 9.0);
+    assert!(all.add(&serde_json::json!({ "load": { "errors": 0 } })).is_err());
 }

@@ -10,6 +10,10 @@ use std::time::Instant;
 const CROWD: &str = "--clients 512 --connections 16";
 /// Turns of each server in a load. A shared machine changes its speed within seconds.
 const TURNS: usize = 5;
+/// The same for watches and p99, which vary most.
+const MANY_TURNS: usize = 11;
+/// One stall of a shared machine decides the p99 of a whole compaction.
+const COMPACTIONS: usize = 3;
 
 /// A run on a new cluster, and the rows that it gives.
 #[derive(Debug)]
@@ -18,6 +22,8 @@ pub(super) struct Workload {
     kind: Kind,
     /// The duration of each load.
     seconds: u32,
+    /// How often a load or a compaction is measured. The median is reported.
+    turns: usize,
 }
 
 #[derive(Debug)]
@@ -47,11 +53,17 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
     let (seconds, keys, mib) = if quick { (1, 10_000, 128) } else { (5, 100_000, 10 << 10) };
     let other = |name, unit, floor, goal| Target { name, unit, floor, goal };
     let cpu = |name, floor, goal| other(name, "CPU µs", floor, goal);
-    let workload = |kind, targets: &[Target]| Workload { targets: targets.to_vec(), kind, seconds };
+    let (many_turns, compactions) = if quick { (TURNS, 1) } else { (MANY_TURNS, COMPACTIONS) };
+    let workload = |kind, targets: &[Target]| Workload {
+        targets: targets.to_vec(),
+        kind,
+        seconds,
+        turns: TURNS,
+    };
     let loads = |members, rows: &[(Target, &str)]| {
         let rows = rows.iter().map(|(target, load)| (*target, format!("{load} --keys {keys}")));
         let (targets, loads) = rows.unzip();
-        Workload { targets, kind: Kind::Loads { members, loads }, seconds }
+        Workload { targets, kind: Kind::Loads { members, loads }, seconds, turns: TURNS }
     };
     let watch = "watch --watchers 1000 --clients 4 --connections 16 --total 2000 --streams";
     vec![
@@ -74,7 +86,8 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
                 (cpu("event to 1,000 watchers, 1,000 streams", 0.2, 0.1), &format!("{watch} 1000")),
                 (cpu("event to 1,000 watchers, 10 streams", 0.2, 0.1), &format!("{watch} 10")),
             ],
-        ),
+        )
+        .turns(many_turns),
         loads(1, &[(cpu("Kubernetes' mix", 0.3, 0.15), "mix --val-size 1024 --connections 16")]),
         workload(
             Kind::Tls { is_grpc_only: false, total: keys / 2 },
@@ -100,18 +113,24 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         workload(
             Kind::Compaction { revisions: 10 * keys },
             &[other("compaction against none: p99 of puts", "ms", 1.3, 1.0)],
-        ),
+        )
+        .turns(compactions),
         workload(
             Kind::LargeStore { mib },
             &[
                 other("10 GiB against empty: time per put", "µs", 1.11, 1.0),
                 other("10 GiB against empty: p99 of puts", "ms", 1.2, 1.0),
             ],
-        ),
+        )
+        .turns(many_turns),
     ]
 }
 
 impl Workload {
+    fn turns(self, turns: usize) -> Self {
+        Self { turns, ..self }
+    }
+
     pub(super) fn needs_go(&self) -> bool {
         matches!(self.kind, Kind::Tls { .. })
     }
@@ -123,7 +142,7 @@ impl Workload {
         round: usize,
         driver: &Driver,
     ) -> anyhow::Result<[Vec<Measure>; 2]> {
-        let run = Run { driver, seconds: self.seconds };
+        let run = Run { driver, seconds: self.seconds, turns: self.turns };
         let mut measures = [Vec::new(), Vec::new()];
         // The order alternates, so that neither server always finds the warmer disk.
         for side in [round % 2, 1 - round % 2] {
@@ -148,6 +167,7 @@ impl Workload {
 struct Run<'a> {
     driver: &'a Driver,
     seconds: u32,
+    turns: usize,
 }
 
 impl Run<'_> {
@@ -163,7 +183,7 @@ impl Run<'_> {
     ) -> anyhow::Result<Vec<[Measure; 2]>> {
         let load = format!("{load} --duration {}ms", 400 * self.seconds);
         let mut turns = Vec::new();
-        for _ in 0..TURNS {
+        for _ in 0..self.turns {
             let first = self.driver.measure(&clusters[0], &load).await?;
             turns.push([first, self.driver.measure(&clusters[1], &load).await?]);
         }
@@ -216,11 +236,16 @@ impl Run<'_> {
         program: &Program,
         revisions: u32,
     ) -> anyhow::Result<[Vec<Measure>; 2]> {
-        let clusters = start_both([program; 2], 1).await?;
-        for cluster in &clusters {
-            self.driver.measure(cluster, &format!("put {CROWD} --total {revisions}")).await?;
+        let filled = async || {
+            let cluster = Cluster::start(program, &launch(1)).await?;
+            self.driver.measure(&cluster, &format!("put {CROWD} --total {revisions}")).await?;
+            anyhow::Ok(cluster)
+        };
+        let (calm, mut turns) = (filled().await?, Vec::new());
+        for _ in 0..self.turns {
+            turns.push(compaction::run([&filled().await?, &calm], self.driver).await?);
         }
-        Ok(compaction::run(&clusters, self.driver).await?.map(|p99| vec![p99]))
+        Ok(Measure::median_turn(turns).map(|p99| vec![p99]))
     }
 }
 
