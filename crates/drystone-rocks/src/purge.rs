@@ -15,8 +15,9 @@ use std::time::{Duration, Instant};
 
 /// Less garbage is not worth a flush and a rewrite.
 const GARBAGE_BYTES_MIN: u64 = 8 << 20;
-/// So many bytes of files are rewritten at a time, and the files that overlap them.
-const PART_BYTES: usize = 16 << 20;
+/// So many bytes of files are rewritten at a time, and the files that overlap them. The log's syncs
+/// wait while the disk syncs the new files and discards the old ones.
+const PART_BYTES: usize = 2 << 20;
 /// A purge ends early when it has waited so long, in all, for views to be dropped.
 const WAIT_MAX: Duration = Duration::from_secs(2);
 /// A purge makes no more pauses after this time, so that it keeps up with any rate of writes.
@@ -144,34 +145,31 @@ fn purge(db: &DB, gate: &Gate, garbage: &Arc<Garbage>) {
     let mut options = CompactOptions::default();
     options.set_exclusive_manual_compaction(false);
     let (began, mut patience) = (Instant::now(), WAIT_MAX);
-    for (first, last) in parts(db, garbage) {
-        if !gate.await_turn(&mut patience) {
-            return;
-        }
+    let mut first = garbage.start().to_vec();
+    while first.as_slice() < garbage.end() && gate.await_turn(&mut patience) {
+        let last = end_of_part(db, &first, garbage);
         gate.change(|state| state.garbage = Some((garbage.clone(), began)));
         let family = read::column_family(db, Table::Key);
-        db.compact_range_cf_opt(family, Some(first), Some(last), &options);
+        db.compact_range_cf_opt(family, Some(&first), Some(&last), &options);
         gate.change(|state| (state.garbage, state.is_dropping) = (None, false));
+        first = read::after(&last);
     }
 }
 
-/// Divides the garbage's range at the ends of files. Returns the first and last key of each part.
-fn parts(db: &DB, garbage: &Garbage) -> Vec<(Vec<u8>, Vec<u8>)> {
+/// The last key of the part that begins at `first`: the end of a file, or that of the garbage. It is
+/// chosen anew each time, because earlier parts and other compactions merge files.
+fn end_of_part(db: &DB, first: &[u8], garbage: &Garbage) -> Vec<u8> {
     let files = db.live_files().unwrap_or_default().into_iter();
     let mut ends: Vec<_> = files
         .filter(|file| file.column_family_name == Table::Key.name())
         .filter_map(|file| Some((file.end_key?, file.size)))
-        .filter(|(end, _)| (garbage.start()..garbage.end()).contains(&end.as_slice()))
+        .filter(|(end, _)| (first..garbage.end()).contains(&end.as_slice()))
         .collect();
     ends.sort_unstable();
-    let (mut parts, mut first, mut bytes) = (Vec::new(), garbage.start().to_vec(), 0);
-    for (end, size) in ends {
+    let mut bytes = 0;
+    let last = ends.into_iter().find(|(_, size)| {
         bytes += size;
-        if bytes >= PART_BYTES && end >= first {
-            parts.push((std::mem::replace(&mut first, read::after(&end)), end));
-            bytes = 0;
-        }
-    }
-    parts.push((first, garbage.end().to_vec()));
-    parts
+        bytes >= PART_BYTES
+    });
+    last.map_or_else(|| garbage.end().to_vec(), |(end, _)| end)
 }

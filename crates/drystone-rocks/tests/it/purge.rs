@@ -134,3 +134,23 @@ fn a_store_that_is_closed_during_a_purge_opens_with_all_but_garbage() {
     assert_eq!(store.applied().index, LogIndex(RECORDS));
     assert!(numbers(&store).into_iter().filter(is_kept).eq((1..=RECORDS).filter(is_kept)));
 }
+
+#[test]
+fn files_that_were_merged_meanwhile_are_not_rewritten_for_each_part() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    // This file overlaps all others, so the first part merges them.
+    let mut batch = Batch::new();
+    for number in (0..=RECORDS).step_by(10) {
+        batch.put(Table::Key, number.to_be_bytes().to_vec(), vec![0; 1]);
+    }
+    store.write(&batch).unwrap();
+    let (asked, questions) = mpsc::channel();
+    let [start, end] = [0, RECORDS].map(|number| number.to_be_bytes().to_vec());
+    let is_garbage = move |key: &[u8]| asked.send(()).is_ok() && number(key) % 2 == 1;
+    store.purge(Garbage::new(start, end, 20 << 20, is_garbage)).unwrap();
+    await_purge(&store);
+    assert_eq!(numbers(&store), Vec::from_iter((0..=RECORDS).step_by(2)));
+    let questions = questions.try_iter().count() as u64;
+    assert!(questions <= 2 * RECORDS, "{questions} records were rewritten");
+}
