@@ -210,6 +210,7 @@ impl Hub {
             revision_min: if past { start } else { start.max(self.revision + 1) },
             quiet: true,
             last_response: None,
+            is_busy: false,
             catching_up: false,
             pending: Pending::default(),
         });

@@ -148,6 +148,7 @@ impl Queue {
         watcher: &mut Watcher,
         header_revision: i64,
     ) -> bool {
+        watcher.is_busy = watcher.pending.events.len() > 1;
         let bytes = events_bytes(&watcher.pending.events);
         if let Some(last) = self.joinable(config, *total, watcher, bytes) {
             mark!("watch.events_joined_a_response");

@@ -68,6 +68,8 @@ pub(crate) struct Watcher {
     /// The number of its last response with events on its stream, while later events may still be
     /// merged into it.
     pub(crate) last_response: Option<u64>,
+    /// Several events were queued together the last time, and probably will be again.
+    pub(crate) is_busy: bool,
     /// Takes part in the current piece of history.
     pub(crate) catching_up: bool,
     pub(crate) pending: Pending,

@@ -123,7 +123,12 @@ impl Hub {
                     return;
                 }
                 match watcher.pending.events.len() {
-                    0 if !watcher.pending.failed => touched.push((slot, batch.revision)),
+                    0 if !watcher.pending.failed => {
+                        touched.push((slot, batch.revision));
+                        if watcher.is_busy {
+                            watcher.pending.events.reserve_exact(1 + expected);
+                        }
+                    }
                     1 => watcher.pending.events.reserve(1 + expected),
                     _ => {}
                 }
