@@ -53,10 +53,9 @@ impl Latencies {
     }
 }
 
-/// Compacts the first of two servers with the same history. Returns the p99 of each, and leaves
-/// both suspended.
-pub(super) async fn run(clusters: [&Cluster; 2], driver: &Driver) -> anyhow::Result<[Measure; 2]> {
-    let members = clusters.map(|cluster| &cluster.members()[0]);
+/// Compacts the first of two servers with the same history. Returns the p99 of each.
+pub(super) async fn run(clusters: &[Cluster; 2], driver: &Driver) -> anyhow::Result<[Measure; 2]> {
+    let members = clusters.each_ref().map(|cluster| &cluster.members()[0]);
     members[1].signal(Signal::STOP)?;
     let client = clusters[0].client();
     let revision = client.status(StatusRequest {}).await?.header.unwrap_or_default().revision;

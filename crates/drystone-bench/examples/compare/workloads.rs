@@ -5,12 +5,12 @@ use super::table::Target;
 use super::{compaction, launch, tls};
 use anyhow::Context as _;
 use drystone_cluster::{Cluster, Program, Stop, process};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 const CROWD: &str = "--clients 512 --connections 16";
 /// Turns of each server in a load. A shared machine changes its speed within seconds.
 const TURNS: usize = 5;
-/// The same for watches and p99, which vary most.
+/// The same for lists, watches and p99, which vary most.
 const MANY_TURNS: usize = 11;
 /// One stall of a shared machine decides the p99 of a whole compaction.
 const COMPACTIONS: usize = 3;
@@ -79,7 +79,8 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
                 (cpu("count", 0.004, 0.004), "count --clients 8"),
             ],
         ),
-        loads(1, &[(cpu("list of 1 KiB values", 0.2, 0.1), "list --val-size 1024 --clients 1")]),
+        loads(1, &[(cpu("list of 1 KiB values", 0.2, 0.1), "list --val-size 1024 --clients 1")])
+            .turns(many_turns),
         loads(
             1,
             &[
@@ -90,11 +91,11 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         .turns(many_turns),
         loads(1, &[(cpu("Kubernetes' mix", 0.3, 0.15), "mix --val-size 1024 --connections 16")]),
         workload(
-            Kind::Tls { is_grpc_only: false, total: keys / 2 },
+            Kind::Tls { is_grpc_only: false, total: keys / 5 },
             &[cpu("put, TLS", 0.15, 0.12), cpu("point read, TLS", 0.1, 0.07)],
         ),
         workload(
-            Kind::Tls { is_grpc_only: true, total: keys / 2 },
+            Kind::Tls { is_grpc_only: true, total: keys / 5 },
             &[
                 cpu("put, TLS, port for gRPC only", 0.3, 0.2),
                 cpu("point read, TLS, port for gRPC only", 0.2, 0.12),
@@ -143,24 +144,25 @@ impl Workload {
         driver: &Driver,
     ) -> anyhow::Result<[Vec<Measure>; 2]> {
         let run = Run { driver, seconds: self.seconds, turns: self.turns };
-        let mut measures = [Vec::new(), Vec::new()];
-        // The order alternates, so that neither server always finds the warmer disk.
-        for side in [round % 2, 1 - round % 2] {
-            let program = programs[side];
-            let measured = match &self.kind {
-                Kind::Loads { members, loads } => {
-                    return run.loads(programs, *members, loads).await;
+        let rows = match &self.kind {
+            Kind::Loads { members, loads } => run.loads(programs, *members, loads).await?,
+            Kind::Tls { is_grpc_only, total } => {
+                tls::run(programs, *is_grpc_only, *total, self.turns).await?
+            }
+            Kind::LargeStore { mib } => run.large_store(programs[0], *mib).await?,
+            Kind::Compaction { revisions } => vec![run.compaction(programs[0], *revisions).await?],
+            Kind::ManyKeys { keys } => {
+                let mut measures = [Vec::new(), Vec::new()];
+                // The order alternates, so that neither server always finds the warmer disk.
+                for side in [round % 2, 1 - round % 2] {
+                    let measured = run.many_keys(programs[side], *keys).await;
+                    measures[side] =
+                        measured.with_context(|| format!("on {}", programs[side].title()))?;
                 }
-                Kind::Tls { is_grpc_only, total } => tls::run(program, *is_grpc_only, *total).await,
-                Kind::ManyKeys { keys } => run.many_keys(program, *keys).await,
-                Kind::LargeStore { mib } => return run.large_store(programs[0], *mib).await,
-                Kind::Compaction { revisions } => {
-                    return run.compaction(programs[0], *revisions).await;
-                }
-            };
-            measures[side] = measured.with_context(|| format!("on {}", program.title()))?;
-        }
-        Ok(measures)
+                return Ok(measures);
+            }
+        };
+        Ok([0, 1].map(|side| rows.iter().map(|row| row[side]).collect()))
     }
 }
 
@@ -195,13 +197,13 @@ impl Run<'_> {
         programs: [&Program; 2],
         members: usize,
         loads: &[String],
-    ) -> anyhow::Result<[Vec<Measure>; 2]> {
+    ) -> anyhow::Result<Vec<[Measure; 2]>> {
         let clusters = start_both(programs, members).await?;
         let mut rows = Vec::new();
         for load in loads {
             rows.push(Measure::median_turn(self.in_turns(&clusters, load).await?));
         }
-        Ok([0, 1].map(|side| rows.iter().map(|row| row[side]).collect()))
+        Ok(rows)
     }
 
     async fn many_keys(&self, program: &Program, keys: u32) -> anyhow::Result<Vec<Measure>> {
@@ -221,31 +223,29 @@ impl Run<'_> {
         Ok(vec![written, uniform, skewed, memory, Measure::of(begun.elapsed().as_secs_f64())])
     }
 
-    async fn large_store(&self, program: &Program, mib: u32) -> anyhow::Result<[Vec<Measure>; 2]> {
+    async fn large_store(&self, program: &Program, mib: u32) -> anyhow::Result<Vec<[Measure; 2]>> {
         let clusters = start_both([program; 2], 1).await?;
         let fill = format!("count --total 1 --prefix large/ --val-size 16384 --keys {}", mib * 64);
         self.driver.measure(&clusters[0], &fill).await?;
         let turns = self.in_turns(&clusters, &format!("put {CROWD}")).await?;
         let rows = [time_per_put, p99]
             .map(|figure| Measure::median_turn(turns.iter().map(|turn| turn.map(figure))));
-        Ok([0, 1].map(|side| rows.map(|row| row[side]).to_vec()))
+        Ok(rows.to_vec())
     }
 
-    async fn compaction(
-        &self,
-        program: &Program,
-        revisions: u32,
-    ) -> anyhow::Result<[Vec<Measure>; 2]> {
-        let filled = async || {
-            let cluster = Cluster::start(program, &launch(1)).await?;
-            self.driver.measure(&cluster, &format!("put {CROWD} --total {revisions}")).await?;
-            anyhow::Ok(cluster)
-        };
-        let (calm, mut turns) = (filled().await?, Vec::new());
+    /// Each turn has two new servers that are filled together. One that has run for longer has a
+    /// lower p99.
+    async fn compaction(&self, program: &Program, revisions: u32) -> anyhow::Result<[Measure; 2]> {
+        let (fill, mut turns) = (format!("put {CROWD} --total {revisions}"), Vec::new());
         for _ in 0..self.turns {
-            turns.push(compaction::run([&filled().await?, &calm], self.driver).await?);
+            let clusters = start_both([program; 2], 1).await?;
+            let [first, second] = clusters.each_ref().map(|it| self.driver.measure(it, &fill));
+            tokio::try_join!(first, second)?;
+            // The disk is slow for some seconds after that.
+            tokio::time::sleep(Duration::from_secs((3 * self.seconds).into())).await;
+            turns.push(compaction::run(&clusters, self.driver).await?);
         }
-        Ok(Measure::median_turn(turns).map(|p99| vec![p99]))
+        Ok(Measure::median_turn(turns))
     }
 }
 
