@@ -70,6 +70,9 @@ pub(super) struct Draw {
     pub(super) compacted: i64,
     /// The last compacted revisions, whose hashes may be kept.
     cuts: VecDeque<i64>,
+    /// The compacted revision at Drystone's last restart. etcd is not restarted, and keeps the hashes
+    /// of the compactions until then.
+    compacted_at_restart: i64,
     /// Whether something was deleted at the compacted revision.
     pub(super) cut_deletion: bool,
     written: u64,
@@ -84,6 +87,7 @@ impl Draw {
             revision: 1,
             compacted: 0,
             cuts: VecDeque::new(),
+            compacted_at_restart: 0,
             cut_deletion: false,
             written: 0,
             rights: Rights::default(),
@@ -108,6 +112,12 @@ impl Draw {
             }
         }
         Ok(())
+    }
+
+    /// Updates the state after a restart of Drystone.
+    pub(super) fn restarted(&mut self) {
+        self.compacted_at_restart = self.compacted;
+        self.rights.forget_tokens();
     }
 
     /// The next step.

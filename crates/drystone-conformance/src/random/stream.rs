@@ -449,7 +449,7 @@ impl<'a, T: FnMut(&Outcome)> Stream<'a, T> {
         cluster.member_mut(member(n)).restart(how).await?;
         cluster.settle().await?;
         self.ours = Side::new(&cluster.members()[member(n + 1)].client());
-        self.draw.rights.forget_tokens();
+        self.draw.restarted();
         if self.guarded {
             self.sign_in().await?;
         }

@@ -133,7 +133,8 @@ impl Draw {
             _ if lowest <= self.revision => self.rng.random_range(lowest..=self.revision),
             _ => 0,
         };
-        let is_cut = !self.etcd.hashes_cut() && self.cuts.contains(&revision);
+        let both_keep = self.etcd.hashes_cut() && revision > self.compacted_at_restart;
+        let is_cut = !both_keep && self.cuts.contains(&revision);
         pb::HashKvRequest { revision: if is_cut { 0 } else { revision } }
     }
 

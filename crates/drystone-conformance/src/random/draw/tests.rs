@@ -1,5 +1,6 @@
 use super::*;
 use crate::random::call::Call;
+use drystone_api::etcdserverpb::CompactionRequest;
 use std::collections::BTreeSet;
 
 fn draw(seed: u64) -> Draw {
@@ -35,4 +36,25 @@ fn every_kind_of_call_is_drawn() {
     }
     assert_eq!(kinds.len(), 13, "{kinds:?}");
     assert!(watches > 20 && alone > 2, "{watches} {alone}");
+}
+
+#[test]
+fn hashes_of_compactions_are_requested_until_a_restart() {
+    let mut draw = Draw::new(1, Version::new([3, 7, 1]));
+    let compact = |draw: &mut Draw, revision| {
+        draw.revision = revision + 5;
+        let call = Call::Compact(CompactionRequest { revision, physical: false });
+        draw.learn(&call, &Reply::Compact(Default::default())).unwrap();
+    };
+    let requested = |draw: &mut Draw| {
+        let revisions = BTreeSet::from_iter((0..2_000).map(|_| draw.hash().revision));
+        [5, 10, 15].map(|revision| revisions.contains(&revision))
+    };
+    compact(&mut draw, 5);
+    compact(&mut draw, 10);
+    assert_eq!(requested(&mut draw), [true, true, true]);
+    draw.restarted();
+    assert_eq!(requested(&mut draw), [false, false, true]);
+    compact(&mut draw, 15);
+    assert_eq!(requested(&mut draw), [false, false, true]);
 }

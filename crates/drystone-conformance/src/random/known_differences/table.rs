@@ -14,6 +14,7 @@ pub const KNOWN_DIFFERENCES: &[KnownDifference] = &[
     NEGATIVE_START,
     CUT_DELETION,
     CUT_HASH,
+    RESTARTED_HASH,
     EARLY_PROGRESS,
     OVERTAKEN,
     REVOKED_WATCH,
@@ -105,6 +106,13 @@ pub(in crate::random) const CUT_HASH: KnownDifference = KnownDifference {
     treatment: Treatment::KeptOut,
     before: Some([3, 6, 0]),
     reason: "the hashes of compactions are kept since 3.6 and some versions before",
+};
+pub(in crate::random) const RESTARTED_HASH: KnownDifference = KnownDifference {
+    what: "HashKV at exactly a revision that was compacted before Drystone's last restart",
+    treatment: Treatment::KeptOut,
+    before: None,
+    reason: "both keep the hashes of compactions in memory only, and the stream does not restart \
+             etcd",
 };
 pub(in crate::random) const EARLY_PROGRESS: KnownDifference = KnownDifference {
     what: "a progress request while a watch of the stream is behind or starts in the future",
