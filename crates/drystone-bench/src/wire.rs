@@ -8,6 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use drystone_api::errors::EtcdError;
 use drystone_client::{Endpoint, Target};
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
@@ -44,6 +45,8 @@ const STREAM_WINDOW_BYTES: u32 = 16 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 /// The prefix of a message: whether it is compressed, and its length.
 const PREFIX_BYTES: usize = 5;
+/// How often a read is repeated after a change of leader.
+const READ_REPEATS_MAX: u32 = 3;
 
 /// One connection to one server, reopened when it is lost.
 #[derive(Debug)]
@@ -71,13 +74,22 @@ impl Wire {
         self.sender().await.map(drop).map_err(Error::step("connecting"))
     }
 
-    /// One unary call.
+    /// One unary call. A read that a change of leader interrupts is repeated, as by etcd's client.
     pub(crate) async fn call<R: Scan>(
         &self,
         call: Call,
         request: &impl Message,
     ) -> Result<R, Status> {
-        match tokio::time::timeout(self.timeout, self.exchange(call, request)).await {
+        let answered = async {
+            let mut repeats = if matches!(call, Call::Range) { READ_REPEATS_MAX } else { 0 };
+            loop {
+                match self.exchange(call, request).await {
+                    Err(status) if repeats > 0 && is_leader_change(&status) => repeats -= 1,
+                    answer => return answer,
+                }
+            }
+        };
+        match tokio::time::timeout(self.timeout, answered).await {
             Ok(answer) => answer,
             Err(_) => Err(Status::deadline_exceeded("the request took too long")),
         }
@@ -282,6 +294,10 @@ fn check(headers: &HeaderMap) -> Result<(), Status> {
         Some(status) if status.code() != tonic::Code::Ok => Err(status),
         _ => Ok(()),
     }
+}
+
+fn is_leader_change(status: &Status) -> bool {
+    status.message() == EtcdError::LeaderChanged.message()
 }
 
 fn lost(error: h2::Error) -> Status {

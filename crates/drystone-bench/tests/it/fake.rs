@@ -30,6 +30,8 @@ struct State {
     revision: i64,
     pairs: BTreeMap<Bytes, mvccpb::KeyValue>,
     paged: Vec<pb::RangeRequest>,
+    /// So many of the next reads and puts fail with "leader changed".
+    interruptions: u32,
     watchers: Vec<(i64, Bytes, Bytes, Out)>,
 }
 
@@ -40,6 +42,10 @@ type Boxed<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 impl Fake {
     pub(crate) fn failing() -> Fake {
         Fake { failing: true, ..Fake::default() }
+    }
+
+    pub(crate) fn interrupt(&self, calls: u32) {
+        self.state.lock().unwrap().interruptions = calls;
     }
 
     pub(crate) async fn serve(&self) -> SocketAddr {
@@ -69,6 +75,12 @@ impl Fake {
 }
 
 impl State {
+    fn check_leader(&mut self) -> Result<(), Status> {
+        let Some(left) = self.interruptions.checked_sub(1) else { return Ok(()) };
+        self.interruptions = left;
+        Err(Status::unavailable("etcdserver: leader changed"))
+    }
+
     fn header(&self) -> Option<pb::ResponseHeader> {
         Some(pb::ResponseHeader { revision: self.revision + 1, ..Default::default() })
     }
@@ -127,7 +139,9 @@ impl State {
 #[tonic::async_trait]
 impl Kv for Fake {
     async fn range(&self, request: Request<pb::RangeRequest>) -> Answer<pb::RangeResponse> {
-        Ok(Response::new(self.state.lock().unwrap().range(request.get_ref())))
+        let mut state = self.state.lock().unwrap();
+        state.check_leader()?;
+        Ok(Response::new(state.range(request.get_ref())))
     }
 
     async fn put(&self, request: Request<pb::PutRequest>) -> Answer<pb::PutResponse> {
@@ -135,6 +149,7 @@ impl Kv for Fake {
             return Err(Status::internal("broken"));
         }
         let mut state = self.state.lock().unwrap();
+        state.check_leader()?;
         state.put(request.into_inner());
         Ok(Response::new(pb::PutResponse { header: state.header(), prev_kv: None }))
     }

@@ -99,3 +99,13 @@ async fn errors_are_reported() {
     let error = run(&Bench::try_parse_from(line.split_whitespace()).unwrap()).await.unwrap_err();
     assert!(error.to_string().contains("127.0.0.1:1"), "{error}");
 }
+
+#[tokio::test]
+async fn only_reads_are_repeated_after_a_change_of_leader() {
+    for (load, interruptions, errors) in [("range", 3, 0), ("range", 4, 1), ("put", 1, 1)] {
+        let fake = Fake::default();
+        fake.interrupt(interruptions);
+        let report = bench(&fake, &format!("{load} --total 1 --no-fill")).await;
+        assert_eq!((report.load.done, report.load.errors), (1 - errors, errors), "{load}");
+    }
+}
