@@ -93,6 +93,7 @@ impl Cache {
             let cached = self.with_group(group, |found| {
                 let pairs = || found.iter().map_while(|pair| *pair);
                 pairs().for_each(|pair| _ = std::hint::black_box(pair.first().copied()));
+                pairs().for_each(|pair| prefetch(pair));
                 pairs().map(|pair| visit(pair)).count()
             });
             visited += cached;
@@ -157,4 +158,12 @@ impl Cache {
     pub(crate) fn bytes(&self) -> usize {
         self.shards.iter().map(|shard| shard.read().bytes()).sum()
     }
+}
+
+/// Loads a pair into the processor's cache, by one byte of each line of 64. With four loads in each
+/// turn of the loop, more misses overlap than with one.
+fn prefetch(pair: &[u8]) {
+    let blocks = pair.as_chunks::<256>().0.iter();
+    let sum = blocks.fold(0, |sum, block| sum ^ block[63] ^ block[127] ^ block[191] ^ block[255]);
+    std::hint::black_box(sum ^ pair.last().copied().unwrap_or(0));
 }
