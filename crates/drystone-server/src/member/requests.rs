@@ -108,7 +108,9 @@ impl Shared {
             return Err(EtcdError::RequestTooManyRequests);
         }
         let (_guard, answer) = self.register_waiter(id);
-        inbox::offer(&self.inbox, class, Input::Propose { id, data })?;
+        if let Some(proposal) = self.try_propose_directly(Input::Propose { id, data }) {
+            inbox::offer(&self.inbox, class, proposal)?;
+        }
         match tokio::time::timeout_at(deadline, answer).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(_)) => Err(EtcdError::Stopped),

@@ -11,6 +11,7 @@ use crate::member::ids::Ids;
 use crate::member::inputs::{ApplyInput, Input, Reply};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
+use crate::member::threads::Rounds;
 use crate::member::tokens::Tokens;
 use crate::member::view::View;
 use crate::observability::calls::Observers;
@@ -82,6 +83,8 @@ pub(crate) struct Shared {
     /// Requests that wait for the result of their proposal, by its id.
     pub(crate) waiters: DashMap<u64, Reply>,
     pub(crate) inbox: Sender<Input>,
+    /// The consensus loop, while the member's thread runs.
+    pub(crate) rounds: Mutex<Option<Rounds>>,
     pub(crate) apply: Sender<ApplyInput>,
     pub(crate) hub: HubHandle,
     pub(crate) layout: Layout,

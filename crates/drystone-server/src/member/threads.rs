@@ -9,10 +9,12 @@ mod apply;
 mod consensus;
 mod delay;
 mod load;
+mod rounds;
 
 pub(crate) use apply::ApplyThread;
-pub(crate) use consensus::MemberThread;
+pub(crate) use consensus::run_member;
 pub(super) use load::receive;
+pub(crate) use rounds::Rounds;
 
 use crate::member::access::Authority;
 use crate::member::inputs::{Input, ReadToken};
@@ -80,11 +82,13 @@ pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInpu
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
         if let Some(number) = number {
             shared.status.persisted.store(number, Ordering::Release);
-            shared.wake();
         }
         // These messages acknowledge entries or votes, so they must follow the sync.
         if let (false, Some(transport)) = (send.is_empty(), shared.transport.get()) {
             transport.send(send);
+        }
+        if number.is_some() {
+            shared.run_round_or_wake();
         }
         shared.metrics.log.synced(work, appends);
         log.compact().unwrap_or_else(|e| stop(e));

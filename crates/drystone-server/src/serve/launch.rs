@@ -13,7 +13,7 @@ use crate::member::inputs::{ApplyInput, Input, ReadToken};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
 use crate::member::shared::{Shared, Status};
-use crate::member::threads::{ApplyThread, MemberThread, run_flusher, run_log};
+use crate::member::threads::{ApplyThread, Rounds, run_flusher, run_log, run_member};
 use crate::member::tokens::Tokens;
 use crate::member::transport::follow;
 use crate::member::view::View;
@@ -83,12 +83,12 @@ pub(super) fn launch(
     // The log's queue and the apply queue have no bound of their own: raft bounds what is in them.
     let (log_sender, log_inputs) = crossbeam_channel::unbounded();
     let (flush, flushes) = crossbeam_channel::bounded(1);
-    let member_thread = MemberThread::new(shared.clone(), node, queues.inbox, log_sender);
+    let (rounds, inbox) = (Rounds::new(&shared, node, log_sender), queues.inbox);
     let apply_thread = apply_thread(&shared, applier, queues.apply, flush);
     let hub_thread = hub_thread(&shared, queues.hub, seed);
-    let (for_log, for_flusher) = (shared.clone(), shared.clone());
+    let (for_member, for_log, for_flusher) = (shared.clone(), shared.clone(), shared.clone());
     let threads = vec![
-        spawn("member", move || member_thread.run())?,
+        spawn("member", move || run_member(&for_member, rounds, &inbox))?,
         spawn("apply", move || apply_thread.run())?,
         spawn("watch", move || hub_thread.run())?,
         spawn("flush", move || run_flusher(&for_flusher, &flushes))?,
@@ -125,6 +125,7 @@ fn shared_state(
         view_changed: Notify::new(),
         waiters: dashmap::DashMap::new(),
         inbox,
+        rounds: Mutex::new(None),
         apply,
         hub,
         layout,

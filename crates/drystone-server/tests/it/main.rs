@@ -14,6 +14,7 @@ mod ledger;
 mod members;
 mod metrics;
 mod quota;
+mod rounds;
 mod secure;
 mod stopping;
 mod traces;

@@ -33,7 +33,7 @@ impl Load {
         self.is_high
     }
 
-    fn update(&mut self, committed: u64, now: Instant) {
+    pub(super) fn update(&mut self, committed: u64, now: Instant) {
         let entries = committed.saturating_sub(std::mem::replace(&mut self.committed, committed));
         let added = PER_ENTRY * u32::try_from(entries).unwrap_or(u32::MAX);
         self.empty_at = (self.empty_at.max(now) + added).min(now + SURPLUS_MAX);
@@ -48,8 +48,17 @@ impl Load {
         timeout: Duration,
     ) -> Result<T, RecvTimeoutError> {
         self.update(committed, Instant::now());
-        if self.is_high { inputs.recv_timeout(timeout) } else { receive(inputs, timeout) }
+        wait(inputs, timeout, self.is_high)
     }
+}
+
+/// Waits for an input. Under high load it yields before it sleeps.
+pub(super) fn wait<T>(
+    inputs: &Receiver<T>,
+    timeout: Duration,
+    is_load_high: bool,
+) -> Result<T, RecvTimeoutError> {
+    if is_load_high { inputs.recv_timeout(timeout) } else { receive(inputs, timeout) }
 }
 
 /// [`Receiver::recv_timeout`] without the yields that it makes before it sleeps.

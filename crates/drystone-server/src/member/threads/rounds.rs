@@ -1,0 +1,215 @@
+//! Rounds of the consensus loop, and the threads that may run them.
+//!
+//! The member's thread runs rounds for the inputs of its inbox, and for ticks. Waking it takes longer
+//! than a short round, and a write would wake it twice. So under low load a worker runs the round of
+//! its proposal, and the log's thread that of its sync, if no other round is running or due.
+
+use super::load::Load;
+use super::{fatal, release, send};
+use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
+use crate::member::shared::Shared;
+use crossbeam_channel::Sender;
+use drystone_machine::Answer;
+use drystone_member::drive::{
+    ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
+};
+use drystone_member::{Leadership, Node};
+use drystone_raft::Message;
+use drystone_types::LogIndex;
+use parking_lot::{MappedMutexGuard, MutexGuard};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+/// Proposals between two syncs that may have a round of their own. Further ones go through the inbox,
+/// where they share rounds and messages.
+const DIRECT_PROPOSALS_MAX: usize = 4;
+
+/// The consensus loop. No round blocks, so its lock is held only briefly.
+#[derive(Debug)]
+pub(crate) struct Rounds {
+    consensus: ConsensusLoop<Oneshot>,
+    log: Sender<LogInput>,
+    /// Origin of the loop's time. This is real time, not the runtime's clock, which tests may
+    /// pause: the other members' election timeouts go on meanwhile.
+    origin: Instant,
+    load: Load,
+    /// Proposals since the last sync that had a round of their own.
+    direct_proposals: usize,
+}
+
+impl Rounds {
+    pub(crate) fn new(shared: &Shared, node: Node<ReadToken>, log: Sender<LogInput>) -> Self {
+        let tick = shared.config.heartbeat_interval;
+        let config = ConsensusLoopConfig {
+            campaign_alone: shared.config.initial_election_tick_advance,
+            ..ConsensusLoopConfig::new(tick)
+        };
+        let consensus = ConsensusLoop::new(config, node, tick);
+        Self { consensus, log, origin: Instant::now(), load: Load::new(), direct_proposals: 0 }
+    }
+
+    pub(super) fn until_tick(&self) -> Duration {
+        self.consensus.next_tick().saturating_sub(self.origin.elapsed())
+    }
+
+    pub(super) fn is_load_high(&self) -> bool {
+        self.load.is_high()
+    }
+
+    /// Whether the current round has enough inputs.
+    pub(super) fn is_full(&self) -> bool {
+        self.consensus.is_full()
+    }
+
+    /// Adds an input to the current round. Returns whether it was a proposal.
+    pub(super) fn take(&mut self, input: Input) -> bool {
+        let is_proposal = matches!(input, Input::Propose { .. });
+        if let Err(error) = self.consensus.take(input) {
+            fatal(
+                "two processes run from copies of one data directory: keep one of them, and remove \
+                 the other with its data",
+                &error,
+            )
+        }
+        is_proposal
+    }
+
+    /// Ends the current round, and carries out its effects.
+    pub(super) fn finish(&mut self, shared: &Shared) {
+        let status = &shared.status;
+        if status.should_campaign.swap(false, Ordering::AcqRel) {
+            self.consensus.campaign();
+        }
+        // The other threads have stored these counters. A stale value only delays a step.
+        let progress = Progress {
+            persisted: status.persisted.load(Ordering::Acquire),
+            applied: LogIndex(status.applied.load(Ordering::Acquire)),
+            flushed: LogIndex(status.flushed.load(Ordering::Acquire)),
+            is_quarantined: shared.quarantine.get().is_some(),
+        };
+        if progress.persisted > self.consensus.reported().persisted {
+            self.direct_proposals = 0;
+        }
+        let (now, is_waiting) = (Instant::now(), |id| shared.waiters.contains_key(&id));
+        let round = self.consensus.finish_round(now - self.origin, progress, is_waiting);
+        if round.is_heartbeat_late {
+            shared.metrics.late_ticks.increment(1);
+        }
+        round.carry_out(&mut Driver { shared, log: &self.log });
+        self.load.update(status.committed.load(Ordering::Acquire), now);
+    }
+
+    /// Ends the loop, and with it the log's inputs.
+    pub(super) fn stop(self) {
+        if let Some(last) = self.consensus.stop() {
+            let _ = self.log.send(last);
+        }
+    }
+}
+
+impl Shared {
+    /// Runs a round for a proposal on this thread. Returns the proposal if it must go to the inbox.
+    pub(crate) fn try_propose_directly(&self, proposal: Input) -> Option<Input> {
+        match self.idle_rounds() {
+            Some(mut rounds) if rounds.direct_proposals < DIRECT_PROPOSALS_MAX => {
+                rounds.direct_proposals += 1;
+                rounds.take(proposal);
+                rounds.finish(self);
+                None
+            }
+            _ => Some(proposal),
+        }
+    }
+
+    /// As [`Shared::wake`], but runs the round on this thread if it may.
+    pub(super) fn run_round_or_wake(&self) {
+        match self.idle_rounds() {
+            Some(mut rounds) => rounds.finish(self),
+            None => self.wake(),
+        }
+    }
+
+    /// The loop, if another thread than the member's may run a round now. Never waits.
+    fn idle_rounds(&self) -> Option<MappedMutexGuard<'_, Rounds>> {
+        if !self.inbox.is_empty() {
+            return None;
+        }
+        let rounds = MutexGuard::try_map(self.rounds.try_lock()?, Option::as_mut).ok()?;
+        (!rounds.is_load_high() && !rounds.until_tick().is_zero()).then_some(rounds)
+    }
+}
+
+/// Passes the effects of a round to the other threads and to the requests that wait.
+struct Driver<'a> {
+    shared: &'a Shared,
+    log: &'a Sender<LogInput>,
+}
+
+impl ConsensusDriver<Oneshot> for Driver<'_> {
+    fn answer(&mut self, answer: ConsensusAnswer<Oneshot>) {
+        match answer {
+            ConsensusAnswer::Refused(id, error) => self.shared.answer(id, Err(error)),
+            ConsensusAnswer::ReadRefused(read, error) => send(read, Err(error)),
+            ConsensusAnswer::Membership { counted, reply, .. } => {
+                if let Err(error) = counted {
+                    tracing::error!(%error, "failed to apply a membership change");
+                }
+                if let Some(reply) = reply {
+                    send(reply, Ok(Answer::Empty));
+                }
+            }
+            ConsensusAnswer::Learner(reply, checked) => send(reply, checked),
+            ConsensusAnswer::Transfer(reply, begun) => send(reply, begun),
+            ConsensusAnswer::TakeOver(reply) => send(reply, ()),
+            ConsensusAnswer::HandOver(reply, to) => {
+                if let Some(to) = to {
+                    tracing::info!(%to, "transferring leadership");
+                }
+                send(reply, ());
+            }
+        }
+    }
+
+    fn leadership_changed(&mut self, leadership: Leadership) {
+        let status = &self.shared.status;
+        let leader = leadership.leader.0;
+        if status.leader.swap(leader, Ordering::AcqRel) != leader {
+            tracing::info!(leader = %leadership.leader, term = %leadership.term, "leader changed");
+            if leader != 0 {
+                let now = u64::try_from(self.shared.now().as_millis()).unwrap_or(u64::MAX);
+                status.elected_millis.store(now, Ordering::Release);
+                self.shared.metrics.leader_changes.increment(1);
+            }
+        }
+        status.term.store(leadership.term.0, Ordering::Release);
+        status.is_leader.store(leadership.is_leader, Ordering::Release);
+    }
+
+    fn committed(&mut self, index: LogIndex) {
+        self.shared.status.committed.store(index.0, Ordering::Release);
+    }
+
+    fn applied(&self) -> LogIndex {
+        LogIndex(self.shared.status.applied.load(Ordering::Acquire))
+    }
+
+    fn send(&mut self, messages: Vec<Message>) {
+        if let Some(transport) = self.shared.transport.get() {
+            transport.send(messages);
+        }
+    }
+
+    fn log(&mut self, input: LogInput) {
+        // This cannot fail, since the log's thread ends after the last round.
+        let _ = self.log.send(input);
+    }
+
+    fn apply(&mut self, input: ApplyInput) {
+        // This cannot fail, since the apply thread ends after the last round.
+        let _ = self.shared.apply.send(input);
+    }
+
+    fn release(&mut self, reads: Vec<ReadToken>) {
+        release(reads);
+    }
+}
