@@ -50,7 +50,7 @@ struct Running<'a>(&'a Shared);
 
 impl Running<'_> {
     fn lock(&self) -> MappedMutexGuard<'_, Rounds> {
-        MutexGuard::map(self.0.rounds.lock(), |rounds| rounds.as_mut().expect("the loop runs"))
+        MutexGuard::map(self.0.rounds.lock(), |rounds| rounds.as_mut().expect("no round panicked"))
     }
 }
 

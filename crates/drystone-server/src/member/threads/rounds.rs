@@ -16,7 +16,6 @@ use drystone_member::drive::{
 use drystone_member::{Leadership, Node};
 use drystone_raft::Message;
 use drystone_types::LogIndex;
-use parking_lot::{MappedMutexGuard, MutexGuard};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -110,32 +109,37 @@ impl Rounds {
 impl Shared {
     /// Runs a round for a proposal on this thread. Returns the proposal if it must go to the inbox.
     pub(crate) fn try_propose_directly(&self, proposal: Input) -> Option<Input> {
-        match self.idle_rounds() {
-            Some(mut rounds) if rounds.direct_proposals < DIRECT_PROPOSALS_MAX => {
+        let mut proposal = Some(proposal);
+        self.with_idle_rounds(|rounds| {
+            if let Some(proposal) =
+                proposal.take_if(|_| rounds.direct_proposals < DIRECT_PROPOSALS_MAX)
+            {
                 rounds.direct_proposals += 1;
                 rounds.take(proposal);
                 rounds.finish(self);
-                None
             }
-            _ => Some(proposal),
-        }
+        });
+        proposal
     }
 
     /// As [`Shared::wake`], but runs the round on this thread if it may.
     pub(super) fn run_round_or_wake(&self) {
-        match self.idle_rounds() {
-            Some(mut rounds) => rounds.finish(self),
-            None => self.wake(),
+        if self.with_idle_rounds(|rounds| rounds.finish(self)).is_none() {
+            self.wake();
         }
     }
 
-    /// The loop, if another thread than the member's may run a round now. Never waits.
-    fn idle_rounds(&self) -> Option<MappedMutexGuard<'_, Rounds>> {
+    /// Calls `run` if another thread than the member's may run a round now. Never waits.
+    fn with_idle_rounds(&self, run: impl FnOnce(&mut Rounds)) -> Option<()> {
         if !self.inbox.is_empty() {
             return None;
         }
-        let rounds = MutexGuard::try_map(self.rounds.try_lock()?, Option::as_mut).ok()?;
-        (!rounds.is_load_high() && !rounds.until_tick().is_zero()).then_some(rounds)
+        let mut slot = self.rounds.try_lock()?;
+        // Taken out, so that a panic ends the loop also in a program that unwinds.
+        let mut rounds = slot.take_if(|it| !it.is_load_high() && !it.until_tick().is_zero())?;
+        run(&mut rounds);
+        *slot = Some(rounds);
+        Some(())
     }
 }
 
