@@ -160,8 +160,8 @@ impl Cache {
     }
 }
 
-/// Loads a pair into the processor's cache, by one byte of each line of 64. With four loads in each
-/// turn of the loop, more misses overlap than with one.
+/// Loads a pair into the processor's cache: one byte of each cache line in its whole blocks of 256
+/// bytes, and its last byte. Four loads in each turn of the loop are faster than one.
 fn prefetch(pair: &[u8]) {
     let blocks = pair.as_chunks::<256>().0.iter();
     let sum = blocks.fold(0, |sum, block| sum ^ block[63] ^ block[127] ^ block[191] ^ block[255]);

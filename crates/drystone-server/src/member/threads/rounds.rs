@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 /// where they share rounds and messages.
 const DIRECT_PROPOSALS_MAX: usize = 4;
 
-/// The consensus loop. No round blocks, so its lock is held only briefly.
+/// The consensus loop. Only the member's thread waits for its lock; the others try it.
 #[derive(Debug)]
 pub(crate) struct Rounds {
     consensus: ConsensusLoop<Oneshot>,
@@ -209,7 +209,7 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     }
 
     fn apply(&mut self, input: ApplyInput) {
-        // This cannot fail, since the apply thread ends after the last round.
+        // This fails only during a stop. The next start applies the entries from the log.
         let _ = self.shared.apply.send(input);
     }
 
