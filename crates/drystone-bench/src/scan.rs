@@ -4,9 +4,24 @@
 use bytes::Bytes;
 
 /// A response that is only partly read.
-pub(crate) trait Scan: Sized + Send + Sync + 'static {
+pub(crate) trait Scan: Default + Send + Sync + 'static {
+    /// Reads the next fields of the message; `None` if these are not whole fields.
+    fn merge(&mut self, fields: &[u8]) -> Option<()>;
+
     /// Reads one message; `None` if it is not one.
-    fn scan(message: &[u8]) -> Option<Self>;
+    fn scan(message: &[u8]) -> Option<Self> {
+        let mut scanned = Self::default();
+        scanned.merge(message).map(|()| scanned)
+    }
+}
+
+/// The length of the whole fields at the start of a part of a message.
+pub(crate) fn whole_fields_len(part: &[u8]) -> usize {
+    let (mut fields, mut len) = (Fields(part), 0);
+    while fields.field().is_some() {
+        len = part.len() - fields.0.len();
+    }
+    len
 }
 
 /// Any response: its header's revision.
@@ -49,79 +64,76 @@ pub(crate) struct Watch {
 }
 
 impl Scan for Revision {
-    fn scan(message: &[u8]) -> Option<Revision> {
-        let mut revision = 0;
-        for field in Fields(message) {
+    fn merge(&mut self, fields: &[u8]) -> Option<()> {
+        for field in Fields(fields) {
             if let (1, Value::Bytes(header)) = field? {
-                revision = header_revision(header)?;
+                self.0 = header_revision(header)?;
             }
         }
-        Some(Revision(revision))
+        Some(())
     }
 }
 
 impl Scan for Range {
-    fn scan(message: &[u8]) -> Option<Range> {
-        let mut range = Range { bytes: message.len() as u64, ..Range::default() };
+    fn merge(&mut self, fields: &[u8]) -> Option<()> {
+        self.bytes += fields.len() as u64;
         let mut last = None;
-        for field in Fields(message) {
+        for field in Fields(fields) {
             match field? {
-                (1, Value::Bytes(header)) => range.revision = header_revision(header)?,
+                (1, Value::Bytes(header)) => self.revision = header_revision(header)?,
                 (2, Value::Bytes(kv)) => {
-                    range.kvs += 1;
+                    self.kvs += 1;
                     last = Some(kv);
                 }
-                (3, Value::Number(more)) => range.more = more != 0,
-                (4, Value::Number(count)) => range.count = count,
+                (3, Value::Number(more)) => self.more = more != 0,
+                (4, Value::Number(count)) => self.count = count,
                 _ => {}
             }
         }
         if let Some(kv) = last {
             for field in Fields(kv) {
                 match field? {
-                    (1, Value::Bytes(key)) => range.last_key = Bytes::copy_from_slice(key),
-                    (3, Value::Number(modified)) => range.last_modified = modified.cast_signed(),
+                    (1, Value::Bytes(key)) => self.last_key = Bytes::copy_from_slice(key),
+                    (3, Value::Number(modified)) => self.last_modified = modified.cast_signed(),
                     _ => {}
                 }
             }
         }
-        Some(range)
+        Some(())
     }
 }
 
 impl Scan for Txn {
-    fn scan(message: &[u8]) -> Option<Txn> {
-        let mut txn = Txn::default();
-        for field in Fields(message) {
+    fn merge(&mut self, fields: &[u8]) -> Option<()> {
+        for field in Fields(fields) {
             match field? {
-                (1, Value::Bytes(header)) => txn.revision = header_revision(header)?,
-                (2, Value::Number(succeeded)) => txn.succeeded = succeeded != 0,
+                (1, Value::Bytes(header)) => self.revision = header_revision(header)?,
+                (2, Value::Number(succeeded)) => self.succeeded = succeeded != 0,
                 (3, Value::Bytes(operation)) => {
                     for field in Fields(operation) {
                         if let (1, Value::Bytes(range)) = field? {
-                            txn.seen = Range::scan(range)?.last_modified;
+                            self.seen = Range::scan(range)?.last_modified;
                         }
                     }
                 }
                 _ => {}
             }
         }
-        Some(txn)
+        Some(())
     }
 }
 
 impl Scan for Watch {
-    fn scan(message: &[u8]) -> Option<Watch> {
-        let mut watch = Watch::default();
-        for field in Fields(message) {
+    fn merge(&mut self, fields: &[u8]) -> Option<()> {
+        for field in Fields(fields) {
             match field? {
-                (3, Value::Number(created)) => watch.created = created != 0,
-                (4, Value::Number(canceled)) => watch.canceled = canceled != 0,
-                (11, Value::Bytes(event)) => watch.stamps.push(stamp(event)?),
+                (3, Value::Number(created)) => self.created = created != 0,
+                (4, Value::Number(canceled)) => self.canceled = canceled != 0,
+                (11, Value::Bytes(event)) => self.stamps.push(stamp(event)?),
                 _ => {}
             }
         }
-        Some(watch)
+        Some(())
     }
 }
 
@@ -268,6 +280,22 @@ mod tests {
         #[test]
         fn any_bytes_end(bytes: Vec<u8>) {
             let _ = (Range::scan(&bytes), Txn::scan(&bytes), Watch::scan(&bytes));
+        }
+
+        #[test]
+        fn a_message_may_be_cut_anywhere(
+            values in proptest::collection::vec(0..300_usize, 0..9),
+            cut: prop::sample::Index,
+        ) {
+            let kvs = values.iter().map(|len| kv(&len.to_string(), 3, vec![1; *len])).collect();
+            let message =
+                pb::RangeResponse { header: header(7), kvs, more: true, count: 900 }.encode_to_vec();
+            let cut = cut.index(message.len() + 1);
+            let (first, rest) = message.split_at(whole_fields_len(&message[..cut]));
+            prop_assert!(cut - first.len() < 400, "at most a part of one pair is left");
+            let mut scanned = Range::scan(first).unwrap();
+            scanned.merge(rest).unwrap();
+            prop_assert_eq!(Some(scanned), Range::scan(&message));
         }
 
         #[test]

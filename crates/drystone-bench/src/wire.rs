@@ -7,7 +7,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use drystone_api::errors::EtcdError;
 use drystone_client::{Endpoint, Target};
 use h2::client::{ResponseFuture, SendRequest};
@@ -20,7 +20,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tonic::Status;
 
 use crate::Error;
-use crate::scan::Scan;
+use crate::scan::{Scan, whole_fields_len};
 
 /// Methods, by their index in [`PATHS`].
 #[derive(Clone, Copy, Debug)]
@@ -45,6 +45,8 @@ const STREAM_WINDOW_BYTES: u32 = 16 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 32 << 20;
 /// The prefix of a message: whether it is compressed, and its length.
 const PREFIX_BYTES: usize = 5;
+/// How many more bytes of a long message are awaited before it is scanned further.
+const PART_BYTES: usize = 64 << 10;
 /// How often a read is repeated after a change of leader.
 const READ_REPEATS_MAX: u32 = 3;
 
@@ -248,11 +250,19 @@ impl Messages {
         if compressed != 0 {
             return Err(Status::internal("the response is compressed"));
         }
-        let len = PREFIX_BYTES + u32::from_be_bytes([a, b, c, d]) as usize;
-        self.fill(len).await?;
-        let message = self.buffer.split_to(len);
-        let scanned = R::scan(&message[PREFIX_BYTES..]);
-        scanned.map(Some).ok_or_else(|| Status::internal("the response is not a message"))
+        self.buffer.advance(PREFIX_BYTES);
+        let (mut scanned, mut left) = (R::default(), u32::from_be_bytes([a, b, c, d]) as usize);
+        // A long message is scanned in parts. A buffer for a whole list is new memory, and on a
+        // virtual machine its page faults take several times as long as the list.
+        while left > 0 {
+            self.fill(left.min(self.buffer.len() + PART_BYTES)).await?;
+            let len = if self.buffer.len() < left { whole_fields_len(&self.buffer) } else { left };
+            let merged = scanned.merge(&self.buffer[..len]);
+            merged.ok_or_else(|| Status::internal("the response is not a message"))?;
+            self.buffer.advance(len);
+            left -= len;
+        }
+        Ok(Some(scanned))
     }
 
     /// Waits for a frame; `false` at the end of the body.

@@ -45,6 +45,17 @@ async fn reads_fill_first_and_clean_after() {
 }
 
 #[tokio::test]
+async fn long_lists_are_read_whole() {
+    for (keys, bytes) in [(500, 1_000), (3, 200_000)] {
+        let line = format!("list --total 2 --keys {keys} --val-size {bytes}");
+        let load = bench(&Fake::default(), &line).await.load;
+        assert_eq!((load.done, load.errors, load.items), (2, 0, 2 * keys));
+        let each = load.bytes / load.items;
+        assert!((bytes..bytes + 100).contains(&each), "{each}");
+    }
+}
+
+#[tokio::test]
 async fn walks_over_pages() {
     let fake = Fake::default();
     let report = bench(&fake, "page --page-size 100 --keys 250 --total 40").await;
