@@ -5,53 +5,15 @@
 //! during the turn of the other.
 
 use super::driver::{Driver, Measure, RUN_MAX};
+use super::latencies::Latencies;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb::{CompactionRequest, StatusRequest};
 use drystone_cluster::{Cluster, Member};
 use rustix::process::Signal;
-use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// One turn.
 const PUTS: &str = "put --rate 5000 --connections 16 --duration 1s";
 const TURNS_MAX: usize = 600;
-
-/// The latencies and errors of several runs together.
-#[derive(Debug, Default)]
-pub(super) struct Latencies {
-    /// Requests by microseconds.
-    buckets: BTreeMap<u64, u64>,
-    /// Of the runs without a histogram, from an older generator. The p99 of all is not higher.
-    highest_p99_us: f64,
-    errors: f64,
-}
-
-impl Latencies {
-    pub(super) fn add(&mut self, report: &Value) -> anyhow::Result<()> {
-        let load = &report["load"];
-        if let Some(buckets) = load.get("latency_buckets_us") {
-            for (micros, count) in serde_json::from_value::<Vec<(u64, u64)>>(buckets.clone())? {
-                *self.buckets.entry(micros).or_default() += count;
-            }
-        } else {
-            let p99 = load["latency_us"]["p99"].as_f64().context("no p99 in the report")?;
-            self.highest_p99_us = self.highest_p99_us.max(p99);
-        }
-        self.errors += load["errors"].as_f64().context("no errors in the report")?;
-        Ok(())
-    }
-
-    /// The p99 in milliseconds.
-    pub(super) fn p99(&self) -> Measure {
-        let (slowest, mut seen) = (self.buckets.values().sum::<u64>() / 100, 0);
-        let bucket = self.buckets.iter().rev().find(|(_, count)| {
-            seen += **count;
-            seen > slowest
-        });
-        let micros = bucket.map_or(self.highest_p99_us, |(micros, _)| *micros as f64);
-        Measure { errors: self.errors, ..Measure::of(micros / 1e3) }
-    }
-}
 
 /// Compacts the first of two servers with the same history. Returns the p99 of each.
 pub(super) async fn run(clusters: &[Cluster; 2], driver: &Driver) -> anyhow::Result<[Measure; 2]> {

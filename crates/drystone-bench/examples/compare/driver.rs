@@ -1,5 +1,6 @@
 //! Runs the load generator and reads its report.
 
+use super::latencies::Latencies;
 use anyhow::{Context as _, ensure};
 use drystone_cluster::Cluster;
 use serde_json::Value;
@@ -62,12 +63,24 @@ impl Driver {
 
     /// Runs it on all members.
     pub(super) async fn measure(&self, cluster: &Cluster, args: &str) -> anyhow::Result<Measure> {
+        self.measure_into(cluster, args, &mut Latencies::default()).await
+    }
+
+    /// The same, and adds the requests to `latencies`.
+    pub(super) async fn measure_into(
+        &self,
+        cluster: &Cluster,
+        args: &str,
+        latencies: &mut Latencies,
+    ) -> anyhow::Result<Measure> {
         let (members, mut args) = (cluster.members().len(), args.to_owned());
         for n in 0..members {
             args += &format!(" --server-pid {}", pid(cluster, n)?);
         }
         let report = self.report(&cluster.endpoints(), &args, RUN_MAX).await;
-        Measure::read(&report.with_context(|| cluster.logs())?, members)
+        let report = report.with_context(|| cluster.logs())?;
+        latencies.add(&report)?;
+        Measure::read(&report, members)
     }
 }
 

@@ -9,6 +9,7 @@
 mod compaction;
 mod driver;
 mod instructions;
+mod latencies;
 mod soak;
 mod table;
 mod tls;

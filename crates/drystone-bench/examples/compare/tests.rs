@@ -1,3 +1,4 @@
+use super::latencies::Latencies;
 use super::table::Target;
 use super::*;
 use serde_json::Value;
@@ -74,7 +75,7 @@ fn the_median_turn_goes_by_the_ratio_and_hides_no_error() {
 #[test]
 fn the_p99_of_several_turns_is_that_of_all_their_requests() {
     let turn = |buckets: &[(u64, u64)]| serde_json::json!({ "load": { "errors": 1, "latency_buckets_us": buckets } });
-    let mut all = compaction::Latencies::default();
+    let mut all = Latencies::default();
     all.add(&turn(&[(1_000, 495), (2_000, 5)])).unwrap();
     all.add(&turn(&[(1_000, 490), (9_000, 10)])).unwrap();
     assert_eq!((all.p99().cost, all.p99().errors), (2.0, 2.0));
@@ -83,12 +84,27 @@ fn the_p99_of_several_turns_is_that_of_all_their_requests() {
 }
 
 #[test]
-fn without_histograms_the_p99_of_several_turns_is_the_highest() {
-    let mut all = compaction::Latencies::default();
-    for p99 in [2_000, 9_000, 3_000] {
-        all.add(&serde_json::json!({ "load": { "errors": 0, "latency_us": { "p99": p99 } } }))
-            .unwrap();
+fn a_row_has_the_latencies_of_all_turns() {
+    let mut turns = workloads::Turns::default();
+    for (cost, micros, count) in [(1.0, 100, 60), (2.0, 200, 38), (3.0, 900, 2)] {
+        turns.measures.push([cost, 10.0].map(Measure::of));
+        for (side, all) in turns.latencies.iter_mut().enumerate() {
+            let load =
+                serde_json::json!({ "errors": 0, "latency_buckets_us": [(micros + side, count)] });
+            all.add(&serde_json::json!({ "load": load })).unwrap();
+        }
     }
-    assert_eq!(all.p99().cost, 9.0);
+    let row = turns.row().map(|side| (side.cost, side.p50_us, side.p99_us));
+    assert_eq!(row, [(2.0, 100.0, 900.0), (10.0, 101.0, 901.0)]);
+}
+
+#[test]
+fn without_histograms_the_p99_of_several_turns_is_the_highest() {
+    let mut all = Latencies::default();
+    for p99 in [2_000, 9_000, 3_000] {
+        let latency = serde_json::json!({ "p50": p99 / 2, "p99": p99 });
+        all.add(&serde_json::json!({ "load": { "errors": 0, "latency_us": latency } })).unwrap();
+    }
+    assert_eq!((all.p50_us(), all.p99().cost), (4_500.0, 9.0));
     assert!(all.add(&serde_json::json!({ "load": { "errors": 0 } })).is_err());
 }

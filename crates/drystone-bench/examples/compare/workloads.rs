@@ -1,6 +1,7 @@
 //! The workloads of the table.
 
 use super::driver::{Driver, Measure, pid};
+use super::latencies::Latencies;
 use super::table::Target;
 use super::{compaction, launch, tls};
 use anyhow::Context as _;
@@ -166,6 +167,24 @@ impl Workload {
     }
 }
 
+/// The results of one load on two clusters.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    pub(super) measures: Vec<[Measure; 2]>,
+    pub(super) latencies: [Latencies; 2],
+}
+
+impl Turns {
+    /// The median turn, with the latencies of all turns: one turn has too few lists for a p99.
+    pub(super) fn row(self) -> [Measure; 2] {
+        let median = Measure::median_turn(self.measures);
+        [0, 1].map(|side| {
+            let all = &self.latencies[side];
+            Measure { p50_us: all.p50_us(), p99_us: all.p99_us(), ..median[side] }
+        })
+    }
+}
+
 struct Run<'a> {
     driver: &'a Driver,
     seconds: u32,
@@ -178,16 +197,14 @@ impl Run<'_> {
     }
 
     /// Runs a load on two clusters by turns.
-    async fn in_turns(
-        &self,
-        clusters: &[Cluster; 2],
-        load: &str,
-    ) -> anyhow::Result<Vec<[Measure; 2]>> {
+    async fn in_turns(&self, clusters: &[Cluster; 2], load: &str) -> anyhow::Result<Turns> {
         let load = format!("{load} --duration {}ms", 400 * self.seconds);
-        let mut turns = Vec::new();
+        let mut turns = Turns::default();
         for _ in 0..self.turns {
-            let first = self.driver.measure(&clusters[0], &load).await?;
-            turns.push([first, self.driver.measure(&clusters[1], &load).await?]);
+            let [first, second] = &mut turns.latencies;
+            let first = self.driver.measure_into(&clusters[0], &load, first).await?;
+            let second = self.driver.measure_into(&clusters[1], &load, second).await?;
+            turns.measures.push([first, second]);
         }
         Ok(turns)
     }
@@ -201,7 +218,7 @@ impl Run<'_> {
         let clusters = start_both(programs, members).await?;
         let mut rows = Vec::new();
         for load in loads {
-            rows.push(Measure::median_turn(self.in_turns(&clusters, load).await?));
+            rows.push(self.in_turns(&clusters, load).await?.row());
         }
         Ok(rows)
     }
@@ -227,7 +244,7 @@ impl Run<'_> {
         let clusters = start_both([program; 2], 1).await?;
         let fill = format!("count --total 1 --prefix large/ --val-size 16384 --keys {}", mib * 64);
         self.driver.measure(&clusters[0], &fill).await?;
-        let turns = self.in_turns(&clusters, &format!("put {CROWD}")).await?;
+        let turns = self.in_turns(&clusters, &format!("put {CROWD}")).await?.measures;
         let rows = [time_per_put, p99]
             .map(|figure| Measure::median_turn(turns.iter().map(|turn| turn.map(figure))));
         Ok(rows.to_vec())
