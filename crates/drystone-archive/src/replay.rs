@@ -5,7 +5,7 @@ use crate::plan::Target;
 use crate::{Error, Invalid};
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_backend::{Backend, Read, Table};
-use drystone_machine::{Machine, MachineConfig};
+use drystone_machine::{EntrySettings, Machine, MachineConfig};
 use drystone_types::{Entry, EntryKind, LogIndex, Term};
 use prost::Message;
 use std::ops::{Bound, ControlFlow};
@@ -61,7 +61,7 @@ impl Replay {
         target: Target,
         settings: Settings,
     ) -> Result<Self, Error> {
-        let machine = Machine::open(store.clone(), config(settings))?;
+        let machine = open(&store, settings)?;
         let applied = machine.applied();
         let terms = vec![(applied.index, applied.term)];
         Ok(Self { store, machine, settings, target, time_ms: 0, is_done: false, terms })
@@ -94,7 +94,7 @@ impl Replay {
         if self.settings != batch.settings {
             // What entries do depends on the settings that the cluster had then.
             self.settings = batch.settings;
-            self.machine = Machine::open(self.store.clone(), config(self.settings))?;
+            self.machine = open(&self.store, self.settings)?;
         }
         let mut waiting: Vec<Entry> = Vec::new();
         let mut waiting_bytes = 0;
@@ -176,11 +176,11 @@ impl Replay {
     }
 }
 
-fn config(settings: Settings) -> MachineConfig {
-    let mut config = MachineConfig::default();
-    config.lease.ttl_seconds_min = settings.lease_ttl_seconds_min;
-    config.learners_max = usize::try_from(settings.learners_max).unwrap_or(usize::MAX);
-    config
+/// Opens the machine, with `settings` for the entries that carry none.
+fn open(store: &Arc<dyn Backend>, settings: Settings) -> Result<Machine, Error> {
+    let learners_max = usize::try_from(settings.learners_max).unwrap_or(usize::MAX);
+    EntrySettings::new(learners_max, settings.lease_ttl_seconds_min).set_fallback(&**store)?;
+    Ok(Machine::open(store.clone(), MachineConfig::default())?)
 }
 
 /// Whether an entry may change keys or their history.

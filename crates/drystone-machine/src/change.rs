@@ -5,11 +5,28 @@ use bytes::Bytes;
 use drystone_api::raftpb::{self, ConfChangeType as Kind};
 use drystone_types::MemberId;
 use prost::Message;
+use serde::{Deserialize, Serialize};
+
+/// etcd's context with one more field, which etcd and earlier releases skip.
+#[derive(Serialize, Deserialize)]
+struct LimitedContext {
+    #[serde(flatten)]
+    context: ChangeContext,
+    #[serde(rename = "drystoneMaxLearners", default, skip_serializing_if = "Option::is_none")]
+    learners_max: Option<usize>,
+}
 
 impl Change {
     /// The bytes of an entry for this change, for the client request `request` (0 for none).
     #[must_use]
     pub fn encode(&self, request: u64) -> Bytes {
+        self.encode_with_limit(request, None)
+    }
+
+    /// As [`Change::encode`]. The addition of a learner is refused by every member if the cluster
+    /// has `learners_max` of them by then.
+    #[must_use]
+    pub fn encode_with_limit(&self, request: u64, learners_max: Option<usize>) -> Bytes {
         let (kind, id, context) = match self {
             Self::Remove(id) => (Kind::ConfChangeRemoveNode, *id, None),
             Self::Promote(id) => {
@@ -22,8 +39,10 @@ impl Change {
             }
             Self::Add(member) => (Kind::ConfChangeAddNode, member.member_id(), of(member)),
         };
+        let learners_max = learners_max.filter(|_| kind == Kind::ConfChangeAddLearnerNode);
         let context = context.map_or_else(Vec::new, |context| {
-            serde_json::to_vec(&context).expect("a member of strings and numbers is JSON")
+            serde_json::to_vec(&LimitedContext { context, learners_max })
+                .expect("a member of strings and numbers is JSON")
         });
         let change = raftpb::ConfChange {
             id: request,
@@ -39,14 +58,22 @@ impl Change {
     /// # Errors
     /// What is wrong with the entry. No member can decode it then.
     pub fn decode(data: &Bytes) -> Result<(u64, Self), String> {
+        Self::decode_with_limit(data).map(|(request, change, _)| (request, change))
+    }
+
+    /// As [`Change::decode`], with the limit of learners if the entry carries one.
+    ///
+    /// # Errors
+    /// As [`Change::decode`].
+    pub fn decode_with_limit(data: &Bytes) -> Result<(u64, Self, Option<usize>), String> {
         let change = raftpb::ConfChange::decode(data.clone()).map_err(|error| error.to_string())?;
         let kind = Kind::try_from(change.r#type)
             .map_err(|error| format!("change of membership: {error}"))?;
         let node = MemberId(change.node_id);
         if kind == Kind::ConfChangeRemoveNode {
-            return Ok((change.id, Self::Remove(node)));
+            return Ok((change.id, Self::Remove(node), None));
         }
-        let mut context: ChangeContext = serde_json::from_slice(&change.context)
+        let LimitedContext { mut context, learners_max } = serde_json::from_slice(&change.context)
             .map_err(|error| format!("change of membership: {error}"))?;
         if context.member.member_id() != node {
             return Err("the member it adds is not the one it describes".to_owned());
@@ -60,7 +87,7 @@ impl Change {
             _ if context.is_promote => Self::Promote(node),
             _ => Self::Add(context.member),
         };
-        Ok((change.id, read))
+        Ok((change.id, read, learners_max))
     }
 }
 

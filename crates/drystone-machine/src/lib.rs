@@ -50,6 +50,8 @@
 //! * A refused request changes only the applied mark.
 //! * Readers see new permissions before new keys, so that no snapshot shows a key to a user who has
 //!   lost the permission for it.
+//! * No setting of the member changes what an entry does ([`EntrySettings`]). New rules hold from a
+//!   [`FeatureLevel`] on.
 //! * `now` only times leases on the leader. It is never stored.
 
 mod alarm;
@@ -57,19 +59,24 @@ mod auth_reader;
 mod call;
 mod change;
 pub mod convert;
+mod extension;
+mod level;
 mod machine;
 mod membership;
 mod outcome;
 pub mod quota;
+mod settings;
 
 pub use alarm::{Alarm, Alarms, RaisedBy};
 pub use auth_reader::AuthReader;
 pub use call::{Attachments, Call, NoAttachments, header, identity, needs};
 pub use drystone_auth::{Auth, Denied, Identity, Need};
 pub use drystone_lease::{Renewed, TimeToLive};
+pub use level::FeatureLevel;
 pub use machine::{Machine, MachineConfig, MachineError, NotPrimary, change_refusal};
 pub use membership::{
     Change, ChangeContext, ChangeError, Downgrade, MEMBERS_MAX, Member, Membership, cluster_id,
     member_id,
 };
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
+pub use settings::EntrySettings;

@@ -6,9 +6,12 @@ use crate::alarm::{Alarm, Alarms, RaisedBy};
 use crate::auth_reader::AuthReader;
 use crate::call::{Call, identity};
 use crate::convert;
+use crate::extension::Extension;
+use crate::level::FeatureLevel;
 use crate::membership::{Change, ChangeError, Membership};
 use crate::outcome::{Answer, Outcome, Output};
 use crate::quota;
+use crate::settings::EntrySettings;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -28,14 +31,14 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Settings of a [`Machine`]. Those that affect results must be equal on all members.
+/// Settings of a [`Machine`]. None of them changes what an entry does.
 #[derive(Clone, Debug)]
 pub struct MachineConfig {
     /// Settings of the key-value store.
     pub store: drystone_mvcc::Config,
-    /// Settings of the leases. The minimum TTL affects results.
+    /// Timing of the leases. The machine does not read the minimum TTL: see [`EntrySettings`].
     pub lease: drystone_lease::Config,
-    /// The most learners in the cluster. Affects results.
+    /// The most learners in the cluster. The machine does not read it: see [`EntrySettings`].
     pub learners_max: usize,
 }
 
@@ -79,6 +82,13 @@ pub enum MachineError {
         /// What is wrong with it.
         reason: String,
     },
+    /// The cluster applies entries by rules that this program does not know.
+    #[error(
+        "the cluster is at feature level {0}, and this program supports up to {supported}; upgrade \
+         this member",
+        supported = FeatureLevel::SUPPORTED
+    )]
+    FeatureLevel(FeatureLevel),
 }
 
 /// This member is not the primary lessor: it does not lead, or its first entry is not applied.
@@ -98,7 +108,8 @@ impl Leases for LeaseLookup<'_> {
 /// The replicated state machine of one member.
 #[derive(Debug)]
 pub struct Machine {
-    config: MachineConfig,
+    /// For entries that carry no settings.
+    fallback: EntrySettings,
     backend: Arc<dyn Backend>,
     store: Store,
     lessor: Lessor,
@@ -116,6 +127,15 @@ impl Machine {
     /// # Errors
     /// [`MachineError`] when it is damaged or unreadable.
     pub fn open(backend: Arc<dyn Backend>, config: MachineConfig) -> Result<Self, MachineError> {
+        let membership = Membership::load(backend.as_ref())?;
+        refuse_unsupported(membership.feature_level())?;
+        let fallback = match membership.feature_level() {
+            FeatureLevel::INITIAL if mutant!("machine.local_settings_applied") => {
+                Some(EntrySettings::new(config.learners_max, config.lease.ttl_seconds_min))
+            }
+            FeatureLevel::INITIAL => EntrySettings::fallback_of(backend.as_ref())?,
+            _ => None,
+        };
         let store = Store::open(backend.clone(), config.store)?;
         let mut records = Vec::new();
         backend.scan(Table::Lease, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
@@ -126,8 +146,9 @@ impl Machine {
             records.push((key.to_vec(), value.to_vec()));
             ControlFlow::Continue(())
         })?;
-        let mut lessor =
-            Lessor::open(records, config.lease.clone()).map_err(MachineError::Lease)?;
+        // Each grant brings its own minimum.
+        let timing = drystone_lease::Config { ttl_seconds_min: 1, ..config.lease };
+        let mut lessor = Lessor::open(records, timing).map_err(MachineError::Lease)?;
         let unknown = lessor.attach_all(attachments(&store));
         if unknown > 0 {
             tracing::warn!(keys = unknown, "keys are attached to leases that do not exist");
@@ -137,13 +158,13 @@ impl Machine {
             false => Auth::open(backend.as_ref())?,
         };
         Ok(Self {
-            membership: Membership::load(backend.as_ref())?,
+            membership,
             alarms: Alarms::load(backend.as_ref())?,
             auth_reader: AuthReader::new(auth.clone()),
             auth,
             applied: backend.applied(),
             batch: Batch::new(),
-            config,
+            fallback: fallback.unwrap_or_default(),
             backend,
             store,
             lessor,
@@ -172,6 +193,12 @@ impl Machine {
     #[must_use]
     pub fn membership(&self) -> &Membership {
         &self.membership
+    }
+
+    /// The settings for entries that carry none: those of the store, else etcd's defaults.
+    #[must_use]
+    pub fn fallback_settings(&self) -> EntrySettings {
+        self.fallback
     }
 
     /// The alarms that are set.
@@ -326,8 +353,14 @@ impl Machine {
                 Ok(())
             }
             EntryKind::Normal => {
-                let request = InternalRaftRequest::decode(entry.data.clone())
-                    .map_err(|error| unknown(entry.index, &error.to_string()))?;
+                let mut request: InternalRaftRequest = decode(entry)?;
+                if let Some(grant) = &mut request.lease_grant {
+                    let carried = decode::<Extension>(entry)?.ttl_seconds_min;
+                    grant.ttl = grant.ttl.max(carried.unwrap_or(self.fallback.ttl_seconds_min));
+                }
+                if request.cluster_member_attr_set.is_some() {
+                    self.raise_feature_level(&decode(entry)?)?;
+                }
                 let id = request_id(&request);
                 output.cluster_changed |= request.alarm.is_some()
                     || request.cluster_version_set.is_some()
@@ -348,6 +381,21 @@ impl Machine {
                 Err(unknown(entry.index, "it changes several members at once"))
             }
         }
+    }
+
+    fn raise_feature_level(&mut self, extension: &Extension) -> Result<(), MachineError> {
+        let level = FeatureLevel(extension.feature_level);
+        // A member may have been added since the proposer asked.
+        let is_supported =
+            self.membership.members().all(|member| extension.supported_by.contains(&member.id));
+        if level > self.membership.feature_level() && is_supported {
+            mark!("machine.feature_level_raised");
+            refuse_unsupported(level)?;
+            self.membership.set_feature_level(level, &mut self.batch);
+            EntrySettings::remove_fallback(&mut self.batch);
+            self.fallback = EntrySettings::default();
+        }
+        Ok(())
     }
 
     /// Checks permissions first, then alarms, then applies.
@@ -592,9 +640,11 @@ impl Machine {
         entry: &Entry,
         output: &mut Output,
     ) -> Result<(), MachineError> {
-        let (id, change) =
-            Change::decode(&entry.data).map_err(|reason| unknown(entry.index, &reason))?;
-        let answer = match self.membership.check(&change, self.config.learners_max) {
+        let (id, change, carried) = Change::decode_with_limit(&entry.data)
+            .map_err(|reason| unknown(entry.index, &reason))?;
+        let carried = carried.filter(|_| !mutant!("machine.local_settings_applied"));
+        let learners_max = carried.unwrap_or(self.fallback.learners_max);
+        let answer = match self.membership.check(&change, learners_max) {
             Ok(()) => {
                 if let Change::Remove(gone) = &change {
                     // A removed member can no longer clear its alarm.
@@ -679,6 +729,14 @@ fn request_id(request: &InternalRaftRequest) -> u64 {
 /// The origin of a request. Requests of the API always have a waiting caller.
 fn decided_by(request: &InternalRaftRequest) -> RaisedBy {
     if request_id(request) == 0 { RaisedBy::Itself } else { RaisedBy::Operator }
+}
+
+fn refuse_unsupported(level: FeatureLevel) -> Result<(), MachineError> {
+    if level > FeatureLevel::SUPPORTED { Err(MachineError::FeatureLevel(level)) } else { Ok(()) }
+}
+
+fn decode<T: Message + Default>(entry: &Entry) -> Result<T, MachineError> {
+    T::decode(entry.data.clone()).map_err(|error| unknown(entry.index, &error.to_string()))
 }
 
 fn unknown(index: LogIndex, reason: &str) -> MachineError {

@@ -4,10 +4,11 @@
 //! format (`server/etcdserver/api/membership`), so that a store can be converted in both
 //! directions.
 
+use crate::level::FeatureLevel;
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
-use drystone_types::{ClusterId, ConfState, MemberId};
+use drystone_types::{ClusterId, ConfState, Entry, EntryKind, LogIndex, MemberId};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
@@ -141,6 +142,7 @@ pub struct Membership {
     removed: BTreeSet<MemberId>,
     version: Option<String>,
     downgrade: Downgrade,
+    feature_level: FeatureLevel,
 }
 
 impl Membership {
@@ -149,7 +151,7 @@ impl Membership {
     /// # Errors
     /// [`BackendError::Corrupt`] when a record cannot be read.
     pub fn load(store: &dyn Read) -> Result<Self, BackendError> {
-        let mut loaded = Self::default();
+        let mut loaded = Self { feature_level: FeatureLevel::of(store)?, ..Self::default() };
         let mut broken = None;
         let everything = (Bound::Unbounded, Bound::Unbounded);
         store.scan(
@@ -222,6 +224,12 @@ impl Membership {
         self.version.as_deref()
     }
 
+    /// The cluster's feature level.
+    #[must_use]
+    pub fn feature_level(&self) -> FeatureLevel {
+        self.feature_level
+    }
+
     /// The downgrade in progress, if there is one.
     #[must_use]
     pub fn downgrade(&self) -> &Downgrade {
@@ -280,6 +288,27 @@ impl Membership {
         }
     }
 
+    /// The membership after the changes in `entries`. `learners_max` is the limit for those that
+    /// carry none.
+    ///
+    /// # Errors
+    /// The first entry that cannot be decoded, and what is wrong with it.
+    pub fn after<'a>(
+        &self,
+        entries: impl IntoIterator<Item = &'a Entry>,
+        learners_max: usize,
+    ) -> Result<Self, (LogIndex, String)> {
+        let mut after = self.clone();
+        for entry in entries.into_iter().filter(|entry| entry.kind == EntryKind::ConfChange) {
+            let (_, change, limit) =
+                Change::decode_with_limit(&entry.data).map_err(|reason| (entry.index, reason))?;
+            if after.check(&change, limit.unwrap_or(learners_max)).is_ok() {
+                after.apply(change, &mut Batch::new());
+            }
+        }
+        Ok(after)
+    }
+
     /// Applies a change that passed [`Membership::check`].
     pub fn apply(&mut self, change: Change, out: &mut Batch) {
         match change {
@@ -315,6 +344,11 @@ impl Membership {
     pub fn set_version(&mut self, version: String, out: &mut Batch) {
         out.put(Table::Cluster, CLUSTER_VERSION, Bytes::from(version.clone()));
         self.version = Some(version);
+    }
+
+    pub(crate) fn set_feature_level(&mut self, level: FeatureLevel, out: &mut Batch) {
+        level.store(out);
+        self.feature_level = level;
     }
 
     /// Starts a downgrade to `target`, or ends the current one.
@@ -354,7 +388,7 @@ impl Membership {
     }
 }
 
-fn corrupt(table: Table, key: &[u8], reason: &str) -> BackendError {
+pub(crate) fn corrupt(table: Table, key: &[u8], reason: &str) -> BackendError {
     BackendError::Corrupt {
         place: format!("table {}, key {}", table.name(), String::from_utf8_lossy(key)),
         reason: reason.to_owned(),

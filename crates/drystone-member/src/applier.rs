@@ -4,7 +4,8 @@ use crate::lead::{Decision, LeaderCommand};
 use crate::node::Leadership;
 use drystone_backend::{Backend, MemBackend};
 use drystone_machine::{
-    Machine, MachineConfig, MachineError, NotPrimary, Outcome, Renewed, TokenChange,
+    EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, NotPrimary, Outcome,
+    Renewed, TokenChange,
 };
 use drystone_probe::{mark, mutant};
 use drystone_raft::ConfChange;
@@ -59,6 +60,8 @@ pub struct Done<R> {
 pub struct Applier<R> {
     config: ApplierConfig,
     machine: Machine,
+    /// The fallback settings for a snapshot that has none, because an earlier release sent it.
+    fallback: EntrySettings,
     reads: BTreeMap<LogIndex, Vec<R>>,
     leadership: Leadership,
     flush_asked: LogIndex,
@@ -69,15 +72,19 @@ pub struct Applier<R> {
 }
 
 impl<R> Applier<R> {
-    /// Opens the machine over `backend`.
+    /// Opens the machine over `backend`. A store at feature level 0 without fallback settings gets
+    /// those of `config`, so that later starts apply entries as this one does.
     ///
     /// # Errors
     /// [`MachineError`] when the store cannot be read.
     pub fn open(backend: Arc<dyn Backend>, config: ApplierConfig) -> Result<Self, MachineError> {
-        let machine = Machine::open(backend, config.machine.clone())?;
+        let MachineConfig { learners_max, lease, .. } = &config.machine;
+        let fallback = EntrySettings::new(*learners_max, lease.ttl_seconds_min);
+        let machine = open_machine(backend, &config, fallback)?;
         let flush_asked = machine.applied().index;
         Ok(Self {
             config,
+            fallback: machine.fallback_settings(),
             machine,
             reads: BTreeMap::new(),
             leadership: Leadership::default(),
@@ -139,7 +146,7 @@ impl<R> Applier<R> {
     /// [`MachineError`] when the snapshot cannot be read.
     pub fn install(&mut self, backend: Arc<dyn Backend>) -> Result<Done<R>, MachineError> {
         mark!("member.snapshot_installed");
-        self.machine = Machine::open(backend, self.config.machine.clone())?;
+        self.machine = open_machine(backend, &self.config, self.fallback)?;
         let applied = self.machine.applied();
         (self.flush_asked, self.unflushed_bytes) = (applied.index, 0);
         Ok(Done {
@@ -228,6 +235,23 @@ impl<R> Applier<R> {
         let finished = std::mem::replace(&mut self.reads, later);
         finished.into_values().flatten().collect()
     }
+}
+
+/// Whether a store applies entries by fallback settings that it does not have yet.
+pub(crate) fn lacks_fallback(store: &dyn Backend) -> Result<bool, MachineError> {
+    Ok(FeatureLevel::of(store)? == FeatureLevel::INITIAL
+        && EntrySettings::fallback_of(store)?.is_none())
+}
+
+fn open_machine(
+    store: Arc<dyn Backend>,
+    config: &ApplierConfig,
+    fallback: EntrySettings,
+) -> Result<Machine, MachineError> {
+    if lacks_fallback(&*store)? {
+        fallback.set_fallback(&*store)?;
+    }
+    Machine::open(store, config.machine.clone())
 }
 
 /// The changes of membership that raft has to carry out, after the machine accepted or refused

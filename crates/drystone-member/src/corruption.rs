@@ -31,6 +31,31 @@ impl StartVerdict {
         verdict
     }
 
+    /// The same for a member that has caught up. It hashed `own`, asked the others at that revision,
+    /// and then applied all that they had: now it is at `revision`, and has compacted at
+    /// `compacted`. `compacted_by` are those that had compacted the revision of `own`.
+    ///
+    /// This finds a member that lacks whole revisions, whose hashes cannot be compared.
+    #[must_use]
+    pub fn after_catching_up(
+        own: HashKv,
+        (revision, compacted): (i64, i64),
+        answers: &[PeriodicAnswer],
+        compacted_by: &[MemberId],
+    ) -> Self {
+        let is_ahead = |answer: &&PeriodicAnswer| {
+            answer.revision > revision || answer.hash.compact_revision > compacted
+        };
+        let (ahead, others): (Vec<&PeriodicAnswer>, Vec<_>) = answers.iter().partition(is_ahead);
+        let hashes: Vec<_> = others.iter().map(|answer| (answer.member, answer.hash)).collect();
+        let mut verdict = Self::of(own, &hashes);
+        verdict.differ.extend(ahead.iter().map(|answer| answer.member));
+        if compacted < own.revision {
+            verdict.differ.extend(compacted_by);
+        }
+        verdict
+    }
+
     /// Whether the member must not serve: somebody differs, and no majority of those that
     /// answered stands with this member. etcd refuses for a single one that differs, and so
     /// keeps sound members from starting beside a damaged one.

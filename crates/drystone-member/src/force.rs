@@ -8,9 +8,8 @@
 //! learns late what is committed, so the end of its log may hold acknowledged writes. Writes that
 //! were not acknowledged may take effect late, as after any call that timed out.
 
-use drystone_backend::Batch;
 use drystone_machine::{Change, Member, Membership};
-use drystone_types::{Entry, EntryKind, HardState, LogIndex, MemberId};
+use drystone_types::{Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 
 /// What to append, and to sync together, before the member starts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,7 +33,7 @@ pub struct ForcedFrom<'a> {
     pub entries: &'a [Entry],
     /// The newest entry of the log, or what it begins after.
     pub last: LogIndex,
-    /// Learners that the cluster may have.
+    /// The limit of learners for entries that carry none.
     pub learners_max: usize,
 }
 
@@ -65,7 +64,9 @@ pub fn force_alone(
     peer_urls: &[String],
     from: ForcedFrom<'_>,
 ) -> Result<Forced, ForceError> {
-    let membership = at_the_end(&from)?;
+    let unapplied = from.entries.iter().filter(|entry| entry.index > from.applied);
+    let membership = from.membership.after(unapplied, from.learners_max);
+    let membership = membership.map_err(|(index, reason)| ForceError::Log { index, reason })?;
     if membership.is_removed(own) {
         return Err(ForceError::Removed(own));
     }
@@ -80,10 +81,12 @@ pub fn force_alone(
     }
     let others = membership.members().map(Member::member_id).filter(|id| *id != own);
     changes.extend(others.map(Change::Remove));
+    // A crash may have kept the first entries of a term without the hard state that follows them.
+    let term = from.entries.last().map_or(Term(0), |last| last.term).max(from.hard_state.term);
     let entries: Vec<Entry> = (from.last.0 + 1..)
         .zip(&changes)
         .map(|(index, change)| Entry {
-            term: from.hard_state.term,
+            term,
             index: LogIndex(index),
             kind: EntryKind::ConfChange,
             data: change.encode(0),
@@ -91,23 +94,6 @@ pub fn force_alone(
         .collect();
     let commit = entries.last().map_or(from.last, |entry| entry.index);
     // Its vote is forgotten: it may have been kept back until others had repaired this member.
-    let hard_state = HardState { term: from.hard_state.term, vote: MemberId(0), commit };
+    let hard_state = HardState { term, vote: MemberId(0), commit };
     Ok(Forced { entries, hard_state })
-}
-
-/// The membership once the whole log is applied.
-fn at_the_end(from: &ForcedFrom<'_>) -> Result<Membership, ForceError> {
-    let mut membership = from.membership.clone();
-    let changes = from
-        .entries
-        .iter()
-        .filter(|entry| entry.index > from.applied && entry.kind == EntryKind::ConfChange);
-    for entry in changes {
-        let (_, change) = Change::decode(&entry.data)
-            .map_err(|reason| ForceError::Log { index: entry.index, reason })?;
-        if membership.check(&change, from.learners_max).is_ok() {
-            membership.apply(change, &mut Batch::new());
-        }
-    }
-    Ok(membership)
 }

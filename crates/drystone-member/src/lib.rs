@@ -10,7 +10,8 @@
 //! * [`Applier`]: the machine. Committed entries in; answers, events and released reads out.
 //!
 //! [`Feed`] carries events from the applier to a `drystone_watch::Hub`, and [`Founding`] makes the
-//! first log of a new cluster. [`drive`] holds the loops that run these parts: in which batches, and
+//! first log of a new cluster. [`start`] and [`rejoin`] decide how a member starts from what is on
+//! its disks, and [`Quarantine`] whether it may serve. [`drive`] holds the loops that run these parts: in which batches, and
 //! in which order their effects are carried out.
 //!
 //! # What it is not
@@ -22,6 +23,8 @@
 //! * [`Node::persisted`] gets only numbers that [`LogWriter::sync`] returned.
 //! * [`Node::flushed`] gets only what a flush of the store returned.
 //! * Entries are applied in the order given.
+//! * A change of membership is applied only after a commit index that covers it is durable.
+//! * A log that begins at entry 1 follows an empty store.
 //!
 //! Events go to the watch hub before their request is answered, so that a watch that starts after
 //! the answer does not receive them.
@@ -61,8 +64,11 @@ mod lead;
 mod learner;
 mod log;
 mod node;
+mod quarantine;
 mod reads;
+pub mod rejoin;
 mod revokes;
+pub mod start;
 mod watch;
 
 pub use applier::{Applier, ApplierConfig, Done};
@@ -77,6 +83,7 @@ pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;
 pub use log::{LogReader, LogWriter, Persisted, encode_conf};
 pub use node::{Append, Effects, Leadership, Node, NodeConfig, Work};
+pub use quarantine::{Quarantine, QuarantineRecord};
 pub use watch::{EventBatch, Feed, LazyHistory, watch_create, watch_response};
 
 /// The earlier name of [`DigestStatus`].

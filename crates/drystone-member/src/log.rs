@@ -129,12 +129,22 @@ impl LogWriter {
         self.wal.tend(budget_bytes)
     }
 
-    /// Notes in the log that everything in it is durable, so that damage to the last batch can
-    /// be distinguished from a torn write. Call when the log has been idle for a while.
+    /// True when something that needed no sync of its own, such as a commit index, is not durable.
+    #[must_use]
+    pub fn has_unsynced(&self) -> bool {
+        self.wal.buffered_bytes() > 0
+    }
+
+    /// Syncs what needed no sync of its own. Then notes in the log that everything in it is durable,
+    /// so that damage to the last batch can be distinguished from a torn write. Call when the log
+    /// has been idle for a while.
     ///
     /// # Errors
     /// [`Error`] of the log.
     pub fn attest(&mut self) -> Result<(), Error> {
+        if !mutant!("member.commit_index_not_synced") {
+            self.wal.sync()?;
+        }
         self.wal.attest()
     }
 

@@ -1,5 +1,6 @@
 //! The consensus side of a member: inputs in, effects out.
 
+mod commit;
 mod decisions;
 mod effects;
 mod snapshots;
@@ -12,6 +13,7 @@ use crate::learner::{NotReady, is_ready};
 use crate::reads::Reads;
 use crate::revokes::PendingRevokes;
 use bytes::Bytes;
+use commit::HeldWork;
 use decisions::Waiter;
 use drystone_machine::Change;
 use drystone_probe::{mark, mutant};
@@ -81,6 +83,12 @@ pub struct Node<R> {
     decided: Vec<LeaderCommand>,
     /// Whether the log and the apply side make progress.
     stall: Stall,
+    /// Work for the apply side that waits for a durable commit index.
+    held: HeldWork,
+    /// Ticks since this member was quarantined; `None` while it is not.
+    quarantined_ticks: Option<usize>,
+    /// The limit that this member's additions of learners carry.
+    learners_max: Option<usize>,
 }
 
 impl<R> Node<R> {
@@ -92,6 +100,7 @@ impl<R> Node<R> {
             Reads::new(config.first_read_context, config.reads_max, config.read_retry_ticks);
         Self {
             config,
+            held: HeldWork::new(replica.commit()),
             replica,
             reads,
             leadership: Leadership::default(),
@@ -106,7 +115,16 @@ impl<R> Node<R> {
             unconfirmed: 0,
             decided: Vec::new(),
             stall: Stall::new(applied),
+            quarantined_ticks: None,
+            learners_max: None,
         }
+    }
+
+    /// Lets the additions of learners that this node proposes carry a limit: see
+    /// [`EntrySettings`](drystone_machine::EntrySettings).
+    #[must_use]
+    pub fn with_learners_max(self, learners_max: usize) -> Self {
+        Self { learners_max: Some(learners_max), ..self }
     }
 
     /// One tick of raft's clock has passed.
@@ -128,8 +146,8 @@ impl<R> Node<R> {
     /// refused.
     ///
     /// # Errors
-    /// [`StepError`]; log a warning with the sender. After [`StepError::SecondProcess`] the member
-    /// must end.
+    /// [`StepError`]; log a warning with the sender. After [`StepError::SecondProcess`] and
+    /// [`StepError::UnknownLeader`] the member must end.
     pub fn receive(&mut self, message: Message) -> Result<(), StepError> {
         self.replica.step(message)
     }
@@ -167,7 +185,7 @@ impl<R> Node<R> {
         request: u64,
         change: &Change,
     ) -> Result<(), ProposeError> {
-        let change = ConfChange::decode(&change.encode(request))
+        let change = ConfChange::decode(&change.encode_with_limit(request, self.learners_max))
             .expect("what the machine writes is raftpb's");
         self.replica.propose_conf_change(&change)
     }
@@ -230,6 +248,7 @@ impl<R> Node<R> {
     pub fn persisted(&mut self, number: u64) {
         self.stall.log.done(number);
         self.replica.log_persisted(number);
+        self.pending.apply.extend(self.held.release(number));
     }
 
     /// Everything up to `index` was applied.
@@ -421,20 +440,23 @@ impl<R> Node<R> {
         if let Some(snapshot) = &ready.snapshot {
             self.committed = self.committed.max(snapshot.index);
             let number = if mutant!("member.install_before_log") { 0 } else { ready.number };
-            self.pending.apply.push(Work::Install { snapshot: snapshot.clone(), number });
+            let install = Work::Install { snapshot: snapshot.clone(), number };
+            self.pending.apply.extend(self.held.pass(install, None));
         }
+        let syncs_commit = self.held.needs_sync(&ready.committed);
         self.stall.log.given(ready.number);
         self.pending.append.push(Append {
             number: ready.number,
             snapshot: ready.snapshot,
             entries: ready.entries,
             hard_state: ready.hard_state,
-            must_sync: ready.must_sync,
+            must_sync: ready.must_sync || syncs_commit,
             then_send: ready.messages_after_persist,
         });
         if let Some(last) = ready.committed.last() {
             self.committed = self.committed.max(last.index);
-            self.pending.apply.push(Work::Entries(ready.committed));
+            let after = syncs_commit.then_some(ready.number);
+            self.pending.apply.extend(self.held.pass(Work::Entries(ready.committed), after));
         }
         self.stall.apply.given(self.committed.0);
     }

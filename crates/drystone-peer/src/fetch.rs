@@ -122,6 +122,17 @@ impl Fetch {
             .map_err(|_| CallError::Malformed("a version"))
     }
 
+    /// `GET /version`: the highest feature level that the member at `url` supports. It is 0 for etcd
+    /// and for releases that know no levels.
+    ///
+    /// # Errors
+    /// When the call failed.
+    pub async fn feature_level(&self, url: &PeerUrl) -> Result<u32, CallError> {
+        let (answer, body) = self.send(url, OutgoingRequest::get("/version")).await?;
+        accept(&answer, &body)?;
+        Ok(headers::text(&answer.headers, &headers::FEATURE_LEVEL).parse().unwrap_or(0))
+    }
+
     /// `GET /downgrade/enabled`: whether a downgrade is in progress.
     ///
     /// # Errors

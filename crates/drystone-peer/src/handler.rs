@@ -139,6 +139,11 @@ pub trait Answers: Send + Sync + 'static {
     /// The versions for `/version`.
     fn version(&self) -> VersionInfo;
 
+    /// The highest feature level that this member supports, for `/version`.
+    fn feature_level(&self) -> u32 {
+        0
+    }
+
     /// Renews a lease on this member, which the caller assumes to be the leader. Waits until this
     /// member has applied everything that was committed on arrival.
     fn lease_keep_alive(

@@ -17,6 +17,8 @@ pub(crate) const NATIVE_SNAPSHOT_1: HeaderValue = HeaderValue::from_static("1");
 pub(crate) const SNAPSHOT_BYTES: HeaderName = HeaderName::from_static("x-drystone-snapshot-bytes");
 /// A hash of the cluster's initial token.
 pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-token-hash");
+/// The highest feature level that a member supports.
+pub(crate) const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-drystone-feature-level");
 /// Marks the responses of a member that belongs to no cluster yet.
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");

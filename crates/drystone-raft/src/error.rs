@@ -268,6 +268,19 @@ pub enum StepError {
         /// The end of the log.
         last: LogIndex,
     },
+    /// By its log this member is the only voter, yet another member leads it: the cluster has grown
+    /// since, and this member lost its data. What it has committed alone is not the cluster's, so it
+    /// must exit.
+    #[error(
+        "member {leader} leads this cluster in term {term}, but by its own log this member is the \
+         only voter"
+    )]
+    UnknownLeader {
+        /// The sender.
+        leader: MemberId,
+        /// Its term.
+        term: Term,
+    },
     /// A forwarded proposal was refused.
     #[error(transparent)]
     Propose(#[from] ProposeError),

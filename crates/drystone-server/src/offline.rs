@@ -1,13 +1,14 @@
 //! The data directory of a stopped member.
 
 use crate::config::Config;
-use crate::member::layout::Layout;
+use crate::member::layout::{Layout, StoredIdentity};
 use crate::tls::Listeners;
 use anyhow::{Context, bail};
 use drystone_backend::{Backend, Read};
-use drystone_machine::{Machine, MachineConfig, Membership};
+use drystone_machine::Membership;
+use drystone_member::start;
 use drystone_tls::Expiry;
-use drystone_types::{ClusterId, LogIndex, MemberId};
+use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId};
 use drystone_wal::{DirLock, Disk as _, FsDisk, Identity, Reader, Recovered, Wal};
 use std::fs;
 use std::io;
@@ -23,33 +24,56 @@ const ENTRIES_MAX: usize = 1_000;
 pub struct DataDir {
     layout: Layout,
     identity: Identity,
-    _lock: Box<dyn DirLock>,
+    /// `None` if the log is lost.
+    log_lock: Option<Box<dyn DirLock>>,
 }
 
 impl DataDir {
     /// Opens `data_dir`, with the log in `wal_dir` if it is elsewhere. This changes nothing.
     ///
     /// # Errors
-    /// When it is none of Drystone, or a server uses it.
+    /// When it is none of Drystone, has no log, or a server uses it.
     pub fn open(data_dir: &Path, wal_dir: Option<&Path>) -> anyhow::Result<Self> {
+        let dir = Self::open_even_without_log(data_dir, wal_dir)?;
+        if !dir.has_log() {
+            bail!(
+                "{} has no log; if it is elsewhere, give --wal-dir. If it is lost, drystone utl \
+                 export saves what the store holds",
+                dir.log_path().display()
+            );
+        }
+        Ok(dir)
+    }
+
+    /// As [`DataDir::open`], also for a member whose log is lost. [`DataDir::copy_acknowledged`] works
+    /// without one.
+    ///
+    /// # Errors
+    /// When it is none of Drystone, its log is known to be elsewhere, or a server uses it.
+    pub fn open_even_without_log(data_dir: &Path, wal_dir: Option<&Path>) -> anyhow::Result<Self> {
         let layout = Layout::new(data_dir, wal_dir);
         layout.refuse_unfinished()?;
+        layout.refuse_etcd()?;
         let dir = data_dir.display();
-        let Some((cluster, member)) = layout.identity()? else {
-            if data_dir.join("member").join("snap").join("db").exists() {
-                bail!("{dir} is a data directory of etcd; convert it with drystone utl import");
-            }
+        let Some(StoredIdentity { owner: identity, .. }) = layout.identity()? else {
             bail!("{dir} is no data directory of Drystone: it has no member/identity.json");
         };
         let wal = layout.wal();
         if !Wal::exists(&FsDisk, wal)? {
-            bail!("{} has no log; if it is elsewhere, give --wal-dir", wal.display());
+            layout.refuse_log_elsewhere()?;
+            return Ok(Self { layout, identity, log_lock: None });
         }
         let lock = FsDisk.lock(wal).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => anyhow::anyhow!("a server uses {dir}: stop it first"),
             _ => anyhow::Error::new(error).context(format!("cannot lock {}", wal.display())),
         })?;
-        Ok(Self { layout, identity: Identity { cluster, member }, _lock: lock })
+        Ok(Self { layout, identity, log_lock: Some(lock) })
+    }
+
+    /// Whether the log is there.
+    #[must_use]
+    pub fn has_log(&self) -> bool {
+        self.log_lock.is_some()
     }
 
     /// The cluster.
@@ -117,17 +141,40 @@ impl DataDir {
     /// As [`DataDir::copy_store`], and applies all entries that are known to be committed.
     ///
     /// # Errors
-    /// Also when an entry cannot be applied.
+    /// Also when an entry cannot be applied, or the member is quarantined.
     pub fn copy_state(&self, to: &Path) -> anyhow::Result<Arc<dyn Backend>> {
+        self.copy_acknowledged(to).map(|(store, _)| store)
+    }
+
+    /// As [`DataDir::copy_state`]. Also returns the number of entries at the end of the log that were
+    /// left out: the cluster may have committed them, but this member does not know it. Without a
+    /// log, the store is copied as it is.
+    ///
+    /// # Errors
+    /// As [`DataDir::copy_state`].
+    pub fn copy_acknowledged(&self, to: &Path) -> anyhow::Result<(Arc<dyn Backend>, usize)> {
+        self.layout.refuse_quarantined("copying the data")?;
+        if !self.has_log() {
+            return Ok((copy_and_open(&self.store_path()?, to)?, 0));
+        }
         let store = self.copy_store(&self.log(LogIndex(u64::MAX))?, to)?;
         let log = self.log(store.applied().index.next())?;
-        let mut machine = Machine::open(store.clone(), MachineConfig::default())?;
-        let committed = |index: LogIndex| index <= log.hard_state.commit;
-        let count = log.entries.partition_point(|entry| committed(entry.index));
-        for entries in log.entries[..count].chunks(ENTRIES_MAX) {
+        let mut machine = start::open_machine(store.clone(), &log)?;
+        let mut rest = log.entries.as_slice();
+        loop {
+            // What a single voter has synced is committed, up to its next change of membership.
+            let is_alone = machine.membership().conf_state().voters == [self.member()];
+            let is_change = |entry: &Entry| entry.kind != EntryKind::Normal;
+            let alone = rest.iter().take(ENTRIES_MAX).position(is_change).map(|at| at + 1);
+            let alone = if is_alone { alone.unwrap_or(rest.len()) } else { 0 };
+            let committed = rest.partition_point(|entry| entry.index <= log.hard_state.commit);
+            let (entries, later) = rest.split_at(committed.max(alone).min(ENTRIES_MAX));
+            if entries.is_empty() {
+                return Ok((store, rest.len()));
+            }
             machine.apply(entries, Duration::ZERO)?;
+            rest = later;
         }
-        Ok(store)
     }
 }
 

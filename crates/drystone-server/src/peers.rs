@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 /// Disk space reserved for the log while a snapshot is received: two segments.
-const LOG_ROOM_BYTES: u64 = 128 << 20;
+const LOG_ROOM_BYTES: u64 = 2 * crate::storage::SEGMENT_BYTES as u64;
 
 /// The handler of the transport. The reference is weak, because the transport is part of the shared
 /// state.
@@ -149,6 +149,10 @@ impl Answers for PeerHandler {
         crate::version::info(membership.as_deref())
     }
 
+    fn feature_level(&self) -> u32 {
+        drystone_machine::FeatureLevel::SUPPORTED.0
+    }
+
     fn lease_keep_alive(
         &self,
         request: LeaseKeepAliveRequest,
@@ -187,6 +191,11 @@ impl Answers for PeerHandler {
         let shared = self.shared();
         Box::pin(async move {
             let shared = shared.map_err(|error| HashKvRefused::Other(error.to_string()))?;
+            // A differing hash would make the leader raise CORRUPT, which stops all members, and
+            // would count against a sound member that starts.
+            if shared.quarantine.get().is_some() {
+                return Err(HashKvRefused::Other("the member is quarantined".to_owned()));
+            }
             let own = Authority::of_this_member();
             let snapshot = shared.view.read().reader(&own).snapshot();
             let current = snapshot.revision();

@@ -3,12 +3,11 @@
 mod launch;
 mod publish;
 
-use crate::bootstrap::founding::{self, StartMode};
-use crate::bootstrap::recover::recover;
+use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::config::Config;
 use crate::http::{Endpoint, Traffic};
-use crate::integrity::{corrupt, digest};
+use crate::integrity::{corrupt, digest, start};
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use crate::member::access::Authority;
@@ -19,7 +18,7 @@ use crate::member::inputs::{ApplyInput, Input};
 use crate::member::layout::Layout;
 use crate::member::shared::Shared;
 use crate::member::tokens::follow_keys;
-use crate::membership::version;
+use crate::membership::{level, version};
 use crate::observability::metrics::Metrics;
 use crate::observability::metrics::peers::follow_peers;
 use crate::observability::milestones::{self, Started};
@@ -162,20 +161,9 @@ impl Server {
         let admission = Admission::open(&config)?;
         let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         layout.storage = storage;
-        layout.refuse_unfinished()?;
-        let start_mode = founding::start_mode(&mut config, &layout, &mut peers).await?;
-        let initialized = matches!(start_mode, StartMode::Restored);
-        milestones::starting(&config, initialized);
         let seed: u64 = rand::random();
-        let (parts, start_mode) = {
-            let (config, layout) = (config.clone(), layout.clone());
-            let metrics = metrics.clone();
-            let recover = move || {
-                let parts = recover(&config, &layout, &metrics, seed, &start_mode);
-                parts.map(|parts| (parts, start_mode))
-            };
-            tokio::task::spawn_blocking(recover).await??
-        };
+        let Opened { parts, initialized, others } =
+            open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
         let found = parts.applier.machine().reader().snapshot();
         let (shared, threads) = launch(config, layout, metrics, parts, seed)?;
         let mut server = Self::new(shared.clone(), threads);
@@ -191,22 +179,23 @@ impl Server {
             initialized,
         );
         let transport = shared.transport.get().context("the transport was just set")?.clone();
-        if let StartMode::Joiner(joining) = start_mode {
-            for (id, urls) in joining.others {
-                transport.add_remote(id, urls);
-            }
+        for (id, urls) in others {
+            transport.add_remote(id, urls);
         }
         for listener in peers {
             let transport = transport.clone();
             server.peer_tasks.push(tokio::spawn(async move { transport.serve(listener).await }));
         }
         // Peers are served by now: members that start together wait for each other's hashes.
-        if let Err(differs) = corrupt::check_at_start(&shared, found).await {
-            server.stop().await;
-            return Err(differs);
-        }
-        let serving =
-            publish_and_serve(shared.clone(), clients, admission, shared.closing.subscribe());
+        let recheck = match start::check(&shared, found).await {
+            Ok(recheck) => recheck,
+            Err(differs) => {
+                server.stop().await;
+                return Err(differs);
+            }
+        };
+        let stop = shared.closing.subscribe();
+        let serving = publish_and_serve(shared.clone(), clients, admission, recheck, stop);
         server.client_task = Some(tokio::spawn(serving));
         server.start_background_tasks();
         Ok(server)
@@ -233,6 +222,7 @@ impl Server {
         let registry = self.shared.metrics.registry.clone();
         let mut tasks = vec![
             tokio::spawn(version::keep(shared(), stop())),
+            tokio::spawn(level::raise(shared(), stop())),
             tokio::spawn(version::end_downgrades(shared(), stop())),
             tokio::spawn(corrupt::check_periodically(shared(), stop())),
             tokio::spawn(corrupt::check_compactions(shared(), stop())),

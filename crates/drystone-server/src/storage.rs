@@ -6,6 +6,9 @@ use std::fmt::Debug;
 use std::path::Path;
 use std::sync::Arc;
 
+/// Size of a log segment. A new member fills one with zeros, and a restart reads the last one whole.
+pub(crate) const SEGMENT_BYTES: u32 = 16 << 20;
+
 /// Another place for the log and the store, for [`Server::start_with`](crate::Server::start_with).
 /// The member's identity and snapshots in transit are still files in the data directory.
 pub trait Storage: Debug + Send + Sync {

@@ -7,10 +7,11 @@ use crate::snapshot::Snapshot;
 use crate::space::check_space;
 use anyhow::{Context, bail};
 use clap::Args;
-use drystone_backend::Backend;
+use drystone_backend::{Backend, Table};
 use drystone_server::DataDir;
 use drystone_snapshot::Export as Plan;
 use std::fs::{self, File};
+use std::ops::{Bound, ControlFlow};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -37,11 +38,12 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
     let folder = check_target(path)?;
     match (&args.data_dir, &args.from_snapshot) {
         (Some(data_dir), None) => {
-            let dir = DataDir::open(data_dir, args.wal_dir.as_deref())?;
+            let dir = DataDir::open_even_without_log(data_dir, args.wal_dir.as_deref())?;
             let workspace = crate::offline::workspace(data_dir)?;
             let bytes = crate::space::bytes_below(&dir.store_path()?);
-            let store =
-                reading("loading the store", bytes, || dir.copy_state(&workspace.path("store")))?;
+            let copy = || dir.copy_acknowledged(&workspace.path("store"));
+            let (store, left_out) = reading("loading the store", bytes, copy)?;
+            warn_of_missing_writes(&dir, &*store, left_out)?;
             save(&*store, path)
         }
         (None, Some(from)) => {
@@ -56,6 +58,46 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
         }
         _ => bail!("export requires either --data-dir or --from-snapshot"),
     }
+}
+
+/// Says which acknowledged writes the snapshot may lack.
+fn warn_of_missing_writes(
+    dir: &DataDir,
+    store: &dyn Backend,
+    left_out: usize,
+) -> anyhow::Result<()> {
+    let applied = store.applied().index;
+    if !dir.has_log() {
+        let log = dir.log_path().display();
+        // A store that was never flushed. A restored one has keys before its first entry.
+        if applied.0 == 0 && is_empty(store)? {
+            bail!(
+                "{log} has no log, and the store is empty: all data was in the log. If it is \
+                 elsewhere, give --wal-dir"
+            );
+        }
+        eprintln!(
+            "warning: {log} has no log; if it is elsewhere, give --wal-dir. The snapshot has the \
+             store alone, up to entry {applied}. That is everything if the member was stopped \
+             cleanly; after a crash the later writes are missing"
+        );
+    } else if left_out > 0 {
+        eprintln!(
+            "warning: the snapshot ends at entry {applied}. It leaves out the {left_out} entries \
+             after it, which this member does not know to be committed; they may hold acknowledged \
+             writes. To keep them, start a copy of the member with --force-new-cluster"
+        );
+    }
+    Ok(())
+}
+
+fn is_empty(store: &dyn Backend) -> anyhow::Result<bool> {
+    let mut is_empty = true;
+    store.scan(Table::Key, (Bound::Unbounded, Bound::Unbounded), &mut |_, _| {
+        is_empty = false;
+        ControlFlow::Break(())
+    })?;
+    Ok(is_empty)
 }
 
 /// Checks that a snapshot can be created at `path`, and returns its folder.

@@ -296,7 +296,7 @@ impl<C: Replies> ConsensusLoop<C> {
     ///
     /// # Errors
     /// [`StepError::SecondProcess`]: the member must end, since another process runs from a copy
-    /// of its data.
+    /// of its data. [`StepError::UnknownLeader`]: it must end, since its data is not its cluster's.
     pub fn take(&mut self, input: Input<C>) -> Result<(), StepError> {
         self.inputs += 1;
         match input {
@@ -373,7 +373,9 @@ impl<C: Replies> ConsensusLoop<C> {
                 self.parked.extend(forwarded.into_iter().map(|data| (0, data)));
                 Ok(())
             }
-            Err(error @ StepError::SecondProcess { .. }) => Err(error),
+            Err(error @ (StepError::SecondProcess { .. } | StepError::UnknownLeader { .. })) => {
+                Err(error)
+            }
             Err(error) => {
                 tracing::warn!(%from, %error, "refused a message of a peer");
                 Ok(())
@@ -400,17 +402,16 @@ impl<C: Replies> ConsensusLoop<C> {
         if progress.persisted > self.reported.persisted {
             self.node.persisted(progress.persisted);
         }
+        if progress.is_quarantined != self.reported.is_quarantined {
+            self.node.set_quarantined(progress.is_quarantined);
+        }
         self.reported = progress;
         let has_ticked = now >= self.next_tick;
         let mut is_heartbeat_late = false;
         if has_ticked {
             let leads = self.node.leadership().is_leader;
             is_heartbeat_late = leads && now > self.next_tick + self.config.tick;
-            // Without ticks a quarantined member starts no election and sends no heartbeats, so the
-            // others elect another leader. It still votes and stores entries.
-            if !progress.is_quarantined {
-                self.node.tick();
-            }
+            self.node.tick();
             // After a failed transfer this member leads again, without a change of leadership that
             // would trigger this below.
             self.propose_parked(&is_waiting);

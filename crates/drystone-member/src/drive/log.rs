@@ -10,6 +10,9 @@ use std::time::Duration;
 const PREPARE_PAUSE: Duration = Duration::from_millis(20);
 /// How long the log is idle before it records that its last batch is durable.
 const ATTEST_PAUSE: Duration = Duration::from_millis(100);
+/// The same if that takes a sync, for the newest commit index. Longer, so that a few writes a second
+/// do not cost two syncs each.
+const SYNC_PAUSE: Duration = Duration::from_millis(500);
 
 /// What the log loop takes in.
 #[derive(Debug)]
@@ -46,8 +49,8 @@ enum IdleWork {
     Prepare {
         then_attest: bool,
     },
-    /// Record that the last batch is durable. After a crash, damage to it is then known to be
-    /// damage and not a write that was cut off.
+    /// Sync the commit index, and record that the last batch is durable. After a crash, damage to it
+    /// is then known to be damage and not a write that was cut off.
     Attest,
     Nothing,
 }
@@ -132,6 +135,7 @@ impl LogLoop {
     pub fn idle_pause(&self) -> Option<Duration> {
         match self.idle_work {
             IdleWork::Prepare { .. } => Some(PREPARE_PAUSE),
+            IdleWork::Attest if self.log.has_unsynced() => Some(SYNC_PAUSE),
             IdleWork::Attest => Some(ATTEST_PAUSE),
             IdleWork::Nothing => None,
         }

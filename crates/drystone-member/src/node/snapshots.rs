@@ -70,6 +70,10 @@ impl<R> Node<R> {
             // takes; an offer would lapse before.
             return Ok(());
         }
+        if self.quarantined_ticks.is_some() {
+            self.snapshot_failed(to);
+            return Ok(());
+        }
         self.replica.offer_snapshot(meta, &[to]).inspect_err(|_| {
             self.snapshots_under_way.remove(&to);
         })?;

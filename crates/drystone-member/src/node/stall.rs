@@ -85,13 +85,26 @@ impl Stall {
 }
 
 impl<R> Node<R> {
+    /// A quarantined member does not campaign, gives up leadership and sends no snapshots. It goes on
+    /// voting and storing entries, since its log is not affected.
+    pub fn set_quarantined(&mut self, is_quarantined: bool) {
+        self.quarantined_ticks = is_quarantined.then_some(self.quarantined_ticks.unwrap_or(0));
+        self.hold_back();
+    }
+
+    fn hold_back(&mut self) {
+        let stalled = self.stall.reported.is_some() && !mutant!("member.campaigns_while_stalled");
+        let quarantined =
+            self.quarantined_ticks.is_some() && !mutant!("member.campaigns_in_quarantine");
+        self.replica.hold_back(stalled || quarantined);
+    }
+
     /// Counts one tick for both sides. While one is stalled, this member does not campaign, and
     /// gives up leadership.
     pub(super) fn check_for_stalls(&mut self) {
         let election_ticks = self.replica.election_ticks();
         let stalled = self.stall.tick(election_ticks);
         let side = stalled.map(|(side, _)| side);
-        self.replica.hold_back(stalled.is_some() && !mutant!("member.campaigns_while_stalled"));
         if side != self.stall.reported {
             self.stall.reported = side;
             let leads = self.leadership.is_leader;
@@ -102,11 +115,14 @@ impl<R> Node<R> {
                 None => tracing::info!("log and apply make progress again"),
             }
         }
-        if let Some((_, ticks_without_progress)) = stalled
+        self.hold_back();
+        self.quarantined_ticks = self.quarantined_ticks.map(|ticks| ticks.saturating_add(1));
+        let stalled = stalled.filter(|_| !mutant!("member.stalled_leader_stays"));
+        let overdue = stalled.map(|(_, ticks)| ticks - election_ticks).max(self.quarantined_ticks);
+        if let Some(overdue_ticks) = overdue
             && self.replica.role() == Role::Leader
-            && !mutant!("member.stalled_leader_stays")
         {
-            self.give_up_leadership(ticks_without_progress - election_ticks);
+            self.give_up_leadership(overdue_ticks);
         }
     }
 

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 45] = of(
+pub(super) const FAMILIES: [Family; 46] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -40,6 +40,7 @@ pub(super) const FAMILIES: [Family; 45] = of(
         gauge("drystone_value_cache_bytes", NONE, "Bytes of the values of current keys that are cached in memory."),
         gauge("drystone_value_cache_bytes_max", NONE, "Limit of drystone_value_cache_bytes."),
         gauge("drystone_watch_queued_bytes", NONE, "Bytes of events that wait for their streams."),
+        gauge("drystone_feature_level", NONE, "The cluster's feature level, as this member has applied it."),
         gauge(
             "drystone_digest_set_aside",
             NONE,

@@ -5,7 +5,8 @@ use crate::call::{Body, collect};
 use crate::clock::to_rfc3339;
 use crate::digest::{DigestAnswer, DigestRequest, REVISIONS_MAX, to_json};
 use crate::headers::{
-    CLUSTER_ID, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, SNAPSHOT_BYTES, TOKEN_HASH, text, value,
+    CLUSTER_ID, FEATURE_LEVEL, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, SNAPSHOT_BYTES, TOKEN_HASH,
+    text, value,
 };
 use crate::info::{
     common_name_from_json, hash_kv_request_from_json, hash_kv_to_json, members_to_json,
@@ -60,11 +61,13 @@ async fn refuse_for_room(shared: &Arc<Shared>, announced: Option<u64>) -> Option
         tracing::error!(
             snapshot_bytes = announced,
             room_bytes = room,
-            "not enough disk space for the snapshot that this member needs to catch up; free \
-             some space or use a larger disk"
+            "not enough disk space for the snapshot that this member needs to catch up; room_bytes \
+             is the free space less a reserve for the log. Free some space or use a larger disk"
         );
     }
-    let text = format!("it needs {announced} bytes, but only {room} are available");
+    let text = format!(
+        "it needs {announced} bytes, but only {room} are available beside the reserve for its log"
+    );
     Some(reply::text(StatusCode::INSUFFICIENT_STORAGE, &text))
 }
 
@@ -87,7 +90,10 @@ pub(crate) fn version<B>(transport: &Inner, request: &Request<B>) -> Answer {
     if let Some(refused) = reply::refuse_method(request, "GET") {
         return refused;
     }
-    reply::body("application/json", version_to_json(&transport.shared.handler.version()))
+    let handler = &transport.shared.handler;
+    let mut answer = reply::body("application/json", version_to_json(&handler.version()));
+    answer.headers_mut().insert(FEATURE_LEVEL, value(&handler.feature_level()));
+    answer
 }
 
 /// `GET /members/hashkv`, with a body.

@@ -65,10 +65,18 @@ impl Replica {
         Ok(wanted.then_some(message))
     }
 
-    /// A term has only one leader.
+    /// A term has only one leader, and a single voter has none but itself.
     fn check_leader(&self, message: &Message) -> Result<(), StepError> {
         let raft = &self.raw.raft;
         let leader = raft.leader_id;
+        // A leader that has removed itself still sends in the term in which this member follows it.
+        let is_new = message.term.0 > raft.term || message.term.0 == raft.term && self.leads();
+        if is_new && raft.prs().is_singleton() && raft.promotable() {
+            let log = self.raw.store();
+            if log.conf_change_in(self.conf_applied + 1, log.last()).is_none() {
+                return Err(StepError::UnknownLeader { leader: message.from, term: message.term });
+            }
+        }
         if message.term.0 == raft.term && leader != 0 && leader != message.from.0 {
             return Err(StepError::TwoLeaders {
                 term: message.term,

@@ -36,7 +36,8 @@ impl Replica {
     /// # Errors
     /// When no correct peer sends this message to a replica in this state, or a forwarded proposal
     /// was refused. The replica is unchanged, except for the errors that document that it leaves
-    /// its term; after [`StepError::SecondProcess`] the member must exit.
+    /// its term; after [`StepError::SecondProcess`] and [`StepError::UnknownLeader`] the member must
+    /// exit.
     pub fn step(&mut self, message: Message) -> Result<(), StepError> {
         message.check(self.id())?;
         let term = message.term;

@@ -1,4 +1,4 @@
-//! Decides how a member starts.
+//! Decides how a member without data starts.
 //!
 //! A member that lost its data does not remember its votes and acknowledgements. If it started
 //! again under its old id, acknowledged entries could be lost. So a member without data first asks
@@ -7,8 +7,9 @@
 
 use crate::bootstrap::discovery::find_members;
 use crate::bootstrap::join::{Joining, join, other_urls};
+use crate::bootstrap::lost::how_to_replace;
 use crate::bootstrap::rejoin::rejoin;
-use crate::config::{Bootstrap, ClusterState, Config};
+use crate::config::{ClusterState, Config};
 use crate::member::layout::Layout;
 use crate::resolver::urls::same_text;
 use anyhow::bail;
@@ -16,7 +17,6 @@ use drystone_machine::member_id;
 use drystone_member::Founding;
 use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, serve_as_new};
 use drystone_types::MemberId;
-use drystone_wal::Wal;
 use futures::future::join_all;
 use std::time::Duration;
 
@@ -24,19 +24,17 @@ use std::time::Duration;
 /// no response counts as no.
 const ASK_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How a member starts.
+/// How a member starts that cannot resume from its data directory.
 #[derive(Debug)]
 pub(crate) enum StartMode {
-    /// From its data directory.
-    Restored,
     /// As a founding member of a new cluster.
     Founder,
     /// As a new member of a running cluster.
     Joiner(Joining),
 }
 
-/// Decides how to start. The flags for the initial cluster only apply to a member without a log.
-/// This changes nothing, except with `--auto-join`, which writes a note and changes the membership.
+/// Decides how a member starts that has no data. This changes nothing, except with `--auto-join`,
+/// which writes a note and changes the membership.
 ///
 /// Meanwhile a member of a new cluster answers others on `peers` that it is new: they may be
 /// starting too.
@@ -48,15 +46,6 @@ pub(crate) async fn start_mode(
     layout: &Layout,
     peers: &mut [Box<dyn Listen>],
 ) -> anyhow::Result<StartMode> {
-    if Wal::exists(&*layout.log_disk(), layout.wal())? {
-        if matches!(config.bootstrap, Bootstrap::Registry(_)) {
-            tracing::warn!(
-                "discovery token is ignored since cluster already initialized; valid logs are \
-                 found"
-            );
-        }
-        return Ok(StartMode::Restored);
-    }
     if config.initial_cluster_state == ClusterState::Existing {
         return start_new(config, layout).await;
     }
@@ -66,13 +55,9 @@ pub(crate) async fn start_mode(
     }
 }
 
-/// Decides how a member without a log starts.
 async fn start_new(config: &mut Config, layout: &Layout) -> anyhow::Result<StartMode> {
     find_members(config).await?;
-    if config.auto_join
-        && config.initial_cluster.len() > 1
-        && let Some(joining) = rejoin(config, layout).await?
-    {
+    if let Some(joining) = rejoin(config, layout, None).await? {
         return Ok(StartMode::Joiner(joining));
     }
     match config.initial_cluster_state {
@@ -142,11 +127,8 @@ pub(crate) fn was_started(member: &MemberInfo) -> bool {
 pub(crate) fn lost_its_data(own: MemberId, config: &Config) -> String {
     format!(
         "member {own} has already been bootstrapped, but {} holds no log: its data was lost. \
-         Restore the data directory as it was; or replace the member: etcdctl member remove \
-         {own}, then etcdctl member add {} --peer-urls={}, and start it with an empty data \
-         directory and --initial-cluster-state=existing. With --auto-join this happens automatically",
+         Restore the data directory as it was; or {}",
         config.wal_path().display(),
-        config.name,
-        config.initial_advertise_peer_urls.join(",")
+        how_to_replace(own, config)
     )
 }

@@ -4,6 +4,7 @@ use crate::bootstrap::new_data_dir::NewDataDir;
 use crate::member::layout::move_folder;
 use anyhow::Context;
 use drystone_backend::Backend;
+use drystone_member::start::Origin;
 use drystone_wal::{FsDisk, Identity, Wal};
 use rand::Rng;
 use std::fs;
@@ -38,7 +39,7 @@ impl NewDataDir {
     ) -> anyhow::Result<()> {
         self.fill_store(fill_store)?;
         let layout = &self.layout;
-        layout.set_identity(identity.cluster, identity.member)?;
+        layout.set_identity(identity, Origin::Unknown)?;
         // A member must not start with a part of the log, because it could break its promises. So the
         // log gets its name when it is complete.
         let mut unfinished = layout.wal().as_os_str().to_owned();

@@ -21,8 +21,6 @@ const VERSION_MIN: (u64, u64) = (3, 0);
 pub(crate) struct Joining {
     pub(crate) cluster: ClusterId,
     pub(crate) member: MemberId,
-    /// True if it replaces a member that lost its data: leftovers of that data are removed.
-    pub(crate) replaces: bool,
     /// The other members. Their messages must be accepted before the log contains the membership.
     pub(crate) others: Vec<(MemberId, Vec<PeerUrl>)>,
 }
@@ -32,7 +30,7 @@ impl Joining {
     pub(crate) fn new(cluster_info: &ClusterInfo, member: MemberId) -> Self {
         let others = cluster_info.members.iter().filter(|other| other.member() != member);
         let others = others.map(|other| (other.member(), parse(&other.peer_urls))).collect();
-        Self { cluster: cluster_info.cluster, member, replaces: false, others }
+        Self { cluster: cluster_info.cluster, member, others }
     }
 }
 

@@ -3,7 +3,7 @@
 use crate::member::layout::Layout;
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -34,7 +34,8 @@ impl NewDataDir {
         let layout = Layout::new(data_dir, wal_dir);
         // Locking creates the data directory, which may be the log's directory too.
         check_unused(data_dir, wal_dir)?;
-        let lock = lock(data_dir)?;
+        let is_written = || format!("another restore or import is writing {}", data_dir.display());
+        let lock = layout.lock()?.with_context(is_written)?;
         // Another process may have finished it meanwhile.
         check_unused(data_dir, None)?;
         let is_resumed = source.is_some() && layout.unfinished()?.as_deref() == source;
@@ -106,19 +107,6 @@ pub fn check_unused(data_dir: &Path, wal_dir: Option<&Path>) -> anyhow::Result<(
         bail!("wal-dir {:?} exists", wal_dir.display().to_string());
     }
     Ok(())
-}
-
-/// Creates the directory if necessary, and keeps other restores and imports out of it.
-fn lock(data_dir: &Path) -> anyhow::Result<File> {
-    let shown = data_dir.display();
-    drystone_wal::Disk::create_dir_all(&drystone_wal::FsDisk, data_dir)
-        .with_context(|| format!("cannot create {shown}"))?;
-    let dir = File::open(data_dir).with_context(|| format!("cannot open {shown}"))?;
-    match dir.try_lock() {
-        // Some file systems, such as NFS, cannot lock a directory.
-        Ok(()) | Err(TryLockError::Error(_)) => Ok(dir),
-        Err(TryLockError::WouldBlock) => bail!("another restore or import is writing {shown}"),
-    }
 }
 
 /// Removes what an attempt wrote.

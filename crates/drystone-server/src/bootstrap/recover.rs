@@ -1,19 +1,20 @@
-//! Restores a member from its data directory, or creates a new one.
+//! Restores a member from its data directory.
 
-use crate::bootstrap::founding::StartMode;
-use crate::bootstrap::join::Joining;
-use crate::config::{Bootstrap, Config};
+use crate::bootstrap::lost::Lost;
+use crate::config::Config;
 use crate::member::inputs::ReadToken;
-use crate::member::layout::Layout;
+use crate::member::layout::{Layout, StoredIdentity};
 use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
-use anyhow::{Context, bail};
-use drystone_backend::{Backend, Batch};
-use drystone_machine::{Change, Machine, MachineConfig, Membership};
+use crate::storage::SEGMENT_BYTES;
+use anyhow::Context;
+use drystone_backend::Backend;
+use drystone_machine::{Machine, MachineConfig, Membership};
+use drystone_member::start::{self, OnDisk, Start};
 use drystone_member::{
-    Applier, ApplierConfig, ForcedFrom, Founding, LogWriter, Node, NodeConfig, force_alone,
+    Applier, ApplierConfig, ForcedFrom, LogWriter, Node, NodeConfig, force_alone,
 };
 use drystone_raft::{Recovered, Replica};
-use drystone_types::{Applied, ClusterId, Entry, EntryKind, LogIndex, MemberId};
+use drystone_types::{Applied, ClusterId, LogIndex, MemberId};
 use drystone_wal::{Disk, Identity, Wal};
 use rand::SeedableRng;
 use std::path::{Path, PathBuf};
@@ -40,8 +41,6 @@ const CHECKPOINTS_MAX: usize = 100;
 const OLDER_BYTES_MAX: usize = 32 << 20;
 /// The most bytes that are written to the log at once: many may wait when a slow disk goes on.
 const LOG_BUFFER_BYTES_MAX: usize = 16 << 20;
-/// Size of a log segment. A new member fills one with zeros, and a restart reads the last one whole.
-const SEGMENT_BYTES: u32 = 16 << 20;
 /// Segments that are kept for reuse: twice what one flush of the store frees.
 const SPARE_SEGMENTS_MAX: usize = 8;
 /// Bytes of entries in one message. With 128 messages in flight, a member that catches up is sent no
@@ -86,7 +85,7 @@ pub(crate) fn open_store(
 
 #[cfg(not(feature = "rocksdb"))]
 fn open_rocksdb(_: &Config, _: &Metrics, _: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-    bail!(crate::storage::NO_ROCKSDB)
+    anyhow::bail!(crate::storage::NO_ROCKSDB)
 }
 
 #[cfg(feature = "rocksdb")]
@@ -107,50 +106,91 @@ fn open_rocksdb(
     Ok(store)
 }
 
-/// Creates a new member, or restores the one in the data directory.
+/// What the data directory holds.
+pub(crate) enum Found {
+    /// A member, which is restored.
+    Member(Box<Parts>),
+    /// Nothing of a member that has run.
+    Nothing,
+    /// A part of a member's data, with which it cannot start.
+    Lost(Lost),
+}
+
+/// An open log, and what it held.
+pub(super) struct OpenLog {
+    pub(super) wal: Wal,
+    pub(super) recovered: drystone_wal::Recovered,
+    pub(super) identity: StoredIdentity,
+}
+
+/// The disk of the log with its metrics, and the log's settings.
+pub(super) fn log_settings(
+    layout: &Layout,
+    metrics: &Metrics,
+    seed: u64,
+) -> (Arc<dyn Disk>, drystone_wal::Config) {
+    let mut config = wal_config(seed);
+    if let Some(storage) = &layout.storage {
+        config.segment_bytes = storage.segment_bytes();
+    }
+    (Arc::new(LogDisk::new(layout.log_disk(), metrics.log.work.clone())), config)
+}
+
+/// Restores the member in the data directory, if there is one.
 pub(crate) fn recover(
     config: &Config,
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
-    start_mode: &StartMode,
-) -> anyhow::Result<Parts> {
-    layout.create()?;
-    let disk: Arc<dyn Disk> = Arc::new(LogDisk::new(layout.log_disk(), metrics.log.work.clone()));
-    let mut wal_config = wal_config(seed);
-    if let Some(storage) = &layout.storage {
-        wal_config.segment_bytes = storage.segment_bytes();
-    }
+) -> anyhow::Result<Found> {
+    let (disk, wal_config) = log_settings(layout, metrics, seed);
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
-    let (mut wal, mut recovered, identity, (store_dir, store)) = match identity {
-        Some((cluster, member)) if has_log => {
-            let identity = Identity { cluster, member };
-            refuse_a_second_process(disk.as_ref(), layout)?;
-            let current = Store::open(config, layout, metrics, layout.current_store()?)?;
-            // Entries that the store contains are only needed for members that lag behind.
-            let from = current.applied().next();
-            let (wal, recovered) = Wal::open(disk, layout.wal(), wal_config, identity, from)?;
-            let chosen = choose_store(config, layout, metrics, current, recovered.start.index)?;
-            (wal, recovered, identity, (chosen.dir, chosen.store))
+    let mut current = Store { dir: layout.current_store()?, store: None };
+    let (mut received, mut log) = (None, None);
+    if has_log {
+        refuse_a_second_process(disk.as_ref(), layout)?;
+    }
+    if let Some(identity) = identity.clone().filter(|_| has_log) {
+        current = Store::open(config, layout, metrics, current.dir)?;
+        // Entries that the store contains are only needed for members that lag behind.
+        let applied = current.applied().unwrap_or_default();
+        let (wal, recovered) =
+            Wal::open(disk, layout.wal(), wal_config, identity.owner, applied.next())?;
+        let snapshot = layout.store_at(recovered.start.index);
+        if applied < recovered.start.index && snapshot != current.dir {
+            received = Some(Store::open(config, layout, metrics, snapshot)?);
         }
-        None if has_log => bail!(
-            "{} holds a log but the data directory does not identify its member; restore the whole \
-             data directory or start with an empty one",
-            layout.wal().display()
-        ),
-        // An identity without a log: the first start was interrupted before the member acknowledged
-        // anything, so it starts again.
-        _ => {
-            let (wal, first_log, identity) = match start_mode {
-                StartMode::Joiner(joining) => enter(joining, layout, disk, wal_config)?,
-                StartMode::Founder | StartMode::Restored => {
-                    found(config, layout, disk, wal_config)?
-                }
-            };
-            (wal, first_log, identity, (layout.current_store()?, None))
-        }
+        log = Some(OpenLog { wal, recovered, identity });
+    }
+    // A log without an identity, or a store without a log, is not opened: that it exists decides.
+    let unread = has_log.then(drystone_wal::Recovered::default);
+    let on_disk = OnDisk {
+        origin: identity.as_ref().map(|identity| identity.origin),
+        is_stale: layout.is_stale(),
+        log: log.as_ref().map(|log| &log.recovered).or(unread.as_ref()),
+        store: current.applied().or(layout.has_store(&current.dir).then_some(LogIndex(0))),
+        snapshot: received.as_ref().and_then(Store::applied),
     };
+    let store = match on_disk.decide() {
+        Start::New => return Ok(Found::Nothing),
+        Start::Lost(loss) => return Lost::new(loss, identity, layout).map(Found::Lost),
+        Start::Resume => current,
+        Start::ResumeFromSnapshot => received.context("the snapshot was opened")?,
+    };
+    let log = log.context("the log was opened")?;
+    resume(config, layout, metrics, seed, log, store).map(|parts| Found::Member(Box::new(parts)))
+}
+
+/// Makes the parts of a member from its log and its store, which is created if there is none.
+pub(super) fn resume(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    seed: u64,
+    OpenLog { mut wal, mut recovered, identity }: OpenLog,
+    Store { dir, store }: Store,
+) -> anyhow::Result<Parts> {
     if let Some(torn) = &recovered.torn {
         tracing::warn!(
             file = %torn.file.display(),
@@ -158,66 +198,21 @@ pub(crate) fn recover(
             "truncated an incomplete write at the end of the log"
         );
     }
-    layout.set_current_store(&store_dir)?;
-    layout.sweep(&store_dir)?;
-    let store = match store {
-        Some(store) => store,
-        None => open_store(config, layout, metrics, &store_dir)?,
-    };
+    layout.create()?;
+    if identity.wal_dir != layout.separate_wal() {
+        layout.set_identity(identity.owner, identity.origin)?;
+    }
+    layout.set_current_store(&dir)?;
+    layout.sweep(&dir)?;
+    let store = store.map_or_else(|| open_store(config, layout, metrics, &dir), Ok)?;
     layout.sync_stores()?;
-    let applier = Applier::open(store, applier_config(config))?;
+    let log = (&mut wal, &mut recovered);
+    let applier = start::resume(identity.origin, store, log, applier_config(config))?;
     if config.force_new_cluster {
-        force(config, identity, &mut wal, &mut recovered, applier.machine())?;
+        layout.refuse_quarantined("--force-new-cluster")?;
+        force(config, identity.owner, &mut wal, &mut recovered, applier.machine())?;
     }
-    assemble(config, seed, identity, wal, recovered, applier)
-}
-
-/// Creates the log of a founding member, which has no store yet.
-fn found(
-    config: &Config,
-    layout: &Layout,
-    disk: Arc<dyn Disk>,
-    wal_config: drystone_wal::Config,
-) -> anyhow::Result<(Wal, drystone_wal::Recovered, Identity)> {
-    // A store is created after its log, so there cannot be one yet.
-    let leftover = layout.current_store()?;
-    if leftover.exists() {
-        bail!(
-            "{} holds a store, but there is no log for it in {}. Put the log back to where it was, \
-             or restore the whole data directory. To start again without the data, start with an \
-             empty one",
-            leftover.display(),
-            layout.wal().display()
-        );
-    }
-    create_log(config, layout, disk, wal_config)
-}
-
-/// Creates the identity and the log of a founding member.
-pub(crate) fn create_log(
-    config: &Config,
-    layout: &Layout,
-    disk: Arc<dyn Disk>,
-    wal_config: drystone_wal::Config,
-) -> anyhow::Result<(Wal, drystone_wal::Recovered, Identity)> {
-    let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
-    let member = founding.id_of(&config.name).with_context(|| {
-        format!("couldn't find local name {:?} in the initial cluster configuration", config.name)
-    })?;
-    layout.set_identity(founding.cluster, member)?;
-    let identity = Identity { cluster: founding.cluster, member };
-    let founding = match &config.bootstrap {
-        // With SRV discovery each member chose its own names for the others.
-        Bootstrap::Srv(_) => founding.without_names(),
-        Bootstrap::Listed { .. } | Bootstrap::Registry(_) => founding,
-    };
-    let (entries, hard_state) = founding.log();
-    let mut wal = Wal::create(disk, layout.wal(), wal_config, identity)?;
-    wal.append_and_sync(&entries, Some(hard_state))?;
-    let last = wal.last();
-    let recovered =
-        drystone_wal::Recovered { hard_state, last, entries, ..drystone_wal::Recovered::default() };
-    Ok((wal, recovered, identity))
+    assemble(config, seed, identity.owner, wal, recovered, applier)
 }
 
 /// Makes this member the only one of its cluster (`--force-new-cluster`).
@@ -234,7 +229,7 @@ fn force(
         hard_state: recovered.hard_state,
         entries: &recovered.entries,
         last: recovered.last.index,
-        learners_max: config.learners_max,
+        learners_max: machine.fallback_settings().learners_max,
     };
     let own = identity.member;
     let forced = force_alone(own, &config.initial_advertise_peer_urls, from)
@@ -252,45 +247,6 @@ fn force(
     Ok(())
 }
 
-/// Creates the empty log of a joining member. The leader sends it entries or a snapshot.
-fn enter(
-    joining: &Joining,
-    layout: &Layout,
-    disk: Arc<dyn Disk>,
-    wal_config: drystone_wal::Config,
-) -> anyhow::Result<(Wal, drystone_wal::Recovered, Identity)> {
-    let leftover = layout.current_store()?;
-    if leftover.exists() && joining.replaces {
-        layout.discard_stores()?;
-    } else if leftover.exists() {
-        bail!(
-            "{} holds a store, but there is no log for it in {}; a member that joins begins with \
-             an empty data directory",
-            leftover.display(),
-            layout.wal().display()
-        );
-    }
-    layout.set_identity(joining.cluster, joining.member)?;
-    let identity = Identity { cluster: joining.cluster, member: joining.member };
-    let wal = Wal::create(disk, layout.wal(), wal_config, identity)?;
-    Ok((wal, drystone_wal::Recovered::default(), identity))
-}
-
-/// The membership after all entries of the log. Not all of them may be committed, so it is only
-/// used to connect to other members.
-fn expected(membership: &Membership, applied: LogIndex, entries: &[Entry]) -> Membership {
-    let mut expected = membership.clone();
-    let is_change = |entry: &&Entry| entry.kind == EntryKind::ConfChange && entry.index > applied;
-    for entry in entries.iter().filter(is_change) {
-        if let Ok((_, change)) = Change::decode(&entry.data)
-            && expected.check(&change, usize::MAX).is_ok()
-        {
-            expected.apply(change, &mut Batch::new());
-        }
-    }
-    expected
-}
-
 /// Fails if another process uses the data directory. Opening the log checks that too, but the store
 /// is opened first.
 fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<()> {
@@ -304,9 +260,9 @@ fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<(
 }
 
 /// A store's directory, and the store if it exists.
-struct Store {
-    dir: PathBuf,
-    store: Option<Arc<dyn Backend>>,
+pub(super) struct Store {
+    pub(super) dir: PathBuf,
+    pub(super) store: Option<Arc<dyn Backend>>,
 }
 
 impl Store {
@@ -316,39 +272,13 @@ impl Store {
         metrics: &Metrics,
         dir: PathBuf,
     ) -> anyhow::Result<Self> {
-        let store = dir.exists().then(|| open_store(config, layout, metrics, &dir)).transpose()?;
-        Ok(Self { dir, store })
+        let store = layout.has_store(&dir).then(|| open_store(config, layout, metrics, &dir));
+        Ok(Self { store: store.transpose()?, dir })
     }
 
-    fn applied(&self) -> LogIndex {
-        self.store.as_ref().map_or(LogIndex(0), |store| store.applied().index)
+    fn applied(&self) -> Option<LogIndex> {
+        self.store.as_ref().map(|store| store.applied().index)
     }
-}
-
-/// Chooses the current store, or a received snapshot: after a crash during its installation the log
-/// may begin behind the current store.
-fn choose_store(
-    config: &Config,
-    layout: &Layout,
-    metrics: &Metrics,
-    current: Store,
-    log_start: LogIndex,
-) -> anyhow::Result<Store> {
-    let applied = current.applied();
-    if applied >= log_start {
-        return Ok(current);
-    }
-    let incoming = Store::open(config, layout, metrics, layout.store_at(log_start))?;
-    if incoming.applied() < log_start {
-        bail!(
-            "the store in {} ends at entry {applied}, but the log in {} begins after entry \
-             {log_start}; the entries between are lost. Restore the whole data directory, or \
-             remove the member and add a new one",
-            current.dir.display(),
-            layout.wal().display()
-        );
-    }
-    Ok(incoming)
 }
 
 fn assemble(
@@ -370,7 +300,10 @@ fn assemble(
         entries = recovered.entries.len(),
         "restored a member"
     );
-    let expected = expected(&membership, applied.index, &recovered.entries);
+    // Not all entries may be committed, so this is only used to connect to other members.
+    let unapplied = recovered.entries.iter().filter(|entry| entry.index > applied.index);
+    let expected = membership.after(unapplied, applier.machine().fallback_settings().learners_max);
+    let expected = expected.unwrap_or_else(|_| membership.clone());
     let replica = Replica::new(
         drystone_raft::Config {
             election_ticks: config.election_ticks,
@@ -406,7 +339,8 @@ fn assemble(
     Ok(Parts {
         cluster: identity.cluster,
         member: identity.member,
-        node: Node::new(node_config, replica, applied.index, applied.index),
+        node: Node::new(node_config, replica, applied.index, applied.index)
+            .with_learners_max(config.learners_max),
         log: LogWriter::new(wal),
         applier,
         membership,

@@ -15,16 +15,18 @@ use crate::bootstrap::founding::{lost_its_data, was_started};
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
 use crate::config::{ClusterState, Config};
 use crate::member::layout::Layout;
-use crate::member::rejoin_note::{Note, Stage};
 use crate::member::shared::Shared;
+use crate::membership::convert::member_of;
 use crate::resolver::urls::same_text;
 use anyhow::bail;
-use drystone_machine::member_id;
+use drystone_machine::{Member, member_id};
 use drystone_member::Founding;
+use drystone_member::rejoin::{Decision, Note, Situation, Stage};
 use drystone_peer::{
     CallError, ClusterInfo, Fetch, FetchError, MemberInfo, PeerUrl, ReplaceRefused, Replacement,
 };
 use drystone_types::MemberId;
+use drystone_wal::Identity;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -44,35 +46,99 @@ const REPLACE_MAX: Duration = Duration::from_secs(300);
 /// Pause between two tries.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Rejoins a cluster that knows this member although it has no log. `None` if no cluster does, so
-/// that it starts as a new member.
+/// With `--auto-join`, enters a running cluster that knows this member. `None` if the flags for the
+/// initial cluster decide instead. `ran_as` is the owner of the data that is left, if there is any.
+///
+/// # Errors
+/// The cluster refused, or did not replace the member in time.
+pub(crate) async fn rejoin(
+    config: &Config,
+    layout: &Layout,
+    ran_as: Option<Identity>,
+) -> anyhow::Result<Option<Joining>> {
+    if !config.auto_join || config.initial_cluster.len() < 2 {
+        return Ok(None);
+    }
+    let note = layout.rejoining()?;
+    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
+    let until = Instant::now() + REPLACE_MAX;
+    let cluster_info = match (note, ran_as) {
+        (Some(_), _) => Some(await_cluster(&fetch, config, until).await?),
+        // What is left shows that the cluster is not new, so there is nothing to wait for.
+        (None, Some(_)) => ask_others(&fetch.with_timeout(FIRST_ASK_TIMEOUT), config).await.cluster,
+        (None, None) => cluster_unless_new(&fetch.with_timeout(FIRST_ASK_TIMEOUT), config).await,
+    };
+    let Some(cluster_info) = cluster_info else { return Ok(None) };
+    let entry = own_entry(config, &cluster_info)?;
+    // What is left is removed later, so it must not be the data of another cluster or member.
+    let is_own = |owner: Identity| {
+        let is_another = |member: &MemberInfo| {
+            member.member() == owner.member && Some(member.id) != entry.as_ref().map(|own| own.id)
+        };
+        owner.cluster == cluster_info.cluster && !cluster_info.members.iter().any(is_another)
+    };
+    if !ran_as.is_none_or(is_own) {
+        return Ok(None);
+    }
+    let situation = Situation {
+        cluster: cluster_info.cluster,
+        entry: entry.as_ref(),
+        note,
+        ran_as: ran_as.map(|owner| owner.member),
+        unused_id: fresh_id(config, &cluster_info),
+    };
+    let note = match situation.decide() {
+        Decision::Replace(note) => note,
+        Decision::OtherCluster(noted) => bail!(
+            "this member was rejoining cluster {noted}, but the other members belong to {}",
+            cluster_info.cluster
+        ),
+        Decision::FirstStart(id) if ran_as.is_none() => {
+            layout.clear_rejoining()?;
+            return first_start(&fetch, config, &cluster_info, id).await;
+        }
+        Decision::FirstStart(_) | Decision::NotMember => return Ok(None),
+    };
+    check_versions(&fetch, &cluster_info, note.old).await?;
+    layout.create()?;
+    layout.set_rejoining(&note)?;
+    tracing::warn!(
+        old = %note.old,
+        new = %note.new,
+        "this member lost its data: rejoining the cluster as a new member"
+    );
+    let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
+    layout.set_rejoining(&Note { stage: Stage::Learning, ..note })?;
+    Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new)))
+}
+
+/// A member that an operator added joins under its id, also with the flags of a founding member.
+async fn first_start(
+    fetch: &Fetch,
+    config: &Config,
+    cluster_info: &ClusterInfo,
+    id: MemberId,
+) -> anyhow::Result<Option<Joining>> {
+    let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
+    if founding.id_of(&config.name) == Some(id) {
+        return Ok(None);
+    }
+    check_versions(fetch, cluster_info, id).await?;
+    tracing::info!(cluster = %cluster_info.cluster, member = %id, "joining a running cluster");
+    Ok(Some(Joining::new(cluster_info, id)))
+}
+
+/// The running cluster; `None` if this member may found it.
 ///
 /// If no member responds, this one may have lost its data during an outage of the network or DNS.
 /// So in a cluster of three or more it keeps asking until a running member responds, or until a
 /// majority of members reports to be new.
-///
-/// # Errors
-/// The cluster refused, or did not replace the member in time.
-pub(crate) async fn rejoin(config: &Config, layout: &Layout) -> anyhow::Result<Option<Joining>> {
-    let noted = layout.rejoining()?;
-    let dialer = crate::tls::dialer(config)?;
-    let fetch = Fetch::new(dialer.clone(), ASK_TIMEOUT);
-    let first = match noted {
-        Some(_) => fetch.clone(),
-        None => Fetch::new(dialer, FIRST_ASK_TIMEOUT),
-    };
-    let until = Instant::now() + REPLACE_MAX;
+async fn cluster_unless_new(fetch: &Fetch, config: &Config) -> Option<ClusterInfo> {
     let mut next_log = Instant::now() + WAITING_LOG_PAUSE;
-    let cluster_info = loop {
-        let answers = ask_others(&first, config).await;
-        if let Some(cluster_info) = answers.cluster {
-            break cluster_info;
-        }
-        if noted.is_none() && answers.may_found(config) {
-            return Ok(None);
-        }
-        if noted.is_some() && Instant::now() > until {
-            bail!("cannot rejoin: no other member responded");
+    loop {
+        let answers = ask_others(fetch, config).await;
+        if answers.cluster.is_some() || answers.may_found(config) {
+            return answers.cluster;
         }
         if Instant::now() > next_log {
             next_log += WAITING_LOG_PAUSE;
@@ -84,46 +150,26 @@ pub(crate) async fn rejoin(config: &Config, layout: &Layout) -> anyhow::Result<O
             );
         }
         tokio::time::sleep(PAUSE).await;
-    };
-    // In the second stage there may have been a log under the new id, which was lost. So that id is
-    // not used again.
-    let noted = noted.map(|note| match note.stage {
-        Stage::Replacing => note,
-        Stage::Learning => Note { old: note.new, ..note },
-    });
-    let note = match noted {
-        Some(note) if note.cluster != cluster_info.cluster => bail!(
-            "this member was rejoining cluster {}, but the other members belong to {}",
-            note.cluster,
-            cluster_info.cluster
-        ),
-        Some(note) if note.new != note.old => note,
-        Some(note) => {
-            Note { stage: Stage::Replacing, new: fresh_id(config, &cluster_info), ..note }
+    }
+}
+
+/// The cluster that this member has begun to rejoin.
+async fn await_cluster(
+    fetch: &Fetch,
+    config: &Config,
+    until: Instant,
+) -> anyhow::Result<ClusterInfo> {
+    let mut is_logged = false;
+    while Instant::now() < until {
+        if let Some(cluster_info) = ask_others(fetch, config).await.cluster {
+            return Ok(cluster_info);
         }
-        None => match own_entry(config, &cluster_info)? {
-            Some(own) => Note {
-                stage: Stage::Replacing,
-                cluster: cluster_info.cluster,
-                old: own.member(),
-                new: fresh_id(config, &cluster_info),
-                votes: !own.is_learner || !was_started(own),
-            },
-            None => return Ok(None),
-        },
-    };
-    check_versions(&fetch, &cluster_info, note.old).await?;
-    layout.create()?;
-    layout.set_rejoining(&note)?;
-    tracing::warn!(
-        old = %note.old,
-        new = %note.new,
-        "this member lost its data: rejoining the cluster as a new member"
-    );
-    let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
-    layout.set_rejoining(&Note { stage: Stage::Learning, ..note.clone() })?;
-    let cluster_info = ClusterInfo { cluster: note.cluster, members };
-    Ok(Some(Joining { replaces: true, ..Joining::new(&cluster_info, note.new) }))
+        if !std::mem::replace(&mut is_logged, true) {
+            tracing::warn!("this member is rejoining, and waits for others of --initial-cluster");
+        }
+        tokio::time::sleep(PAUSE).await;
+    }
+    bail!("cannot rejoin: no other member responded")
 }
 
 /// Responses of the other members of `--initial-cluster`.
@@ -153,14 +199,17 @@ async fn ask_others(fetch: &Fetch, config: &Config) -> PeerAnswers {
     .await;
     let is_new = |answer: &Result<_, _>| matches!(answer, Err(CallError::NewMember));
     let new = answers.iter().filter(|member| member.iter().any(is_new)).count();
-    PeerAnswers { cluster: answers.into_iter().flatten().flatten().next(), new }
+    // A member that lags may not know yet that this one has run.
+    let has_run = |cluster_info: &ClusterInfo| {
+        let urls = &config.initial_advertise_peer_urls;
+        cluster_info.members.iter().any(|it| same_text(&it.peer_urls, urls) && was_started(it))
+    };
+    let cluster = answers.into_iter().flatten().flatten().min_by_key(|answer| !has_run(answer));
+    PeerAnswers { cluster, new }
 }
 
-/// This member's entry if it has lost its data; `None` if it is new.
-fn own_entry<'a>(
-    config: &Config,
-    cluster_info: &'a ClusterInfo,
-) -> anyhow::Result<Option<&'a MemberInfo>> {
+/// The member of the cluster that has this member's peer URLs.
+fn own_entry(config: &Config, cluster_info: &ClusterInfo) -> anyhow::Result<Option<Member>> {
     let urls = &config.initial_advertise_peer_urls;
     let own = cluster_info.members.iter().find(|member| same_text(&member.peer_urls, urls));
     let Some(own) = own else { return Ok(None) };
@@ -172,15 +221,7 @@ fn own_entry<'a>(
             config.name
         );
     }
-    if was_started(own) {
-        return Ok(Some(own));
-    }
-    // The entry was never started. Either this is the member's first start, or it lost its data
-    // again while it was rejoining. In a new cluster the id shows which.
-    let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
-    let founds = config.initial_cluster_state == ClusterState::New;
-    let is_other = founds && founding.id_of(&config.name) != Some(own.member());
-    Ok(is_other.then_some(own))
+    Ok(Some(member_of(own.clone())))
 }
 
 /// An id that is not used in the cluster.
@@ -215,8 +256,13 @@ async fn request_replacement(
     }
     urls.sort_by_key(ToString::to_string);
     urls.dedup();
-    let mut last = String::from("no member responded");
+    let mut last = String::from("the other members have no leader; a majority of them must run");
+    let mut next_log = Instant::now() + WAITING_LOG_PAUSE;
     while Instant::now() < until {
+        if Instant::now() > next_log {
+            next_log += WAITING_LOG_PAUSE;
+            tracing::warn!(reason = last, "this member is not replaced yet; retrying");
+        }
         for url in &urls {
             match fetch.replace_member(url, note.cluster, &replacement).await {
                 Ok(members) => return Ok(members),
@@ -252,6 +298,12 @@ pub(crate) async fn regain_vote(shared: Arc<Shared>, mut stop: watch::Receiver<b
             return;
         }
     };
+    // Not before it is published: a voter that lost its data must not pass for one that never started.
+    let mut ready = shared.ready.subscribe();
+    tokio::select! {
+        _ = ready.wait_for(|ready| *ready) => {}
+        _ = stop.changed() => return,
+    }
     loop {
         let own = shared.membership().member(shared.member).cloned();
         match own {
@@ -314,24 +366,12 @@ mod tests {
         ClusterInfo { cluster: ClusterId(9), members: vec![own] }
     }
 
-    /// A member before its first start has not lost its data. If a founding member were replaced, a
-    /// new cluster could not start.
     #[test]
-    fn only_a_member_that_had_data_comes_back() {
-        for state in ["new", "existing"] {
-            let config = config(state);
-            let founder = Founding::new(&config.initial_cluster, "etcd-cluster").unwrap();
-            let founder = founder.id_of("c").unwrap().0;
-            let id = |cluster_info: &ClusterInfo| {
-                own_entry(&config, cluster_info).unwrap().map(|own| own.id)
-            };
-            assert_eq!(id(&cluster_info(founder, "c", true)), Some(founder));
-            assert_eq!(id(&cluster_info(77, "c", true)), Some(77));
-            assert_eq!(id(&cluster_info(founder, "c", false)), None, "a founder that begins");
-            let on_its_way = id(&cluster_info(77, "", false));
-            assert_eq!(on_its_way, (state == "new").then_some(77), "{state}");
-            assert!(own_entry(&config, &cluster_info(77, "x", true)).is_err(), "another's URLs");
-        }
+    fn a_member_does_not_take_the_place_of_another_at_its_urls() {
+        let found = |name| own_entry(&config("new"), &cluster_info(77, name, true));
+        assert_eq!(found("c").unwrap().unwrap().id, 77);
+        assert_eq!(found("").unwrap().unwrap().id, 77);
+        assert!(found("x").is_err());
     }
 
     #[test]

@@ -1,10 +1,11 @@
 //! Creates the data directory of a member of a new cluster that begins with data.
 
+use crate::bootstrap::create::founding_log;
 use crate::bootstrap::discovery::find_members;
 use crate::bootstrap::new_data_dir::NewDataDir;
-use crate::bootstrap::recover::create_log;
 use crate::config::Config;
 use drystone_backend::Backend;
+use drystone_member::start::Origin;
 use drystone_wal::FsDisk;
 use rand::Rng;
 use std::sync::Arc;
@@ -45,7 +46,7 @@ impl NewDataDir {
     ) -> anyhow::Result<()> {
         self.fill_store(fill)?;
         let wal_config = super::recover::wal_config(rand::rng().random());
-        create_log(config, &self.layout, Arc::new(FsDisk), wal_config)?;
+        founding_log(config, &self.layout, Origin::Unknown, (Arc::new(FsDisk), wal_config))?;
         self.finish()
     }
 }

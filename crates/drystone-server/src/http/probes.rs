@@ -18,7 +18,7 @@ use tonic::body::Body;
 /// A single health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
-    /// No CORRUPT alarm is active.
+    /// No CORRUPT alarm is active, and this member is not quarantined.
     DataCorruption,
     /// This member serves serializable reads.
     SerializableRead,
@@ -60,11 +60,16 @@ impl Check {
 
     /// Runs the check; the error is the reason of the failure.
     async fn run(self, shared: &Shared) -> Result<(), String> {
+        let is_quarantined = shared.quarantine.get().is_some();
         match self {
             Self::DataCorruption if shared.view.read().alarms.is_set(Alarm::Corrupt) => {
                 Err(format!("alarm activated: {}", Alarm::Corrupt.name()))
             }
+            Self::DataCorruption if is_quarantined => Err("the member is quarantined".to_owned()),
             Self::DataCorruption => Ok(()),
+            // This check alone decides on `/livez`. A restart would not help a quarantined member,
+            // and the cluster would lose its vote meanwhile.
+            Self::SerializableRead if is_quarantined => Ok(()),
             Self::SerializableRead => read(shared, true).await,
             Self::LinearizableRead => read(shared, false).await,
             Self::NonLearner if shared.status.is_learner.load(Ordering::Acquire) => {
@@ -82,11 +87,11 @@ async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
     if shared.stopping.load(Ordering::Acquire) {
         return Err(message(EtcdError::Stopped));
     }
-    if shared.quarantine.get().is_some() {
-        return Err(message(EtcdError::Corrupt));
-    }
     if !serializable {
         shared.confirm_read().await.map_err(message)?;
+        if !*shared.ready.borrow() {
+            return Err("the member does not serve clients yet".to_owned());
+        }
     }
     let first = RangeRequest {
         key: vec![0].into(),

@@ -1,4 +1,4 @@
-//! etcd's corruption checks: members compare hashes at start, periodically, and after compactions
+//! etcd's corruption checks: members compare hashes periodically, and after compactions
 //! (`server/etcdserver/corrupt.go`, with its messages).
 
 use crate::member::access::Authority;
@@ -7,9 +7,9 @@ use anyhow::Context;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_machine::Alarm;
-use drystone_member::{CompactionVerdict, PeriodicAnswer, StartVerdict, judge_periodic};
+use drystone_member::{CompactionVerdict, PeriodicAnswer, judge_periodic};
 use drystone_mvcc::{HashKv, OpError, Snapshot};
-use drystone_peer::PeerUrl;
+use drystone_peer::{FetchError, HashKvRefused, PeerUrl};
 use drystone_types::MemberId;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -21,20 +21,42 @@ use tokio::sync::watch;
 /// members of older releases.
 const HASH_SILENCE_MAX: Duration = Duration::from_secs(10);
 
+/// Why a member gave no hash.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum NoHash {
+    #[error("{}", HashKvRefused::Compacted)]
+    Compacted,
+    #[error("{0}")]
+    Other(String),
+}
+
 /// A member's hash, or why it is missing.
-type PeerHash = Result<drystone_peer::HashKv, String>;
+pub(super) type PeerHash = Result<drystone_peer::HashKv, NoHash>;
 
 /// Asks all other members for their hashes at `revision`, concurrently.
-async fn ask(shared: &Shared, revision: i64) -> Vec<(MemberId, PeerHash)> {
+pub(super) async fn ask(shared: &Shared, revision: i64) -> Vec<(MemberId, PeerHash)> {
+    ask_some(shared, revision, |_| true).await
+}
+
+/// [`ask`] for the members that `is_asked` selects.
+pub(super) async fn ask_some(
+    shared: &Shared,
+    revision: i64,
+    is_asked: impl Fn(MemberId) -> bool,
+) -> Vec<(MemberId, PeerHash)> {
     let membership = shared.view.read().membership.clone();
     let fetch = &shared.fetch.with_timeout(HASH_SILENCE_MAX);
     let others = membership.members().filter(|member| member.member_id() != shared.member);
-    join_all(others.map(|member| async move {
-        let mut answer = Err("it has no peer URL".to_owned());
+    let others: Vec<_> = others.filter(|member| is_asked(member.member_id())).collect();
+    join_all(others.into_iter().map(|member| async move {
+        let mut answer = Err(NoHash::Other("it has no peer URL".to_owned()));
         for url in member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
             match fetch.hash_kv(&url, shared.cluster, revision).await {
                 Ok(hash) => return (member.member_id(), Ok(hash)),
-                Err(error) => answer = Err(error.to_string()),
+                Err(FetchError::Refused(HashKvRefused::Compacted)) => {
+                    return (member.member_id(), Err(NoHash::Compacted));
+                }
+                Err(error) => answer = Err(NoHash::Other(error.to_string())),
             }
         }
         (member.member_id(), answer)
@@ -42,7 +64,7 @@ async fn ask(shared: &Shared, revision: i64) -> Vec<(MemberId, PeerHash)> {
     .await
 }
 
-fn as_kv(hash: &drystone_peer::HashKv) -> HashKv {
+pub(super) fn as_kv(hash: &drystone_peer::HashKv) -> HashKv {
     HashKv {
         hash: hash.hash,
         compact_revision: hash.compact_revision,
@@ -75,53 +97,8 @@ pub(crate) async fn hash(
 }
 
 /// The hash of a snapshot at its newest revision.
-async fn own_hash(shared: &Shared, snapshot: Snapshot) -> anyhow::Result<HashKv> {
+pub(super) async fn own_hash(shared: &Shared, snapshot: Snapshot) -> anyhow::Result<HashKv> {
     hash(shared, snapshot, 0).await?.context("cannot hash the store")
-}
-
-/// Compares `found`, the member's data at start, with the other members, before clients are served.
-///
-/// Other members must be served meanwhile: if all start at once, each waits for the others' hashes.
-///
-/// # Errors
-/// Other members have different data, and this member is not part of a majority; or its store
-/// cannot be read.
-pub(crate) async fn check_at_start(shared: &Shared, found: Snapshot) -> anyhow::Result<()> {
-    let alone = shared.view.read().membership.members().count() < 2;
-    if !shared.config.initial_corrupt_check || alone {
-        return Ok(());
-    }
-    tracing::info!("starting initial corruption check");
-    let own = own_hash(shared, found).await?;
-    let mut others = Vec::new();
-    for (member, answer) in ask(shared, own.revision).await {
-        match answer {
-            Ok(hash) => others.push((member, as_kv(&hash))),
-            Err(error) => {
-                let revision = own.revision;
-                tracing::warn!(%member, revision, %error, "cannot compare with a remote peer");
-            }
-        }
-    }
-    let verdict = StartVerdict::of(own, &others);
-    for member in &verdict.differ {
-        let (hash, revision) = (own.hash, own.revision);
-        tracing::error!(%member, hash, revision, "found different hash values from remote peer");
-    }
-    if verdict.refuses() {
-        anyhow::bail!(
-            "{} found data inconsistency with peers: its store differs at revision {} from {} of \
-             {} members that could be asked; stop it, remove it from the cluster, and let it join \
-             again with an empty data directory",
-            shared.member,
-            own.revision,
-            verdict.differ.len(),
-            others.len()
-        );
-    }
-    let agree = verdict.agree.len();
-    tracing::info!(agree, "initial corruption checking passed; no corruption");
-    Ok(())
 }
 
 /// Waits for the next check; false when the server stops.
@@ -230,7 +207,7 @@ async fn check_newest_compaction(shared: &Shared, checked: &mut i64) -> usize {
 }
 
 /// A snapshot of the current keys.
-fn frozen(shared: &Shared) -> Snapshot {
+pub(super) fn frozen(shared: &Shared) -> Snapshot {
     shared.view.read().reader(&Authority::of_this_member()).snapshot()
 }
 

@@ -5,8 +5,7 @@
 //! all members. Here the others continue.
 
 use crate::member::access::Authority;
-use crate::member::inputs::Input;
-use crate::member::shared::{Quarantine, Shared};
+use crate::member::shared::Shared;
 use drystone_member::{Comparison, DigestStatus, compare};
 use drystone_mvcc::DigestMark;
 use drystone_peer::PeerUrl;
@@ -14,7 +13,7 @@ use drystone_types::MemberId;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::watch;
 
 /// How often a member asks the others.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -23,7 +22,7 @@ const NARROW_MARKS: i64 = 64;
 /// Maximum number of requests in that search. Each one divides the interval by 64.
 const NARROW_QUESTIONS: usize = 8;
 
-/// Compares digests until `stop` is set or this member is quarantined.
+/// Compares digests until `stop` is set.
 pub(crate) async fn compare_periodically(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
     let mut reported = DigestStatus::Sound;
     loop {
@@ -31,13 +30,17 @@ pub(crate) async fn compare_periodically(shared: Arc<Shared>, mut stop: watch::R
             () = tokio::time::sleep(INTERVAL) => {}
             _ = stop.changed() => return,
         }
+        if shared.quarantine.get().is_some() {
+            shared.quarantine.persist();
+            continue;
+        }
+        let store = shared.quarantine.store();
         let status = compare_once(&shared).await;
         match &status {
             DigestStatus::Minority(right) => {
                 let Some(right) = right.first() else { continue };
                 let revision = first_difference(&shared, *right).await;
-                quarantine(&shared, revision.unwrap_or_else(|| shared.revision()));
-                return;
+                shared.quarantine.begin(store, revision.unwrap_or_else(|| shared.revision()));
             }
             DigestStatus::Majority(wrong) if status != reported => {
                 for member in wrong {
@@ -131,19 +134,4 @@ async fn first_difference(shared: &Shared, other: MemberId) -> Option<i64> {
         }
     }
     found
-}
-
-/// Quarantines this member: it serves no clients, does not lead and starts no elections. It still
-/// keeps the log and votes, since the log is not affected.
-fn quarantine(shared: &Shared, revision: i64) {
-    tracing::error!(
-        revision,
-        "this member's data differs from the majority's from this revision on: it is quarantined \
-         and serves no clients. Stop it, remove it from the cluster, and let it join again \
-         with an empty data directory"
-    );
-    let _ = shared.quarantine.set(Quarantine { revision });
-    // If this fails, the others elect a new leader after an election timeout.
-    let (done, _) = oneshot::channel();
-    let _ = shared.inbox.try_send(Input::HandOver(done));
 }

@@ -2,3 +2,4 @@
 
 pub(crate) mod corrupt;
 pub(crate) mod digest;
+pub(crate) mod start;

@@ -396,6 +396,9 @@ impl Shared {
         &self,
         authority: &Authority,
     ) -> Result<drystone_mvcc::Snapshot, EtcdError> {
+        if self.quarantine.get().is_some() {
+            return Err(EtcdError::Corrupt);
+        }
         // The state machine publishes permissions before keys, so they are checked after the
         // snapshot was taken.
         let snapshot = {

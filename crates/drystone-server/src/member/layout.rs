@@ -3,27 +3,29 @@
 //! ```text
 //! member/identity.json          ids of the cluster and the member
 //! member/rejoining.json         progress of a member that rejoins automatically
+//! member/stale.json             mark of a member whose data is not its cluster's
 //! member/unfinished             source of a restore or an import that has not ended
 //! member/wal/                   the log
 //! member/store/CURRENT          name of the store in use
+//! member/store/quarantine.json  mark of a store that differs from the majority's
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
 //! member/snapshots/             checkpoints on their way to or from other members
 //! ```
 
-use crate::member::rejoin_note::{Note, read_note};
+mod records;
+
+pub(crate) use records::StoredIdentity;
+
 use crate::storage::Storage;
 use anyhow::{Context, bail};
-use drystone_types::{ClusterId, LogIndex, MemberId};
-use drystone_wal::{Disk, FsDisk};
-use serde_json::{Value, json};
-use std::fs::{self, File};
+use drystone_types::LogIndex;
+use drystone_wal::{Disk, FsDisk, Wal};
+use std::fs::{self, File, TryLockError};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-const IDENTITY: &str = "identity.json";
-const REJOINING: &str = "rejoining.json";
 const UNFINISHED: &str = "unfinished";
 const CURRENT: &str = "CURRENT";
 const STORE_PREFIX: &str = "db-";
@@ -102,6 +104,10 @@ impl Layout {
         self.member.join("snapshots")
     }
 
+    pub(crate) fn data_dir(&self) -> &Path {
+        self.member.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
     pub(crate) fn member(&self) -> &Path {
         &self.member
     }
@@ -110,29 +116,26 @@ impl Layout {
         self.member.join("store")
     }
 
-    /// The cluster and member that the data belongs to; `None` in a new directory.
-    pub(crate) fn identity(&self) -> anyhow::Result<Option<(ClusterId, MemberId)>> {
-        let path = self.member.join(IDENTITY);
-        let text = match fs::read(&path) {
-            Ok(text) => text,
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error).context(format!("cannot read {}", path.display())),
-        };
-        let value: Value = serde_json::from_slice(&text)
-            .with_context(|| format!("{} is damaged", path.display()))?;
-        let id = |name: &str| {
-            value[name]
-                .as_str()
-                .and_then(|hex| u64::from_str_radix(hex, 16).ok())
-                .with_context(|| format!("{} has no {name} id", path.display()))
-        };
-        Ok(Some((ClusterId(id("cluster")?), MemberId(id("member")?))))
+    /// Keeps other servers that start, and restores, out of the data directory while the file is
+    /// open. Creates the directory. `None` if another process has the lock.
+    pub(crate) fn lock(&self) -> anyhow::Result<Option<File>> {
+        let shown = self.data_dir().display();
+        FsDisk.create_dir_all(self.data_dir()).with_context(|| format!("cannot create {shown}"))?;
+        let dir = File::open(self.data_dir()).with_context(|| format!("cannot open {shown}"))?;
+        Ok(match dir.try_lock() {
+            // Some file systems, such as NFS, cannot lock a directory.
+            Ok(()) | Err(TryLockError::Error(_)) => Some(dir),
+            Err(TryLockError::WouldBlock) => None,
+        })
     }
 
-    /// Stores the cluster and member that the data belongs to, durably.
-    pub(crate) fn set_identity(&self, cluster: ClusterId, member: MemberId) -> anyhow::Result<()> {
-        let text = json!({"cluster": cluster.to_string(), "member": member.to_string()});
-        replace(&self.member, IDENTITY, &format!("{text:#}\n"))
+    /// Fails if this is a data directory of etcd.
+    pub(crate) fn refuse_etcd(&self) -> anyhow::Result<()> {
+        if self.member.join("snap").join("db").exists() && self.identity()?.is_none() {
+            let dir = self.data_dir().display();
+            bail!("{dir} is a data directory of etcd; convert it with drystone utl import");
+        }
+        Ok(())
     }
 
     /// The source of a restore or an import that has not ended, if there is one.
@@ -166,41 +169,42 @@ impl Layout {
         Ok(())
     }
 
-    /// The note of a member that is rejoining, if there is one.
-    pub(crate) fn rejoining(&self) -> anyhow::Result<Option<Note>> {
-        let path = self.member.join(REJOINING);
-        match fs::read(&path) {
-            Ok(text) => {
-                let note = read_note(&text);
-                note.map(Some).with_context(|| format!("{} is damaged", path.display()))
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(error).context(format!("cannot read {}", path.display())),
-        }
-    }
-
-    /// Stores the progress of a member that is rejoining, durably.
-    pub(crate) fn set_rejoining(&self, note: &Note) -> anyhow::Result<()> {
-        replace(&self.member, REJOINING, &format!("{:#}\n", note.to_json()))
-    }
-
-    /// Removes that note.
-    pub(crate) fn clear_rejoining(&self) -> anyhow::Result<()> {
-        let path = self.member.join(REJOINING);
-        match fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                Err(error).context(format!("cannot remove {}", path.display()))
-            }
-            _ => Ok(()),
-        }
-    }
-
-    /// Removes all stores of a member that starts again without data.
-    pub(crate) fn discard_stores(&self) -> anyhow::Result<()> {
+    /// Removes what is left of a member that starts again without its data. The log goes last: its
+    /// files name their owner, so that the next start can finish an interrupted removal.
+    pub(crate) fn discard_data(&self) -> anyhow::Result<()> {
         let stores = self.stores();
-        fs::remove_dir_all(&stores)
+        super::snapshots::make_room(&stores)
             .with_context(|| format!("cannot remove {}", stores.display()))?;
+        self.clear_identity()?;
+        let disk = self.log_disk();
+        if Wal::exists(&*disk, &self.wal)? {
+            // The directory stays: it may be a mount point, or hold other files.
+            let remove = || {
+                let names = disk.list(&self.wal)?;
+                let mut segments = names.iter().filter(|name| name.ends_with(".wal"));
+                segments.try_for_each(|name| disk.remove(&self.wal.join(name)))
+            };
+            remove().with_context(|| format!("cannot remove the log in {}", self.wal.display()))?;
+        }
         self.create()
+    }
+
+    /// Whether there is a store in `dir`. An empty directory is a mount point whose disk is missing,
+    /// unless the program provides the storage.
+    pub(crate) fn has_store(&self, dir: &Path) -> bool {
+        match fs::read_dir(dir) {
+            Ok(mut files) => self.storage.is_some() || files.next().is_some(),
+            // Opening it reports any other error.
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        }
+    }
+
+    /// The index of the snapshot that the current store began as; 0 for the first store.
+    pub(crate) fn current_store_index(&self) -> anyhow::Result<LogIndex> {
+        let store = self.current_store()?;
+        let name = store.file_name().unwrap_or_default().to_string_lossy();
+        let index = u64::from_str_radix(name.trim_start_matches(STORE_PREFIX), 16);
+        Ok(LogIndex(index.unwrap_or_default()))
     }
 
     /// The path of the current store, or of the first one if there is none yet.
@@ -311,10 +315,6 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::new(folder.path(), None);
         layout.create().unwrap();
-        assert_eq!(layout.identity().unwrap(), None);
-        layout.set_identity(ClusterId(0xc1), MemberId(0xa)).unwrap();
-        assert_eq!(layout.identity().unwrap(), Some((ClusterId(0xc1), MemberId(0xa))));
-
         let first = layout.current_store().unwrap();
         fs::create_dir(&first).unwrap();
         layout.set_current_store(&first).unwrap();
@@ -324,6 +324,7 @@ mod tests {
         move_folder(&incoming, &second).unwrap();
         layout.set_current_store(&second).unwrap();
         assert_eq!(layout.current_store().unwrap(), second);
+        assert_eq!(layout.current_store_index().unwrap(), LogIndex(9));
         layout.sweep(&second).unwrap();
         assert!(!first.exists() && second.exists());
     }
@@ -409,8 +410,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::new(folder.path(), None);
         layout.create().unwrap();
-        fs::write(folder.path().join("member").join(IDENTITY), "{}").unwrap();
-        assert!(layout.identity().unwrap_err().to_string().contains(IDENTITY));
+        fs::write(folder.path().join("member").join("identity.json"), "{}").unwrap();
+        assert!(layout.identity().unwrap_err().to_string().contains("identity.json"));
         fs::write(folder.path().join("member/store").join(CURRENT), "../x").unwrap();
         assert!(layout.current_store().is_err());
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
-use drystone_machine::{Alarm, Answer, header, quota};
+use drystone_machine::{Alarm, Answer, EntrySettings, header, quota};
 use prost::Message as _;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
@@ -42,14 +42,30 @@ impl Shared {
     pub(crate) fn propose(
         &self,
         authority: &Authority,
+        request: InternalRaftRequest,
+    ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + '_ {
+        self.propose_extended(authority, request, Vec::new())
+    }
+
+    /// [`Shared::propose`] with encoded fields of Drystone's own behind the command.
+    pub(crate) fn propose_extended(
+        &self,
+        authority: &Authority,
         mut request: InternalRaftRequest,
+        mut extension: Vec<u8>,
     ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + '_ {
         // The command is encoded before the future is made: the future is moved several times on
         // its way to a worker, and so stays small.
         let id = self.ids.next();
         request.header = Some(header(id, authority.who()));
         let class = Class::of(&request);
-        let admitted = self.admit(&request).map(|()| request.encode_to_vec());
+        let admitted = self.admit(&request).map(|()| {
+            let ttl_seconds_min = self.config.lease_ttl_seconds_min();
+            let settings = EntrySettings::new(self.config.learners_max, ttl_seconds_min);
+            let mut data = settings.encode(&request);
+            data.append(&mut extension);
+            data
+        });
         let kind = admitted.as_deref().map_or(Kind::UNKNOWN, kind_of);
         let began = std::time::Instant::now();
         let record = authority.record().cloned();

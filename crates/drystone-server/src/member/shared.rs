@@ -11,6 +11,7 @@ use crate::member::ids::Ids;
 use crate::member::inputs::{ApplyInput, Input, Reply};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
+use crate::member::quarantine::QuarantineState;
 use crate::member::threads::Rounds;
 use crate::member::tokens::Tokens;
 use crate::member::view::View;
@@ -62,13 +63,6 @@ impl Status {
     }
 }
 
-/// Why a member serves no clients: its data differs from the majority's.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Quarantine {
-    /// The first revision that is known to differ.
-    pub(crate) revision: i64,
-}
-
 /// The shared state of a running server.
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -100,8 +94,8 @@ pub(crate) struct Shared {
     /// Origin of the monotonic time of leases and watches. It is the runtime's clock, so that
     /// tests can pause and advance it.
     pub(crate) origin: Instant,
-    /// Set once this member must not serve clients any more.
-    pub(crate) quarantine: OnceLock<Quarantine>,
+    /// Whether this member must not serve clients, because its data differs from the majority's.
+    pub(crate) quarantine: QuarantineState,
     /// Held while the whole store is hashed: one hash at a time.
     pub(crate) hashing: Arc<Semaphore>,
     /// Limits how many clients may download a snapshot at a time.

@@ -1,6 +1,7 @@
 //! Changes of membership, and the checks that protect the quorum.
 
 pub(crate) mod convert;
+pub(crate) mod level;
 pub(crate) mod quorum;
 pub(crate) mod reconfigure;
 pub(crate) mod replace;

@@ -6,6 +6,8 @@ use crate::member::shared::Shared;
 use crate::membership::convert::member_of;
 use crate::membership::quorum::{Contact, QuorumCheck};
 use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::InternalRaftRequest;
+use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_machine::{Change, Member, Membership, member_id};
 use drystone_member::NotReady;
 use drystone_peer::{FetchError, PeerUrl, PromoteRefused};
@@ -255,6 +257,19 @@ impl Shared {
             Ok(Err(_)) => Err(EtcdError::Stopped),
             Err(_) => Err(EtcdError::Timeout),
         }
+    }
+
+    /// The command that publishes this member's name and client URLs.
+    pub(crate) fn own_attributes(&self) -> InternalRaftRequest {
+        let (name, client_urls) = (&self.config.name, &self.config.advertise_client_urls);
+        let set = ClusterMemberAttrSetRequest {
+            member_id: self.member.0,
+            member_attributes: Some(Attributes {
+                name: name.clone(),
+                client_urls: client_urls.clone(),
+            }),
+        };
+        InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() }
     }
 
     /// All members by ascending id.

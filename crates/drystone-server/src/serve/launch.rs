@@ -12,6 +12,7 @@ use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::{ApplyInput, Input, ReadToken};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
+use crate::member::quarantine::QuarantineState;
 use crate::member::shared::{Shared, Status};
 use crate::member::threads::{ApplyThread, Rounds, run_flusher, run_log, run_member};
 use crate::member::tokens::Tokens;
@@ -116,6 +117,7 @@ fn shared_state(
         passwords: Passwords::new(config.bcrypt_cost),
         observers: Observers::open(&config, metrics.calls.clone())?,
         backup: BackupState::open(&config)?,
+        quarantine: QuarantineState::open(&layout)?,
         config,
         cluster,
         member,
@@ -134,7 +136,6 @@ fn shared_state(
         listeners: OnceLock::new(),
         fetch,
         origin: tokio::time::Instant::now(),
-        quarantine: OnceLock::new(),
         hashing: Arc::new(Semaphore::new(1)),
         downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
         no_space: AlarmGuard::default(),

@@ -2,13 +2,13 @@
 
 use super::Listener;
 use crate::http::Endpoint;
+use crate::integrity::start::Recheck;
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
 use crate::observability::slow::go_duration;
-use drystone_api::etcdserverpb::InternalRaftRequest;
-use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -16,22 +16,29 @@ use tokio::task::JoinSet;
 
 /// Pause between two tries to publish this member.
 const PUBLISH_PAUSE: Duration = Duration::from_millis(200);
+/// How often a member that does not serve yet logs why.
+const WAITING_LOG_PAUSE: Duration = Duration::from_secs(10);
 
 /// Publishes this member's name and client URLs to the cluster, then serves clients.
 pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     shared: Arc<Shared>,
     listeners: Vec<Listener<A>>,
     admission: Arc<Admission>,
+    recheck: Option<Recheck>,
     mut stop: watch::Receiver<bool>,
 ) {
-    while !publish(&shared).await {
-        tokio::select! {
-            () = tokio::time::sleep(PUBLISH_PAUSE) => {}
-            _ = stop.changed() => return,
+    let prepared = async {
+        while !publish(&shared).await {
+            tokio::time::sleep(PUBLISH_PAUSE).await;
         }
-    }
+        if let Some(recheck) = recheck {
+            recheck.run(&shared).await;
+        }
+        crate::membership::version::decided(&shared).await;
+    };
     tokio::select! {
-        () = crate::membership::version::decided(&shared) => {}
+        () = prepared => {}
+        never = log_waiting(&shared) => match never {},
         _ = stop.changed() => return,
     }
     // Entries that were applied again at start may have registered tokens that expired long ago. A
@@ -61,29 +68,41 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     while served.join_next().await.is_some() {}
 }
 
+/// Logs from time to time why clients are not served yet.
+async fn log_waiting(shared: &Shared) -> Infallible {
+    loop {
+        tokio::time::sleep(WAITING_LOG_PAUSE).await;
+        let membership = shared.membership();
+        let reason = if shared.status.leader().is_none() {
+            "there is no leader; a majority of the voters must run and reach each other"
+        } else if !is_published(shared) {
+            "it has not caught up with the leader"
+        } else if membership.version().is_none() {
+            "its data has no cluster version. If the other members serve, it lacks data that they \
+             have: replace it"
+        } else {
+            "it is catching up, or comparing its data with the other members"
+        };
+        let voters = membership.members().filter(|member| !member.is_learner);
+        let voters: Vec<String> = voters.map(|member| member.member_id().to_string()).collect();
+        tracing::warn!(reason, voters = voters.join(","), "this member does not serve clients yet");
+    }
+}
+
+/// Whether the cluster has this member's current name and client URLs.
+fn is_published(shared: &Shared) -> bool {
+    shared.membership().member(shared.member).is_some_and(|member| {
+        member.name == shared.config.name
+            && member.client_urls == shared.config.advertise_client_urls
+    })
+}
+
 /// Tries once to publish this member; true when the cluster has its name and client URLs.
 async fn publish(shared: &Shared) -> bool {
-    let attributes = Attributes {
-        name: shared.config.name.clone(),
-        client_urls: shared.config.advertise_client_urls.clone(),
-    };
-    let is_published = {
-        let view = shared.view.read();
-        view.membership.member(shared.member).is_some_and(|member| {
-            member.name == attributes.name && member.client_urls == attributes.client_urls
-        })
-    };
     // A restarted member that is published already still waits for a leader: its first answers
     // must not be older than its last ones before the restart.
-    if is_published {
+    if is_published(shared) {
         return shared.confirm_read().await.is_ok();
     }
-    let request = InternalRaftRequest {
-        cluster_member_attr_set: Some(ClusterMemberAttrSetRequest {
-            member_id: shared.member.0,
-            member_attributes: Some(attributes),
-        }),
-        ..Default::default()
-    };
-    shared.propose(&Authority::of_this_member(), request).await.is_ok()
+    shared.propose(&Authority::of_this_member(), shared.own_attributes()).await.is_ok()
 }

@@ -13,8 +13,8 @@ use tonic::body::Body;
 use tower::{Layer, Service};
 
 /// Methods that a learner serves besides serializable reads.
-const FOR_LEARNERS: [&str; 2] =
-    ["/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot"];
+const FOR_LEARNERS: [&str; 2] = ["/etcdserverpb.Maintenance/Status", SNAPSHOT];
+const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 /// A learner serves serializable reads only. The KV service checks that, since it depends on the
 /// message.
 const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -28,9 +28,10 @@ const LEADERLESS_CHECKS_MAX: u32 = 3;
 /// How often a call that waits for a leader looks for one.
 const LEADER_POLL: Duration = Duration::from_millis(5);
 
-/// True for services that report the member's state and not keys. They work in quarantine too.
+/// True for methods that report the member's state and not keys. They work in quarantine too.
 fn reports_member_state(path: &str) -> bool {
     ["/etcdserverpb.Maintenance/", "/grpc.health.v1."].iter().any(|open| path.starts_with(open))
+        && path != SNAPSHOT
 }
 
 /// Refuses calls that a learner or a quarantined member does not serve, calls with an invalid

@@ -66,6 +66,7 @@ fn member(shared: &Shared, registry: &Registry) {
         registry.gauge("etcd_server_feature_enabled", &labels).set(open);
     }
     flag(registry, "drystone_stopping", shared.stopping.load(Ordering::Acquire));
+    number(registry, "drystone_feature_level", shared.membership().feature_level().0.into());
     let quarantine = shared.quarantine.get().map_or(0, |quarantine| quarantine.revision);
     flag(registry, "drystone_digest_set_aside", shared.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();

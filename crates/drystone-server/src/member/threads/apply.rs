@@ -282,6 +282,7 @@ impl ApplyThread {
         tracing::info!(%index, "installed a snapshot");
         self.shared.status.flushed.store(index.0, Ordering::Release);
         batch.carry_out(self);
+        self.shared.quarantine.store_replaced(snapshot.index);
         self.shared.metrics.installing.set(0.0);
         Ok(())
     }

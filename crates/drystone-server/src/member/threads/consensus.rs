@@ -24,7 +24,7 @@ pub(crate) fn run_member(shared: &Shared, mut rounds: Rounds, inbox: &Receiver<I
         rounds = running.lock();
         let mut has_proposals = match first {
             Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-            Ok(input) => rounds.take(input),
+            Ok(input) => rounds.take(shared, input),
             Err(RecvTimeoutError::Timeout) => false,
         };
         let mut yields = if is_load_high { YIELDS_MAX } else { 0 };
@@ -33,7 +33,7 @@ pub(crate) fn run_member(shared: &Shared, mut rounds: Rounds, inbox: &Receiver<I
         while !rounds.is_full() {
             match inbox.try_recv() {
                 Ok(Input::Stop) => return,
-                Ok(input) => has_proposals |= rounds.take(input),
+                Ok(input) => has_proposals |= rounds.take(shared, input),
                 Err(_) if has_proposals && yields > 0 => {
                     yields -= 1;
                     std::thread::yield_now();

@@ -14,7 +14,7 @@ use drystone_member::drive::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
 };
 use drystone_member::{Leadership, Node};
-use drystone_raft::Message;
+use drystone_raft::{Message, StepError};
 use drystone_types::LogIndex;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -61,14 +61,10 @@ impl Rounds {
     }
 
     /// Adds an input to the current round. Returns whether it was a proposal.
-    pub(super) fn take(&mut self, input: Input) -> bool {
+    pub(super) fn take(&mut self, shared: &Shared, input: Input) -> bool {
         let is_proposal = matches!(input, Input::Propose { .. });
         if let Err(error) = self.consensus.take(input) {
-            fatal(
-                "two processes run from copies of one data directory: keep one of them, and remove \
-                 the other with its data",
-                &error,
-            )
+            exit_unless_harmless(shared, &error);
         }
         is_proposal
     }
@@ -115,7 +111,7 @@ impl Shared {
                 proposal.take_if(|_| rounds.direct_proposals < DIRECT_PROPOSALS_MAX)
             {
                 rounds.direct_proposals += 1;
-                rounds.take(proposal);
+                rounds.take(self, proposal);
                 rounds.finish(self);
             }
         });
@@ -141,6 +137,26 @@ impl Shared {
         *slot = Some(rounds);
         Some(())
     }
+}
+
+/// Ends the process after a message which shows that this member must not run.
+fn exit_unless_harmless(shared: &Shared, error: &StepError) {
+    let StepError::UnknownLeader { leader, .. } = error else {
+        fatal(
+            "two processes run from copies of one data directory: keep one of them, and remove the \
+             other with its data",
+            error,
+        )
+    };
+    // It may have been sent before that member was removed.
+    if shared.view.read().membership.is_removed(*leader) {
+        return;
+    }
+    // Without the mark, each restart would acknowledge writes alone until the next heartbeat.
+    if let Err(error) = shared.layout.set_stale(*leader) {
+        tracing::error!(error = format!("{error:#}"), "cannot mark the data directory as stale");
+    }
+    fatal("this member's id has run before, in a cluster that is still running", error)
 }
 
 /// Passes the effects of a round to the other threads and to the requests that wait.

@@ -1,0 +1,18 @@
+//! Drystone's own fields of an `InternalRaftRequest` (`docs/formats/feature-levels.md`).
+//!
+//! They are appended to the encoded request. etcd and earlier releases skip fields that they do not
+//! know, but stop at a request in which they know nothing, so these never stand alone.
+
+/// The fields. Their numbers are far above etcd's.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Extension {
+    /// With `lease_grant`: the proposer's minimum TTL.
+    #[prost(int64, optional, tag = "60001")]
+    pub(crate) ttl_seconds_min: Option<i64>,
+    /// With `cluster_member_attr_set`: the feature level to raise the cluster to.
+    #[prost(uint32, tag = "60002")]
+    pub(crate) feature_level: u32,
+    /// The members that were found to support that level.
+    #[prost(fixed64, repeated, tag = "60003")]
+    pub(crate) supported_by: Vec<u64>,
+}

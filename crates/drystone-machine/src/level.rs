@@ -1,0 +1,60 @@
+//! The feature level: which rules of applying all members of a cluster know. It is Drystone's own,
+//! and independent of etcd's cluster version (`docs/formats/feature-levels.md`).
+
+use crate::extension::Extension;
+use drystone_backend::{BackendError, Batch, Read, Table};
+use drystone_types::MemberId;
+use prost::Message as _;
+use std::fmt;
+
+/// Key of the level in [`Table::Meta`]. A restore leaves it out, so a new cluster begins at 0.
+const KEY: &[u8] = b"drystoneFeatureLevel";
+
+/// A feature level. It only rises, by a log entry, once all members support the new one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct FeatureLevel(pub u32);
+
+impl FeatureLevel {
+    /// The level of etcd, of releases that know no levels, and of every new cluster.
+    pub const INITIAL: Self = Self(0);
+    /// Stores have no fallback settings of their own: see [`EntrySettings`](crate::EntrySettings).
+    pub const NO_LOCAL_SETTINGS: Self = Self(1);
+    /// The highest level that this program supports.
+    pub const SUPPORTED: Self = Self::NO_LOCAL_SETTINGS;
+
+    /// The level of a store.
+    ///
+    /// # Errors
+    /// When the store cannot be read, or the record is damaged.
+    pub fn of(store: &dyn Read) -> Result<Self, BackendError> {
+        let Some(text) = store.get(Table::Meta, KEY)? else { return Ok(Self::INITIAL) };
+        let level = str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
+        level.map(Self).ok_or_else(|| crate::membership::corrupt(Table::Meta, KEY, "not a number"))
+    }
+
+    /// The level that a cluster at this one can be raised to. `published` has the level of each
+    /// member, `None` for one that did not respond.
+    #[must_use]
+    pub fn next(self, published: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
+        // `None` is less than every level.
+        published.into_iter().min().flatten().filter(|lowest| *lowest > self)
+    }
+
+    /// The bytes that make an encoded `cluster_member_attr_set` raise the cluster to this level. The
+    /// entry has no such effect if the cluster has a member that is not in `supported_by` by then.
+    #[must_use]
+    pub fn raise(self, supported_by: impl IntoIterator<Item = MemberId>) -> Vec<u8> {
+        let supported_by = supported_by.into_iter().map(|id| id.0).collect();
+        Extension { feature_level: self.0, supported_by, ..Extension::default() }.encode_to_vec()
+    }
+
+    pub(crate) fn store(self, out: &mut Batch) {
+        out.put(Table::Meta, KEY, self.to_string());
+    }
+}
+
+impl fmt::Display for FeatureLevel {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}

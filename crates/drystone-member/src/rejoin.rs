@@ -1,0 +1,135 @@
+//! `--auto-join`: what a member that cannot resume does in a cluster that is running.
+
+use drystone_machine::Member;
+use drystone_probe::mutant;
+use drystone_types::{ClusterId, MemberId};
+
+/// The progress of a member that is rejoining.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stage {
+    /// The leader is asked to replace the old entry.
+    Replacing,
+    /// It has started, or is about to start, under its new id.
+    Learning,
+}
+
+/// What a member that is rejoining keeps on disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Note {
+    /// How far it is.
+    pub stage: Stage,
+    /// The cluster.
+    pub cluster: ClusterId,
+    /// The id that it must not use any more.
+    pub old: MemberId,
+    /// Its new id.
+    pub new: MemberId,
+    /// Whether it was a voter and is to become one again.
+    pub votes: bool,
+}
+
+/// What a member knows when another one has answered it.
+#[derive(Clone, Copy, Debug)]
+pub struct Situation<'a> {
+    /// The running cluster.
+    pub cluster: ClusterId,
+    /// Its member with this member's peer URLs.
+    pub entry: Option<&'a Member>,
+    /// The note on disk.
+    pub note: Option<Note>,
+    /// The id under which this member has run, if a part of its data is left.
+    pub ran_as: Option<MemberId>,
+    /// An id that the cluster does not have.
+    pub unused_id: MemberId,
+}
+
+/// What the member does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Decision {
+    /// The cluster does not know it.
+    NotMember,
+    /// This is the first start of a founding member, or of one that an operator added. It keeps its
+    /// id and its role.
+    FirstStart(MemberId),
+    /// It has lost data. It writes this note, and asks the leader to replace it.
+    Replace(Note),
+    /// It was rejoining this other cluster.
+    OtherCluster(ClusterId),
+}
+
+impl Situation<'_> {
+    /// Decides what the member does.
+    #[must_use]
+    pub fn decide(&self) -> Decision {
+        let replace = |old, votes| {
+            let (stage, cluster, new) = (Stage::Replacing, self.cluster, self.unused_id);
+            Decision::Replace(Note { stage, cluster, old, new, votes })
+        };
+        // A member publishes its client URLs at its first start.
+        let unstarted = self.entry.filter(|entry| entry.client_urls.is_empty());
+        let unstarted = unstarted.map(Member::member_id).filter(|id| self.ran_as != Some(*id));
+        match (self.note, self.entry) {
+            (Some(note), _) if note.cluster != self.cluster => Decision::OtherCluster(note.cluster),
+            // There may have been a log under the new id, which was lost.
+            (Some(note), _) if note.stage == Stage::Learning => replace(note.new, note.votes),
+            // Earlier releases wrote a note for a member that an operator had added.
+            (Some(note), _) if unstarted == Some(note.old) => Decision::FirstStart(note.old),
+            (Some(note), _) => Decision::Replace(note),
+            (None, None) => Decision::NotMember,
+            (None, Some(entry))
+                if unstarted.is_some() || mutant!("member.rejoins_under_old_id") =>
+            {
+                Decision::FirstStart(entry.member_id())
+            }
+            (None, Some(entry)) => replace(entry.member_id(), !entry.is_learner),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CLUSTER: ClusterId = ClusterId(9);
+    const OLD: MemberId = MemberId(1);
+    const NEW: MemberId = MemberId(2);
+    const UNUSED: MemberId = MemberId(3);
+
+    fn entry(is_learner: bool, was_started: bool) -> Member {
+        let client_urls = if was_started { vec!["http://a:1".to_owned()] } else { Vec::new() };
+        Member { id: OLD.0, is_learner, client_urls, ..Member::default() }
+    }
+
+    fn note(stage: Stage, old: MemberId, new: MemberId, votes: bool) -> Note {
+        Note { stage, cluster: CLUSTER, old, new, votes }
+    }
+
+    fn decide(entry: Option<&Member>, note: Option<Note>, ran_as: Option<MemberId>) -> Decision {
+        Situation { cluster: CLUSTER, entry, note, ran_as, unused_id: UNUSED }.decide()
+    }
+
+    #[test]
+    fn only_a_member_that_has_run_is_replaced_and_it_keeps_its_role() {
+        for is_learner in [false, true] {
+            let replaced = Decision::Replace(note(Stage::Replacing, OLD, UNUSED, !is_learner));
+            assert_eq!(decide(Some(&entry(is_learner, true)), None, None), replaced);
+            let added = entry(is_learner, false);
+            assert_eq!(decide(Some(&added), None, None), Decision::FirstStart(OLD));
+            assert_eq!(decide(Some(&added), None, Some(OLD)), replaced, "its disk shows it");
+        }
+        assert_eq!(decide(None, None, Some(OLD)), Decision::NotMember);
+    }
+
+    #[test]
+    fn a_note_is_continued_and_an_id_that_had_a_log_is_not_used_again() {
+        let replacing = note(Stage::Replacing, OLD, NEW, true);
+        assert_eq!(decide(None, Some(replacing), None), Decision::Replace(replacing));
+        let learning = Note { stage: Stage::Learning, ..replacing };
+        let again = Decision::Replace(note(Stage::Replacing, NEW, UNUSED, true));
+        assert_eq!(decide(None, Some(learning), None), again);
+        let added = entry(false, false);
+        assert_eq!(decide(Some(&added), Some(replacing), None), Decision::FirstStart(OLD));
+        let other = Note { cluster: ClusterId(8), ..replacing };
+        assert_eq!(decide(None, Some(other), None), Decision::OtherCluster(ClusterId(8)));
+    }
+}

@@ -1,0 +1,101 @@
+//! A member that has lost a part of its data, and what its operator can do.
+
+use crate::config::Config;
+use crate::member::layout::{Layout, StoredIdentity};
+use drystone_member::start::Loss;
+use drystone_types::{ClusterId, LogIndex, MemberId};
+use drystone_wal::{Identity, Wal};
+
+/// What is lost, and of which member.
+#[derive(Debug)]
+pub(crate) struct Lost {
+    loss: Loss,
+    /// `None` if only a store is left, which does not name its member.
+    pub(crate) owner: Option<Identity>,
+}
+
+impl Lost {
+    /// # Errors
+    /// Nothing is lost, but the log is elsewhere; or the log that is left cannot be read.
+    pub(super) fn new(
+        loss: Loss,
+        identity: Option<StoredIdentity>,
+        layout: &Layout,
+    ) -> anyhow::Result<Self> {
+        if loss == Loss::Log {
+            layout.refuse_log_elsewhere()?;
+        }
+        let owner = match identity {
+            Some(identity) => Some(identity.owner),
+            None if loss == Loss::Identity => log_owner(layout)?,
+            None => None,
+        };
+        Ok(Self { loss, owner })
+    }
+
+    /// The error for the operator.
+    pub(super) fn explain(&self, config: &Config, layout: &Layout) -> String {
+        let (stores, log) = (layout.stores(), layout.wal().display());
+        let (stores, data_dir) = (stores.display(), config.data_dir.display());
+        let what = match self.loss {
+            Loss::Identity => format!(
+                "{log} holds a log, but the data directory does not identify its member: {} is \
+                 missing. Put the data directory back to where it was. A member that starts again \
+                 without its data needs that log removed too",
+                layout.identity_path().display()
+            ),
+            Loss::Log => format!(
+                "{stores} holds a store, but there is no log for it in {log}. Put the log back to \
+                 where it was. If no other member has the data, save what the store holds with \
+                 `drystone utl export --data-dir {data_dir} FILE`, and restore that"
+            ),
+            Loss::EndOfLog => format!(
+                "the log in {log} and the store in {stores} do not match: the log ends before the \
+                 store. Restore both from the same time"
+            ),
+            Loss::History => format!(
+                "this member ran alone, but its id belongs to a cluster that has other members and is \
+                 running. It had lost its data, or was restored while they ran on; what it \
+                 acknowledged alone is not in that cluster. To keep this data instead, stop those \
+                 members for good and remove {}",
+                layout.stale_path().display()
+            ),
+            _ => format!(
+                "the store in {stores} is missing or older than the log in {log}, and the log cannot \
+                 rebuild it; the entries between are lost. Put the store back to where it was, or \
+                 restore a backup"
+            ),
+        };
+        match self.owner {
+            Some(owner) => {
+                format!("{what}. If the cluster runs on, {}", how_to_replace(owner.member, config))
+            }
+            None => what,
+        }
+    }
+}
+
+/// The commands that replace a member.
+pub(super) fn how_to_replace(own: MemberId, config: &Config) -> String {
+    let automatic = match config.auto_join {
+        true => "--auto-join does this if another member of --initial-cluster responds",
+        false => "With --auto-join this happens automatically",
+    };
+    format!(
+        "replace the member: etcdctl member remove {own}, then etcdctl member add {} \
+         --peer-urls={}, and start it with an empty data directory{} and \
+         --initial-cluster-state=existing. {automatic}",
+        config.name,
+        config.initial_advertise_peer_urls.join(","),
+        if config.wal_dir.is_some() { ", an empty --wal-dir" } else { "" },
+    )
+}
+
+/// The member that the files of the log name.
+fn log_owner(layout: &Layout) -> anyhow::Result<Option<Identity>> {
+    let nobody = Identity { cluster: ClusterId(0), member: MemberId(0) };
+    match Wal::inspect(&*layout.log_disk(), layout.wal(), nobody, LogIndex(u64::MAX)) {
+        Err(drystone_wal::Error::Foreign { found, .. }) => Ok(Some(found)),
+        read => Ok(read.map(|_| None)?),
+    }
+}

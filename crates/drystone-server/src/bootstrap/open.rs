@@ -1,0 +1,95 @@
+//! From flags and a data directory to the parts of a member: it resumes, founds a cluster, joins
+//! one, or is refused.
+
+use crate::bootstrap::create::create;
+use crate::bootstrap::discovery::find_members;
+use crate::bootstrap::founding::{StartMode, start_mode};
+use crate::bootstrap::recover::{Found, Parts, recover};
+use crate::bootstrap::rejoin::rejoin;
+use crate::config::{Bootstrap, Config};
+use crate::member::layout::Layout;
+use crate::observability::metrics::Metrics;
+use crate::observability::milestones;
+use anyhow::{Context, bail};
+use drystone_peer::{Listen, PeerUrl};
+use drystone_types::MemberId;
+use drystone_wal::Wal;
+use std::sync::Arc;
+use tokio::task::spawn_blocking;
+
+/// A member that is ready for its threads.
+pub(crate) struct Opened {
+    pub(crate) parts: Parts,
+    /// Whether it has run before.
+    pub(crate) initialized: bool,
+    /// Of a member that joins: the others, which its log does not name yet.
+    pub(crate) others: Vec<(MemberId, Vec<PeerUrl>)>,
+}
+
+/// Restores the member in the data directory, or creates one. The flags for the initial cluster only
+/// apply to a member that cannot resume.
+///
+/// # Errors
+/// Why this member must not start, and what to do.
+pub(crate) async fn open(
+    config: &mut Config,
+    layout: &Layout,
+    metrics: &Arc<Metrics>,
+    peers: &mut [Box<dyn Listen>],
+    seed: u64,
+) -> anyhow::Result<Opened> {
+    layout.refuse_unfinished()?;
+    layout.refuse_etcd()?;
+    // Held until there is a log, which has a lock of its own.
+    let is_used = || format!("{} is in use by another process", config.data_dir.display());
+    let _lock = layout.lock()?.with_context(is_used)?;
+    let initialized = Wal::exists(&*layout.log_disk(), layout.wal())?;
+    if initialized {
+        milestones::starting(config, true);
+    }
+    let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
+    let mode = match spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await?? {
+        Found::Member(parts) => {
+            warn_of_flags(config, &parts);
+            return Ok(Opened { parts: *parts, initialized, others: Vec::new() });
+        }
+        Found::Nothing => start_mode(config, layout, peers).await?,
+        Found::Lost(lost) => {
+            let mut joining = None;
+            if config.auto_join {
+                find_members(config).await?;
+                joining = rejoin(config, layout, lost.owner).await?;
+            }
+            let Some(joining) = joining else { bail!(lost.explain(config, layout)) };
+            StartMode::Joiner(joining)
+        }
+    };
+    if !initialized {
+        milestones::starting(config, false);
+    }
+    let others = match &mode {
+        StartMode::Joiner(joining) => joining.others.clone(),
+        StartMode::Founder => Vec::new(),
+    };
+    let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
+    let parts = spawn_blocking(move || create(&flags, &dirs, &counters, seed, &mode)).await??;
+    Ok(Opened { parts, initialized: false, others })
+}
+
+fn warn_of_flags(config: &Config, parts: &Parts) {
+    match config.bootstrap {
+        Bootstrap::Registry(_) => tracing::warn!(
+            "discovery token is ignored since cluster already initialized; valid logs are found"
+        ),
+        Bootstrap::Listed { .. }
+            if config.initial_cluster.len() == 1 && parts.expected.members().count() > 1 =>
+        {
+            tracing::warn!(
+                "--initial-cluster names only this member, but its cluster has more. If it loses its \
+                 data, it cannot ask them, and founds the cluster again under its old id. List all \
+                 members there"
+            );
+        }
+        _ => {}
+    }
+}

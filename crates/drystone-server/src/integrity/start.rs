@@ -1,0 +1,130 @@
+//! The corruption check of a member that starts, before it serves clients (etcd's `InitialCheck` in
+//! `server/etcdserver/corrupt.go`, with its messages).
+
+use super::corrupt::{NoHash, as_kv, ask, ask_some, frozen, own_hash};
+use crate::member::shared::Shared;
+use crate::membership::quorum::Contact;
+use anyhow::Context;
+use drystone_member::{PeriodicAnswer, StartVerdict};
+use drystone_mvcc::Snapshot;
+use drystone_types::LogIndex;
+use std::time::Duration;
+
+/// Pause before a member compares its data again that differs from others, but not from a majority.
+const RECHECK_PAUSE: Duration = Duration::from_secs(5);
+
+/// Compares `found`, the member's data at start, with the other members. Returns a [`Recheck`] if that
+/// shows too little: there is no data yet, or others have compacted since.
+///
+/// Other members must be served meanwhile: if all start at once, each waits for the others' hashes.
+///
+/// # Errors
+/// Other members have different data, and this member is not part of a majority; or its store
+/// cannot be read.
+pub(crate) async fn check(shared: &Shared, found: Snapshot) -> anyhow::Result<Option<Recheck>> {
+    if !shared.config.initial_corrupt_check || shared.quarantine.get().is_some() {
+        return Ok(None);
+    }
+    let recheck = Recheck { store: shared.quarantine.store() };
+    let mut is_incomplete = found.revision() <= 1;
+    if shared.membership().members().count() < 2 {
+        return Ok(is_incomplete.then_some(recheck));
+    }
+    tracing::info!("starting initial corruption check");
+    let own = own_hash(shared, found).await?;
+    let mut others = Vec::new();
+    for (member, answer) in ask(shared, own.revision).await {
+        match answer {
+            Ok(hash) => others.push((member, as_kv(&hash))),
+            Err(error) => {
+                is_incomplete |= matches!(error, NoHash::Compacted);
+                let revision = own.revision;
+                tracing::warn!(%member, revision, %error, "cannot compare with a remote peer");
+            }
+        }
+    }
+    let verdict = StartVerdict::of(own, &others);
+    for member in &verdict.differ {
+        let (hash, revision) = (own.hash, own.revision);
+        tracing::error!(%member, hash, revision, "found different hash values from remote peer");
+    }
+    if verdict.refuses() {
+        anyhow::bail!(
+            "{} found data inconsistency with peers: its store differs at revision {} from {} of \
+             {} members that could be asked; stop it, remove it from the cluster, and let it join \
+             again with an empty data directory",
+            shared.member,
+            own.revision,
+            verdict.differ.len(),
+            others.len()
+        );
+    }
+    let agree = verdict.agree.len();
+    tracing::info!(agree, "initial corruption checking passed; no corruption");
+    is_incomplete |= agree + verdict.differ.len() < others.len();
+    Ok(is_incomplete.then_some(recheck))
+}
+
+/// A second comparison, once the member has caught up.
+#[derive(Debug)]
+pub(crate) struct Recheck {
+    /// The store at start. A snapshot that replaces it has the leader's data, and needs no check.
+    store: LogIndex,
+}
+
+impl Recheck {
+    /// Returns when the data agrees with the others', or the member is quarantined.
+    pub(crate) async fn run(self, shared: &Shared) {
+        let has_others = || shared.membership().members().count() > 1;
+        while shared.quarantine.store() == self.store && has_others() {
+            match compare(shared).await {
+                Ok((verdict, _)) if !verdict.refuses() => return,
+                Ok((verdict, revision)) => {
+                    if verdict.differ.len() > shared.membership().members().count() / 2 {
+                        return shared.quarantine.begin(self.store, revision);
+                    }
+                    let members = verdict.differ.iter().map(ToString::to_string);
+                    tracing::error!(
+                        members = members.collect::<Vec<_>>().join(","),
+                        revision,
+                        "this member's data differs from that of these members, and there is no \
+                         majority to decide which is right. It serves no clients; compare them with \
+                         `endpoint status` and `endpoint hashkv`, and replace the wrong one"
+                    );
+                    tokio::time::sleep(RECHECK_PAUSE).await;
+                }
+                Err(error) => {
+                    let error = format!("{error:#}");
+                    tracing::warn!(error, "cannot compare this member's data; retrying");
+                    tokio::time::sleep(shared.config.heartbeat_interval).await;
+                }
+            }
+        }
+    }
+}
+
+/// The verdict, and the revision that was compared.
+async fn compare(shared: &Shared) -> anyhow::Result<(StartVerdict, i64)> {
+    let own = own_hash(shared, frozen(shared)).await?;
+    // Clients must not wait for the timeout of a member that is down.
+    let is_connected = |member| shared.contact(member) != Contact::None;
+    let (mut answers, mut compacted_by) = (Vec::new(), Vec::new());
+    for (member, answer) in ask_some(shared, own.revision, is_connected).await {
+        match answer {
+            Ok(hash) => {
+                answers.push(PeriodicAnswer {
+                    member,
+                    revision: hash.revision,
+                    hash: as_kv(&hash),
+                });
+            }
+            Err(NoHash::Compacted) => compacted_by.push(member),
+            Err(NoHash::Other(_)) => {}
+        }
+    }
+    // After this, everything is applied here that the others had applied when they responded.
+    shared.confirm_read().await.context("cannot catch up with the cluster")?;
+    let now = frozen(shared);
+    let now = (now.revision(), now.compacted());
+    Ok((StartVerdict::after_catching_up(own, now, &answers, &compacted_by), own.revision))
+}

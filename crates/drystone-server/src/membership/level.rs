@@ -1,0 +1,68 @@
+//! Raises the cluster's feature level once all members support a higher one.
+
+use crate::member::access::Authority;
+use crate::member::shared::Shared;
+use drystone_machine::{FeatureLevel, Member};
+use drystone_peer::PeerUrl;
+use futures::future::join_all;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How often the other members are asked, as for the cluster's version.
+const INTERVAL: Duration = Duration::from_secs(4);
+
+/// Runs until the cluster is at the highest level that this member supports, or `stop` is set.
+pub(crate) async fn raise(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+    let raised = async {
+        // The sender lives in `shared`.
+        let _ = shared.ready.subscribe().wait_for(|ready| *ready).await;
+        // A follower tries too, later: it has skipped the leader's entry if it ran an earlier
+        // release then.
+        if !shared.status.is_leader.load(Ordering::Acquire) {
+            tokio::time::sleep(INTERVAL).await;
+        }
+        while !try_to_raise(&shared).await {
+            tokio::time::sleep(INTERVAL).await;
+        }
+    };
+    tokio::select! {
+        () = raised => {}
+        _ = stop.changed() => {}
+    }
+}
+
+/// True when there is nothing left to do.
+async fn try_to_raise(shared: &Shared) -> bool {
+    let membership = shared.membership();
+    let from = membership.feature_level();
+    if from >= FeatureLevel::SUPPORTED {
+        return true;
+    }
+    let published = join_all(membership.members().map(|member| supported(shared, member))).await;
+    let Some(level) = from.next(published) else { return false };
+    let extension = level.raise(membership.members().map(Member::member_id));
+    let own = Authority::of_this_member();
+    if let Err(error) = shared.propose_extended(&own, shared.own_attributes(), extension).await {
+        tracing::debug!(%error, "failed to raise the cluster's feature level; retrying");
+    }
+    let to = shared.membership().feature_level();
+    if to > from {
+        tracing::info!(%from, %to, "raised the cluster's feature level");
+    }
+    to >= FeatureLevel::SUPPORTED
+}
+
+/// The highest level that a member supports; `None` if it does not respond.
+async fn supported(shared: &Shared, member: &Member) -> Option<FeatureLevel> {
+    if member.member_id() == shared.member {
+        return Some(FeatureLevel::SUPPORTED);
+    }
+    for url in member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
+        if let Ok(level) = shared.fetch.feature_level(&url).await {
+            return Some(FeatureLevel(level));
+        }
+    }
+    None
+}
