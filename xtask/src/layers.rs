@@ -161,6 +161,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-member",
             "drystone-mvcc",
             "drystone-raft",
+            "drystone-snapshot",
             "drystone-wal",
             "drystone-watch",
             "drystone-judge",

@@ -7,6 +7,7 @@
 
 pub(crate) mod bounds;
 pub(crate) mod expiry;
+mod extension;
 pub(crate) mod hashes;
 pub(crate) mod members;
 pub(crate) mod raft;

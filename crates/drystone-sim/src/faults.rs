@@ -126,6 +126,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: leases after a restart are not the model's",
     ),
     mutant(
+        "machine.local_settings_applied",
+        None,
+        "The limit of learners is that of the member that applies an entry.",
+        "store: the addition is not answered as the log requires",
+    ),
+    mutant(
         "machine.permission_asked_of_one_branch",
         None,
         "Of a transaction only the branch that is taken when it succeeds is asked about.",
@@ -156,10 +162,22 @@ pub const MUTANTS: &[Mutant] = &[
         "store: users, roles and permissions after a restart are not the model's",
     ),
     mutant(
+        "member.campaigns_in_quarantine",
+        None,
+        "A quarantined member stands for election.",
+        "quarantine: it is elected",
+    ),
+    mutant(
         "member.campaigns_while_stalled",
         None,
         "A member whose log or apply side is stalled stands for election all the same.",
         "stall: it requests votes",
+    ),
+    mutant(
+        "member.commit_index_not_synced",
+        None,
+        "A commit index is durable only with the next write, also that of a membership change.",
+        "liveness: a majority elects no leader after a quiet time and a power failure",
     ),
     mutant(
         "member.flushed_is_applied",
@@ -194,6 +212,12 @@ pub const MUTANTS: &[Mutant] = &[
         "witness: one request is in the log twice",
     ),
     mutant(
+        "member.quarantine_ends_at_restart",
+        None,
+        "A quarantine is kept in memory only.",
+        "quarantine: the member starts without it",
+    ),
+    mutant(
         "member.read_before_applied",
         None,
         "A confirmed read is served before its index is applied.",
@@ -224,6 +248,18 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A change of membership that the machine refused is carried out by raft.",
         "raft: it counts others than those who belong to the cluster",
+    ),
+    mutant(
+        "member.rejoins_under_old_id",
+        None,
+        "A member that lost its data takes its start for the first one.",
+        "life: a member that has run keeps its id",
+    ),
+    mutant(
+        "member.restored_log_begins_at_one",
+        None,
+        "The log of a restored member is sent to a new one from entry 1 on.",
+        "store: the new member lacks the restored pairs",
     ),
     mutant(
         "member.send_before_sync",

@@ -2,8 +2,8 @@
 
 use crate::knobs::Knobs;
 use crate::plan::{
-    Ask, Compare, CompareTarget, Crash, DiskOp, Fault, Keys, Misread, Moment, Op, Plan, Put, Range,
-    Rev, Step, Txn, TxnOp, Watch, What, Who,
+    Ask, Compare, CompareTarget, Crash, DiskOp, Fault, Incident, Keys, Misread, Moment, Op, Plan,
+    Put, Range, Rev, Step, Txn, TxnOp, Watch, What, Who,
 };
 use crate::random::{Draw, Purpose, stream};
 use rand::Rng;
@@ -23,6 +23,7 @@ impl Plan {
         let knobs = Knobs::draw(seed);
         let mut steps = Workload::new(seed, &knobs).steps();
         steps.extend(faults(seed, &knobs));
+        steps.extend(incidents(seed, &knobs));
         steps.extend(Operators::new(seed, &knobs).steps());
         steps.extend(crate::rights::steps(seed, &knobs));
         steps.sort_by_key(|step| step.at_ms);
@@ -436,6 +437,21 @@ fn faults(seed: u64, knobs: &Knobs) -> Vec<Step> {
         .collect();
     steps.sort_by_key(|step| step.at_ms);
     steps
+}
+
+fn incidents(seed: u64, knobs: &Knobs) -> Vec<Step> {
+    let rng = &mut stream(seed, Purpose::Incidents);
+    let step = |_| {
+        let member = rng.random();
+        let incident = match rng.random_range(0..8) {
+            0 | 1 => Incident::LoseStore(member),
+            2 | 3 => Incident::LoseLog(member),
+            4..=6 => Incident::Diverge(member),
+            _ => Incident::ForceNewCluster,
+        };
+        Step { at_ms: rng.random_range(0..knobs.duration_ms), what: What::Incident(incident) }
+    };
+    (0..knobs.incidents).map(step).collect()
 }
 
 const FAULT_KINDS: u32 = 24;

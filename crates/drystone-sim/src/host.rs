@@ -5,10 +5,11 @@ use crate::plan::{Crash, Moment};
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_backend::MemBackend;
 use drystone_judge::Request;
+use drystone_machine::EntrySettings;
 use drystone_member::drive::{
     self, AppliedBatch, ApplyLoop, ConsensusLoop, LogInput, LogLoop, Replies, WatchLoop,
 };
-use drystone_member::{Feed, Leadership, LogReader};
+use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
 use drystone_mvcc::Snapshot;
 use drystone_types::{HardState, LogIndex, MemberId, Term};
 use drystone_wal::testing::SimDisk;
@@ -26,6 +27,22 @@ pub(crate) struct Disks {
     pub(crate) store: MemBackend,
     /// Snapshots that were received whole, by their index.
     pub(crate) received: BTreeMap<LogIndex, MemBackend>,
+    pub(crate) origin: start::Origin,
+    pub(crate) has_log: bool,
+    pub(crate) has_store: bool,
+    /// The snapshot that the store began as.
+    pub(crate) store_index: LogIndex,
+    /// What the member has stored about its quarantine.
+    pub(crate) quarantine: Option<QuarantineRecord>,
+    /// For the checker: this store was found to differ.
+    pub(crate) is_quarantined: bool,
+}
+
+impl Disks {
+    /// The record of a quarantine stays, as after a crash before its removal.
+    pub(crate) fn replace_store(&mut self, index: LogIndex, store: MemBackend) {
+        (self.store_index, self.store, self.is_quarantined) = (index, store, false);
+    }
 }
 
 /// A machine.
@@ -59,6 +76,9 @@ pub(crate) struct Host {
     pub(crate) scheduled_crash: Option<ScheduledCrash>,
     /// A fault of a disk may end the process at any time.
     pub(crate) impaired: bool,
+    pub(crate) starts: u8,
+    /// It starts with `--force-new-cluster`.
+    pub(crate) is_forced: bool,
 }
 
 /// A crash that comes at a certain moment.
@@ -168,6 +188,13 @@ pub(crate) struct Process {
     pub(crate) announcement: Option<u64>,
     /// Clients are served: since the start one read was confirmed.
     pub(crate) serving: bool,
+    /// The change of membership that it makes for a member that rejoins.
+    pub(crate) own_change: Option<u64>,
+    /// What its proposals carry; `None` while it runs the release that knew no feature levels.
+    pub(crate) settings: Option<EntrySettings>,
+    pub(crate) quarantine: Quarantine,
+    /// The revision after which its digests differ from the others'.
+    pub(crate) differs_after: Option<i64>,
     // The log's.
     pub(crate) log: LogLoop,
     pub(crate) log_reader: LogReader,
@@ -197,4 +224,15 @@ pub(crate) struct Process {
     pub(crate) applied: u64,
     pub(crate) applied_term: u64,
     pub(crate) flushed: u64,
+}
+
+impl Process {
+    pub(crate) fn is_quarantined(&self) -> bool {
+        self.quarantine.record().is_some()
+    }
+
+    /// Whether calls of clients are served.
+    pub(crate) fn serves(&self) -> bool {
+        self.serving && !self.is_quarantined()
+    }
 }

@@ -100,6 +100,28 @@ pub struct Knobs {
     pub log_batch_bytes_max: usize,
     pub round_bytes_max: usize,
     pub apply_entries_max: usize,
+    // The life of the cluster.
+    pub birth: Birth,
+    /// Whether each start of a member draws its own limit of learners and minimum TTL.
+    pub flags_vary: bool,
+    /// How many starts of each member run the release that knew no feature levels.
+    pub earlier_release_starts: u8,
+    pub auto_join: bool,
+    /// Lost stores and logs, diverging stores, and forced new clusters.
+    pub incidents: u32,
+    /// Whether the run ends with a quiet time, a power failure, and a bare majority.
+    pub quiet_end: bool,
+}
+
+/// How a cluster begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Birth {
+    /// With empty stores.
+    Founded,
+    /// From a snapshot or a backup.
+    Restored,
+    /// From data directories that etcdutl has restored.
+    Imported,
 }
 
 impl Knobs {
@@ -204,6 +226,12 @@ impl Knobs {
             log_batch_bytes_max: rng.pick(&[1 << 10, 64 << 10, 8 << 20]),
             round_bytes_max: rng.pick(&[100, 1 << 10, 8 << 20]),
             apply_entries_max: rng.pick(&[3, 50, 4_096]),
+            birth: rng.pick(&[Birth::Founded, Birth::Founded, Birth::Restored, Birth::Imported]),
+            flags_vary: rng.percent(70),
+            earlier_release_starts: rng.pick(&[0, 0, 0, 1, 2]),
+            auto_join: rng.percent(60),
+            incidents: rng.pick(&[0, 0, 1, 3]),
+            quiet_end: rng.percent(40),
         }
     }
 
@@ -288,6 +316,12 @@ impl Default for Knobs {
             log_batch_bytes_max: 8 << 20,
             round_bytes_max: 8 << 20,
             apply_entries_max: 4_096,
+            birth: Birth::Founded,
+            flags_vary: false,
+            earlier_release_starts: 0,
+            auto_join: false,
+            incidents: 0,
+            quiet_end: false,
         }
     }
 }

@@ -23,7 +23,7 @@ mod trace;
 mod world;
 
 pub use attempt::{Attempt, Finding, PANIC, attempt};
-pub use knobs::Knobs;
+pub use knobs::{Birth, Knobs};
 pub use panics::capture_panics;
 pub use plan::Plan;
 pub use report::{Counts, Report};

@@ -37,6 +37,21 @@ pub enum What {
     Ask(Ask),
     /// Something goes wrong.
     Fault(Fault),
+    /// Something goes wrong that may need an operator.
+    Incident(Incident),
+}
+
+/// Something that may need an operator. Members are numbered as in a [`Fault`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Incident {
+    /// A member loses its store, and keeps its log.
+    LoseStore(u8),
+    /// A member loses its log, and keeps its store.
+    LoseLog(u8),
+    /// A member writes something else than the others.
+    Diverge(u8),
+    /// All members but one are given up, and that one starts with `--force-new-cluster`.
+    ForceNewCluster,
 }
 
 /// A client's request.

@@ -19,6 +19,8 @@ pub(crate) enum Purpose {
     Sampling,
     Members,
     Rights,
+    Birth,
+    Incidents,
 }
 
 /// The stream of one purpose.

@@ -1,6 +1,7 @@
 //! The world: members, disks, links and clients under one clock.
 
 mod apply;
+mod birth;
 mod client;
 mod fault;
 mod life;
@@ -9,8 +10,12 @@ mod log;
 mod members;
 mod node;
 mod old_disk;
+mod quarantine;
+mod quiet;
+mod rejoin;
 mod serve;
 mod settle;
+mod upgrade;
 mod watch;
 
 pub use live::{LiveCall, LiveCluster};
@@ -31,6 +36,7 @@ use client::{Call, Client};
 use drystone_backend::MemBackend;
 use drystone_judge::{History, LeaseClock, Outcome};
 use drystone_member::Founding;
+use drystone_member::rejoin::Note;
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{LogIndex, MemberId};
 use rand::Rng;
@@ -88,6 +94,9 @@ pub(crate) enum Event {
     Retire(usize, u64),
     /// A member's disks are replaced by an old copy.
     PutBack(usize),
+    /// A member that lost its data, a part of which may be left, takes its next step with
+    /// `--auto-join`.
+    Rejoin(usize, bool, Option<Note>),
     Settle,
 }
 
@@ -277,6 +286,7 @@ impl World {
             | Event::Start(..)
             | Event::Join(_)
             | Event::PutBack(_)
+            | Event::Rejoin(..)
             | Event::Settle => None,
         }
     }
@@ -317,6 +327,7 @@ impl World {
             Event::Join(m) => self.join(m),
             Event::Retire(m, _) => self.retire(m),
             Event::PutBack(m) => self.put_back(m),
+            Event::Rejoin(m, has_leftovers, note) => self.rejoin(m, has_leftovers, note),
             Event::Settle => self.settle(),
         }
     }
@@ -451,6 +462,10 @@ impl World {
             let until = host.paused_until;
             let envelope = Envelope { from, from_incarnation, to, message, store };
             self.at(until, Event::Deliver(Box::new(envelope)));
+            return;
+        }
+        // Before a new cluster is forced, the others are stopped for good.
+        if self.hosts[from].is_retired && self.hosts[from].disks.is_none() {
             return;
         }
         if self.refuses_removed(to, from) {

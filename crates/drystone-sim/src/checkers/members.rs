@@ -2,6 +2,7 @@
 //! Other checkers count their majorities by it, and each member's own membership is compared with
 //! it.
 
+use super::extension::Extension;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{InternalRaftRequest, MemberListResponse};
@@ -21,6 +22,8 @@ struct Context {
     name: String,
     #[serde(rename = "isPromote")]
     is_promote: bool,
+    #[serde(rename = "drystoneMaxLearners")]
+    learners_max: Option<usize>,
 }
 
 /// One member.
@@ -107,7 +110,7 @@ impl Members {
         if adds || learner {
             let name = context.name;
             let new = Member { urls, learner, name, client_urls: Vec::new() };
-            return self.add(id, new, learners_max).map(Some);
+            return self.add(id, new, context.learners_max.unwrap_or(learners_max)).map(Some);
         }
         let voters = self.voters().count();
         let taken = self.is_taken(&urls, id);
@@ -173,7 +176,10 @@ impl Members {
 /// The membership at every index that some member has reached.
 #[derive(Debug)]
 pub(crate) struct MembershipHistory {
+    /// For entries that carry no limit.
     learners_max: usize,
+    /// Whether the feature level was raised.
+    is_raised: bool,
     /// Entries up to here were seen.
     upto: u64,
     /// The membership after each entry that changed it; before the first there is none.
@@ -187,6 +193,7 @@ impl MembershipHistory {
     pub(crate) fn new(learners_max: usize) -> Self {
         Self {
             learners_max,
+            is_raised: false,
             upto: 0,
             after: BTreeMap::from([(0, Members::default())]),
             answers: BTreeMap::new(),
@@ -205,6 +212,12 @@ impl MembershipHistory {
         match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => return,
             EntryKind::Normal => {
+                let Extension { feature_level, supported_by, .. } = Extension::of(&entry.data);
+                if feature_level > 0
+                    && members.members.keys().all(|id| supported_by.contains(&id.0))
+                {
+                    (self.is_raised, self.learners_max) = (true, 1);
+                }
                 if !members.set_attributes(&entry.data) {
                     return;
                 }
@@ -223,6 +236,10 @@ impl MembershipHistory {
             }
         }
         self.after.insert(self.upto, members);
+    }
+
+    pub(crate) fn is_raised(&self) -> bool {
+        self.is_raised
     }
 
     /// The changes since the last call.

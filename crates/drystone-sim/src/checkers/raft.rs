@@ -89,6 +89,8 @@ pub(crate) struct Raft {
     votes: BTreeMap<(usize, Term), MemberId>,
     /// Entries that were handed to some member's store.
     chosen: BTreeMap<u64, Term>,
+    /// Entries up to here were committed by `--force-new-cluster`.
+    forced_upto: u64,
 }
 
 impl Raft {
@@ -101,6 +103,7 @@ impl Raft {
             leaders: BTreeMap::new(),
             votes: BTreeMap::new(),
             chosen: BTreeMap::new(),
+            forced_upto: 0,
         }
     }
 
@@ -118,6 +121,24 @@ impl Raft {
         let image = &mut self.members[m];
         image.entries = entries.iter().map(|entry| (entry.index.0, entry.term)).collect();
         image.hard_state = hard_state;
+    }
+
+    /// Whether a member durably holds every entry that was applied anywhere.
+    pub(crate) fn holds_all_committed(&self, m: usize) -> bool {
+        let image = &self.members[m];
+        image.pending.iter().all(|promise| promise.snapshot.is_none())
+            && image.lost.is_empty()
+            && self.chosen.iter().all(|(index, term)| image.holds(*index, *term))
+    }
+
+    /// A member took its whole log for committed, and appended the removal of all others.
+    pub(crate) fn forced(&mut self, m: usize, entries: &[Entry], hard_state: HardState) {
+        let image = &mut self.members[m];
+        image.entries.extend(entries.iter().map(|entry| (entry.index.0, entry.term)));
+        image.hard_state = hard_state;
+        self.forced_upto = hard_state.commit.0;
+        // Later terms were those of the members that are gone.
+        self.leaders.retain(|term, _| *term <= hard_state.term);
     }
 
     /// Something was handed to a member's log.
@@ -295,7 +316,10 @@ impl Raft {
             let by = self.memberships.before(index);
             // The founding entries are committed from the start.
             let founding = by[0].voters().next().is_none();
-            if !founding && !by.iter().any(|members| members.majority(holds)) {
+            if !founding
+                && index > self.forced_upto
+                && !by.iter().any(|members| members.majority(holds))
+            {
                 let holders: Vec<_> = self.ids.iter().filter(|id| holds(**id)).collect();
                 let text =
                     format!("at {now} us m{m} applies {index} of term {term}: {holders:?} hold it");

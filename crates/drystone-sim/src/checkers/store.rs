@@ -1,6 +1,7 @@
 //! Every member's store equals a reference model that applied the same entries.
 
 use super::super::world::response;
+use super::extension::Extension;
 use crate::checkers::members::MembershipHistory;
 use crate::clock::Micros;
 use crate::host::Process;
@@ -10,7 +11,7 @@ use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_judge::{Committed, Model, Response, Verdict};
 use drystone_machine::{Answer, Auth, Outcome};
 use drystone_mvcc::RangeQuery;
-use drystone_types::{Applied, Entry, EntryKind, KeyRange, LogIndex};
+use drystone_types::{Applied, Entry, EntryKind, KeyRange, LogIndex, Term};
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub(crate) struct Stores {
     /// Each member's model, with the index that it stands at.
     members: Vec<(u64, Model)>,
     batches: u64,
+    /// Commands that the stores held before the first entry. The history begins with them.
+    written_before: u64,
 }
 
 impl Stores {
@@ -50,10 +53,30 @@ impl Stores {
             kept: BTreeMap::from([(0, empty)]),
             members: Vec::new(),
             batches: 0,
+            written_before: 0,
         }
     }
 
-    /// Adds a machine with an empty store.
+    /// The cluster begins with the effect of this command. Call it before there are machines.
+    pub(crate) fn written_before(
+        &mut self,
+        command: InternalRaftRequest,
+        log: &mut Vec<Committed>,
+    ) {
+        if let Some(model) = self.kept.get_mut(&0) {
+            let _ = model.apply(&command);
+        }
+        self.written_before += 1;
+        let (index, applied_at) = (LogIndex(self.written_before), Some(Duration::ZERO));
+        log.push(Committed { index, term: Term(0), command: Some(command), applied_at });
+    }
+
+    /// The first entries, which stores may hold before any member runs.
+    pub(crate) fn committed(&mut self, entries: &[Entry], log: &mut Vec<Committed>) {
+        entries.iter().for_each(|entry| self.note(0, 0, entry, log));
+    }
+
+    /// Adds a machine. Whatever way it takes, it must reach what the cluster began with.
     pub(crate) fn joined(&mut self) {
         let empty = self.kept[&0].clone();
         self.members.push((0, empty));
@@ -117,7 +140,8 @@ impl Stores {
         self.keep(m);
         self.members_known(now, m, process, memberships);
         self.batches += 1;
-        if self.batches.is_multiple_of(WHOLE_EVERY) {
+        let is_first = entries.first().is_some_and(|entry| entry.index == LogIndex(1));
+        if is_first || self.batches.is_multiple_of(WHOLE_EVERY) {
             self.compare(now, m, process);
         } else {
             self.compare_keys(now, m, process, &touched);
@@ -176,10 +200,13 @@ impl Stores {
             return self.add_violation("entries are applied in order", format_args!("{text}"));
         }
         let is_command = entry.kind == EntryKind::Normal && !entry.data.is_empty();
-        let command =
+        let mut command =
             is_command.then(|| InternalRaftRequest::decode(entry.data.clone()).ok()).flatten();
+        if let Some(grant) = command.as_mut().and_then(|command| command.lease_grant.as_mut()) {
+            grant.ttl = grant.ttl.max(Extension::of(&entry.data).ttl_seconds_min);
+        }
         log.push(Committed {
-            index: entry.index,
+            index: LogIndex(entry.index.0 + self.written_before),
             term: entry.term,
             command: command.clone(),
             applied_at: Some(Duration::from_micros(now)),
@@ -223,7 +250,10 @@ impl Stores {
         match self.at(index) {
             Some(model) => {
                 self.members[m] = (index, model);
-                self.compare(now, m, process);
+                // A new member has nothing yet.
+                if index > 0 {
+                    self.compare(now, m, process);
+                }
             }
             None => self.add_violation(rule, format_args!("at {now} us m{m} stands at {index}")),
         }

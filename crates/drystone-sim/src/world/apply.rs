@@ -270,7 +270,9 @@ impl World {
         let Some(store) = received else {
             return self.give_up(m, &format!("the files of snapshot {} are gone", snapshot.index));
         };
-        disks.store = store;
+        disks.replace_store(snapshot.index, store);
+        process.quarantine.store_replaced(snapshot.index);
+        process.differs_after = None;
         let store = Arc::new(disks.store.clone());
         let installed = process.apply.clear().and_then(|()| process.apply.install(store, clock));
         let batch = match installed {
@@ -285,6 +287,7 @@ impl World {
         let seen = (self.hosts[m].process.as_ref(), &self.checkers.raft.memberships);
         self.checkers.store.installed(self.now, m, seen, applied);
         self.checkers.raft.installed(m, applied.index);
+        self.check_quarantine(m);
         if self.is_crash_due(m, Moment::AfterInstall) {
             return self.crash_as_scheduled(m);
         }

@@ -10,7 +10,7 @@ use crate::requests::{self, Seen};
 use crate::rights;
 use drystone_api::errors::EtcdError;
 use drystone_judge::{Operation, Outcome, Request, Response};
-use drystone_machine::Identity;
+use drystone_machine::{EntrySettings, Identity};
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -135,7 +135,7 @@ impl World {
         self.calls.insert(id, Call { client, member: m, operation, ask, seen_before });
         let timeout = self.knobs.request_timeout_ms * MILLISECOND;
         self.after(timeout, Event::Deadline(id));
-        let reachable = self.hosts[m].process.as_ref().is_some_and(|process| process.serving);
+        let reachable = self.hosts[m].process.as_ref().is_some_and(|process| process.serves());
         match self.network.client(m, self.now).filter(|_| reachable) {
             Some(at) => {
                 let incarnation = self.hosts[m].incarnation;
@@ -160,7 +160,7 @@ impl World {
         let local = matches!(op, Op::Range(range) if range.serializable);
         let serves = |m: &usize| {
             let process = self.hosts[*m].process.as_ref();
-            process.is_some_and(|process| process.serving)
+            process.is_some_and(|process| process.serves())
                 && !self.network.is_client_cut(*m, self.now)
                 && (local || !self.is_learner(*m))
         };
@@ -190,9 +190,15 @@ impl World {
     }
 
     /// A client's command is proposed under the number of its call.
-    pub(super) fn proposed(&mut self, id: u64) {
+    pub(super) fn proposed(&mut self, id: u64, settings: Option<EntrySettings>) {
         if let Some(call) = self.calls.get(&id) {
-            self.history.operations[call.operation].proposal = Some(id);
+            let operation = &mut self.history.operations[call.operation];
+            operation.proposal = Some(id);
+            // The checkers of histories know one minimum TTL, and the member may have a higher one.
+            if let (Request::LeaseGrant(grant), Some(settings)) = (&mut operation.request, settings)
+            {
+                grant.ttl = grant.ttl.max(settings.ttl_seconds_min);
+            }
         }
     }
 

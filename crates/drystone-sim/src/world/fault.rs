@@ -4,7 +4,7 @@ use super::life::LOG_DIR;
 use super::{Event, World};
 use crate::clock::{MILLISECOND, Micros};
 use crate::host::{Input, ScheduledCrash};
-use crate::plan::{Crash, DiskOp, Fault, Misread, Moment, What};
+use crate::plan::{Crash, DiskOp, Fault, Incident, Misread, Moment, What};
 use drystone_types::LogIndex;
 use drystone_wal::testing::{Misread as LogMisread, Op};
 use drystone_wal::{Disk, Wal};
@@ -29,6 +29,15 @@ impl World {
             What::Fault(fault) => {
                 self.trace.record(self.now, format_args!("fault: {fault:?}"));
                 self.strike(fault);
+            }
+            What::Incident(incident) => {
+                self.trace.record(self.now, format_args!("incident: {incident:?}"));
+                match incident {
+                    Incident::LoseStore(member) => self.lose_part(self.member(member), false),
+                    Incident::LoseLog(member) => self.lose_part(self.member(member), true),
+                    Incident::Diverge(member) => self.diverge(self.member(member)),
+                    Incident::ForceNewCluster => self.force_new_cluster(),
+                }
             }
         }
     }
@@ -218,9 +227,8 @@ impl World {
                     return;
                 }
                 self.counts.fault("lost disk");
-                self.crash(m, Crash::Kill);
                 // Its identity is gone with it: another member may take its place, not itself.
-                self.hosts[m].disks = None;
+                self.lost(m, false);
             }
             other => unreachable!("{other:?} is no fault of a disk"),
         }

@@ -1,4 +1,4 @@
-//! Members that are founded, start, stop and die.
+//! Members that start, stop and die.
 
 use super::{Event, World};
 use crate::clock::{Clock, MILLISECOND, SECOND};
@@ -7,12 +7,13 @@ use crate::plan::{Crash, Moment};
 use crate::random::Draw;
 use drystone_backend::{Backend, MemBackend, MemConfig};
 use drystone_lease::Config as LeaseConfig;
-use drystone_machine::MachineConfig;
+use drystone_machine::{EntrySettings, MachineConfig};
 use drystone_member::drive::{
     ApplyLoop, ApplyLoopConfig, ConsensusLoop, ConsensusLoopConfig, LogLoop, LogLoopConfig,
     WATCH_TICK, WatchLoop,
 };
-use drystone_member::{Applier, ApplierConfig, Feed, Leadership, LogWriter, Node, NodeConfig};
+use drystone_member::start::{self, OnDisk, Origin, Start};
+use drystone_member::{ApplierConfig, Feed, Leadership, LogWriter, Node, NodeConfig, Quarantine};
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, Entry, HardState, LogIndex, MemberId};
 use drystone_wal::testing::{CrashMode, Op, Sector, SimDisk};
@@ -50,6 +51,8 @@ impl Host {
             slow_apply: (0, 0),
             scheduled_crash: None,
             impaired: false,
+            starts: 0,
+            is_forced: false,
         }
     }
 }
@@ -72,22 +75,6 @@ impl World {
 
     fn identity(&self, m: usize) -> Identity {
         Identity { cluster: self.founding.cluster, member: self.hosts[m].id }
-    }
-
-    /// Makes the disks of a new cluster and starts its members.
-    pub(super) fn found(&mut self) {
-        let founders = self.founding.members.clone();
-        for member in &founders {
-            let address = member.name.strip_prefix('m').and_then(|number| number.parse().ok());
-            self.new_host(member.member_id(), address.unwrap_or(0));
-        }
-        let (entries, hard_state) = self.founding.log();
-        for m in 0..self.hosts.len() {
-            self.new_disks(m, &entries, Some(hard_state));
-        }
-        for m in 0..self.hosts.len() {
-            self.start(m);
-        }
     }
 
     /// A machine more, with nothing on it.
@@ -113,14 +100,25 @@ impl World {
         }
         let unflushed_batches_max = self.knobs.unflushed_batches_max;
         let store = MemBackend::with_config(MemConfig { unflushed_batches_max });
-        self.hosts[m].disks = Some(Disks { log, store, received: BTreeMap::new() });
+        self.hosts[m].disks = Some(Disks {
+            log,
+            store,
+            received: BTreeMap::new(),
+            origin: Origin::Empty,
+            has_log: true,
+            has_store: true,
+            store_index: LogIndex(0),
+            quarantine: None,
+            is_quarantined: false,
+        });
         self.checkers.raft.founded(m, entries, hard_state.unwrap_or_default());
     }
 
     /// Starts a member from its disks. A start that the disk refuses while a fault is on is
     /// tried again later; without one it is held against the member.
     pub(super) fn start(&mut self, m: usize) {
-        match self.assemble(m) {
+        let Some(opened) = self.open_disks(m).transpose() else { return self.lost(m, true) };
+        match opened.and_then(|opened| self.assemble(m, opened)) {
             Ok(process) => {
                 let removed = process.apply.machine().membership().is_removed(self.hosts[m].id);
                 let host = &mut self.hosts[m];
@@ -138,6 +136,7 @@ impl World {
                 let memberships = &self.checkers.raft.memberships;
                 let process = self.hosts[m].process.as_ref();
                 self.checkers.store.started(self.now, m, (process, memberships));
+                self.check_quarantine(m);
                 if removed {
                     // A server refuses to start then.
                     self.retire(m);
@@ -167,40 +166,60 @@ impl World {
         }
     }
 
-    /// The store to go on with, as the server chooses it: the current one, or the snapshot that
-    /// the log already counts on when the crash came between the two.
-    fn choose_store(disks: &mut Disks, log_start: LogIndex) -> anyhow::Result<()> {
-        if disks.store.applied().index < log_start {
-            let installed = disks.received.remove(&log_start);
-            let installed =
-                installed.filter(|store| store.applied().index >= log_start).ok_or_else(|| {
-                    anyhow::anyhow!(
-                        "the store ends at {} and the log begins after {log_start}",
-                        disks.store.applied().index
-                    )
-                })?;
-            disks.store = installed;
-            drystone_probe::mark!("sim.started_from_received_snapshot");
+    /// Opens a member's log and chooses its store, as the server does. `None` if it has lost data.
+    fn open_disks(&mut self, m: usize) -> anyhow::Result<Option<(Wal, drystone_wal::Recovered)>> {
+        let (config, identity) = self.log_settings(m);
+        let Some(disks) = &mut self.hosts[m].disks else { anyhow::bail!("the disk is lost") };
+        let applied = disks.store.applied().index;
+        let disk = Arc::new(disks.log.clone());
+        let open = || Wal::open(disk, Path::new(LOG_DIR), config, identity, applied.next());
+        let opened = disks.has_log.then(open).transpose()?;
+        let log = opened.as_ref().map(|(_, recovered)| recovered);
+        if let Some(log) = log {
+            self.checkers.raft.recovered(self.now, m, log);
+        }
+        let start = log.map_or(LogIndex(0), |log| log.start.index);
+        let received = disks.received.remove(&start);
+        let on_disk = OnDisk {
+            origin: Some(disks.origin),
+            is_stale: false,
+            log,
+            store: disks.has_store.then_some(applied),
+            snapshot: received.as_ref().map(|store| store.applied().index),
+        };
+        match (on_disk.decide(), received) {
+            (Start::ResumeFromSnapshot, Some(store)) => {
+                drystone_probe::mark!("sim.started_from_received_snapshot");
+                disks.replace_store(start, store);
+            }
+            // A member that has not heard from its cluster yet joins again, under the same id.
+            (Start::Resume | Start::New, _) => {}
+            (Start::Lost(_), _) if !disks.has_log || !disks.has_store => return Ok(None),
+            (start, _) => anyhow::bail!("{start:?}: the store ends at {applied}"),
         }
         disks.received.clear();
-        Ok(())
+        disks.has_store = true;
+        Ok(opened)
     }
 
-    fn assemble(&mut self, m: usize) -> anyhow::Result<Process> {
-        let (config, identity) = (self.wal_config(), self.identity(m));
+    fn assemble(
+        &mut self,
+        m: usize,
+        (mut wal, mut recovered): (Wal, drystone_wal::Recovered),
+    ) -> anyhow::Result<Process> {
         let (election_seed, first_read_context) =
             (self.elections.random(), self.elections.random());
         let hub_seed = self.elections.random();
-        let Some(disks) = &mut self.hosts[m].disks else { anyhow::bail!("the disk is lost") };
-        let disk = Arc::new(disks.log.clone());
-        let from = disks.store.applied().index.next();
-        let (wal, recovered) = Wal::open(disk, Path::new(LOG_DIR), config, identity, from)?;
-        self.checkers.raft.recovered(self.now, m, &recovered);
+        let (flags, is_earlier_release) = self.draw_flags(m);
+        let Some(disks) = &self.hosts[m].disks else { anyhow::bail!("the disk is lost") };
         self.checkers.stall.started(m);
         self.checkers.expiry.started(m);
-        Self::choose_store(disks, recovered.start.index)?;
-        let store = disks.store.clone();
-        let applier = Applier::open(Arc::new(store), self.applier_config())?;
+        let quarantine = Quarantine::recover(disks.store_index, disks.quarantine);
+        let (store, log) = (Arc::new(disks.store.clone()), (&mut wal, &mut recovered));
+        let applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
+        if self.hosts[m].is_forced {
+            self.force(m, (&mut wal, &mut recovered), applier.machine())?;
+        }
         let applied = applier.machine().applied();
         let replica = Replica::new(
             drystone_raft::Config {
@@ -230,7 +249,10 @@ impl World {
             snapshot_hold_ticks: self.knobs.snapshot_hold_ticks,
             log_bytes_max: self.knobs.log_bytes_max,
         };
-        let node = Node::new(node_config, replica, applied.index, applied.index);
+        let mut node = Node::new(node_config, replica, applied.index, applied.index);
+        if !is_earlier_release {
+            node = node.with_learners_max(flags.learners_max);
+        }
         // Members that start together do not tick together.
         let wait = self.timing.random_range(1..=self.knobs.tick_ms * MILLISECOND);
         let clock = self.hosts[m].clock.duration(self.now);
@@ -247,6 +269,10 @@ impl World {
             inbox: VecDeque::new(),
             announcement: None,
             serving: false,
+            own_change: None,
+            settings: (!is_earlier_release).then_some(flags),
+            quarantine,
+            differs_after: None,
             log_reader: log.reader(),
             log: LogLoop::new(log, self.log_config()),
             log_inputs: VecDeque::new(),
@@ -294,20 +320,20 @@ impl World {
         }
     }
 
-    fn applier_config(&self) -> ApplierConfig {
+    fn applier_config(&self, flags: EntrySettings) -> ApplierConfig {
         let knobs = &self.knobs;
         ApplierConfig {
             machine: MachineConfig {
                 store: drystone_mvcc::Config::default()
                     .with_value_cache_bytes(knobs.value_cache_bytes),
                 lease: LeaseConfig {
-                    ttl_seconds_min: knobs.ttl_seconds_min,
+                    ttl_seconds_min: flags.ttl_seconds_min,
                     expiry_retry: Duration::from_millis(knobs.expiry_retry_ms),
                     spread_leases_min: knobs.spread_leases_min,
                     spread_expiries_per_second_max: knobs.spread_leases_min,
                     checkpoint_interval: Some(Duration::from_millis(knobs.checkpoint_interval_ms)),
                 },
-                learners_max: knobs.learners_max,
+                learners_max: flags.learners_max,
             },
             flush_entries: knobs.flush_entries,
             flush_bytes: knobs.flush_bytes,

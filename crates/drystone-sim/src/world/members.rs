@@ -34,7 +34,7 @@ const PUBLISH_PAUSE: Micros = SECOND;
 /// How long after its addition a member starts, if the plan has no time for it.
 const JOIN_MS: u64 = 500;
 
-fn url(address: u16) -> String {
+pub(super) fn url(address: u16) -> String {
     format!("http://m{address}:2380")
 }
 
@@ -243,7 +243,7 @@ impl World {
         }
     }
 
-    fn reaches(&self, m: usize, id: MemberId) -> bool {
+    pub(super) fn reaches(&self, m: usize, id: MemberId) -> bool {
         let Some(&other) = self.numbers.get(&id) else { return false };
         let cut =
             self.network.is_cut(m, other, self.now) || self.network.is_cut(other, m, self.now);
@@ -281,17 +281,22 @@ impl World {
         })
     }
 
-    /// Publishes a member's name, and checks later whether that worked.
-    pub(super) fn announce(&mut self, m: usize) {
-        let id = self.fresh_id();
-        let request = InternalRaftRequest {
+    /// The command that publishes a member's name, under the number `id`.
+    pub(super) fn own_attributes(&self, m: usize, id: u64) -> InternalRaftRequest {
+        InternalRaftRequest {
             header: Some(RequestHeader { id, ..RequestHeader::default() }),
             cluster_member_attr_set: Some(ClusterMemberAttrSetRequest {
                 member_id: self.hosts[m].id.0,
                 member_attributes: Some(self.attributes(m)),
             }),
             ..Default::default()
-        };
+        }
+    }
+
+    /// Publishes a member's name, and checks later whether that worked.
+    pub(super) fn announce(&mut self, m: usize) {
+        let id = self.fresh_id();
+        let request = self.own_attributes(m, id);
         let Some(process) = &mut self.hosts[m].process else { return };
         process.announcement = Some(id);
         self.input(m, Input::Propose { id, data: request.encode_to_vec().into() });
@@ -413,7 +418,7 @@ impl World {
         let Some((member, alarm)) = alarms.clone().next() else { return };
         let serves = |m: &usize| {
             let process = self.hosts[*m].process.as_ref();
-            process.is_some_and(|process| process.serving) && !self.is_learner(*m)
+            process.is_some_and(|process| process.serves()) && !self.is_learner(*m)
         };
         let Some(asked) = (0..self.hosts.len()).find(serves) else { return };
         let asked = u8::try_from(asked).unwrap_or(0);
@@ -431,11 +436,13 @@ impl World {
         self.checkers.raft.memberships.newest().majority(|id| id != gone && self.can_run(id))
     }
 
-    /// Whether there is, or is to be, a machine with a disk for a member, on which it can vote.
+    /// Whether there is, or is to be, a machine with a disk for a member, on which it can vote and
+    /// lead.
     fn can_run(&self, id: MemberId) -> bool {
         let host = self.numbers.get(&id).map(|m| &self.hosts[*m]);
         host.is_some_and(|h| (h.disks.is_some() || h.is_awaited) && !h.is_retired)
             && !self.lacks_entries(id)
+            && !self.has_diverged(self.numbers[&id])
     }
 
     /// Whether members that can run suffice for the membership that was reached, and for all

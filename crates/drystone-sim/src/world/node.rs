@@ -3,15 +3,19 @@
 use super::World;
 use super::log::promise;
 use crate::host::{Actor, ApplyInput, ByNumber, Input, Process, Token};
+use crate::random::Draw;
 use drystone_api::errors::EtcdError;
 use drystone_judge::Outcome;
 use drystone_member::drive::{ConsensusAnswer, ConsensusDriver, LogInput, Progress};
 use drystone_member::{Leadership, Work};
-use drystone_raft::Message;
+use drystone_raft::{Message, StepError};
 use drystone_types::LogIndex;
 
 /// The read that a member waits for when it starts; requests of clients have other numbers.
 pub(super) const START: Token = 0;
+
+/// Ticks in a hundred at which a member does what the server does every few seconds.
+const PERIODIC_PERCENT: u32 = 10;
 
 /// Carries out what the loops of one member decide. A crash may come in the middle: what follows
 /// it finds no process and does nothing.
@@ -105,18 +109,29 @@ impl World {
                 Input::Peer(message) => self.checkers.expiry.received(m, message),
                 _ => {}
             }
-            if let Err(error) = process.consensus.take(input) {
-                return self.give_up(m, &error.to_string());
+            match process.consensus.take(input) {
+                Ok(()) => {}
+                Err(StepError::UnknownLeader { leader, .. })
+                    if process.apply.machine().membership().is_removed(leader) => {}
+                // Its disks are a copy from the time when it was alone.
+                Err(StepError::UnknownLeader { .. }) if self.checkers.raft.lacks_entries(m) => {
+                    return self.lost(m, true);
+                }
+                Err(error) => return self.give_up(m, &error.to_string()),
             }
         }
-        let Process { consensus, requests, announcement, .. } = process;
+        let is_quarantined = process.is_quarantined();
+        let must_not_win =
+            process.consensus.reported().is_quarantined && !process.leadership.is_leader;
+        let Process { consensus, requests, announcement, own_change, .. } = process;
         let progress = Progress {
             persisted: process.persisted,
             applied: LogIndex(process.applied),
             flushed: LogIndex(process.flushed),
-            is_quarantined: false,
+            is_quarantined,
         };
-        let is_waiting = |id| requests.contains_key(&id) || *announcement == Some(id);
+        let is_waiting =
+            |id| requests.contains_key(&id) || [*announcement, *own_change].contains(&Some(id));
         let round = consensus.finish_round(clock, progress, is_waiting);
         if !consensus.node().has_lost_entries() {
             self.checkers.raft.votes(self.now, m);
@@ -127,10 +142,19 @@ impl World {
         for append in &round.effects.append {
             self.checkers.raft.promised(m, promise(append));
         }
+        if must_not_win && is_quarantined && round.effects.leadership.is_some_and(|it| it.is_leader)
+        {
+            let text = format!("m{m} at {} us", self.now);
+            self.checkers.add_violation("quarantine", "a quarantined member is not elected", text);
+        }
         let has_ticked = round.has_ticked;
         round.carry_out(&mut Driver { world: self, m });
         if has_ticked {
             self.contact_as_removed(m);
+            if self.timing.percent(PERIODIC_PERCENT) {
+                self.raise_feature_level(m);
+                self.compare_digests(m);
+            }
         }
         self.await_inputs(m);
     }

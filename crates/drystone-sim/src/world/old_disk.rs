@@ -25,7 +25,7 @@ impl World {
         let log = disks.log.fork(self.disk_rng.random());
         log.crash(CrashMode::Any);
         let received = disks.received.iter().map(|(index, store)| (*index, store.fork()));
-        let copy = Disks { log, store: disks.store.fork(), received: received.collect() };
+        let copy = Disks { log, store: disks.store.fork(), received: received.collect(), ..*disks };
         host.copy = Some(copy);
         self.after(ms * MILLISECOND, Event::PutBack(m));
     }

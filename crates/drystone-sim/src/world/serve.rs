@@ -71,10 +71,12 @@ impl World {
         if lag > APPLY_LAG_ENTRIES_MAX || process.inbox.len() >= self.knobs.inbox_max / 2 {
             return self.turn_away(m, id, EtcdError::RequestTooManyRequests);
         }
+        let settings = process.settings;
         if let Some(PendingRequest { origin: Origin::Client, .. }) = process.requests.get(&id) {
-            self.proposed(id);
+            self.proposed(id, settings);
         }
-        self.input(m, Input::Propose { id, data: command.encode_to_vec().into() });
+        let data = settings.map_or_else(|| command.encode_to_vec(), |it| it.encode(&command));
+        self.input(m, Input::Propose { id, data: data.into() });
     }
 
     pub(super) fn confirm(&mut self, m: usize, id: u64) {
@@ -394,7 +396,7 @@ fn all_serializable(request: &etcd::TxnRequest) -> bool {
 }
 
 /// The command in the log that a request becomes.
-fn command(request: Request) -> InternalRaftRequest {
+pub(super) fn command(request: Request) -> InternalRaftRequest {
     let mut command = InternalRaftRequest::default();
     match request {
         Request::Put(put) => command.put = Some(put),

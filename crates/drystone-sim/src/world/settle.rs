@@ -17,6 +17,8 @@ const LEASES_END: Micros = 20 * SECOND;
 const EVEN_MAX: Micros = 30 * SECOND;
 /// How long members may take to find a majority before the run ends without one.
 const QUORUM_GRACE: Micros = 10 * SECOND;
+/// How long nothing is written before the power fails.
+const QUIET: Micros = 3 * SECOND;
 const PAUSE_MS: u64 = 250;
 
 /// Which part of the end has been reached.
@@ -30,6 +32,10 @@ enum Phase {
     Leases,
     /// Waiting until all members and watchers have everything.
     Even,
+    /// Waiting until all members have applied this much, and nothing more, for a while.
+    Quiet(Option<u64>),
+    /// Waiting until a bare majority serves again.
+    Majority,
 }
 
 /// How far the end of a run is.
@@ -41,6 +47,10 @@ pub(super) struct Settle {
     served: BTreeSet<usize>,
     /// Values of the last writes are numbered from here.
     writes: u32,
+    /// Whether the quiet end has begun.
+    is_quiet: bool,
+    /// Members that stay down while a bare majority must serve.
+    absent: Vec<usize>,
 }
 
 /// Numbers of the values of these writes; the plan's are far below.
@@ -49,6 +59,10 @@ const VALUES_FROM: u32 = 3_000_000_000;
 impl Settle {
     pub(super) fn has_begun(&self) -> bool {
         self.phase != Phase::Faults
+    }
+
+    pub(super) fn is_quiet(&self) -> bool {
+        self.is_quiet
     }
 }
 
@@ -62,17 +76,26 @@ impl World {
                 self.clients.iter_mut().for_each(super::Client::clear_queue);
                 self.enter(Phase::Serving);
             }
-            Phase::Serving => {
+            Phase::Serving | Phase::Majority => {
                 // Stalled streams are read again, so that watchers get everything too.
                 self.unstall_streams();
                 if (0..self.hosts.len()).all(|m| self.settle.served.contains(&m) || !self.serves(m))
                 {
-                    self.enter(Phase::Leases);
-                } else if waited > QUORUM_GRACE && !self.can_recover() {
+                    for m in std::mem::take(&mut self.settle.absent) {
+                        self.come_back(m, 1);
+                    }
+                    self.enter(if self.settle.is_quiet { Phase::Even } else { Phase::Leases });
+                } else if waited > QUORUM_GRACE && !self.settle.is_quiet && !self.can_recover() {
                     return self.without_majority();
                 } else if waited > SERVE_MAX {
                     let text = format!("served: {:?}", self.settle.served);
-                    return self.stuck("every member serves writes again", text);
+                    let rule = match self.settle.phase {
+                        Phase::Majority => {
+                            "a majority serves after a quiet time and a power failure"
+                        }
+                        _ => "every member serves writes again",
+                    };
+                    return self.stuck(rule, text);
                 } else {
                     self.disarm();
                     self.write_everywhere();
@@ -80,6 +103,21 @@ impl World {
             }
             Phase::Leases if waited > LEASES_END => self.enter(Phase::Even),
             Phase::Leases => self.disarm(),
+            Phase::Quiet(applied) if applied != self.applied_by_all() => {
+                self.enter(Phase::Quiet(self.applied_by_all()));
+            }
+            Phase::Quiet(Some(_)) if waited > QUIET && self.is_even() => {
+                let Some(absent) = self.restart_a_majority() else { return self.finish_run() };
+                (self.settle.absent, self.settle.served) = (absent, BTreeSet::new());
+                self.enter(Phase::Majority);
+            }
+            Phase::Quiet(_) if waited > EVEN_MAX => self.enter(Phase::Even),
+            Phase::Quiet(_) => {}
+            Phase::Even if self.knobs.quiet_end && !self.settle.is_quiet && self.is_even() => {
+                self.settle.is_quiet = true;
+                self.last_change();
+                self.enter(Phase::Quiet(None));
+            }
             Phase::Even => {
                 if self.is_even() {
                     return self.finish_run();
@@ -106,9 +144,10 @@ impl World {
         self.settle.since = self.now;
     }
 
-    /// Whether a member is to serve at the end: those whose disks are lost cannot.
+    /// Whether a member is to serve at the end: those whose disks are lost or quarantined cannot.
     fn serves(&self, m: usize) -> bool {
-        self.belongs(m) && self.hosts[m].disks.is_some()
+        let is_sound = self.hosts[m].disks.as_ref().is_some_and(|disks| !disks.is_quarantined);
+        self.belongs(m) && is_sound && !self.settle.absent.contains(&m)
     }
 
     /// Operators have removed, and faults destroyed, so many members that there is no majority.

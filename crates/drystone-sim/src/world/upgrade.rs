@@ -1,0 +1,47 @@
+//! Flags that differ between members and between starts, and upgrades from the release that knew no
+//! feature levels.
+
+use super::World;
+use crate::host::Input;
+use crate::random::Draw;
+use drystone_machine::{EntrySettings, FeatureLevel, Member};
+use prost::Message as _;
+
+impl World {
+    /// The flags of a member that starts, and whether it runs the earlier release: then its proposals
+    /// carry no settings.
+    pub(super) fn draw_flags(&mut self, m: usize) -> (EntrySettings, bool) {
+        let knobs = &self.knobs;
+        let host = &mut self.hosts[m];
+        host.starts = host.starts.saturating_add(1);
+        let is_raised = self.checkers.raft.memberships.is_raised();
+        let is_earlier = host.starts <= knobs.earlier_release_starts && !is_raised;
+        // Entries of the earlier release need the cluster's flags, until the store has them.
+        let has_them = host.disks.as_ref().is_some_and(|disks| {
+            EntrySettings::fallback_of(&disks.store).is_ok_and(|found| found.is_some())
+                || FeatureLevel::of(&disks.store).is_ok_and(|level| level > FeatureLevel::INITIAL)
+        });
+        let (learners_max, ttl_seconds_min) = (knobs.learners_max, knobs.ttl_seconds_min);
+        if !knobs.flags_vary || is_earlier || knobs.earlier_release_starts > 0 && !has_them {
+            return (EntrySettings::new(learners_max, ttl_seconds_min), is_earlier);
+        }
+        let ttl_seconds_min = ttl_seconds_min + self.timing.pick(&[0, 0, 1, 2]);
+        (EntrySettings::new(self.timing.pick(&[1, 1, 2, 3]), ttl_seconds_min), false)
+    }
+
+    /// A member asks all others for their feature levels, and proposes the next one.
+    pub(super) fn raise_feature_level(&mut self, m: usize) {
+        let Some(process) = self.hosts[m].process.as_ref().filter(|it| it.serving) else { return };
+        let membership = process.apply.machine().membership();
+        let ids = || membership.members().map(Member::member_id);
+        let published = ids().map(|id| {
+            let other = self.hosts[*self.numbers.get(&id)?].process.as_ref();
+            let is_earlier = other.filter(|_| self.reaches(m, id))?.settings.is_none();
+            Some(if is_earlier { FeatureLevel::INITIAL } else { FeatureLevel::SUPPORTED })
+        });
+        let Some(level) = membership.feature_level().next(published) else { return };
+        let mut data = self.own_attributes(m, 0).encode_to_vec();
+        data.extend(level.raise(ids()));
+        self.input(m, Input::Propose { id: 0, data: data.into() });
+    }
+}
