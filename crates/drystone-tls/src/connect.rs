@@ -21,7 +21,11 @@ use tokio_rustls::client::TlsStream;
 #[derive(Clone)]
 pub struct Connector {
     shared: Arc<Shared>,
+    own_check: Option<Arc<OwnCheck>>,
 }
+
+/// Says why a certificate, in DER, must not be presented.
+type OwnCheck = dyn Fn(&[u8]) -> Result<(), String> + Send + Sync;
 
 struct Shared {
     materials: TlsFiles,
@@ -38,7 +42,28 @@ impl Connector {
     pub fn new(settings: &Settings, protocols: &[&str]) -> Result<Self, Error> {
         let materials = TlsFiles::open(settings, Side::Dials)?;
         let protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
-        Ok(Self { shared: Arc::new(Shared { materials, protocols, built: Mutex::new(None) }) })
+        let shared = Arc::new(Shared { materials, protocols, built: Mutex::new(None) });
+        Ok(Self { shared, own_check: None })
+    }
+
+    /// Has `check` look at the own certificate, in DER: now, and before each handshake, since the
+    /// file may have been replaced. A certificate that it refuses is never presented.
+    ///
+    /// # Errors
+    /// [`Error::Refused`] with the text of `check`.
+    pub fn checking_own_certificate(
+        self,
+        check: impl Fn(&[u8]) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Result<Self, Error> {
+        let connector = Self { own_check: Some(Arc::new(check)), ..self };
+        connector.check_own(&connector.shared.materials.load_without_revoked(false)?)?;
+        Ok(connector)
+    }
+
+    fn check_own(&self, found: &LoadedFiles) -> Result<(), Error> {
+        let own = found.pair.as_ref().and_then(|pair| pair.key.cert.first());
+        let (Some(check), Some(own)) = (&self.own_check, own) else { return Ok(()) };
+        check(own).map_err(|reason| Error::Refused { reason })
     }
 
     /// Performs the handshake, within [`HANDSHAKE_MAX`]. `host` is the server's host in its URL: a
@@ -82,6 +107,7 @@ impl Connector {
         });
         let found =
             looked.await.map_err(|error| Error::Refused { reason: error.to_string() })??;
+        self.check_own(&found)?;
         if let Some((_, config)) = built.as_ref().filter(|(of, _)| of.same(&found)) {
             return Ok(config.clone());
         }
