@@ -94,7 +94,7 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("drystone-client", &["drystone-types", "drystone-api", "drystone-tls"]),
-    ("drystone-ctl", &["drystone-api", "drystone-client"]),
+    ("drystone-ctl", &["drystone-types", "drystone-api", "drystone-client"]),
     (
         "drystone-utl",
         &[

@@ -10,7 +10,7 @@ use crate::cli::Parsed;
 use crate::discovery::Discovery;
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
-use crate::io::{Io, read_line};
+use crate::io::{Io, read_password};
 use crate::print::{Answer, Format, Printer};
 use crate::tree::GLOBAL;
 
@@ -279,11 +279,10 @@ impl Context<'_> {
     pub(crate) fn read_hidden(&mut self, prompt: &str) -> Result<String, Failure> {
         self.out(prompt)?;
         echo(false);
-        let line = read_line(&mut *self.io.stdin);
+        let password = read_password(&mut self.io.stdin);
         echo(true);
         self.out("\n")?;
-        let line = line?.unwrap_or_default();
-        Ok(String::from_utf8_lossy(&line).trim().to_owned())
+        Ok(password?)
     }
 }
 

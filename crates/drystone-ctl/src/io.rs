@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Cursor, Read, Write};
 
 /// Standard streams and environment of one run. Tests use their own.
 pub struct Io {
@@ -39,10 +39,78 @@ impl fmt::Debug for Io {
 
 /// The longest accepted line in bytes: longer than any request that a server accepts.
 const LINE_BYTES_MAX: u64 = 16 << 20;
+/// The longest accepted input in UTF-16, which is converted as a whole.
+const UTF16_BYTES_MAX: u64 = 64 << 20;
+
+type Input = Box<dyn BufRead + Send>;
 
 /// The next line without its newline; `None` at the end, also after an incomplete line.
-pub(crate) fn read_line(input: &mut dyn BufRead) -> std::io::Result<Option<Vec<u8>>> {
+pub(crate) fn read_line(input: &mut Input) -> std::io::Result<Option<Vec<u8>>> {
+    let mut line = read_to_newline(input)?;
+    Ok(line.pop_if(|last| *last == b'\n').map(|_| line))
+}
+
+/// The next line without the white space around it. A file with a password often has no newline at
+/// its end.
+pub(crate) fn read_password(input: &mut Input) -> std::io::Result<String> {
+    Ok(String::from_utf8_lossy(&read_to_newline(input)?).trim().to_owned())
+}
+
+fn read_to_newline(input: &mut Input) -> std::io::Result<Vec<u8>> {
+    follow_byte_order_mark(input)?;
     let mut line = Vec::new();
     input.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
-    Ok(line.pop_if(|last| *last == b'\n').map(|_| line))
+    Ok(line)
+}
+
+/// Removes a byte order mark, and converts what follows it to UTF-8. Other input stays as it is,
+/// since keys and values in a line need not be text.
+fn follow_byte_order_mark(input: &mut Input) -> std::io::Result<()> {
+    match input.fill_buf()? {
+        [0xef, 0xbb, 0xbf, ..] => input.consume(3),
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => {
+            let mut bytes = Vec::new();
+            if input.take(UTF16_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > UTF16_BYTES_MAX {
+                return Err(std::io::Error::other(format!(
+                    "input in UTF-16 is limited to {UTF16_BYTES_MAX} bytes; save the file as UTF-8"
+                )));
+            }
+            let text = drystone_types::text::decode(&bytes).map_err(std::io::Error::other)?;
+            *input = Box::new(Cursor::new(text));
+        }
+        _ => {}
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `text` in each encoding.
+    fn inputs(text: &str) -> [Input; 4] {
+        let marked = format!("\u{feff}{text}");
+        let little = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let big = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+        [little, big, marked.into_bytes(), text.into()]
+            .map(|bytes: Vec<u8>| -> Input { Box::new(Cursor::new(bytes)) })
+    }
+
+    #[test]
+    fn lines_are_the_same_in_every_encoding() {
+        for mut input in inputs("put ä 1\n\nget") {
+            assert_eq!(read_line(&mut input).unwrap().unwrap(), "put ä 1".as_bytes());
+            assert_eq!(read_line(&mut input).unwrap().unwrap(), b"");
+            assert_eq!(read_line(&mut input).unwrap(), None);
+        }
+        let mut binary: Input = Box::new(&b"put k \xff\xfe\n"[..]);
+        assert_eq!(read_line(&mut binary).unwrap().unwrap(), b"put k \xff\xfe");
+    }
+
+    #[test]
+    fn a_password_is_the_same_in_every_encoding_and_needs_no_newline() {
+        for mut input in ["pä", "pä\n", "pä\r\n"].into_iter().flat_map(inputs) {
+            assert_eq!(read_password(&mut input).unwrap(), "pä");
+        }
+    }
 }

@@ -51,7 +51,7 @@ fn section<T>(
 ) -> Result<Vec<T>, Failure> {
     let mut items = Vec::new();
     loop {
-        let line = read_line(&mut *context.io.stdin)?.ok_or_else(|| Failure::input("EOF"))?;
+        let line = read_line(&mut context.io.stdin)?.ok_or_else(|| Failure::input("EOF"))?;
         let line = line.trim_ascii();
         if line.is_empty() {
             return Ok(items);

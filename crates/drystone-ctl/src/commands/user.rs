@@ -7,7 +7,7 @@ use drystone_api::etcdserverpb as pb;
 use super::exact_args;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
-use crate::io::read_line;
+use crate::io::read_password;
 use crate::print::{Answer, NAMES, RPC};
 
 /// Adds a user. The password comes from a flag, from the name, or from standard input.
@@ -133,8 +133,7 @@ fn new_password(
     interactive: bool,
 ) -> Result<String, Failure> {
     if !interactive {
-        let line = read_line(&mut *context.io.stdin)?.unwrap_or_default();
-        let line = String::from_utf8_lossy(&line).into_owned();
+        let line = read_password(&mut context.io.stdin)?;
         return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
     }
     let first = context.read_hidden(&format!("Password of {user}: "))?;

@@ -210,7 +210,7 @@ async fn run_interactive(
 fn read_lines(mut input: Box<dyn BufRead + Send>) -> mpsc::Receiver<std::io::Result<Vec<u8>>> {
     let (out, lines) = mpsc::channel(1);
     std::thread::spawn(move || {
-        while let Some(line) = read_line(&mut *input).transpose() {
+        while let Some(line) = read_line(&mut input).transpose() {
             let failed = line.is_err();
             if out.blocking_send(line).is_err() || failed {
                 return;
