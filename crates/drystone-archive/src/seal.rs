@@ -39,8 +39,9 @@ impl Key {
     /// When the file cannot be read or has something else.
     pub fn read(path: &Path) -> Result<Self, Error> {
         let failed = |reason| Error::KeyFile { path: path.to_owned(), reason };
-        let text = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
-        Self::parse(text.trim_ascii()).ok_or_else(|| {
+        let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+        let text = drystone_types::text::decode(&bytes).ok();
+        text.and_then(|text| Self::parse(text.as_bytes().trim_ascii())).ok_or_else(|| {
             failed("it must have 64 hexadecimal digits; `openssl rand -hex 32` makes some".into())
         })
     }
@@ -249,6 +250,12 @@ mod tests {
         let path = folder.path().join("key");
         std::fs::write(&path, format!("{}\n", "0aF1".repeat(16))).unwrap();
         assert_eq!(Key::read(&path).unwrap().0[..2], [0x0a, 0xf1]);
+        let marked = format!("\u{feff}{}\r\n", "0aF1".repeat(16));
+        let wide = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [wide, marked.into_bytes()] {
+            std::fs::write(&path, bytes).unwrap();
+            assert_eq!(Key::read(&path).unwrap().0[..2], [0x0a, 0xf1]);
+        }
         for text in ["", "0aF1", &"0xF1".repeat(16)] {
             std::fs::write(&path, text).unwrap();
             assert!(Key::read(&path).is_err(), "{text:?}");

@@ -173,8 +173,8 @@ fn load(path: &str) -> Result<String, String> {
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(format!("{path} is larger than {FILE_BYTES_MAX} bytes; is it the right file?"));
     }
-    String::from_utf8(bytes)
-        .map_err(|_| "error converting YAML to JSON: yaml: invalid UTF-8".to_owned())
+    drystone_types::text::decode(&bytes)
+        .map_err(|error| format!("error converting YAML to JSON: yaml: {error} ({path})"))
 }
 
 /// The system's error message as Go writes it: in lower case, without the error number.

@@ -69,7 +69,9 @@ pub(super) enum VerifyingKey {
 
 /// The block of a PEM file that contains a key. `openssl ecparam` writes another block first.
 fn pem_block(bytes: &[u8], wanted: &[&str]) -> Option<(String, Vec<u8>)> {
-    let blocks = pem::parse_many(bytes).ok()?;
+    // Text around the blocks may be in any encoding.
+    let text = drystone_types::text::decode(bytes);
+    let blocks = pem::parse_many(text.as_ref().map_or(bytes, |text| text.as_bytes())).ok()?;
     let found = blocks.into_iter().find(|block| wanted.contains(&block.tag()))?;
     Some((found.tag().to_owned(), found.into_contents()))
 }

@@ -51,6 +51,24 @@ fn signed(payload: &serde_json::Value) -> String {
 }
 
 #[test]
+fn keys_in_pem_may_be_saved_on_windows_and_a_secret_is_its_bytes() {
+    let saved = |pem: &[u8]| {
+        let text = format!("\u{feff}{}", str::from_utf8(pem).unwrap().replace('\n', "\r\n"));
+        let wide: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        [wide, text.into_bytes()]
+    };
+    let token = jwt(Algorithm::Es256).sign("alice", 7, NOW).unwrap();
+    for (public, private) in saved(file!("p256.pub")).iter().zip(&saved(file!("p256.pem"))) {
+        let read = Jwt::new(Algorithm::Es256, Some(public), Some(private), TTL).unwrap();
+        assert_eq!(read.verify(&token, NOW).unwrap().user, "alice");
+    }
+    // etcd signs with all bytes of the file, and members must accept each other's tokens.
+    let of = |secret: &[u8]| Jwt::new(Algorithm::Hs256, None, Some(secret), TTL).unwrap();
+    let token = of(b"secret").sign("alice", 7, NOW).unwrap();
+    assert!(of(b"\xef\xbb\xbfsecret").verify(&token, NOW).is_err());
+}
+
+#[test]
 fn every_algorithm_reads_what_it_signed_with_keys_in_either_form() {
     for algorithm in Algorithm::ALL.iter().copied() {
         for newer in [false, true] {

@@ -4,7 +4,7 @@ use super::*;
 use std::path::PathBuf;
 use std::time::Duration;
 
-fn run(text: &str, args: &[&str]) -> Result<(Config, Vec<Note>), UsageError> {
+fn run(text: impl AsRef<[u8]>, args: &[&str]) -> Result<(Config, Vec<Note>), UsageError> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("etcd.yml");
     std::fs::write(&path, text).unwrap();
@@ -32,6 +32,19 @@ fn with_a_configuration_file_flags_and_variables_are_ignored() {
     let variables = [("ETCD_CONFIG_FILE".to_owned(), "/nonexistent".to_owned())];
     let error = parse([], variables).unwrap_err();
     assert_eq!(error.message, "open /nonexistent: no such file or directory");
+}
+
+#[test]
+fn a_file_from_windows_is_read() {
+    let text = "\u{feff}name: größe\r\nheartbeat-interval: 50\r\n";
+    let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
+    for bytes in [text.as_bytes(), &little, &big] {
+        let (config, _) = run(bytes, &[]).unwrap();
+        assert_eq!((config.name.as_str(), config.heartbeat_interval.as_millis()), ("größe", 50));
+    }
+    let latin = run(b"name: gr\xf6\xdfe", &[]).unwrap_err().message;
+    assert!(latin.contains("invalid UTF-8 at byte 8; save the file as UTF-8"), "{latin}");
 }
 
 #[test]
