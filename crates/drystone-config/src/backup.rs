@@ -3,11 +3,13 @@
 use super::gates::Gates;
 use super::usage::UsageError;
 use super::values::Values;
+use drystone_types::url::without_passwords;
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 /// Where and how a server archives its data.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct Backup {
     /// `file:///dir` or `s3://bucket/prefix`.
     pub url: String,
@@ -19,6 +21,18 @@ pub struct Backup {
     pub retention: Duration,
     /// The file with the key for encryption.
     pub key_file: Option<PathBuf>,
+}
+
+impl fmt::Debug for Backup {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Backup")
+            .field("url", &without_passwords(&self.url))
+            .field("interval", &self.interval)
+            .field("base_interval", &self.base_interval)
+            .field("retention", &self.retention)
+            .field("key_file", &self.key_file)
+            .finish()
+    }
 }
 
 pub(super) fn backup(values: &Values) -> Option<Backup> {

@@ -1,9 +1,10 @@
 //! Checks of the whole configuration, in etcd's order.
 
-use super::flags::{Fate, OLD_GATES, OLD_NAMES, is_secret, variable};
+use super::flags::{Fate, OLD_GATES, OLD_NAMES, variable};
 use super::gates::{Gates, LEASE_CHECKPOINT, LEASE_CHECKPOINT_PERSIST};
 use super::note::Note;
 use super::numbers::format_nanoseconds;
+use super::secrets::masked;
 use super::urls::{check_advertised_client, check_advertised_peer, check_bind};
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
@@ -253,7 +254,7 @@ fn note_idle(values: &Values, notes: &mut Vec<Note>) {
 
 /// A setting as it was given, with secrets masked.
 fn shown(name: &str, given: &Given) -> String {
-    let text = if is_secret(name) { "..." } else { &given.text };
+    let text = masked(name, &given.text);
     match given.source {
         Source::File => format!("{}: {text}", given.spelled),
         Source::Flag | Source::Variable => format!("{}={text}", given.spelled),

@@ -749,11 +749,6 @@ pub(crate) fn find(name: &str) -> Option<&'static Flag> {
     all().find(|flag| flag.name == name)
 }
 
-/// Whether the value of this flag is a secret that must not be logged or printed.
-pub fn is_secret(name: &str) -> bool {
-    ["discovery-password", "discovery-token"].contains(&name)
-}
-
 /// Whether etcd has removed the flag.
 pub(crate) fn is_retired(flag: &Flag) -> bool {
     RETIRED.iter().any(|retired| retired.name == flag.name)

@@ -2,10 +2,11 @@
 
 use super::args::Request;
 use super::file::key_of;
-use super::flags::{FLAGS, Fate, Flag, is_retired, is_secret};
+use super::flags::{FLAGS, Fate, Flag, is_retired};
 use super::help;
 use super::note::{Note, NoteLevel};
 use super::parse::{build, gather};
+use super::secrets::{is_secret, masked, masked_message};
 use super::usage::UsageError;
 use super::values::{Source, Values};
 use super::{check_members, variables, write_text};
@@ -37,6 +38,7 @@ pub fn report(
             (text, 0)
         }
         Ok(Err(fault)) => {
+            let fault = masked_message(&fault.to_string());
             text.push_str(&format!(
                 "\nOnly a member that has begun can use this configuration:\n  {fault}\n"
             ));
@@ -99,9 +101,9 @@ fn listed(values: &Values) -> String {
 
 fn line(values: &Values, flag: &Flag) -> String {
     let value = match values.text(flag.name) {
-        "" => "''",
-        _ if is_secret(flag.name) => "(not shown)",
-        text => text,
+        "" => "''".to_owned(),
+        _ if is_secret(flag.name) => "(not shown)".to_owned(),
+        text => masked(flag.name, text),
     };
     let source = match values.given(flag.name) {
         None => "default".to_owned(),
@@ -175,5 +177,21 @@ mod tests {
         let (text, _) = check(&["--discovery-endpoints=http://127.0.0.1:1"], &secrets);
         assert!(text.contains("discovery-password = (not shown)"), "{text}");
         assert!(!text.contains("s3cret"), "{text}");
+    }
+
+    #[test]
+    fn no_password_of_a_url_is_shown_whether_it_is_valid_or_not() {
+        for (arg, shown) in [
+            ("--backup-url=s3://key:s3cret@b/p", "backup-url = s3://key:...@b/p"),
+            ("--backup-url=gs://key:s3cret@b/p", "--backup-url=gs://key:...@b/p is invalid"),
+            ("--listen-peer-urls=http://u:s3cret@a:1", "http://u:...@a:1"),
+            ("--initial-cluster=a=http://u:s3cret@a:1", "a=http://u:...@a:1"),
+            ("--discovery-endpoints=http://u:s3cret@a:1", "http://u:...@a:1"),
+            ("--discovery-user=u:s3cret", "discovery-user = u:..."),
+            ("---discovery-password=s3cret", "bad flag syntax: ---discovery-password=..."),
+        ] {
+            let (text, _) = check(&[arg], &[]);
+            assert!(text.contains(shown) && !text.contains("s3cret"), "{arg}: {text}");
+        }
     }
 }

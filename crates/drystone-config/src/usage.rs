@@ -3,6 +3,7 @@
 use super::Config;
 use super::help::USAGE;
 use super::note::Note;
+use super::secrets::masked_message;
 use std::fmt;
 use std::io::Write;
 
@@ -67,8 +68,14 @@ const ADVERTISE_UNSET: &str =
     "--advertise-client-urls is required when --listen-client-urls is set explicitly";
 
 impl UsageError {
-    fn new(message: String, code: u8, channel: Channel) -> Self {
-        Self { message, code, hint: None, channel, notes: Vec::new() }
+    fn new(message: impl AsRef<str>, code: u8, channel: Channel) -> Self {
+        Self {
+            message: masked_message(message.as_ref()),
+            code,
+            hint: None,
+            channel,
+            notes: Vec::new(),
+        }
     }
 
     pub(super) fn flag(message: String) -> Self {
@@ -86,7 +93,7 @@ impl UsageError {
     pub(super) fn shadowed(variable: &str) -> Self {
         let message = "conflicting environment variable is shadowed by corresponding \
                        command-line flag (either unset environment variable or disable flag))";
-        Self::new(message.to_owned(), 1, Channel::Shadowed(variable.to_owned()))
+        Self::new(message, 1, Channel::Shadowed(variable.to_owned()))
     }
 
     pub(super) fn advertise_unset() -> Self {

@@ -52,7 +52,7 @@ impl Signals {
 /// SIGTERM or SIGINT, by which it then dies. Returns the exit code of any other end.
 pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
-    let shown = logging::without_secrets(&args);
+    let shown = crate::config::without_secrets(&args);
     let (config, notes) = match parse(args, variables()) {
         Ok(Parsed::Run { config, notes }) => (*config, notes),
         Ok(Parsed::Print(text)) => {

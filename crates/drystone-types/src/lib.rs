@@ -33,6 +33,7 @@ mod range;
 mod resolver;
 mod revision;
 pub mod text;
+pub mod url;
 
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};

@@ -67,7 +67,10 @@ impl Source {
             ),
             None => match runtime.block_on(archive.clusters())?.as_slice() {
                 [cluster] => *cluster,
-                [] => bail!("there are no backups at {}", self.url),
+                [] => bail!(
+                    "there are no backups at {}",
+                    drystone_types::url::without_passwords(&self.url)
+                ),
                 several => {
                     let ids: Vec<String> =
                         several.iter().map(|cluster| format!("{:016x}", cluster.0)).collect();

@@ -2,6 +2,7 @@
 
 use crate::http::Http;
 use crate::{Archive, Error, Key};
+use drystone_types::url::without_passwords;
 use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -53,7 +54,7 @@ impl Archive {
         env: impl IntoIterator<Item = (String, String)>,
         creates: bool,
     ) -> Result<Self, Error> {
-        let refuse = |reason: String| Error::Url { url: url.to_owned(), reason };
+        let refuse = |reason: String| Error::Url { url: without_passwords(url), reason };
         let parsed = Url::parse(url).map_err(|error| refuse(error.to_string()))?;
         if parsed.query().is_some() || parsed.fragment().is_some() {
             return Err(refuse("it has more than a path".into()));

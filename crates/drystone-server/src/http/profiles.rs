@@ -14,7 +14,6 @@ use super::answers;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName};
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
-use std::os::unix::ffi::OsStrExt as _;
 use tonic::body::Body;
 
 /// Prefix of its paths.
@@ -28,11 +27,7 @@ const OF_PPROF: (HeaderName, HeaderValue) =
 pub(crate) async fn answer(head: &Parts) -> Response<Body> {
     match head.uri.path().strip_prefix(PREFIX).unwrap_or_default() {
         "" => page::index(),
-        "cmdline" => {
-            let args: Vec<_> = std::env::args_os().collect();
-            let args: Vec<&[u8]> = args.iter().map(|arg| arg.as_bytes()).collect();
-            answers::text(StatusCode::OK, args.join(&0))
-        }
+        "cmdline" => answers::text(StatusCode::OK, super::vars::command_line().join("\0")),
         "heap" => heap::answer().await,
         "profile" => cpu::answer(head.uri.query().unwrap_or_default()).await,
         _ => refusal(StatusCode::NOT_FOUND, "Unknown profile"),

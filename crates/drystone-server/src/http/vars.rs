@@ -22,10 +22,8 @@ pub(crate) fn vars(shared: &Shared) -> Response<Body> {
         (false, _, _) => "StateFollower",
     };
     let memory = Memory::now();
-    let args: Vec<String> =
-        std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let vars = [
-        ("cmdline", json!(args)),
+        ("cmdline", json!(command_line())),
         ("file_descriptor_limit", json!(descriptors())),
         ("memstats", json!({ "Alloc": memory.anonymous_bytes, "Sys": memory.resident_bytes })),
         (
@@ -43,6 +41,13 @@ pub(crate) fn vars(shared: &Shared) -> Response<Body> {
     let lines: Vec<String> =
         vars.iter().map(|(name, value)| format!("\"{name}\": {value}")).collect();
     answers::of_type(StatusCode::OK, JSON, format!("{{\n{}\n}}\n", lines.join(",\n")))
+}
+
+/// The arguments of this process without secrets: debug pages need no login.
+pub(super) fn command_line() -> Vec<String> {
+    let args: Vec<String> =
+        std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
+    crate::config::without_secrets(&args)
 }
 
 /// Memory of this process as reported by the system; zero if unknown.

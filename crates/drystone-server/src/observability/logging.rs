@@ -44,7 +44,7 @@ pub fn start(config: &Config) -> Result<(), OpenError> {
         return Ok(());
     }
     let rotation = config.log_rotation.as_ref();
-    let open = |output: &LogOutput| Output::open(output, rotation);
+    let open = |output: &LogOutput| Output::open(output, rotation, rotation::PLAIN_MODE);
     let outputs = config.log_outputs.iter().map(open).collect::<Result<_, _>>()?;
     install(Level::named(&config.log_level), config.log_format, outputs);
     Ok(())
@@ -53,23 +53,6 @@ pub fn start(config: &Config) -> Result<(), OpenError> {
 /// Logs as JSON to stderr. For errors in the configuration.
 pub(crate) fn start_plain() {
     install(Level::Info, LogFormat::Json, vec![Output::stderr()]);
-}
-
-/// The arguments of a command line without the values of secret flags.
-pub(crate) fn without_secrets(args: &[String]) -> Vec<String> {
-    let mut hides_next = false;
-    let show = |arg: &String| {
-        if std::mem::take(&mut hides_next) {
-            return "...".to_owned();
-        }
-        let (name, value) = arg.split_once('=').map_or((arg.as_str(), None), |(n, v)| (n, Some(v)));
-        if !crate::config::is_secret(name.trim_start_matches('-')) {
-            return arg.clone();
-        }
-        hides_next = value.is_none();
-        value.map_or_else(|| arg.clone(), |_| format!("{name}=..."))
-    };
-    args.iter().map(show).collect()
 }
 
 /// Waits until all lines are written, with a timeout. Call it before the process ends.

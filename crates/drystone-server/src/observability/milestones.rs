@@ -1,7 +1,7 @@
 //! Log lines for the phases of a server from start to shutdown. Messages and fields are etcd's,
 //! since tools wait for them and read the configuration from them.
 
-use crate::config::{AutoCompaction, ClusterState, Config, format_nanoseconds};
+use crate::config::{AutoCompaction, Bootstrap, ClusterState, Config, format_nanoseconds};
 use crate::observability::slow::go_duration;
 use drystone_auth::TokenSpec;
 use drystone_backend::Size;
@@ -19,6 +19,11 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
     let gates: Vec<String> =
         config.features.iter().map(|gate| format!("{}={}", gate.name, gate.open)).collect();
     let (mode, retention) = compaction(&config.auto_compaction);
+    // Discovery makes its secret token that of the cluster.
+    let token = match config.bootstrap {
+        Bootstrap::Registry(_) => "...",
+        Bootstrap::Listed { .. } | Bootstrap::Srv(_) => &config.initial_cluster_token,
+    };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     tracing::info!(
         "etcd-version" = crate::ETCD_VERSION,
@@ -50,7 +55,7 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
         "host-whitelist" = ?config.host_whitelist,
         "initial-cluster" = initial_cluster.join(","),
         "initial-cluster-state" = state(config.initial_cluster_state),
-        "initial-cluster-token" = config.initial_cluster_token,
+        "initial-cluster-token" = token,
         "quota-backend-bytes" = config.quota_backend_bytes,
         "max-request-bytes" = config.max_request_bytes,
         "max-concurrent-streams" = config.max_concurrent_streams,
@@ -233,6 +238,18 @@ mod tests {
             assert_eq!(line[key], value, "{key} in {line}");
         }
         assert_eq!((units(0), units(9), units(999)), ("0 B".into(), "9 B".into(), "999 B".into()));
+    }
+
+    #[test]
+    fn the_discovery_token_is_not_logged_as_that_of_the_cluster() {
+        let args = ["--discovery-endpoints=http://127.0.0.1:1", "--discovery-token=s3cret"];
+        let Ok(Parsed::Run { mut config, .. }) = parse(args.map(str::to_owned), []) else {
+            panic!("the flags are good");
+        };
+        config.initial_cluster_token = "s3cret".to_owned();
+        let lines = logged(LogFormat::Json, || starting(&config, false)).concat();
+        assert!(lines.contains(r#""initial-cluster-token":"...""#), "{lines}");
+        assert!(!lines.contains("s3cret"), "{lines}");
     }
 
     #[test]

@@ -199,3 +199,14 @@ async fn the_configured_share_of_calls_is_logged() {
     server.stop().await;
     assert_eq!(lines(&path, |lines| lines.len() >= 10).await.len(), 10);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_its_owner_can_read_the_access_log() {
+    use std::os::unix::fs::PermissionsExt as _;
+    let (data, logs) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let path = logs.path().join("access.log");
+    let flag = format!("--drystone-access-log={}", path.display());
+    let (server, _) = server(data.path(), &[&flag]).await;
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+    server.stop().await;
+}

@@ -61,20 +61,21 @@ impl Output {
         Self::Stream(Box::new(io::stderr()))
     }
 
-    /// Opens an output.
+    /// Opens an output. `mode` is that of a new file without rotation.
     ///
     /// # Errors
     /// It cannot be opened.
     pub(super) fn open(
         output: &LogOutput,
         rotation: Option<&LogRotation>,
+        mode: u32,
     ) -> Result<Self, OpenError> {
         match output {
             LogOutput::Stderr => Ok(Self::stderr()),
             LogOutput::Stdout => Ok(Self::Stream(Box::new(io::stdout()))),
             LogOutput::Journal => Journal::open(Path::new(JOURNAL)).map(Self::Journal),
             LogOutput::File(path) => {
-                let file = LogFile::open(path, rotation.cloned());
+                let file = LogFile::open(path, rotation.cloned(), mode);
                 let fail = |error| OpenError::File { path: path.clone(), error };
                 file.map(Self::File).map_err(fail)
             }

@@ -16,10 +16,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
 use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 
-/// Mode of a rotated file.
-const FILE_MODE: u32 = 0o600;
-/// Mode of a file without rotation, before the umask.
-const PLAIN_MODE: u32 = 0o666;
+/// Mode of a file that only its owner may read. Files with rotation always have it, as in etcd.
+pub(super) const PRIVATE_MODE: u32 = 0o600;
+/// Mode of etcd's log without rotation, before the umask.
+pub(super) const PLAIN_MODE: u32 = 0o666;
 /// Bytes of a megabyte in the configuration.
 const MEGABYTE: u64 = 1 << 20;
 /// Suffix of compressed backups.
@@ -37,9 +37,9 @@ pub(super) struct LogFile {
 }
 
 impl LogFile {
-    /// Opens or creates the file.
-    pub(super) fn open(path: &Path, rotation: Option<LogRotation>) -> io::Result<Self> {
-        let mode = if rotation.is_some() { FILE_MODE } else { PLAIN_MODE };
+    /// Opens or creates the file. `mode` is that of a new file without rotation.
+    pub(super) fn open(path: &Path, rotation: Option<LogRotation>, mode: u32) -> io::Result<Self> {
+        let mode = if rotation.is_some() { PRIVATE_MODE } else { mode };
         if let (Some(folder), true) = (path.parent(), rotation.is_some()) {
             std::fs::create_dir_all(folder)?;
         }
@@ -73,7 +73,8 @@ impl LogFile {
             return Ok(());
         }
         std::fs::rename(&self.path, backup)?;
-        *self = Self { tidying: self.tidying.clone(), ..Self::open(&self.path, Some(rotation))? };
+        let next = Self::open(&self.path, Some(rotation), PRIVATE_MODE)?;
+        *self = Self { tidying: self.tidying.clone(), ..next };
         self.tidy(now);
         Ok(())
     }
@@ -175,7 +176,7 @@ fn compress(path: &Path) -> io::Result<()> {
     let mut to = path.to_path_buf().into_os_string();
     to.push(GZIP);
     let mut options = OpenOptions::new();
-    let out = options.create(true).write(true).truncate(true).mode(FILE_MODE).open(&to)?;
+    let out = options.create(true).write(true).truncate(true).mode(PRIVATE_MODE).open(&to)?;
     let mut encoder = GzEncoder::new(out, Compression::default());
     io::copy(&mut File::open(path)?, &mut encoder)?;
     encoder.finish()?.sync_all()?;

@@ -5,6 +5,7 @@ use super::level::Level;
 use super::line::{Fields, Head, Line};
 use super::output::{OpenError, Output};
 use super::queue::Queue;
+use super::rotation::PRIVATE_MODE;
 use crate::config::{LogFormat, LogOutput, LogRotation};
 use std::time::SystemTime;
 
@@ -13,7 +14,7 @@ use std::time::SystemTime;
 pub(crate) struct SideLog(Queue);
 
 impl SideLog {
-    /// Opens the output.
+    /// Opens the output. Only its owner may read a new file, since lines name users and keys.
     ///
     /// # Errors
     /// The output cannot be opened, or the thread cannot be started.
@@ -22,7 +23,7 @@ impl SideLog {
         output: &LogOutput,
         rotation: Option<&LogRotation>,
     ) -> Result<Self, OpenError> {
-        Self::over(thread, Output::open(output, rotation)?)
+        Self::over(thread, Output::open(output, rotation, PRIVATE_MODE)?)
     }
 
     /// A log over an open output.

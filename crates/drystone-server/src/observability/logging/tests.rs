@@ -175,18 +175,9 @@ fn a_journal_gets_entries_with_their_priority() {
 #[test]
 fn a_file_that_cannot_be_opened_is_refused_with_etcds_error() {
     let output = LogOutput::File("/nonexistent/x".into());
-    let refusal = Output::open(&output, None).err().unwrap().to_string();
+    let refusal = Output::open(&output, None, rotation::PLAIN_MODE).err().unwrap().to_string();
     assert_eq!(
         refusal,
         "couldn't open sink \"/nonexistent/x\": open /nonexistent/x: no such file or directory"
     );
-}
-
-#[test]
-fn secrets_of_the_command_line_are_not_shown() {
-    let args = ["--name=a", "--discovery-password=b", "-discovery-token", "c", "--name", "d"];
-    let shown = without_secrets(&args.map(str::to_owned));
-    let expected =
-        ["--name=a", "--discovery-password=...", "-discovery-token", "...", "--name", "d"];
-    assert_eq!(shown, expected);
 }

@@ -314,3 +314,14 @@ fn the_log_goes_to_its_file_in_every_way() {
         assert_eq!(server.stream("err"), "", "{way:?}");
     }
 }
+
+#[test]
+fn debug_pages_show_the_command_line_without_its_secrets() {
+    let flags =
+        [("enable-pprof", "true"), ("discovery-user", "anna"), ("discovery-password", "s3cret")];
+    let server = Running::start(Way::Flag, &flags);
+    for path in ["/debug/vars", "/debug/pprof/cmdline"] {
+        let page = get(&server.client, path);
+        assert!(page.contains("anna") && !page.contains("s3cret"), "{page}");
+    }
+}

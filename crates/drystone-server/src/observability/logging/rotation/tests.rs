@@ -23,7 +23,7 @@ fn names(folder: &Path) -> Vec<String> {
 fn a_full_file_gives_way_and_nothing_is_lost() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("deep").join("server.log");
-    let mut log = LogFile::open(&path, Some(rotation())).unwrap();
+    let mut log = LogFile::open(&path, Some(rotation()), PLAIN_MODE).unwrap();
     let line = [vec![b'x'; 600 << 10], b"\n".to_vec()].concat();
     log.write(&line).unwrap();
     log.write(&line).unwrap();
@@ -36,7 +36,7 @@ fn a_full_file_gives_way_and_nothing_is_lost() {
         assert_eq!(std::fs::read(folder.join(name)).unwrap(), line);
     }
     // One that is opened again goes on where it was.
-    let mut again = LogFile::open(&path, Some(rotation())).unwrap();
+    let mut again = LogFile::open(&path, Some(rotation()), PLAIN_MODE).unwrap();
     again.write(b"end\n").unwrap();
     assert_eq!(std::fs::read(&path).unwrap(), [line, b"end\n".to_vec()].concat());
 }
@@ -45,12 +45,12 @@ fn a_full_file_gives_way_and_nothing_is_lost() {
 fn without_rotation_a_file_grows() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("log");
-    let mut log = LogFile::open(&path, None).unwrap();
+    let mut log = LogFile::open(&path, None, PLAIN_MODE).unwrap();
     for _ in 0..3 {
         log.write(&vec![b'x'; 1 << 20]).unwrap();
     }
     assert_eq!(names(folder.path()), ["log"]);
-    assert!(LogFile::open(&folder.path().join("no").join("log"), None).is_err());
+    assert!(LogFile::open(&folder.path().join("no").join("log"), None, PLAIN_MODE).is_err());
 }
 
 #[test]
