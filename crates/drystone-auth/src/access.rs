@@ -8,7 +8,8 @@ use drystone_types::KeyRange;
 /// The caller of a request, as stored in an entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// The user's name.
+    /// The user's name. Empty for a certificate without a common name, which is authenticated but has
+    /// no permissions. An entry of the log with an empty name has no caller.
     pub user: String,
     /// The auth revision at which the user was authenticated. Requests for keys are refused at a
     /// later one, so that a permission that was revoked meanwhile is not used.
@@ -75,7 +76,7 @@ impl Auth {
         if !self.is_enabled() || needs.is_empty() {
             return Ok(());
         }
-        let caller = caller.filter(|caller| !caller.user.is_empty()).ok_or(Denied::UserEmpty)?;
+        let caller = caller.ok_or(Denied::UserEmpty)?;
         let user = self.user(&caller.user);
         needs.iter().try_for_each(|need| self.meets(caller, user, need))
     }
@@ -94,6 +95,9 @@ impl Auth {
     fn meets(&self, caller: &Identity, user: Option<&User>, need: &Need) -> Result<(), Denied> {
         match need {
             Need::User => Ok(()),
+            Need::Root | Need::SelfOrRoot(_) | Need::RoleOrRoot(_) if caller.user.is_empty() => {
+                Err(Denied::UserEmpty)
+            }
             Need::Root => is_root(user),
             Need::SelfOrRoot(name) if *name == caller.user => Ok(()),
             Need::SelfOrRoot(_) => is_root(user),

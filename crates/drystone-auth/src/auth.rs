@@ -10,6 +10,7 @@ use crate::record::{Permission, Role, User};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use rpds::RedBlackTreeMapSync;
+use std::fmt;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -25,12 +26,36 @@ const FIRST_REVISION: u64 = 1;
 /// Users, roles, whether auth is enabled, and the auth revision.
 ///
 /// A clone is cheap and does not change with the original.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone)]
 pub struct Auth {
     enabled: bool,
     revision: u64,
     users: RedBlackTreeMapSync<String, Arc<User>>,
     roles: RedBlackTreeMapSync<String, Arc<Role>>,
+    /// The revisions at which users got their passwords. The store has no place for them, so members
+    /// differ in what they know: see [`Auth::password_revision`].
+    password_revisions: RedBlackTreeMapSync<String, u64>,
+}
+
+/// Compares the replicated state.
+impl PartialEq for Auth {
+    fn eq(&self, other: &Self) -> bool {
+        (self.enabled, self.revision) == (other.enabled, other.revision)
+            && self.users == other.users
+            && self.roles == other.roles
+    }
+}
+
+/// Shows the replicated state.
+impl fmt::Debug for Auth {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Auth")
+            .field("enabled", &self.enabled)
+            .field("revision", &self.revision)
+            .field("users", &self.users)
+            .field("roles", &self.roles)
+            .finish()
+    }
 }
 
 impl Default for Auth {
@@ -41,6 +66,7 @@ impl Default for Auth {
             revision: FIRST_REVISION,
             users: RedBlackTreeMapSync::new_sync(),
             roles: RedBlackTreeMapSync::new_sync(),
+            password_revisions: RedBlackTreeMapSync::new_sync(),
         }
     }
 }
@@ -65,6 +91,7 @@ impl Auth {
             );
         }
         for (name, user) in load(store, Table::AuthUsers, User::decode)? {
+            auth.password_revisions.insert_mut(name.clone(), auth.revision);
             auth.users.insert_mut(name, Arc::new(user));
         }
         for (name, role) in load(store, Table::AuthRoles, Role::decode)? {
@@ -89,6 +116,15 @@ impl Auth {
     #[must_use]
     pub fn user(&self, name: &str) -> Option<&User> {
         self.users.get(name).map(Arc::as_ref)
+    }
+
+    /// The auth revision at which a user was added or its password was last changed: earlier logins
+    /// have ended. For a change before [`Auth::open`] it is the revision that was loaded then.
+    ///
+    /// It is not equal on all members, so applying an entry must not depend on it.
+    #[must_use]
+    pub fn password_revision(&self, name: &str) -> Option<u64> {
+        self.password_revisions.get(name).copied()
     }
 
     /// A role.
@@ -186,6 +222,7 @@ impl Auth {
         let user = User { password, roles: Vec::new(), no_password: Some(no_password) };
         self.put_user(out, name, user);
         self.changed(out);
+        self.password_revisions.insert_mut(name.to_owned(), self.revision);
         Ok(())
     }
 
@@ -201,6 +238,7 @@ impl Auth {
         if !self.users.remove_mut(name) {
             return Err(Error::UserNotFound);
         }
+        self.password_revisions.remove_mut(name);
         out.delete(Table::AuthUsers, name.to_owned());
         self.changed(out);
         Ok(())
@@ -221,6 +259,7 @@ impl Auth {
         user.password = chosen(password, user.has_no_password())?;
         self.put_user(out, name, user);
         self.changed(out);
+        self.password_revisions.insert_mut(name.to_owned(), self.revision);
         Ok(())
     }
 

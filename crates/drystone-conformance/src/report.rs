@@ -324,10 +324,18 @@ number of heartbeats.
 - `LeaseRevoke` is denied to a client whose certificate or JSON web token names no existing user, \
 until the cluster's version is 3.8. etcd does not check that the user exists.
 
+Users:
+
+- A JSON web token from before its user was added or got its password cannot administer: it gets \
+`revision of auth store is old`, as for keys. After a member has restarted or received a snapshot, \
+this also holds there for tokens that were outdated for keys by then. etcd accepts them.
+
 Watches:
 
 - A watch ends with `permission denied` when its user loses the right to the keys, and when \
 authentication is enabled and the watch has no user. In etcd it continues.
+- A watch stream with a token ends with `UNAVAILABLE` when its user's password is changed. etcd's \
+client then logs in again and resumes, if it has the password. In etcd the stream continues.
 - A long history is sent in several responses, each with whole revisions. etcd sends one response, \
 which a client with a limit on the size of messages refuses.
 

@@ -204,7 +204,8 @@ fn only_root_may_manage_users() {
     assert_eq!(decide("bob", Need::Root), Err(Denied::UserNotFound));
     assert_eq!(decide("", Need::Root), Err(Denied::UserEmpty));
     assert_eq!(decide("bob", Need::User), Ok(()), "a certificate may contain any name");
-    assert_eq!(decide("", Need::User), Err(Denied::UserEmpty));
+    assert_eq!(decide("", Need::User), Ok(()), "or none");
+    assert_eq!(decide("", Need::Read(KeyRange::key("a"))), Err(Denied::PermissionDenied));
     assert_eq!(decide("ada", Need::User), Ok(()));
     assert_eq!(decide("ada", Need::SelfOrRoot("ada".to_owned())), Ok(()));
     assert_eq!(decide("root", Need::SelfOrRoot("ada".to_owned())), Ok(()));
@@ -233,4 +234,20 @@ fn damaged_records_are_named() {
         let error = Auth::open(&store).unwrap_err().to_string();
         assert!(error.contains(table.name()), "{error}");
     }
+}
+
+#[test]
+fn the_revision_of_a_password_follows_its_user_and_is_never_too_old_after_a_restart() {
+    let Bench { mut auth, mut out, .. } = Bench::new();
+    let revisions = |auth: &Auth| ["root", "ada"].map(|name| auth.password_revision(name));
+    assert_eq!(revisions(&auth), [Some(2), Some(3)]);
+    auth.change_password(&mut out, "root", Some("i".into())).unwrap();
+    assert_eq!(revisions(&auth), [Some(7), Some(3)]);
+    auth.delete_user(&mut out, "ada").unwrap();
+    assert_eq!(revisions(&auth), [Some(7), None]);
+    auth.add_user(&mut out, "ada", None, true).unwrap();
+    assert_eq!(revisions(&auth), [Some(7), Some(9)]);
+    let store = MemBackend::new();
+    store.write(&out).unwrap();
+    assert_eq!(revisions(&Auth::open(&store).unwrap()), [Some(9), Some(9)]);
 }

@@ -131,11 +131,12 @@ impl Naive {
             return Ok(());
         }
         for need in needs {
-            let Some(caller) = caller.filter(|caller| !caller.user.is_empty()) else {
+            let Some(caller) = caller else {
                 return Err(Denied::UserEmpty);
             };
             let roles = self.users.get(caller.user.as_str());
             let root = match roles {
+                None if caller.user.is_empty() => Err(Denied::UserEmpty),
                 None => Err(Denied::UserNotFound),
                 Some(roles) if roles.contains(ROOT) => Ok(()),
                 Some(_) => Err(Denied::PermissionDenied),
@@ -143,7 +144,7 @@ impl Naive {
             match need {
                 Need::User => {}
                 Need::Root => root?,
-                Need::SelfOrRoot(name) if *name == caller.user => {}
+                Need::SelfOrRoot(name) if *name == caller.user && !name.is_empty() => {}
                 Need::SelfOrRoot(_) => root?,
                 Need::RoleOrRoot(role)
                     if roles.is_some_and(|roles| roles.contains(role.as_str())) => {}

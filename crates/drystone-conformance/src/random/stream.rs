@@ -43,6 +43,8 @@ pub(super) struct Stream<'a, T> {
     watches: Option<Watches>,
     /// Whether authentication was on after the last step.
     guarded: bool,
+    /// Whether the last step may have ended the login of a watch stream.
+    login_ended: bool,
     pub(super) outcome: Outcome,
     report: T,
 }
@@ -63,6 +65,7 @@ impl<'a, T: FnMut(&Outcome)> Stream<'a, T> {
             draw: Draw::new(config.seed, etcd),
             watches: None,
             guarded: false,
+            login_ended: false,
             outcome: Outcome::default(),
             report,
         }
@@ -178,9 +181,17 @@ impl<'a, T: FnMut(&Outcome)> Stream<'a, T> {
         self.hold(&call, ours, theirs).await.map(Some)
     }
 
-    /// Sees to it that no watch is open whose owner is about to lose the right to it: Drystone
-    /// would end it, and etcd would not.
+    /// Sees to it that no watch is open whose owner is about to lose the right to it or its login:
+    /// Drystone would end it, and etcd would not.
     async fn before(&mut self, change: &AuthCall) -> Result<(), Stopped> {
+        if let AuthCall::UserAdd(pb::AuthUserAddRequest { name, .. })
+        | AuthCall::UserChangePassword(pb::AuthUserChangePasswordRequest { name, .. }) = change
+            && self.draw.is_guarded()
+        {
+            // Comparing also opens streams, perhaps of this user.
+            self.compare().await?;
+            self.login_ended |= self.watches.as_ref().is_some_and(|open| open.has_stream_of(name));
+        }
         match &mut self.watches {
             Some(watches) if self.draw.is_guarded() => Ok(watches.end_of_others().await?),
             // Watches without a user end when authentication is enabled, and all are opened again.
@@ -400,6 +411,9 @@ impl<'a, T: FnMut(&Outcome)> Stream<'a, T> {
             self.compare().await?;
             self.reopen_watches().await?;
         }
+        if self.login_ended {
+            self.reopen_watches().await?;
+        }
         Ok(())
     }
 
@@ -411,6 +425,7 @@ impl<'a, T: FnMut(&Outcome)> Stream<'a, T> {
     }
 
     async fn reopen_watches(&mut self) -> Result<(), Stopped> {
+        self.login_ended = false;
         if let Some(watches) = self.watches.take() {
             self.watches = Some(watches.again(&self.draw, &self.ours, &self.theirs).await?);
         }

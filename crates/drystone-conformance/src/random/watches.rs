@@ -293,6 +293,12 @@ impl Watches {
         self.end_where(|_, watch| watch.behind).await
     }
 
+    /// Whether a stream was opened by this user.
+    pub(super) fn has_stream_of(&self, user: &str) -> bool {
+        let who = Who::User(user.into());
+        who.is_root() || self.streams.iter().any(|stream| stream.who == who)
+    }
+
     /// Cancels the watches of users who can lose the permission.
     pub(super) async fn end_of_others(&mut self) -> Result<(), String> {
         self.end_where(|who, _| !who.is_root()).await

@@ -1,12 +1,14 @@
 //! The watch loop: events from the apply loop in, responses for every stream out.
 
 use crate::watch::{EventBatch, watch_create};
+use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;
 use drystone_watch::{History, HistoryError, Hub, Response, StreamId, WatchId};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,6 +42,8 @@ pub trait WatchDriver {
     fn room(&self, outlet: &Self::Outlet) -> Room;
     /// Passes responses on, which took so many bytes of the stream's queue.
     fn deliver(&mut self, outlet: &Self::Outlet, responses: Vec<Response>, bytes: usize);
+    /// Called before the loop closes a stream whose login has ended: see [`WatchLoop::end_with`].
+    fn login_ended(&mut self, _outlet: &Self::Outlet) {}
 }
 
 #[derive(Debug)]
@@ -47,6 +51,27 @@ struct Stream<O> {
     outlet: O,
     /// The user of its newest watcher. All calls of a stream come with the same token.
     user: Option<String>,
+    /// The hash of the password that the user logged in with; `None` for a certificate.
+    password_hash: Option<PasswordHash>,
+}
+
+struct PasswordHash(Bytes);
+
+/// Does not print the hash.
+impl fmt::Debug for PasswordHash {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PasswordHash")
+    }
+}
+
+impl<O> Stream<O> {
+    /// Whether its user has another password now. Hashes are salted, so this is also true for a user
+    /// that was deleted and added again, and it is known after a snapshot was installed.
+    fn login_has_ended(&self, auth: &Auth) -> bool {
+        let user = self.user.as_deref().and_then(|name| auth.user(name));
+        let hashes = user.zip(self.password_hash.as_ref());
+        auth.is_enabled() && hashes.is_some_and(|(user, hash)| user.password_hash() != hash.0)
+    }
 }
 
 /// Drives a [`Hub`]: requests of the streams as they come, and [`WatchLoop::round`] after them.
@@ -79,7 +104,7 @@ impl<O> WatchLoop<O> {
     /// Opens a stream.
     pub fn open(&mut self, outlet: O, now: Duration) -> StreamId {
         let stream = self.hub.open_stream(now);
-        self.streams.insert(stream, Stream { outlet, user: None });
+        self.streams.insert(stream, Stream { outlet, user: None, password_hash: None });
         stream
     }
 
@@ -87,6 +112,14 @@ impl<O> WatchLoop<O> {
     pub fn close(&mut self, stream: StreamId) {
         self.hub.close_stream(stream);
         self.streams.remove(&stream);
+    }
+
+    /// Makes a stream end as soon as its user's password has another hash than this one. Call it
+    /// before [`WatchLoop::create`]. A token that merely expires does not end a stream.
+    pub fn end_with(&mut self, stream: StreamId, password_hash: Bytes) {
+        if let Some(entry) = self.streams.get_mut(&stream) {
+            entry.password_hash.get_or_insert(PasswordHash(password_hash));
+        }
     }
 
     /// Creates a watcher for a user who was allowed to when the request was checked. The
@@ -101,6 +134,9 @@ impl<O> WatchLoop<O> {
         self.publish(driver);
         let Some(entry) = self.streams.get_mut(&stream) else { return };
         entry.user = user;
+        if entry.login_has_ended(&self.auth) {
+            return self.end_login(driver, stream);
+        }
         let create = watch_create(request);
         match may_watch(&self.auth, entry.user.as_deref(), &create.range) {
             Ok(()) => {
@@ -174,14 +210,18 @@ impl<O> WatchLoop<O> {
         }
     }
 
-    /// Ends the watchers of users who lost the permission for their keys. (etcd keeps delivering
-    /// events to them for as long as the stream lives.)
-    fn follow_permissions(&mut self, driver: &impl WatchDriver<Outlet = O>) {
+    /// Ends the streams whose login has ended, and the watchers of users who lost the permission for
+    /// their keys. (etcd keeps delivering events to them for as long as the stream lives.)
+    fn follow_permissions(&mut self, driver: &mut impl WatchDriver<Outlet = O>) {
         let latest = driver.auth();
         if Arc::ptr_eq(&latest, &self.auth) {
             return;
         }
         self.auth = latest;
+        let ended = self.streams.iter().filter(|(_, stream)| stream.login_has_ended(&self.auth));
+        for id in ended.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.end_login(driver, id);
+        }
         for (id, stream) in &self.streams {
             let user = stream.user.as_deref();
             let error = match user {
@@ -191,6 +231,13 @@ impl<O> WatchLoop<O> {
             let is_lost = |range: &KeyRange| may_watch(&self.auth, user, range).is_err();
             self.hub.revoke(*id, &driver.cancel_reason(error), is_lost);
         }
+    }
+
+    fn end_login(&mut self, driver: &mut impl WatchDriver<Outlet = O>, stream: StreamId) {
+        if let Some(Stream { outlet, .. }) = self.streams.get(&stream) {
+            driver.login_ended(outlet);
+        }
+        self.close(stream);
     }
 
     fn catch_up(&mut self, driver: &impl WatchDriver<Outlet = O>) -> Result<bool, HistoryError> {
@@ -230,4 +277,85 @@ fn may_watch(auth: &Auth, user: Option<&str>, range: &KeyRange) -> Result<(), Et
         return Ok(());
     }
     auth.decide(who.as_ref(), &[Need::Read(range.clone())]).map_err(convert::denial)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Feed, LazyHistory};
+    use drystone_backend::Batch;
+
+    /// Streams are named by their outlets.
+    struct Driver {
+        auth: Arc<Auth>,
+        ended: Vec<&'static str>,
+    }
+
+    impl WatchDriver for Driver {
+        type Outlet = &'static str;
+
+        fn take_events(&mut self) -> EventBatch {
+            Feed::new(1, -1, 0).take()
+        }
+
+        fn history(&self) -> Option<impl History> {
+            None::<LazyHistory<fn() -> drystone_mvcc::Snapshot>>
+        }
+
+        fn auth(&self) -> Arc<Auth> {
+            self.auth.clone()
+        }
+
+        fn cancel_reason(&self, error: EtcdError) -> String {
+            error.message().to_owned()
+        }
+
+        fn room(&self, _: &Self::Outlet) -> Room {
+            Room::Full
+        }
+
+        fn deliver(&mut self, _: &Self::Outlet, _: Vec<Response>, _: usize) {}
+
+        fn login_ended(&mut self, outlet: &Self::Outlet) {
+            self.ended.push(outlet);
+        }
+    }
+
+    /// Users with all permissions, as a new store would load them.
+    fn users(hash_of_ada: &'static str) -> Arc<Auth> {
+        let (mut auth, out) = (Auth::default(), &mut Batch::new());
+        for (name, hash) in [("root", "root's"), ("ada", hash_of_ada)] {
+            auth.add_user(out, name, Some(hash.into()), false).unwrap();
+            auth.grant_role(out, name, "root").unwrap();
+        }
+        auth.enable(out).unwrap();
+        Arc::new(auth)
+    }
+
+    #[test]
+    fn a_user_that_is_replaced_between_two_rounds_loses_the_streams_of_its_tokens() {
+        let driver = &mut Driver { auth: users("old"), ended: Vec::new() };
+        let hub = Hub::new(drystone_watch::Config::default(), 7, 1, -1);
+        let mut watches = WatchLoop::new(hub, driver.auth(), 1);
+        let watch = |watches: &mut WatchLoop<_>, driver: &mut Driver, name, hash: Option<&str>| {
+            let stream = watches.open(name, Duration::ZERO);
+            if let Some(hash) = hash {
+                watches.end_with(stream, hash.to_owned().into());
+            }
+            watches.create(driver, stream, Some("ada".into()), WatchCreateRequest::default());
+        };
+        watch(&mut watches, driver, "token", Some("old"));
+        watch(&mut watches, driver, "certificate", None);
+        driver.auth = users("old");
+        watches.round(driver, Duration::ZERO).unwrap();
+        assert!(driver.ended.is_empty(), "a snapshot with the same users ends nothing");
+
+        driver.auth = users("new");
+        watches.round(driver, Duration::ZERO).unwrap();
+        watch(&mut watches, driver, "checked before the change", Some("old"));
+        watch(&mut watches, driver, "new token", Some("new"));
+        assert_eq!(driver.ended, ["token", "checked before the change"]);
+        let open: Vec<_> = watches.streams.values().map(|stream| stream.outlet).collect();
+        assert_eq!(open, ["certificate", "new token"]);
+    }
 }

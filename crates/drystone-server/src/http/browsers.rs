@@ -68,7 +68,7 @@ impl Browsers {
     ) -> Entry {
         rewrite(request.uri_mut());
         if peer.is_secure {
-            let names_itself = peer.common_name.is_some()
+            let names_itself = peer.common_name.as_ref().is_some_and(|name| !name.is_empty())
                 && shared.config.grpc_gateway
                 && request.uri().path().starts_with(PREFIX);
             if names_itself && shared.auth().is_enabled() {

@@ -30,7 +30,7 @@ pub struct PeerIdentity {
     pub address: Option<SocketAddr>,
     /// Whether the connection is encrypted.
     pub is_secure: bool,
-    /// The common name in a client certificate that was verified.
+    /// The common name in a client certificate that was verified; empty if it has none.
     pub common_name: Option<Arc<str>>,
 }
 

@@ -12,9 +12,10 @@ use crate::member::read_batch::ReadBatch;
 use crate::member::shared::Shared;
 use crate::member::tokens::TokenOwner;
 use crate::observability::calls::Record;
+use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
-use drystone_auth::{Auth, Identity, token_index};
+use drystone_auth::{Auth, Identity, Need, token_index};
 use drystone_machine::{Attachments, Call, NoAttachments, convert, needs};
 use drystone_peer::PassedOn;
 use drystone_types::LeaseId;
@@ -36,7 +37,8 @@ const OF_GATEWAY: &str = "grpcgateway-accept";
 #[derive(Clone, Default)]
 pub(crate) struct Caller {
     token: Option<Arc<str>>,
-    /// The common name of the connection's certificate, if such names are users.
+    /// The common name of the connection's certificate, if such names are users. Empty for a
+    /// certificate without one.
     common_name: Option<Arc<str>>,
     /// The call's record for logs and traces.
     record: Option<Arc<Record>>,
@@ -64,7 +66,8 @@ impl Caller {
         let connection = extensions.get::<ConnectionInfo>();
         let common_name = connection.and_then(|known| known.peer.common_name.clone());
         let by_gateway = metadata.contains_key(OF_GATEWAY);
-        if let Some(common_name) = common_name.as_ref().filter(|_| by_gateway && token.is_none()) {
+        let is_ignored = |name: &&Arc<str>| by_gateway && token.is_none() && !name.is_empty();
+        if let Some(common_name) = common_name.as_ref().filter(is_ignored) {
             tracing::warn!(
                 "common-name" = %common_name,
                 "ignoring common name in gRPC-gateway proxy request"
@@ -179,13 +182,25 @@ client_requests! {
 }
 
 /// Permission to act, for an authenticated caller or for the member itself.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub(crate) struct Authority {
     who: Option<Identity>,
+    /// For a watcher with a token: the hash of its user's password at the time of the check.
+    password_hash: Option<Bytes>,
     /// The state of authentication when it was granted.
     auth_state: AuthState,
     /// The record of the call that it was granted for.
     record: Option<Arc<Record>>,
+}
+
+/// Does not print the hash.
+impl fmt::Debug for Authority {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Authority")
+            .field("who", &self.who)
+            .field("auth_state", &self.auth_state)
+            .finish_non_exhaustive()
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -199,7 +214,8 @@ impl Authority {
     /// For actions that no client requested: alarms, expired leases, publishing the member,
     /// automatic compaction, requests of other members. Never for a client's request.
     pub(crate) fn of_this_member() -> Self {
-        Self { who: Some(Identity::server()), auth_state: AuthState::ThisMember, record: None }
+        let who = Some(Identity::server());
+        Self { who, password_hash: None, auth_state: AuthState::ThisMember, record: None }
     }
 
     /// The record of the call that it was granted for, if any.
@@ -215,6 +231,11 @@ impl Authority {
     /// The identity that the log entry names.
     pub(crate) fn who(&self) -> Option<&Identity> {
         self.who.as_ref()
+    }
+
+    /// The hash of the password that a watcher's login depends on.
+    pub(crate) fn password_hash(&self) -> Option<&Bytes> {
+        self.password_hash.as_ref()
     }
 
     /// Checks that permissions have not changed since it was granted. A snapshot taken before this
@@ -247,14 +268,14 @@ impl<T> Authorized<T> {
 }
 
 /// Keys attached to leases that a response contains. The caller must be allowed to read them.
-pub(crate) struct AttachedKeys<'a>(pub(crate) &'a [bytes::Bytes]);
+pub(crate) struct AttachedKeys<'a>(pub(crate) &'a [Bytes]);
 
 impl Attachments for AttachedKeys<'_> {
-    fn attached(&self, _: LeaseId) -> Vec<bytes::Bytes> {
+    fn attached(&self, _: LeaseId) -> Vec<Bytes> {
         self.0.to_vec()
     }
 
-    fn all_attached(&self) -> Vec<bytes::Bytes> {
+    fn all_attached(&self) -> Vec<Bytes> {
         self.0.to_vec()
     }
 }
@@ -272,20 +293,48 @@ pub(crate) fn decide(
     auth.decide(who, &needs(call, attachments)).map_err(convert::denial)
 }
 
+/// Refuses a JWT from before its user's password was changed, or before the user was added again,
+/// for all calls that a name without a user could not make too. The state machine refuses it for
+/// keys only, and must stay so to apply entries as etcd does. Other changes do not end the token, so
+/// that a script can manage users with one login.
+fn check_login(auth: &Auth, who: &Identity, call: &Call<'_>) -> Result<(), EtcdError> {
+    if who.revision >= auth.revision() || !has_ended(auth, &who.user, who.revision) {
+        return Ok(());
+    }
+    // The keys of a lease are not known here, and etcd lets root delete them at any revision.
+    let needs_user = matches!(call, Call::LeaseRevoke(_))
+        || needs(call, &NoAttachments).iter().any(|need| *need != Need::User);
+    if needs_user { Err(EtcdError::AuthOldRevision) } else { Ok(()) }
+}
+
+/// Whether a login that was valid at `revision` has ended since.
+fn has_ended(auth: &Auth, user: &str, revision: u64) -> bool {
+    auth.password_revision(user).is_some_and(|changed| revision < changed)
+}
+
 /// The caller's identity: from the token, or without one from the certificate. `None` while
 /// authentication is off.
+///
+/// `auth` must be taken before `read` is called: if users change in between, the identity's revision
+/// is too old and the request is retried, never too new.
 ///
 /// # Errors
 /// [`EtcdError::InvalidAuthToken`] for a token that `read` does not accept.
 fn identify(
-    auth_revision: Option<u64>,
+    auth: &Auth,
     caller: &Caller,
     read: impl FnOnce(&str) -> Option<TokenOwner>,
 ) -> Result<Option<Identity>, EtcdError> {
-    let Some(auth_revision) = auth_revision else { return Ok(None) };
+    if !auth.is_enabled() {
+        return Ok(None);
+    }
+    let auth_revision = auth.revision();
     if let Some(token) = &caller.token {
         let owner = read(token).ok_or(EtcdError::InvalidAuthToken)?;
-        let revision = owner.revision.unwrap_or(auth_revision);
+        if !owner.is_signed && has_ended(auth, &owner.user, owner.revision) {
+            return Err(EtcdError::InvalidAuthToken);
+        }
+        let revision = if owner.is_signed { owner.revision } else { auth_revision };
         return Ok(Some(Identity { user: owner.user, revision }));
     }
     let Some(name) = caller.common_name.as_deref() else { return Ok(None) };
@@ -355,24 +404,27 @@ impl Shared {
 
     fn check(&self, caller: &Caller, request: &impl ClientRequest) -> Result<Authority, EtcdError> {
         let auth = self.auth();
-        let who = self.authenticate(&auth, caller)?;
-        if let (Some(record), Some(who)) = (&caller.record, &who) {
+        let who = identify(&auth, caller, |token| self.tokens.read(token, self.now()))?;
+        if let (Some(record), Some(who)) = (&caller.record, &who)
+            && !who.user.is_empty()
+        {
             record.authenticated(&who.user);
         }
         decide(&auth, who.as_ref(), &request.call(), &NoAttachments)?;
+        let mut password_hash = None;
+        if let Some(who) = who.as_ref().filter(|_| caller.token.is_some()) {
+            check_login(&auth, who, &request.call())?;
+            if let Call::WatchCreate(_) = request.call() {
+                let user = auth.user(&who.user);
+                password_hash = user.map(|user| Bytes::copy_from_slice(user.password_hash()));
+            }
+        }
         let auth_state = if auth.is_enabled() {
             AuthState::Revision(auth.revision())
         } else {
             AuthState::AuthOff
         };
-        Ok(Authority { who, auth_state, record: caller.record.clone() })
-    }
-
-    /// The identity of a caller. `auth` must be read before the token: if users change in between,
-    /// the identity's revision is too old and the request is retried, never too new.
-    fn authenticate(&self, auth: &Auth, caller: &Caller) -> Result<Option<Identity>, EtcdError> {
-        let revision = auth.is_enabled().then(|| auth.revision());
-        identify(revision, caller, |token| self.tokens.read(token, self.now()))
+        Ok(Authority { who, password_hash, auth_state, record: caller.record.clone() })
     }
 
     /// If the token is unknown because this member may not have applied its login yet, waits for
@@ -417,7 +469,7 @@ impl Shared {
         &self,
         authority: &Authority,
         request: &impl ClientRequest,
-        keys: &[bytes::Bytes],
+        keys: &[Bytes],
     ) -> Result<(), EtcdError> {
         decide(&self.auth(), authority.who(), &request.call(), &AttachedKeys(keys))
     }

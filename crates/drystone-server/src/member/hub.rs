@@ -215,6 +215,9 @@ impl HubThread {
             Command::Create(stream, create) => {
                 let (request, authority) = create.into_parts();
                 let user = authority.who().map(|who| who.user.clone());
+                if let Some(hash) = authority.password_hash() {
+                    watches.end_with(stream, hash.clone());
+                }
                 watches.create(driver, stream, user, request);
             }
             Command::Refuse(stream, reason) => watches.refuse(driver, stream, reason),
@@ -277,7 +280,7 @@ impl WatchDriver for HubDriver {
             Room::Full => {
                 // Either the task sees the flag when it has emptied its channel and sends `Drained`,
                 // or the second look finds that room.
-                outlet.is_awaited.swap(true, Ordering::AcqRel);
+                outlet.flags.is_awaited.swap(true, Ordering::AcqRel);
                 room()
             }
             room => room,
@@ -292,21 +295,33 @@ impl WatchDriver for HubDriver {
         // responses are not needed.
         let _ = outlet.pieces.try_send(Piece { responses, held });
     }
+
+    fn login_ended(&mut self, outlet: &Self::Outlet) {
+        outlet.flags.login_ended.store(true, Ordering::Release);
+    }
+}
+
+/// What the hub tells a stream's task beside the pieces.
+#[derive(Debug, Default)]
+struct Flags {
+    /// Set when the hub has found no room.
+    is_awaited: AtomicBool,
+    /// Set before the hub closes the channel for this reason.
+    login_ended: AtomicBool,
 }
 
 /// The hub's side of the channel to a stream's task.
 #[derive(Debug)]
 pub(crate) struct PieceSender {
     pieces: mpsc::Sender<Piece>,
-    /// Set when the hub has found no room.
-    is_awaited: Arc<AtomicBool>,
+    flags: Arc<Flags>,
 }
 
 /// The task's side.
 #[derive(Debug)]
 pub(crate) struct PieceReceiver {
     pieces: mpsc::Receiver<Piece>,
-    is_awaited: Arc<AtomicBool>,
+    flags: Arc<Flags>,
 }
 
 impl PieceReceiver {
@@ -316,15 +331,20 @@ impl PieceReceiver {
 
     /// Whether [`Command::Drained`] must be sent now. Call it after each piece.
     pub(crate) fn is_awaited(&self) -> bool {
-        self.pieces.is_empty() && self.is_awaited.swap(false, Ordering::AcqRel)
+        self.pieces.is_empty() && self.flags.is_awaited.swap(false, Ordering::AcqRel)
+    }
+
+    /// Whether the channel was closed because the stream's login has ended.
+    pub(crate) fn login_ended(&self) -> bool {
+        self.flags.login_ended.load(Ordering::Acquire)
     }
 }
 
 /// A channel between the hub and a stream's task.
 pub(crate) fn pieces() -> (PieceSender, PieceReceiver) {
     let (sender, receiver) = mpsc::channel(PIECES_MAX);
-    let sender = PieceSender { pieces: sender, is_awaited: Arc::default() };
-    let receiver = PieceReceiver { pieces: receiver, is_awaited: sender.is_awaited.clone() };
+    let sender = PieceSender { pieces: sender, flags: Arc::default() };
+    let receiver = PieceReceiver { pieces: receiver, flags: sender.flags.clone() };
     (sender, receiver)
 }
 

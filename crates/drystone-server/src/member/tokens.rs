@@ -5,6 +5,7 @@ use drystone_auth::{
     Claims, Jwt, JwtError, JwtSpec, SIMPLE_TOKENS_MAX, SimpleTokens, TokenSpec, WORD_LETTERS,
     random_word,
 };
+use drystone_machine::TokenChange;
 use parking_lot::{Mutex, RwLock};
 use std::io::Read;
 use std::path::Path;
@@ -23,17 +24,28 @@ pub(crate) enum Tokens {
     /// No tokens are issued or accepted.
     Off,
     /// Random tokens that every member knows from the log.
-    Simple(Mutex<SimpleTokens>),
+    Simple(Mutex<Issued>),
     /// Signed tokens (JWT).
     Jwt(Keys),
+}
+
+/// The simple tokens that this member knows.
+#[derive(Debug)]
+pub(crate) struct Issued {
+    tokens: SimpleTokens,
+    /// The auth revision up to which tokens were ended. The state machine publishes users a moment
+    /// before that.
+    revision: u64,
 }
 
 /// The user of a token.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct TokenOwner {
     pub(crate) user: String,
-    /// The auth revision in the token; simple tokens have none.
-    pub(crate) revision: Option<u64>,
+    /// An auth revision at which the login was valid.
+    pub(crate) revision: u64,
+    /// Whether the token is a JWT, whose revision is that of its login.
+    pub(crate) is_signed: bool,
 }
 
 impl Tokens {
@@ -45,7 +57,8 @@ impl Tokens {
         Ok(match spec {
             TokenSpec::Off => Self::Off,
             TokenSpec::Simple => {
-                Self::Simple(Mutex::new(SimpleTokens::new(ttl, SIMPLE_TOKENS_MAX)))
+                let tokens = SimpleTokens::new(ttl, SIMPLE_TOKENS_MAX);
+                Self::Simple(Mutex::new(Issued { tokens, revision: 0 }))
             }
             TokenSpec::Jwt(spec) => {
                 Self::Jwt(Keys::open(spec).context("--auth-token: auth: invalid auth options")?)
@@ -58,13 +71,14 @@ impl Tokens {
     pub(crate) fn read(&self, token: &str, now: Duration) -> Option<TokenOwner> {
         match self {
             Self::Off => None,
-            Self::Simple(tokens) => {
-                let user = tokens.lock().user(token, now)?.to_owned();
-                Some(TokenOwner { user, revision: None })
+            Self::Simple(issued) => {
+                let mut issued = issued.lock();
+                let user = issued.tokens.user(token, now)?.to_owned();
+                Some(TokenOwner { user, revision: issued.revision, is_signed: false })
             }
             Self::Jwt(keys) => match keys.jwt().verify(token, since_1970()) {
                 Ok(Claims { user, revision }) => {
-                    Some(TokenOwner { user, revision: Some(revision) })
+                    Some(TokenOwner { user, revision, is_signed: true })
                 }
                 Err(error) => {
                     tracing::debug!(%error, "rejected an invalid token");
@@ -88,24 +102,28 @@ impl Tokens {
         }
     }
 
-    /// Registers a simple token from the log.
-    pub(crate) fn assign(&self, token: String, user: String, now: Duration) {
-        if let Self::Simple(tokens) = self {
-            tokens.lock().assign(token, user, now);
+    /// Issues and ends simple tokens as the log says. `revision` is the auth revision after
+    /// `changes`.
+    pub(crate) fn change(&self, changes: Vec<TokenChange>, revision: u64, now: Duration) {
+        let Self::Simple(issued) = self else { return };
+        if changes.is_empty() {
+            return;
         }
-    }
-
-    /// Ends the simple tokens of one user.
-    pub(crate) fn end_of(&self, user: &str) {
-        if let Self::Simple(tokens) = self {
-            tokens.lock().invalidate_user(user);
+        let mut issued = issued.lock();
+        issued.revision = revision;
+        for change in changes {
+            match change {
+                TokenChange::Issued { user, token } => issued.tokens.assign(token, user, now),
+                TokenChange::UserDropped(user) => issued.tokens.invalidate_user(&user),
+                TokenChange::AllDropped => issued.tokens.clear(),
+            }
         }
     }
 
     /// Ends all simple tokens.
     pub(crate) fn end_all(&self) {
-        if let Self::Simple(tokens) = self {
-            tokens.lock().clear();
+        if let Self::Simple(issued) = self {
+            issued.lock().tokens.clear();
         }
     }
 
@@ -230,7 +248,7 @@ mod tests {
         let read = |token: &str| tokens.read(token, Duration::ZERO);
         let sign = || tokens.sign("alice", 7).unwrap().unwrap();
         let first = sign();
-        let alice = TokenOwner { user: "alice".into(), revision: Some(7) };
+        let alice = TokenOwner { user: "alice".into(), revision: 7, is_signed: true };
         assert_eq!(read(&first), Some(alice));
         tokens.follow_keys();
         assert!(read(&first).is_some());

@@ -223,6 +223,11 @@ impl Lease for LeaseService {
         let (caller, request) = split(request);
         let authorized = self.shared.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
+        // An entry cannot name a certificate without a common name. It gets the answer that the state
+        // machine gives to other names that are no users (`Machine::permit_lease`).
+        if authority.who().is_some_and(|who| who.user.is_empty()) {
+            return Err(EtcdError::PermissionDenied.into());
+        }
         let proposal = InternalRaftRequest { lease_revoke: Some(request), ..Default::default() };
         match self.shared.propose(&authority, proposal).await? {
             Answer::LeaseRevoke(mut response) => {

@@ -155,7 +155,12 @@ impl Maintenance for MaintenanceService {
             )));
         }
         let authorized = self.shared.authorize_change(&caller, request).await?;
-        let (request, authority) = authorized.into_parts();
+        let (request, mut authority) = authorized.into_parts();
+        // A certificate without a common name may list alarms, but an entry cannot name it.
+        let is_nameless = authority.who().is_some_and(|who| who.user.is_empty());
+        if is_nameless && request.action() == AlarmAction::Get {
+            authority = authority.in_own_name();
+        }
         let proposal = InternalRaftRequest { alarm: Some(request), ..Default::default() };
         match self.shared.propose(&authority, proposal).await? {
             Answer::Alarm(mut response) => {

@@ -22,6 +22,10 @@ use tokio::sync::oneshot;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::{Code, Request, Status};
 
+/// Ends a stream with the code `UNAVAILABLE`, after which etcd's client logs in again and resumes its
+/// watchers. So a client whose password was only set again misses nothing.
+const LOGIN_ENDED: &str = "the password of the user was changed; log in again to resume the watch";
+
 /// Serves `etcdserverpb.Watch`; [`Wire`] is its gRPC side.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchService {
@@ -86,7 +90,10 @@ fn serve(
             tokio::select! {
                 piece = responses.recv() => {
                     let Some(piece) = piece else {
-                        yield Err(EtcdError::Stopped.into());
+                        yield Err(match responses.login_ended() {
+                            true => Status::unavailable(LOGIN_ENDED),
+                            false => EtcdError::Stopped.into(),
+                        });
                         return;
                     };
                     // The hub sends no more without this message, so it must not be dropped.

@@ -39,7 +39,8 @@ impl Connection for Incoming {
             log_rejected("client", address, &why);
             already_logged()
         })?;
-        let common_name = accepted.far_end.common_name.filter(|_| tls.names_users);
+        let is_identified = tls.names_users && accepted.far_end.verified;
+        let common_name = is_identified.then(|| accepted.far_end.common_name.unwrap_or_default());
         let peer =
             PeerIdentity { address, is_secure: true, common_name: common_name.map(Into::into) };
         Ok((Box::new(accepted.stream), peer))

@@ -169,6 +169,41 @@ async fn a_certificate_identifies_its_user_only_with_client_cert_auth() {
     }
 }
 
+/// Regression: health checks and the gRPC proxy, whose certificates have no name, got `user name is
+/// empty` for everything.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_certificate_without_a_common_name_is_a_caller_without_permissions() {
+    use drystone_api::etcdserverpb as pb;
+    let (files, data) = (TlsFiles::new(), tempfile::tempdir().unwrap());
+    files.issue("probe", 2, "");
+    let flags = ["--client-cert-auth".to_owned()];
+    let server = Server::start(files.server(data.path(), &flags)).await.unwrap();
+    let probe = ready(&files.client(&server, "https", Some("probe"))).await;
+    enable_auth(probe.transport()).await;
+
+    probe.status(pb::StatusRequest {}).await.unwrap();
+    probe.member_list(pb::MemberListRequest::default()).await.unwrap();
+    probe.alarm(pb::AlarmRequest::default()).await.unwrap();
+    let mut leases = pb::lease_client::LeaseClient::new(probe.transport());
+    leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 9 }).await.unwrap();
+    let renew = tokio_stream::once(pb::LeaseKeepAliveRequest { id: 9 });
+    let mut renewed = leases.lease_keep_alive(renew).await.unwrap().into_inner();
+    assert_eq!(renewed.message().await.unwrap().unwrap().ttl, 600);
+    let listed = leases.lease_leases(pb::LeaseLeasesRequest {}).await.unwrap().into_inner();
+    assert_eq!(listed.leases, [pb::LeaseStatus { id: 9 }]);
+
+    let mut kv = KvClient::new(probe.transport());
+    crate::auth::denied(kv.range(RangeRequest { key: "a".into(), ..Default::default() }).await);
+    crate::auth::denied(kv.put(put("a", "1")).await);
+    crate::auth::denied(leases.lease_revoke(pb::LeaseRevokeRequest { id: 9 }).await);
+    let mut auth = AuthClient::new(probe.transport());
+    crate::auth::unnamed(auth.user_list(pb::AuthUserListRequest {}).await);
+    let plaintext = Transport::new(&files.client(&server, "http", None)).unwrap();
+    let mut leases = pb::lease_client::LeaseClient::new(plaintext);
+    crate::auth::unnamed(leases.lease_grant(pb::LeaseGrantRequest { ttl: 600, id: 0 }).await);
+    server.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_makes_its_own_certificate_with_auto_tls() {
     let data = tempfile::tempdir().unwrap();

@@ -63,7 +63,22 @@ fn by_certificate(pairs: &[(&'static str, &'static str)]) -> Caller {
 }
 
 fn bob(_: &str) -> Option<TokenOwner> {
-    Some(TokenOwner { user: "bob".into(), revision: None })
+    Some(TokenOwner { user: "bob".into(), revision: 7, is_signed: false })
+}
+
+/// Users at revision 7, at which bob got his password.
+fn auth(is_enabled: bool) -> Auth {
+    let (mut auth, out) = (Auth::default(), &mut drystone_backend::Batch::new());
+    for name in ["root", "alice", "bob"] {
+        auth.add_user(out, name, Some("hash".into()), false).unwrap();
+    }
+    auth.grant_role(out, "root", "root").unwrap();
+    auth.grant_role(out, "bob", "root").unwrap();
+    auth.change_password(out, "bob", Some("other".into())).unwrap();
+    if is_enabled {
+        auth.enable(out).unwrap();
+    }
+    auth
 }
 
 fn identity(user: &str) -> Option<Identity> {
@@ -72,19 +87,28 @@ fn identity(user: &str) -> Option<Identity> {
 
 #[test]
 fn a_token_counts_before_a_certificate() {
-    assert_eq!(identify(Some(7), &by_certificate(&[]), bob), Ok(identity("alice")));
+    assert_eq!(identify(&auth(true), &by_certificate(&[]), bob), Ok(identity("alice")));
     let with_token = by_certificate(&[("token", "t")]);
-    assert_eq!(identify(Some(7), &with_token, bob), Ok(identity("bob")));
-    let refused = identify(Some(7), &with_token, |_| None);
+    assert_eq!(identify(&auth(true), &with_token, bob), Ok(identity("bob")));
+    let refused = identify(&auth(true), &with_token, |_| None);
     assert_eq!(refused, Err(EtcdError::InvalidAuthToken), "and a bad one is not made good by it");
+}
+
+/// A watcher that was created in this moment would pass as one of the new login.
+#[test]
+fn a_simple_token_ends_as_soon_as_the_new_password_is_published() {
+    let not_ended_yet =
+        |_: &str| Some(TokenOwner { user: "bob".into(), revision: 6, is_signed: false });
+    let refused = identify(&auth(true), &by_certificate(&[("token", "t")]), not_ended_yet);
+    assert_eq!(refused, Err(EtcdError::InvalidAuthToken));
 }
 
 #[test]
 fn a_call_of_the_gateway_is_never_the_certificates_cve_2018_16886() {
     let mark = ("grpcgateway-accept", "*/*");
-    assert_eq!(identify(Some(7), &by_certificate(&[mark]), bob), Ok(None));
+    assert_eq!(identify(&auth(true), &by_certificate(&[mark]), bob), Ok(None));
     let with_token = by_certificate(&[mark, ("authorization", "t")]);
-    assert_eq!(identify(Some(7), &with_token, bob), Ok(identity("bob")));
+    assert_eq!(identify(&auth(true), &with_token, bob), Ok(identity("bob")));
 }
 
 /// What is logged while `run` runs.
@@ -116,13 +140,13 @@ impl std::io::Write for Sink {
 #[test]
 fn a_login_by_certificate_is_logged_only_when_there_was_one_go_2024_2530() {
     const LOGIN: &str = "found command name";
-    let logs_in = |enabled: Option<u64>, pairs: &[(&'static str, &'static str)]| {
-        logged_lines(|| drop(identify(enabled, &by_certificate(pairs), bob))).contains(LOGIN)
+    let logs_in = |enabled: bool, pairs: &[(&'static str, &'static str)]| {
+        logged_lines(|| drop(identify(&auth(enabled), &by_certificate(pairs), bob))).contains(LOGIN)
     };
-    assert!(logs_in(Some(7), &[]));
-    assert!(!logs_in(None, &[]), "no user logs in while authentication is off");
-    assert!(!logs_in(Some(7), &[("token", "t")]));
-    assert!(!logs_in(Some(7), &[("grpcgateway-accept", "*/*")]));
+    assert!(logs_in(true, &[]));
+    assert!(!logs_in(false, &[]), "no user logs in while authentication is off");
+    assert!(!logs_in(true, &[("token", "t")]));
+    assert!(!logs_in(true, &[("grpcgateway-accept", "*/*")]));
 }
 
 #[test]

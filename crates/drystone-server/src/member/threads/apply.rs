@@ -297,16 +297,8 @@ impl ApplyDriver<Oneshot> for ApplyThread {
     }
 
     fn tokens_changed(&mut self, changes: Vec<TokenChange>) {
-        let tokens = &self.shared.tokens;
-        for change in changes {
-            match change {
-                TokenChange::Issued { user, token } => {
-                    tokens.assign(token, user, self.shared.now());
-                }
-                TokenChange::UserDropped(user) => tokens.end_of(&user),
-                TokenChange::AllDropped => tokens.end_all(),
-            }
-        }
+        let revision = self.apply.machine().auth().revision();
+        self.shared.tokens.change(changes, revision, self.shared.now());
     }
 
     fn applied(&mut self, applied: Applied) {

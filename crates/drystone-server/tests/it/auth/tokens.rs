@@ -153,6 +153,68 @@ async fn a_signed_token_carries_its_auth_revision() {
     guarded.server.stop().await;
 }
 
+/// The errors of calls that need more than a name; `None` for those that are served.
+async fn administer(channel: &Channel, token: &str, user: &str) -> [Option<String>; 8] {
+    fn error<T>(answer: Result<T, Status>) -> Option<String> {
+        answer.err().map(|status| status.message().to_owned())
+    }
+    let token = Some(token);
+    let mut auth = AuthClient::new(channel.clone());
+    let mut maintenance = maintenance_client::MaintenanceClient::new(channel.clone());
+    let mut cluster = cluster_client::ClusterClient::new(channel.clone());
+    let password = AuthUserChangePasswordRequest { name: NO_ROLES.into(), ..Default::default() };
+    let mut leases = lease_client::LeaseClient::new(channel.clone());
+    let revoked = error(leases.lease_revoke(by(token, LeaseRevokeRequest { id: 1 })).await);
+    let removed = error(cluster.member_remove(by(token, MemberRemoveRequest { id: 1 })).await);
+    [
+        error(maintenance.snapshot(by(token, SnapshotRequest {})).await),
+        error(maintenance.hash_kv(by(token, HashKvRequest::default())).await),
+        error(maintenance.defragment(by(token, DefragmentRequest {})).await),
+        error(auth.user_get(by(token, AuthUserGetRequest { name: user.into() })).await),
+        error(auth.role_list(by(token, AuthRoleListRequest {})).await),
+        error(auth.user_change_password(by(token, password)).await),
+        removed.filter(|text| text != "etcdserver: member not found"),
+        revoked.filter(|text| text != "etcdserver: requested lease not found"),
+    ]
+}
+
+/// etcd refuses such a token for keys only.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_signed_token_administers_until_its_users_password_is_changed() {
+    let (keys, data) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let secret = keys.path().join("secret");
+    std::fs::write(&secret, "of this test alone").unwrap();
+    let flag = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display());
+    let (first, channel) = server(data.path(), &[&flag]).await;
+    guard(&channel).await;
+    let served = [const { None }; 8];
+    let refused = [(); 8].map(|()| Some("etcdserver: revision of auth store is old".to_owned()));
+    let (root, alice) = (login(&channel, ROOT).await, login(&channel, ALICE).await);
+    let mut auth = AuthClient::new(channel.clone());
+    let promote = AuthUserGrantRoleRequest { user: ALICE.into(), role: ROOT.into() };
+    auth.user_grant_role(by(Some(&root), promote.clone())).await.unwrap();
+    assert_eq!(administer(&channel, &alice, ALICE).await, served);
+
+    auth.user_delete(by(Some(&root), AuthUserDeleteRequest { name: ALICE.into() })).await.unwrap();
+    let add = AuthUserAddRequest { name: ALICE.into(), ..Default::default() };
+    auth.user_add(by(Some(&root), add)).await.unwrap();
+    auth.user_grant_role(by(Some(&root), promote)).await.unwrap();
+    assert_eq!(administer(&channel, &alice, ALICE).await, refused, "another user of that name");
+    assert_eq!(administer(&channel, &root, ROOT).await, served, "the changes were of others");
+
+    let (name, password) = (ROOT.to_owned(), "changed".to_owned());
+    let change = AuthUserChangePasswordRequest { name, password, ..Default::default() };
+    auth.user_change_password(by(Some(&root), change)).await.unwrap();
+    assert_eq!(administer(&channel, &root, ROOT).await, refused);
+
+    first.stop().await;
+    let (second, channel) = server(data.path(), &[&flag]).await;
+    let fresh = authenticate(&channel, ROOT, "changed").await.unwrap();
+    assert_eq!(administer(&channel, &root, ROOT).await, refused, "after a restart");
+    assert_eq!(administer(&channel, &fresh, ROOT).await, served);
+    second.stop().await;
+}
+
 /// A signed token or a certificate may name an unknown user. etcd serves all calls that need no key
 /// permission. Regression: here a monitor got an error and reported the cluster as unhealthy.
 #[tokio::test(flavor = "multi_thread")]

@@ -111,3 +111,59 @@ async fn an_anonymous_watcher_ends_when_authentication_is_enabled() {
     assert_eq!(ended.cancel_reason, reason);
     server.stop().await;
 }
+
+fn new_password(name: &str) -> AuthUserChangePasswordRequest {
+    let (name, password) = (name.to_owned(), name.to_owned());
+    AuthUserChangePasswordRequest { name, password, ..Default::default() }
+}
+
+/// In etcd it continues.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_ends_with_its_users_password_and_not_with_anothers() {
+    let keys = tempfile::tempdir().unwrap();
+    let secret = keys.path().join("secret");
+    std::fs::write(&secret, "of this test alone").unwrap();
+    let signed = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display());
+    for flag in ["--auth-token=simple", &signed] {
+        let guarded = Guarded::start(&[flag]).await;
+        let write = async |value| {
+            let root = login(&guarded.channel, ROOT).await;
+            guarded.kv().put(by(Some(&root), put("open/1", value, 0))).await.unwrap();
+        };
+        let (mut auth, root) = (guarded.auth(), Some(guarded.root.as_str()));
+        let mut hers = Watching::open(&guarded.channel, Some(&guarded.alice)).await;
+        assert!(!hers.create("open/1", "").await.canceled);
+        auth.user_change_password(by(root, new_password(NO_ROLES))).await.unwrap();
+        write("seen").await;
+        assert_eq!(hers.value().await, "seen");
+
+        auth.user_change_password(by(root, new_password(ALICE))).await.unwrap();
+        write("hidden").await;
+        let ended = tokio::time::timeout(HANG_MAX, hers.answers.message()).await.unwrap();
+        let ended = ended.unwrap_err();
+        assert_eq!(ended.code(), tonic::Code::Unavailable, "{flag}");
+        assert!(ended.message().starts_with("the password of the user was changed"), "{ended}");
+        guarded.server.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_that_knows_the_new_password_resumes_its_watch() {
+    use drystone_client::{Client, Config, Credentials, WatchOptions};
+    let guarded = Guarded::start(&[]).await;
+    let mut config = Config::parse([guarded.server.client_addresses()[0].to_string()]).unwrap();
+    config.credentials = Credentials::Password { user: ALICE.into(), password: ALICE.into() };
+    let create = WatchCreateRequest { key: "open/1".into(), ..Default::default() };
+    let mut watch = Client::new(config).unwrap().watch(create, WatchOptions::default());
+    assert!(watch.next().await.unwrap().unwrap().created);
+    let root = Some(guarded.root.as_str());
+    guarded.auth().user_change_password(by(root, new_password(ALICE))).await.unwrap();
+    guarded.kv().put(by(root, put("open/1", "next", 0))).await.unwrap();
+    let mut events = Vec::new();
+    while events.is_empty() {
+        let next = tokio::time::timeout(HANG_MAX, watch.next()).await.unwrap();
+        events = next.unwrap().unwrap().events;
+    }
+    assert_eq!(events[0].kv.as_ref().unwrap().value, "next");
+    guarded.server.stop().await;
+}
