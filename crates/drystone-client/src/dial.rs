@@ -73,7 +73,11 @@ impl SecureDialer {
         let settings = config.tls.clone().unwrap_or_default();
         let connector = Connector::new(&settings, &["h2"])
             .map_err(|error| Error::Tls { message: with_sources(&error) })?;
-        Ok(SecureDialer { connector, by_default: config.tls.is_some() })
+        Ok(SecureDialer::with(config, connector))
+    }
+
+    pub(crate) fn with(config: &Config, connector: Connector) -> SecureDialer {
+        SecureDialer { connector, by_default: config.tls.is_some() }
     }
 }
 

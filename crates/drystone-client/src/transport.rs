@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 
+use drystone_tls::Connector;
 use http::{Request, Response};
 use hyper::body::Incoming;
 use parking_lot::RwLock;
@@ -52,6 +53,11 @@ impl Transport {
     /// Creates the service; opens no connection yet. Reads the files of [`Config::tls`].
     pub fn new(config: &Config) -> Result<Transport, Error> {
         Transport::over(config, Arc::new(SecureDialer::new(config)?))
+    }
+
+    /// [`Transport::new`] with handshakes by `connector`, which must offer the protocol `h2`.
+    pub fn with_connector(config: &Config, connector: Connector) -> Result<Transport, Error> {
+        Transport::over(config, Arc::new(SecureDialer::with(config, connector)))
     }
 
     /// [`Transport::new`] with connections created by `dial`, which is also responsible for TLS.

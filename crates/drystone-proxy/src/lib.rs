@@ -10,10 +10,10 @@
 //! calls are passed on with the token of their client, and the servers check it.
 //!
 //! # Model
-//! Calls that need no change are forwarded as HTTP requests, without decoding them. Keys, leases,
-//! watches and the member list have services of their own. Watchers of the same range and token
-//! share one watch of the cluster. One that starts in the past, or whose client is slow, has a watch
-//! of its own until it has caught up.
+//! Calls that need no change are forwarded with new headers, without decoding them. Keys, leases,
+//! watches and the member list have services of their own, and in a namespace also locks and
+//! elections. Watchers of the same range and token share one watch of the cluster. One that starts in
+//! the past, or whose client is slow, has a watch of its own until it has caught up.
 //!
 //! # Example
 //! ```no_run
@@ -24,6 +24,8 @@
 //! # Invariants
 //! * A watcher receives each event once, in order, whichever watch of the cluster it comes from.
 //! * A cached answer is only given to a client with the token that it was read with.
+//! * The gRPC proxy sends the servers only calls of methods that it knows.
+//! * In a namespace, a call shows and changes only keys of the namespace, or it is refused.
 //! * What waits for a slow client has a limit.
 
 mod flags;

@@ -1,7 +1,19 @@
 //! Whose call it is, and what is passed on of a call's metadata.
 
-use tonic::metadata::{Ascii, KeyAndValueRef, MetadataMap, MetadataValue};
-use tonic::{Request, Status};
+use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
+use tonic::{Extensions, Request, Status};
+
+/// The metadata of a client that servers get: its token, its deadline, what etcd's client sends, and
+/// its trace. Other headers could change how a server reads the request.
+const PASSED_ON: [&str; 7] = [
+    "token",
+    "authorization",
+    "grpc-timeout",
+    "hasleader",
+    "client-api-version",
+    "traceparent",
+    "tracestate",
+];
 
 /// What decides about the rights of a call. The servers know the proxy's certificate only, so that a
 /// client without a token has no user.
@@ -43,16 +55,20 @@ impl std::fmt::Debug for Identity {
     }
 }
 
-/// The metadata for the same call to a server: all but what describes this connection's encoding.
+/// The metadata for the same call to a server.
 pub(crate) fn passed_on(metadata: &MetadataMap) -> MetadataMap {
     let mut passed = MetadataMap::new();
-    for entry in metadata.iter() {
-        let KeyAndValueRef::Ascii(name, value) = entry else { continue };
-        if name.as_str() == "grpc-timeout" || !name.as_str().starts_with("grpc-") {
-            passed.append(name.clone(), value.clone());
+    for name in PASSED_ON {
+        if let Some(value) = metadata.get(name) {
+            passed.insert(name, value.clone());
         }
     }
     passed
+}
+
+/// The same call for a server.
+pub(crate) fn forwarded<T>(request: Request<T>) -> Request<T> {
+    Request::from_parts(passed_on(request.metadata()), Extensions::new(), request.into_inner())
 }
 
 /// A server's error for the client: code, text and details, without the headers of the answer.

@@ -2,6 +2,7 @@
 
 use super::cache::{Cache, Span};
 use super::identity::{Identity, passed_on, relayed};
+use super::lease_owners::LeaseOwners;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
 use drystone_api::etcdserverpb::kv_client::KvClient;
@@ -12,6 +13,7 @@ use drystone_api::etcdserverpb::{
     PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
 use futures::stream::BoxStream;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Instant;
@@ -24,6 +26,7 @@ use tonic::{Extensions, Request, Response, Status, async_trait};
 pub(crate) struct KvService {
     pub(crate) upstream: Arc<Upstream>,
     pub(crate) namespace: Namespace,
+    pub(crate) leases: Arc<LeaseOwners>,
     pub(crate) cache: Arc<Cache>,
     /// The highest revision that a client has seen, if serializable reads must not go back.
     pub(crate) newest: Option<Arc<AtomicI64>>,
@@ -80,15 +83,18 @@ impl KvService {
     }
 }
 
-/// The keys that the operations of a transaction write, in nested ones too.
-fn writes(txn: &TxnRequest, spans: &mut Vec<Span>) {
+/// The keys that the operations of a transaction write, and their leases, in nested ones too.
+fn writes(txn: &TxnRequest, spans: &mut Vec<Span>, leases: &mut BTreeSet<i64>) {
     for operation in txn.success.iter().chain(&txn.failure) {
         match &operation.request {
-            Some(Op::RequestPut(put)) => spans.push(Span { key: put.key.clone(), end: "".into() }),
+            Some(Op::RequestPut(put)) => {
+                spans.push(Span { key: put.key.clone(), end: "".into() });
+                leases.insert(put.lease);
+            }
             Some(Op::RequestDeleteRange(delete)) => {
                 spans.push(Span { key: delete.key.clone(), end: delete.range_end.clone() });
             }
-            Some(Op::RequestTxn(txn)) => writes(txn, spans),
+            Some(Op::RequestTxn(txn)) => writes(txn, spans, leases),
             Some(Op::RequestRange(_)) | None => {}
         }
     }
@@ -146,6 +152,7 @@ impl Kv for KvService {
     async fn put(&self, request: Request<PutRequest>) -> Result<Response<PutResponse>, Status> {
         let metadata = passed_on(request.metadata());
         let mut put = request.into_inner();
+        self.leases.may_attach(&metadata, put.lease).await?;
         self.namespace.key(&mut put.key);
         let _written = self.written(vec![Span { key: put.key.clone(), end: "".into() }]);
         let answer = self.client().put(self.request(metadata, put)?).await;
@@ -173,8 +180,11 @@ impl Kv for KvService {
         let metadata = passed_on(request.metadata());
         let mut txn = request.into_inner();
         self.namespace.txn(&mut txn);
-        let mut spans = Vec::new();
-        writes(&txn, &mut spans);
+        let (mut spans, mut leases) = (Vec::new(), BTreeSet::new());
+        writes(&txn, &mut spans, &mut leases);
+        for lease in leases {
+            self.leases.may_attach(&metadata, lease).await?;
+        }
         let _written = self.written(spans);
         let answer = self.client().txn(self.request(metadata, txn)?).await;
         let mut answer = answer.map_err(|status| relayed(&status))?.into_inner();

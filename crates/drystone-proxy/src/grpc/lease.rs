@@ -1,24 +1,27 @@
 //! Leases: keep-alives of one lease at the same time are sent once.
 
 use super::cache::{Cache, Span};
-use super::identity::{Identity, passed_on, relayed};
+use super::identity::{Identity, forwarded, relayed};
+use super::lease_owners::LeaseOwners;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::lease_server::Lease;
 use futures::future::{FutureExt as _, Shared};
-use futures::stream::{BoxStream, StreamExt as _};
+use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tonic::{Extensions, Request, Response, Status, Streaming, async_trait};
+use tonic::{Request, Response, Status, Streaming, async_trait};
 
 /// Timeout for renewing a lease.
 const RENEW_MAX: Duration = Duration::from_secs(10);
 /// Renewals of one client that are in progress at the same time.
 const RENEWALS_MAX: usize = 64;
+/// Leases of one list that are looked up at the same time.
+const LOOKUPS_MAX: usize = 16;
 
 type Answer = Result<pb::LeaseKeepAliveResponse, Status>;
 type Renewals = HashMap<(Identity, i64), Shared<oneshot::Receiver<Answer>>>;
@@ -28,14 +31,20 @@ type Renewals = HashMap<(Identity, i64), Shared<oneshot::Receiver<Answer>>>;
 pub(crate) struct LeaseService {
     upstream: Arc<Upstream>,
     namespace: Namespace,
+    owners: Arc<LeaseOwners>,
     cache: Arc<Cache>,
     /// The renewals in progress.
     renewals: Arc<Mutex<Renewals>>,
 }
 
 impl LeaseService {
-    pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace, cache: Arc<Cache>) -> Self {
-        Self { upstream, namespace, cache, renewals: Arc::default() }
+    pub(crate) fn new(
+        upstream: Arc<Upstream>,
+        namespace: Namespace,
+        owners: Arc<LeaseOwners>,
+        cache: Arc<Cache>,
+    ) -> Self {
+        Self { upstream, namespace, owners, cache, renewals: Arc::default() }
     }
 
     /// Renews a lease, or waits for a renewal that is in progress.
@@ -64,6 +73,14 @@ impl LeaseService {
     }
 
     async fn renew_once(&self, (identity, id): &(Identity, i64)) -> Answer {
+        let metadata = identity.request(()).into_parts().0;
+        if self.owners.is_hidden(&metadata, *id).await? {
+            return Ok(pb::LeaseKeepAliveResponse {
+                header: Some(Default::default()),
+                id: *id,
+                ttl: 0,
+            });
+        }
         let request = pb::LeaseKeepAliveRequest { id: *id };
         let request = identity.request(tokio_stream::once(request));
         let answers = LeaseClient::new(self.upstream.transport()).lease_keep_alive(request).await;
@@ -75,8 +92,7 @@ impl LeaseService {
 
 macro_rules! passed {
     ($service:expr, $request:expr, $name:ident) => {{
-        let metadata = passed_on($request.metadata());
-        let request = Request::from_parts(metadata, Extensions::new(), $request.into_inner());
+        let request = forwarded($request);
         let answer = LeaseClient::new($service.upstream.transport()).$name(request).await;
         answer.map_err(|status| relayed(&status))?.into_inner()
     }};
@@ -90,13 +106,19 @@ impl Lease for LeaseService {
         &self,
         request: Request<pb::LeaseGrantRequest>,
     ) -> Result<Response<pb::LeaseGrantResponse>, Status> {
-        Ok(Response::new(passed!(self, request, lease_grant)))
+        let is_chosen_by_server = request.get_ref().id == 0;
+        let answer = passed!(self, request, lease_grant);
+        if is_chosen_by_server {
+            self.owners.granted(answer.id);
+        }
+        Ok(Response::new(answer))
     }
 
     async fn lease_revoke(
         &self,
         request: Request<pb::LeaseRevokeRequest>,
     ) -> Result<Response<pb::LeaseRevokeResponse>, Status> {
+        self.owners.may_revoke(request.metadata(), request.get_ref().id).await?;
         let answer = passed!(self, request, lease_revoke);
         // The proxy does not know which keys the lease had.
         self.cache.invalidate([Span::all()]);
@@ -120,7 +142,11 @@ impl Lease for LeaseService {
         &self,
         request: Request<pb::LeaseTimeToLiveRequest>,
     ) -> Result<Response<pb::LeaseTimeToLiveResponse>, Status> {
+        let is_hidden = self.owners.is_hidden(request.metadata(), request.get_ref().id).await?;
         let mut answer = passed!(self, request, lease_time_to_live);
+        if is_hidden {
+            (answer.ttl, answer.granted_ttl) = (-1, 0);
+        }
         self.namespace.keep_own(&mut answer.keys);
         Ok(Response::new(answer))
     }
@@ -129,6 +155,14 @@ impl Lease for LeaseService {
         &self,
         request: Request<pb::LeaseLeasesRequest>,
     ) -> Result<Response<pb::LeaseLeasesResponse>, Status> {
-        Ok(Response::new(passed!(self, request, lease_leases)))
+        let metadata = &request.metadata().clone();
+        let mut answer = passed!(self, request, lease_leases);
+        let visible = |lease: pb::LeaseStatus| async move {
+            let is_hidden = self.owners.is_hidden(metadata, lease.id).await;
+            is_hidden.map(|is_hidden| (!is_hidden).then_some(lease))
+        };
+        let leases = futures::stream::iter(answer.leases).map(visible).buffered(LOOKUPS_MAX);
+        answer.leases = leases.try_collect::<Vec<_>>().await?.into_iter().flatten().collect();
+        Ok(Response::new(answer))
     }
 }

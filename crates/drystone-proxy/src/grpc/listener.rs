@@ -3,7 +3,7 @@
 use super::pages::Pages;
 use super::router::Router;
 use drystone_tls::Acceptor;
-use http::{Request, Response, header};
+use http::{Method, Request, Response, Version, header};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -130,7 +130,10 @@ impl Service {
 
     async fn answer(self, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
         let kind = request.headers().get(header::CONTENT_TYPE);
-        let is_grpc = kind.is_some_and(|kind| kind.as_bytes().starts_with(b"application/grpc"));
+        let subtype = kind.and_then(|kind| kind.as_bytes().strip_prefix(b"application/grpc"));
+        let is_grpc = matches!(subtype, Some([] | [b'+' | b';', ..]))
+            && request.version() == Version::HTTP_2
+            && request.method() == Method::POST;
         match self.router {
             Some(router) if is_grpc => router.oneshot(request.map(Body::new)).await,
             _ => Ok(self.pages.answer(&request).await),

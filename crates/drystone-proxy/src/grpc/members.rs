@@ -1,7 +1,7 @@
 //! The member list that clients get: this proxy, or all proxies that registered under a prefix, so
 //! that clients that follow the list do not go around the proxy.
 
-use super::identity::{passed_on, relayed};
+use super::identity::{forwarded, relayed};
 use super::upstream::Upstream;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
@@ -14,7 +14,7 @@ use drystone_api::etcdserverpb::{
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::time::Duration;
-use tonic::{Extensions, Request, Status};
+use tonic::{Request, Status};
 
 /// Pause between attempts to register.
 const REGISTER_PAUSE: Duration = Duration::from_secs(1);
@@ -41,8 +41,7 @@ impl Advertised {
         request: Request<MemberListRequest>,
     ) -> Result<MemberListResponse, Status> {
         if self.url.is_empty() {
-            let metadata = passed_on(request.metadata());
-            let request = Request::from_parts(metadata, Extensions::new(), request.into_inner());
+            let request = forwarded(request);
             let answer = ClusterClient::new(upstream.transport()).member_list(request).await;
             return Ok(answer.map_err(|status| relayed(&status))?.into_inner());
         }

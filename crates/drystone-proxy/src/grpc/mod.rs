@@ -4,8 +4,11 @@ mod cache;
 mod identity;
 mod kv;
 mod lease;
+mod lease_owners;
 mod listener;
+mod locks;
 mod members;
+mod methods;
 mod namespace;
 mod pages;
 mod router;
@@ -51,19 +54,25 @@ pub fn run(args: Vec<String>) -> ExitCode {
 async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyhow::Result<()> {
     let advertised = settings::advertised(&values)?;
     let tls = settings::serving(&values)?.map(|tls| Acceptor::new(&tls)).transpose()?;
-    let upstream = Arc::new(upstream::Upstream::new(settings::connecting(&values).await?)?);
+    let config = settings::connecting(&values).await?;
+    let connector = settings::connector(&config)?;
+    let upstream = Arc::new(upstream::Upstream::new(config, connector)?);
     let namespace = namespace::Namespace::new(values.text("namespace"));
     let cache: Arc<cache::Cache> = Arc::default();
     let newest = values.is_set("experimental-serializable-ordering").then(Arc::default);
+    let leases = Arc::new(lease_owners::LeaseOwners::new(upstream.clone(), namespace.clone()));
     let kv = kv::KvService {
         upstream: upstream.clone(),
         namespace: namespace.clone(),
+        leases: leases.clone(),
         cache: cache.clone(),
         newest,
     };
     let watch = watch::WatchService::new(upstream.clone(), namespace.clone());
-    let lease = lease::LeaseService::new(upstream.clone(), namespace, cache);
-    let router = router::Router::new(kv, watch.clone(), lease, advertised.clone());
+    let lease =
+        lease::LeaseService::new(upstream.clone(), namespace.clone(), leases.clone(), cache);
+    let locks = locks::LockService { upstream: upstream.clone(), namespace, leases };
+    let router = router::Router::new(kv, watch.clone(), lease, locks, advertised.clone());
     let pages = pages::Pages { upstream: upstream.clone(), router: router.clone(), watch };
     let http2 = listener::Http2 {
         streams_max: u32::try_from(values.int("max-concurrent-streams")).unwrap_or(u32::MAX),

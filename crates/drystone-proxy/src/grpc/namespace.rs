@@ -20,6 +20,16 @@ impl Namespace {
         Self(Bytes::copy_from_slice(prefix.as_bytes()))
     }
 
+    /// Whether there is a namespace.
+    pub(crate) fn is_set(&self) -> bool {
+        !self.0.is_empty()
+    }
+
+    /// The name of a lock or an election in the store. An empty name is valid.
+    pub(crate) fn name(&self, name: &mut Bytes) {
+        *name = self.joined(name);
+    }
+
     /// A client's key in the store. An empty key stays empty: the servers refuse it.
     pub(crate) fn key(&self, key: &mut Bytes) {
         if !self.0.is_empty() && !key.is_empty() {

@@ -33,10 +33,10 @@ pub(crate) struct Pages {
 impl Pages {
     pub(crate) async fn answer<B>(&self, request: &Request<B>) -> Response<Body> {
         let path = request.uri().path();
-        if request.method() != Method::GET && path != "/health" {
-            return text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned());
-        }
         match path {
+            "/proxy/health" | "/proxy/metrics" | "/metrics" if request.method() != Method::GET => {
+                text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned())
+            }
             "/health" => health(KvClient::new(self.upstream.transport()).range(probe())).await,
             "/proxy/health" => health(KvClient::new(self.router.clone()).range(probe())).await,
             "/proxy/metrics" => text(StatusCode::OK, self.own_metrics()),

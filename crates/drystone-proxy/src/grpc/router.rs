@@ -1,22 +1,30 @@
-//! Which calls the proxy answers itself, and which it only forwards.
+//! Which calls the proxy answers itself, which it only forwards, and which it refuses.
 
 use super::cache::{Cache, Span};
+use super::identity::{forwarded, passed_on, relayed};
 use super::kv::KvService;
 use super::lease::LeaseService;
+use super::locks::LockService;
 use super::members::Advertised;
+use super::methods::Kind;
 use super::upstream::Upstream;
 use super::watch::WatchService;
+use drystone_api::etcdserverpb::AlarmRequest;
+use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_api::etcdserverpb::kv_server::KvServer;
 use drystone_api::etcdserverpb::lease_server::LeaseServer;
-use drystone_api::etcdserverpb::{MemberListRequest, MemberListResponse};
+use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::raw::watch_server::WatchServer;
+use drystone_api::v3electionpb::election_server::ElectionServer;
+use drystone_api::v3lockpb::lock_server::LockServer;
 use futures::future::{BoxFuture, FutureExt as _};
-use http::{Request, Response};
+use http::{HeaderValue, Method, Request, Response, header};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use tonic::Status;
 use tonic::body::Body;
+use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
 
 /// The largest request that is decoded: that of Go's servers, of which etcd's proxy is one.
@@ -28,6 +36,9 @@ pub(crate) struct Router {
     kv: KvServer<KvService>,
     watch: WatchServer<WatchService>,
     lease: LeaseServer<LeaseService>,
+    lock: LockServer<LockService>,
+    election: ElectionServer<LockService>,
+    has_namespace: bool,
     advertised: Arc<Advertised>,
     upstream: Arc<Upstream>,
     cache: Arc<Cache>,
@@ -38,65 +49,116 @@ impl Router {
         kv: KvService,
         watch: WatchService,
         lease: LeaseService,
+        locks: LockService,
         advertised: Advertised,
     ) -> Self {
         let (upstream, cache) = (kv.upstream.clone(), kv.cache.clone());
         Self {
+            has_namespace: kv.namespace.is_set(),
             kv: KvServer::new(kv)
                 .max_decoding_message_size(REQUEST_BYTES_MAX)
                 .max_encoding_message_size(usize::MAX),
             watch: WatchServer::new(watch).max_encoding_message_size(usize::MAX),
             lease: LeaseServer::new(lease),
+            lock: LockServer::new(locks.clone()),
+            election: ElectionServer::new(locks),
             advertised: Arc::new(advertised),
             upstream,
             cache,
         }
     }
 
-    async fn answer(self, request: Request<Body>) -> Response<Body> {
+    async fn answer(self, request: Request<Body>) -> Result<Response<Body>, Infallible> {
         let path = request.uri().path();
-        let answer = match path.split('/').nth(1).unwrap_or_default() {
-            "etcdserverpb.KV" => self.kv.oneshot(request).await,
-            "etcdserverpb.Watch" => self.watch.oneshot(request).await,
-            "etcdserverpb.Lease" => self.lease.oneshot(request).await,
-            "etcdserverpb.Cluster" if path.ends_with("/MemberList") => {
-                return self.members(request).await;
-            }
-            service => {
-                // These change rights, or keys that the proxy does not know.
-                let changes = service == "etcdserverpb.Auth" || service.starts_with("v3");
-                let answer = forward(&self.upstream, request).await;
-                if changes {
-                    self.cache.invalidate([Span::all()]);
-                }
-                return answer;
-            }
+        let Some(kind) = Kind::of(path) else {
+            return Ok(Status::unimplemented("the proxy does not know this method").into_http());
         };
-        match answer {
-            Ok(answer) => answer,
-            Err(never) => match never {},
-        }
-    }
-
-    async fn members(self, request: Request<Body>) -> Response<Body> {
-        let codec = tonic_prost::ProstCodec::<MemberListResponse, MemberListRequest>::default();
-        let list = tower::service_fn(move |request| {
-            let router = self.clone();
-            async move {
-                let listed = router.advertised.list(&router.upstream, request).await;
-                listed.map(tonic::Response::new)
+        let (advertised, upstream) = (&self.advertised, &self.upstream);
+        let answer = match kind {
+            Kind::Compact | Kind::Cluster | Kind::Users if self.has_namespace => {
+                return Ok(beyond_namespace(path).into_http());
             }
-        });
-        tonic::server::Grpc::new(codec).unary(list, request).await
+            Kind::Kv | Kind::Compact => self.kv.oneshot(request).await?,
+            Kind::Watch => self.watch.oneshot(request).await?,
+            Kind::Lease => self.lease.oneshot(request).await?,
+            Kind::MemberList => unary(request, |list| advertised.list(upstream, list)).await,
+            Kind::Lock if self.has_namespace => self.lock.oneshot(request).await?,
+            Kind::Election if self.has_namespace => self.election.oneshot(request).await?,
+            Kind::Alarm if self.has_namespace => {
+                unary(request, |alarm| list_alarms(upstream, alarm)).await
+            }
+            Kind::Lock
+            | Kind::Election
+            | Kind::Alarm
+            | Kind::Status
+            | Kind::Cluster
+            | Kind::Users => forward(upstream, request).await,
+        };
+        // These change rights, or keys that the proxy does not know.
+        if matches!(kind, Kind::Lock | Kind::Election | Kind::Users) {
+            self.cache.invalidate([Span::all()]);
+        }
+        Ok(answer)
     }
 }
 
-/// Sends a call to a server as it is.
+fn beyond_namespace(what: &str) -> Status {
+    Status::permission_denied(format!(
+        "{what} concerns the whole cluster, and this proxy serves one namespace; send it to a member"
+    ))
+}
+
+async fn list_alarms(
+    upstream: &Upstream,
+    request: tonic::Request<AlarmRequest>,
+) -> Result<impl prost::Message + use<>, Status> {
+    if request.get_ref().action != AlarmAction::Get as i32 {
+        return Err(beyond_namespace("changing an alarm"));
+    }
+    let answer = MaintenanceClient::new(upstream.transport()).alarm(forwarded(request)).await;
+    Ok(answer.map_err(|status| relayed(&status))?.into_inner())
+}
+
+/// Serves one method of a service whose other methods are forwarded.
+async fn unary<Q, A, F>(
+    request: Request<Body>,
+    mut serve: impl FnMut(tonic::Request<Q>) -> F,
+) -> Response<Body>
+where
+    Q: prost::Message + Default + 'static,
+    A: prost::Message + 'static,
+    F: Future<Output = Result<A, Status>>,
+{
+    let serve = tower::service_fn(|request| serve(request).map(|a| a.map(tonic::Response::new)));
+    tonic::server::Grpc::new(tonic_prost::ProstCodec::<A, Q>::default()).unary(serve, request).await
+}
+
+/// Sends a call to a server without decoding its messages.
 async fn forward(upstream: &Upstream, request: Request<Body>) -> Response<Body> {
-    match upstream.transport().oneshot(request).await {
+    match upstream.transport().oneshot(rebuilt(request)).await {
         Ok(answer) => answer.map(Body::new),
         Err(status) => Status::new(status.code(), status.message()).into_http(),
     }
+}
+
+/// The request with a new head, so that a server can take it for nothing but a call of this method.
+fn rebuilt(request: Request<Body>) -> Request<Body> {
+    let (head, body) = request.into_parts();
+    let given = MetadataMap::from_headers(head.headers);
+    let mut headers = passed_on(&given).into_headers();
+    for name in ["grpc-encoding", "grpc-accept-encoding"] {
+        if let Some(value) = given.as_ref().get(name) {
+            headers.insert(name, value.clone());
+        }
+    }
+    headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
+    headers.insert(header::TE, HeaderValue::from_static("trailers"));
+    let mut request = Request::new(body);
+    *request.method_mut() = Method::POST;
+    *request.version_mut() = head.version;
+    *request.uri_mut() = head.uri.path().parse().unwrap_or_default();
+    *request.headers_mut() = headers;
+    request
 }
 
 impl tower_service::Service<Request<Body>> for Router {
@@ -109,6 +171,33 @@ impl tower_service::Service<Request<Body>> for Router {
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        self.clone().answer(request).map(Ok).boxed()
+        self.clone().answer(request).boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_forwarded_call_has_only_known_headers_and_no_query() {
+        let request = Request::post("http://proxy/etcdserverpb.Maintenance/Status?a=b")
+            .header("content-type", "application/grpc+json")
+            .header("connection", "content-type")
+            .header("grpcgateway-accept", "*/*")
+            .header("grpc-encoding", "gzip")
+            .header("token", "t");
+        let sent = rebuilt(request.body(Body::empty()).unwrap());
+        assert_eq!(sent.uri(), "/etcdserverpb.Maintenance/Status");
+        let line = |(name, value)| format!("{name}: {value:?}");
+        let mut lines: Vec<String> = sent.headers().iter().map(line).collect();
+        lines.sort();
+        let expected = [
+            r#"content-type: "application/grpc""#,
+            r#"grpc-encoding: "gzip""#,
+            r#"te: "trailers""#,
+            r#"token: "t""#,
+        ];
+        assert_eq!(lines, expected);
     }
 }

@@ -2,9 +2,9 @@
 
 use super::members::Advertised;
 use crate::flags::Values;
-use anyhow::{Context as _, bail};
+use anyhow::bail;
 use drystone_client::{Config, Resolver, discover_endpoints};
-use drystone_tls::{Pair, Settings, Version, self_signed};
+use drystone_tls::{Connector, Pair, Settings, Version, self_signed};
 use std::path::Path;
 
 /// Checks flags that depend on each other, and returns how the proxy presents itself.
@@ -74,11 +74,7 @@ pub(crate) async fn connecting(values: &Values) -> anyhow::Result<Config> {
     config.response_bytes_max = bytes("max-recv-bytes");
     config.timeouts.keepalive_interval = values.duration("dial-keepalive-time");
     config.timeouts.keepalive_answer = values.duration("dial-keepalive-timeout");
-    let cert = values.text("cert");
-    let client_pair = Pair::for_dialling(cert, values.text("key"))?;
-    if client_pair.is_some() {
-        check_no_name(cert)?;
-    }
+    let client_pair = Pair::for_dialling(values.text("cert"), values.text("key"))?;
     let trusted_ca = Some(values.text("cacert")).filter(|file| !file.is_empty()).map(Into::into);
     let skip_verify = values.is_set("insecure-skip-tls-verify");
     if client_pair.is_some() || trusted_ca.is_some() || skip_verify {
@@ -88,17 +84,26 @@ pub(crate) async fn connecting(values: &Values) -> anyhow::Result<Config> {
     Ok(config)
 }
 
-/// Refuses a certificate with a common name: every client would become that user.
-fn check_no_name(file: &str) -> anyhow::Result<()> {
-    let text = std::fs::read(file).with_context(|| format!("cannot read {file}"))?;
-    let pem = pem::parse(text).with_context(|| format!("{file} is no certificate"))?;
-    let (_, cert) = x509_parser::parse_x509_certificate(pem.contents())
-        .with_context(|| format!("{file} is no certificate"))?;
-    let name = cert.subject().iter_common_name().next().map(|name| name.as_str());
-    match name {
-        None | Some(Ok("")) => Ok(()),
-        Some(name) => {
-            bail!("cert has non empty Common Name ({}): {file}", name.unwrap_or("not text"))
-        }
-    }
+/// TLS for the servers. It never presents a certificate with a common name, also after the file was
+/// replaced: every client without a token would become that user.
+pub(crate) fn connector(config: &Config) -> anyhow::Result<Connector> {
+    let settings = config.tls.clone().unwrap_or_default();
+    let file = settings.client_pair.as_ref().map(|pair| pair.cert.display().to_string());
+    let check = move |der: &[u8]| {
+        let file = file.as_deref().unwrap_or_default();
+        let (_, cert) = x509_parser::parse_x509_certificate(der)
+            .map_err(|error| format!("{file} is no certificate: {error}"))?;
+        // Of several names, servers take the last one.
+        let names = cert.subject().iter_common_name();
+        let Some(name) = names.filter(|name| !name.as_slice().is_empty()).last() else {
+            return Ok(());
+        };
+        let name = name.as_str().unwrap_or("not text");
+        tracing::error!(
+            file,
+            "the proxy does not connect until --cert is a certificate without a common name"
+        );
+        Err(format!("cert has non empty Common Name ({name}): {file}"))
+    };
+    Ok(Connector::new(&settings, &["h2"])?.checking_own_certificate(check)?)
 }

@@ -3,6 +3,7 @@
 use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_client::{Config, Endpoint, Error, Transport};
+use drystone_tls::Connector;
 use std::sync::{PoisonError, RwLock};
 use std::time::Duration;
 use tonic::Status;
@@ -14,14 +15,15 @@ const MEMBERS_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(crate) struct Upstream {
     config: Config,
+    connector: Connector,
     current: RwLock<(Vec<Endpoint>, Transport)>,
 }
 
 impl Upstream {
-    pub(crate) fn new(config: Config) -> Result<Self, Error> {
-        let transport = Transport::new(&config)?;
+    pub(crate) fn new(config: Config, connector: Connector) -> Result<Self, Error> {
+        let transport = Transport::with_connector(&config, connector.clone())?;
         let endpoints = config.endpoints.clone();
-        Ok(Self { config, current: RwLock::new((endpoints, transport)) })
+        Ok(Self { config, connector, current: RwLock::new((endpoints, transport)) })
     }
 
     /// The service for a new call.
@@ -77,7 +79,8 @@ impl Upstream {
             urls.iter().map(|url| Endpoint::parse(url)).collect();
         let endpoints = parsed.map_err(|error| error.to_string())?;
         let config = Config { endpoints: endpoints.clone(), ..self.config.clone() };
-        let transport = Transport::new(&config).map_err(|error| error.to_string())?;
+        let transport = Transport::with_connector(&config, self.connector.clone());
+        let transport = transport.map_err(|error| error.to_string())?;
         tracing::info!(endpoints = ?urls, "the endpoints of the cluster have changed");
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = (endpoints, transport);
         Ok(())

@@ -1,47 +1,20 @@
 //! Watches through the proxy.
 
+use crate::proxy::{ANSWER_MAX, Proxy};
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, PutRequest,
     WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
-use drystone_client::{Client, Config, Credentials, WatchOptions};
-use drystone_cluster::{Cluster, Launch, Program, free_ports};
-use std::process::{Child, Command, Stdio};
+use drystone_client::{Client, Credentials, WatchOptions};
+use drystone_cluster::{Cluster, Launch, Program};
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_stream::wrappers::ReceiverStream;
 
 const WATCHERS: usize = 10_000;
-const ANSWER_MAX: Duration = Duration::from_secs(120);
-
-struct Proxy(Child);
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ = (self.0.kill(), self.0.wait());
-    }
-}
-
-/// A proxy in front of a cluster, and a client of it.
-async fn proxy(program: &Program, cluster: &Cluster) -> (Proxy, Client) {
-    let address = format!("127.0.0.1:{}", free_ports(1).unwrap()[0]);
-    let mut command = Command::new(program.path());
-    command.args(["grpc-proxy", "start", "--listen-addr", &address]);
-    command.args(["--advertise-client-url", &address, "--endpoints"]);
-    let child = command.arg(cluster.endpoints().join(",")).stderr(Stdio::null()).spawn().unwrap();
-    let proxy = Proxy(child);
-    let client = Client::new(Config::parse([&address]).unwrap()).unwrap();
-    let connected = async {
-        while client.transport().connect().await.is_err() {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(ANSWER_MAX, connected).await.unwrap();
-    (proxy, client)
-}
 
 /// The number of watchers that the server counts.
 async fn watchers(cluster: &Cluster) -> String {
@@ -68,7 +41,7 @@ async fn put(client: &Client, value: String) -> i64 {
 async fn equal_watches_cost_the_server_one_and_miss_nothing() {
     let program = Program::drystone().unwrap();
     let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
-    let (_proxy, client) = proxy(&program, &cluster).await;
+    let (_proxy, client) = Proxy::start(&cluster.endpoints(), &[]).await;
     let first = put(&client, "0".to_owned()).await;
     let (requests, sent) = tokio::sync::mpsc::channel(WATCHERS + 1);
     for n in 0..WATCHERS {
@@ -123,7 +96,7 @@ async fn equal_watches_cost_the_server_one_and_miss_nothing() {
 async fn progress_never_overtakes_the_history_of_a_watcher_that_came_after_the_request() {
     let program = Program::drystone().unwrap();
     let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
-    let (_proxy, client) = proxy(&program, &cluster).await;
+    let (_proxy, client) = Proxy::start(&cluster.endpoints(), &[]).await;
     let first = put(&client, "0".to_owned()).await;
     let create = |start_revision| {
         let create = WatchCreateRequest { key: "k".into(), start_revision, ..Default::default() };
@@ -152,7 +125,7 @@ async fn progress_never_overtakes_the_history_of_a_watcher_that_came_after_the_r
 async fn a_client_without_permission_does_not_join_the_watch_of_another() {
     let program = Program::drystone().unwrap();
     let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
-    let (_proxy, client) = proxy(&program, &cluster).await;
+    let (_proxy, client) = Proxy::start(&cluster.endpoints(), &[]).await;
     for name in ["root", "guest"] {
         let user =
             AuthUserAddRequest { name: name.into(), password: name.into(), ..Default::default() };
