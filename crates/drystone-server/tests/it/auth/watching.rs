@@ -154,8 +154,10 @@ async fn a_client_that_knows_the_new_password_resumes_its_watch() {
     let mut config = Config::parse([guarded.server.client_addresses()[0].to_string()]).unwrap();
     config.credentials = Credentials::Password { user: ALICE.into(), password: ALICE.into() };
     let create = WatchCreateRequest { key: "open/1".into(), ..Default::default() };
-    let mut watch = Client::new(config).unwrap().watch(create, WatchOptions::default());
-    assert!(watch.next().await.unwrap().unwrap().created);
+    let options = WatchOptions { created_notify: true, ..WatchOptions::default() };
+    let mut watch = Client::new(config).unwrap().watch(create, options);
+    let first = tokio::time::timeout(HANG_MAX, watch.next()).await.unwrap();
+    assert!(first.unwrap().unwrap().created);
     let root = Some(guarded.root.as_str());
     guarded.auth().user_change_password(by(root, new_password(ALICE))).await.unwrap();
     guarded.kv().put(by(root, put("open/1", "next", 0))).await.unwrap();
