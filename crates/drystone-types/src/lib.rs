@@ -32,6 +32,8 @@ mod quota;
 mod range;
 mod resolver;
 mod revision;
+pub mod text;
+pub mod url;
 
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};
