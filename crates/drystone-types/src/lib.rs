@@ -32,6 +32,7 @@ mod quota;
 mod range;
 mod resolver;
 mod revision;
+pub mod text;
 
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};

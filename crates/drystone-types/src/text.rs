@@ -1,0 +1,81 @@
+//! The encodings of text files, as editors and shells save them.
+
+/// Why bytes are not text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid {encoding} at byte {offset}; save the file as UTF-8")]
+pub struct NotText {
+    encoding: &'static str,
+    offset: usize,
+}
+
+/// The text of a file in UTF-8, or in UTF-16 with a byte order mark, which is what `>` writes in
+/// Windows PowerShell. The mark is removed; line ends stay as they are.
+///
+/// ```
+/// use drystone_types::text::decode;
+///
+/// assert_eq!(decode(b"\xef\xbb\xbfa: 1").as_deref(), Ok("a: 1"));
+/// assert_eq!(decode(b"\xff\xfea\0:\0 \x001\0").as_deref(), Ok("a: 1"));
+/// ```
+///
+/// # Errors
+/// [`NotText`], with the offset of the first byte that is no part of a character.
+pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
+    match bytes {
+        // The mark of UTF-32, which would pass as UTF-16 with a NUL after each character.
+        [0xff, 0xfe, 0, 0, ..] => Err(NotText { encoding: "UTF-16", offset: 2 }),
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        _ => match std::str::from_utf8(bytes) {
+            Ok(text) => Ok(text.strip_prefix('\u{feff}').unwrap_or(text).to_owned()),
+            Err(error) => Err(NotText { encoding: "UTF-8", offset: error.valid_up_to() }),
+        },
+    }
+}
+
+/// Decodes the bytes after the mark.
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
+    let (pairs, odd) = bytes.as_chunks();
+    let invalid = |offset| NotText { encoding: "UTF-16", offset };
+    let mut text = String::with_capacity(pairs.len());
+    let mut offset = 2;
+    for letter in char::decode_utf16(pairs.iter().copied().map(unit)) {
+        let letter = letter.map_err(|_| invalid(offset))?;
+        offset += 2 * letter.len_utf16();
+        text.push(letter);
+    }
+    if odd.is_empty() { Ok(text) } else { Err(invalid(offset)) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_encoding_gives_the_same_text() {
+        for text in ["", "name: a\r\n", "größe: \u{1f5dd}\n"] {
+            let marked = format!("\u{feff}{text}");
+            let little: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+            let big: Vec<u8> = marked.encode_utf16().flat_map(u16::to_be_bytes).collect();
+            for bytes in [text.as_bytes(), marked.as_bytes(), &little, &big] {
+                assert_eq!(decode(bytes).as_deref(), Ok(text), "{bytes:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn other_bytes_are_refused_with_their_offset() {
+        let cases: [(&[u8], &str); 6] = [
+            (b"gr\xf6\xdfe", "UTF-8 at byte 2"),
+            (b"\xef\xbb\xbfa\xff", "UTF-8 at byte 4"),
+            (b"\xff", "UTF-8 at byte 0"),
+            (b"\xff\xfea\0b", "UTF-16 at byte 4"),
+            (b"\xfe\xff\0a\xd8\x3d\0b", "UTF-16 at byte 4"),
+            (b"\xff\xfe\0\0a\0\0\0", "UTF-16 at byte 2"),
+        ];
+        for (bytes, place) in cases {
+            let expected = format!("invalid {place}; save the file as UTF-8");
+            assert_eq!(decode(bytes).unwrap_err().to_string(), expected);
+        }
+    }
+}
