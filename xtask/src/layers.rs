@@ -55,7 +55,7 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("drystone-http2", &[]),
-    ("drystone-tls", &[]),
+    ("drystone-tls", &["drystone-types"]),
     (
         "drystone-archive",
         &["drystone-types", "drystone-api", "drystone-backend", "drystone-machine", "drystone-tls"],

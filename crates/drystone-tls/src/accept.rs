@@ -1,11 +1,12 @@
 //! The server side.
 
 use crate::bundle::Bundle;
-use crate::leaf::Leaf;
+use crate::certificate::Certificate;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::pair::FixedCertificate;
+use crate::refusal::explain;
 use crate::san::{Resolver, SystemResolver};
-use crate::verify::{ClientVerifier, explain};
+use crate::verify::ClientVerifier;
 use crate::{Error, Expiry, Settings, san};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
@@ -176,13 +177,13 @@ impl Acceptor {
         // A certificate that the client sent was verified, or none was requested.
         let shown = connection.peer_certificates().and_then(|certs| certs.first());
         let leaf = shown
-            .map(Leaf::of)
+            .map(|der| Certificate::parse(der))
             .transpose()
             .map_err(|reason| Rejected::Handshake { reason, server_name: server_name.clone() })?;
         if let (Some(leaf), Some(remote), true) =
             (&leaf, remote, self.shared.materials.settings.check_remote_address)
         {
-            san::check(leaf, remote, &self.shared.names).await?;
+            san::check(&leaf.extensions.names, remote, &self.shared.names).await?;
         }
         let far_end = HandshakeInfo {
             http2: connection.alpn_protocol() == Some(PROTOCOLS[0]),
@@ -220,7 +221,7 @@ impl fmt::Debug for Acceptor {
 fn configs(materials: &TlsFiles, found: &LoadedFiles) -> Result<Configs, Error> {
     let refused = |reason: String| Error::Refused { reason };
     let provider = materials.chosen.provider.clone();
-    let builder = ServerConfig::builder_with_provider(provider.clone())
+    let builder = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&materials.chosen.versions)
         .map_err(|error| refused(error.to_string()))?;
     let builder = if materials.settings.wants_client_certs() {
@@ -244,14 +245,13 @@ fn verifier(
     found: &LoadedFiles,
     trusted: Arc<Bundle>,
 ) -> Result<ClientVerifier, Error> {
-    if trusted.roots.is_empty() {
+    if trusted.certs.is_empty() {
         return Err(Error::NoAuthorities);
     }
     if let Some(revoked) = &found.revoked {
         revoked.question(&trusted);
     }
-    let algorithms = materials.chosen.provider.signature_verification_algorithms;
-    Ok(ClientVerifier::new(trusted, algorithms, materials.rules(found)))
+    Ok(ClientVerifier::new(trusted, materials.rules(found)))
 }
 
 fn rejected(error: &io::Error, server_name: Option<String>) -> Rejected {

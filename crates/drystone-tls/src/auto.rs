@@ -29,7 +29,7 @@ const SERIAL_BYTES: usize = 16;
 /// `years` of 365 days. Blocks on file I/O, and syncs the files.
 ///
 /// The pair provides encryption, but no authentication: clients must skip verification. The key is
-/// on P-384, while etcd's is on P-521, which ring does not support for signing. The curve does not
+/// on P-384, while etcd's is on P-521, which is much slower here. The curve does not
 /// matter, since nothing verifies these certificates.
 ///
 /// # Errors

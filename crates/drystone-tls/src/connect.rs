@@ -3,7 +3,8 @@
 use crate::error::whole;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::pair::FixedCertificate;
-use crate::verify::{ServerVerifier, explain};
+use crate::refusal::explain;
+use crate::verify::ServerVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Settings};
 use rustls::ClientConfig;
 use rustls::client::Resumption;
@@ -104,11 +105,10 @@ fn config(shared: &Shared, found: &LoadedFiles) -> Result<ClientConfig, Error> {
     let trusted = if materials.settings.skip_verify {
         None
     } else {
-        let trusted = found.trusted.clone().filter(|trusted| !trusted.roots.is_empty());
+        let trusted = found.trusted.clone().filter(|trusted| !trusted.certs.is_empty());
         Some(trusted.ok_or(Error::NoAuthorities)?)
     };
-    let algorithms = provider.signature_verification_algorithms;
-    let verifier = ServerVerifier { trusted, algorithms, rules: materials.rules(found) };
+    let verifier = ServerVerifier { trusted, rules: materials.rules(found) };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&materials.chosen.versions)
         .map_err(|error| refused(error.to_string()))?

@@ -46,10 +46,18 @@ impl Stamp {
     }
 }
 
+/// What handshakes do while changed files are invalid.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum WhileInvalid {
+    UseLastValid,
+    RefuseAll,
+}
+
 /// A value built from files. Every check reads the files' metadata; their content is read when it
 /// differs.
 pub(crate) struct Watched<T> {
     what: &'static str,
+    while_invalid: WhileInvalid,
     paths: Vec<PathBuf>,
     make: Make<T>,
     state: Mutex<State<T>>,
@@ -81,11 +89,13 @@ pub(crate) struct FileStatus<T> {
 impl<T> Watched<T> {
     pub(crate) fn new(
         what: &'static str,
+        while_invalid: WhileInvalid,
         paths: &[&Path],
         make: impl Fn(&[Vec<u8>]) -> Result<T, Error> + Send + Sync + 'static,
     ) -> Self {
         Self {
             what,
+            while_invalid,
             paths: paths.iter().map(|&path| path.to_owned()).collect(),
             make: Box::new(make),
             state: Mutex::new(State { seen: None, last_good: None, invalid: None }),
@@ -110,17 +120,30 @@ impl<T> Watched<T> {
         if let Err(error) = self.refresh(&mut state) {
             let logged = state.invalid.as_ref().map(|before| whole(before));
             let text = whole(&error);
-            if logged.as_ref() != Some(&text) && state.last_good.is_some() {
-                let what = self.what;
-                tracing::warn!(
-                    error = text,
-                    what,
-                    "changed TLS files are invalid; the last valid ones stay in use"
-                );
+            if logged.as_ref() != Some(&text) {
+                self.warn(&text, state.last_good.is_some());
             }
             state.invalid = Some(error);
         }
         FileStatus { last_good: state.last_good.clone(), invalid: state.invalid.clone() }
+    }
+
+    fn warn(&self, error: &str, was_valid: bool) {
+        let what = self.what;
+        match self.while_invalid {
+            WhileInvalid::UseLastValid if was_valid => tracing::warn!(
+                error,
+                what,
+                "changed TLS files are invalid; the last valid ones stay in use"
+            ),
+            // The start fails with this error.
+            WhileInvalid::UseLastValid => {}
+            WhileInvalid::RefuseAll => tracing::warn!(
+                error,
+                what,
+                "a TLS file is invalid; all new connections are refused until it is replaced"
+            ),
+        }
     }
 
     fn refresh(&self, state: &mut State<T>) -> Result<(), Error> {

@@ -8,8 +8,8 @@
 //!
 //! # What it is not
 //! It opens no sockets, does not log refused connections and has no users: the server does that. It
-//! is no TLS implementation: handshakes use rustls with ring, certificate paths are checked by
-//! webpki.
+//! is no TLS implementation: handshakes use rustls, x509-parser reads certificates, and ring and
+//! RustCrypto verify signatures. The rules for chains are here, because they must be Go's.
 //!
 //! # Model
 //! Files are *watched*: at each handshake their metadata (device, inode, size, change times) is
@@ -27,27 +27,35 @@
 //! * The revocation list also applies to the certificates of dialled servers.
 //! * Suites with CBC, RC4, 3DES or plain RSA key exchange are not supported. Their names are
 //!   accepted and ignored.
-//! * RSA keys below 2048 bits and keys on P-521 are refused.
+//! * RSA keys below 2048 bits and keys on P-224 are refused. `docs/tls.md` has the whole list.
 //!
 //! # Invariants
 //! * A handshake ends within [`HANDSHAKE_MAX`].
-//! * A common name is only returned from a verified certificate.
+//! * A common name is only returned from a verified certificate, and is the one that Go reads.
+//! * Every certificate of an accepted chain, the trusted one too, is valid at the handshake.
 //! * No key, and no part of one, is in any `Debug` output or error.
 
 mod accept;
 mod auto;
 mod bundle;
+mod certificate;
+mod chain;
 mod connect;
+mod constraints;
 mod error;
 mod files;
-mod leaf;
+mod key;
 mod materials;
+mod names;
 mod pair;
-mod path;
+mod pem_file;
+mod policies;
 mod protocol;
+mod refusal;
 mod revoked;
 mod san;
 mod settings;
+mod signature;
 mod verify;
 
 #[cfg(feature = "testing")]

@@ -82,7 +82,7 @@ impl TlsFiles {
         };
         let materials = Self {
             settings: settings.clone(),
-            pair: shown.map(|(of, pair)| (of, pair::watch(pair, chosen.provider.clone()))),
+            pair: shown.map(|(of, pair)| (of, pair::watch(pair))),
             trusted: settings.trusted_ca.as_deref().map(bundle::watch),
             revoked: settings.crl.as_deref().map(revoked::watch),
             chosen,
@@ -134,7 +134,7 @@ impl TlsFiles {
             Some(Expiry { of, at })
         });
         let trusted = self.trusted.as_ref().and_then(|trusted| {
-            let at = trusted.check().last_good?.expires?;
+            let at = trusted.check().last_good?.expires()?;
             Some(Expiry { of: "trusted_ca", at })
         });
         pair.into_iter().chain(trusted).collect()

@@ -1,16 +1,13 @@
 //! A certificate and its key, parsed for handshakes.
 
-use crate::files::Watched;
-use crate::leaf::Leaf;
-use crate::path::EndEntity;
-use crate::{Error, Pair};
+use crate::certificate::Certificate;
+use crate::files::{Watched, WhileInvalid};
+use crate::{Error, Pair, key, pem_file};
+use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
-use rustls::crypto::CryptoProvider;
-use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
-use rustls::{InconsistentKeys, SignatureScheme};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -23,55 +20,37 @@ pub(crate) struct CertifiedPair {
 }
 
 /// Watches the two files of a pair.
-pub(crate) fn watch(pair: &Pair, provider: Arc<CryptoProvider>) -> Watched<CertifiedPair> {
+pub(crate) fn watch(pair: &Pair) -> Watched<CertifiedPair> {
     let of = pair.clone();
     let make = move |contents: &[Vec<u8>]| match contents {
-        [cert, key] => shown(&of, cert, key, &provider),
+        [cert, key] => shown(&of, cert, key),
         _ => Err(Error::NoPair),
     };
-    Watched::new("certificate and key", &pair.files(), make)
+    Watched::new("certificate and key", WhileInvalid::UseLastValid, &pair.files(), make)
 }
 
-fn shown(
-    pair: &Pair,
-    cert: &[u8],
-    key: &[u8],
-    provider: &CryptoProvider,
-) -> Result<CertifiedPair, Error> {
-    let chain = certificates(&pair.cert, cert)?;
+fn shown(pair: &Pair, cert: &[u8], key: &[u8]) -> Result<CertifiedPair, Error> {
     let refused =
         |path: &Path, what, reason: String| Error::Content { path: path.to_owned(), what, reason };
-    // The parser's error contains no part of the key.
-    let key = PrivateKeyDer::from_pem_slice(key)
-        .map_err(|error| refused(&pair.key, "no private key", error.to_string()))?;
-    let expires = Leaf::of(&chain[0])
-        .map_err(|reason| refused(&pair.cert, "no certificate", reason))?
-        .expires();
-    let unusable =
-        |error: rustls::Error| refused(&pair.key, "a key that cannot be used", error.to_string());
-    let key = provider.key_provider.load_private_key(key).map_err(unusable)?;
-    let readable = EndEntity::of(&chain[0]).der().clone().into_owned();
-    match CertifiedKey::new(vec![readable], key.clone()).keys_match() {
-        // Not every kind of key can be compared.
-        Ok(()) | Err(rustls::Error::InconsistentKeys(InconsistentKeys::Unknown)) => {}
-        Err(rustls::Error::InconsistentKeys(_)) => {
-            return Err(Error::Mismatch { key: pair.key.clone(), cert: pair.cert.clone() });
-        }
-        Err(other) => return Err(unusable(other)),
+    let chain = certificates(&pair.cert, cert)?;
+    let keys: Vec<PrivateKeyDer<'_>> =
+        pem_file::sections(&pair.key, key, "PRIVATE KEY", "no private key")?;
+    let leaf = Certificate::parse(&chain[0])
+        .map_err(|reason| refused(&pair.cert, "no certificate", reason))?;
+    let (key, matches) = key::load(&keys[0], &leaf.key).ok_or_else(|| {
+        let reason = "it is damaged, or not one of RSA with 2048, 3072 or 4096 bits, P-256, P-384, \
+                      P-521 and Ed25519";
+        refused(&pair.key, "a key that cannot be used", reason.to_owned())
+    })?;
+    if !matches {
+        return Err(Error::Mismatch { key: pair.key.clone(), cert: pair.cert.clone() });
     }
-    Ok(CertifiedPair { key: Arc::new(CertifiedKey::new(chain, key)), expires })
+    Ok(CertifiedPair { key: Arc::new(CertifiedKey::new(chain, key)), expires: leaf.expires() })
 }
 
 /// The certificates of a PEM file; at least one.
 pub(crate) fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
-    let refused =
-        |reason: String| Error::Content { path: path.to_owned(), what: "no certificate", reason };
-    let all: Result<Vec<_>, pem::Error> = CertificateDer::pem_slice_iter(pem).collect();
-    let all = all.map_err(|error| refused(error.to_string()))?;
-    if all.is_empty() {
-        return Err(refused("there is no PEM section CERTIFICATE in it".to_owned()));
-    }
-    Ok(all)
+    pem_file::sections(path, pem, "CERTIFICATE", "no certificate")
 }
 
 /// Presents the same certificate in every handshake.

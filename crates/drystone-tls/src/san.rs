@@ -1,7 +1,7 @@
 //! Checks that a client connects from an address that belongs to its certificate.
 
 use crate::Rejected;
-use crate::leaf::Leaf;
+use crate::names::AltNames;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
@@ -39,23 +39,22 @@ impl Resolver for SystemResolver {
 /// Accepts a certificate without addresses and names, one with this address, and one with a name
 /// that resolves to this address or is a name of it.
 pub(crate) async fn check(
-    leaf: &Leaf,
+    own: &AltNames,
     remote: IpAddr,
     names: &Arc<dyn Resolver>,
 ) -> Result<(), Rejected> {
     let remote = remote.to_canonical();
-    if leaf.addresses.contains(&remote) || (leaf.addresses.is_empty() && leaf.dns_names.is_empty())
-    {
+    if own.has_address(remote) || (own.addresses.is_empty() && own.dns.is_empty()) {
         return Ok(());
     }
-    let reason = if leaf.dns_names.is_empty() {
+    let reason = if own.dns.is_empty() {
         format!(
             "tls: {:?} does not match any of IPAddresses {:?}",
             remote.to_string(),
-            leaf.addresses
+            own.addresses
         )
     } else {
-        let (dns_names, names) = (leaf.dns_names.clone(), names.clone());
+        let (dns_names, names) = (own.dns.clone(), names.clone());
         let asked = tokio::task::spawn_blocking(move || is_known(remote, &dns_names, &*names));
         match asked.await {
             Ok(Ok(())) => return Ok(()),
@@ -66,7 +65,7 @@ pub(crate) async fn check(
                 } else {
                     format!(" (lookup errors {errors:?})")
                 };
-                let dns_names = &leaf.dns_names;
+                let dns_names = &own.dns;
                 format!("tls: {shown:?} does not match any of DNSNames {dns_names:?}{errors}")
             }
             Err(error) => error.to_string(),
@@ -74,8 +73,8 @@ pub(crate) async fn check(
     };
     Err(Rejected::Address {
         reason,
-        ip_addresses: leaf.addresses.clone(),
-        dns_names: leaf.dns_names.clone(),
+        ip_addresses: own.addresses.clone(),
+        dns_names: own.dns.clone(),
     })
 }
 

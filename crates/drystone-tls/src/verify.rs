@@ -1,41 +1,21 @@
-//! Verifies the other side's certificate: first its path, then allow lists and revocation.
+//! Verifies the other side's certificate: first its chain, then allow lists and revocation.
 
+use crate::Version;
 use crate::bundle::Bundle;
-use crate::leaf::Leaf;
+use crate::certificate::Certificate;
+use crate::chain::{self, Purpose};
 use crate::materials::Rules;
-use crate::path::{EndEntity, Purpose};
+use crate::refusal::Refusal;
+use crate::signature::{self, Unverified};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::verify_server_name;
-use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
-    CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme,
+    CertificateError, DigitallySignedStruct, DistinguishedName, Error, PeerMisbehaved,
+    SignatureScheme,
 };
-use std::io;
+use std::iter;
 use std::sync::Arc;
-
-/// The client has none of the allowed names. The text is etcd's.
-#[derive(Debug, thiserror::Error)]
-#[error("client certificate authentication failed")]
-struct NotAllowed;
-
-fn other(error: impl std::error::Error + Send + Sync + 'static) -> Error {
-    Error::InvalidCertificate(CertificateError::Other(OtherError(Arc::new(error))))
-}
-
-/// The error of a failed handshake, without rustls' wrapping of errors from here.
-pub(crate) fn explain(error: &io::Error) -> String {
-    let of_tls = error.get_ref().and_then(|inner| inner.downcast_ref::<Error>());
-    match of_tls {
-        Some(Error::InvalidCertificate(CertificateError::Other(OtherError(refused)))) => {
-            refused.to_string()
-        }
-        Some(other) => other.to_string(),
-        None => error.to_string(),
-    }
-}
 
 /// Verifies client certificates.
 #[derive(Debug)]
@@ -43,17 +23,13 @@ pub(crate) struct ClientVerifier {
     trusted: Arc<Bundle>,
     /// The authorities announced to clients.
     subjects: Vec<DistinguishedName>,
-    algorithms: WebPkiSupportedAlgorithms,
     rules: Rules,
 }
 
 impl ClientVerifier {
-    pub(crate) fn new(
-        trusted: Arc<Bundle>,
-        algorithms: WebPkiSupportedAlgorithms,
-        rules: Rules,
-    ) -> Self {
-        Self { subjects: trusted.roots.subjects(), trusted, algorithms, rules }
+    pub(crate) fn new(trusted: Arc<Bundle>, rules: Rules) -> Self {
+        let subjects = trusted.certs.iter().map(|ca| ca.subject.clone().into()).collect();
+        Self { trusted, subjects, rules }
     }
 }
 
@@ -68,16 +44,9 @@ impl ClientCertVerifier for ClientVerifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let (roots, algorithms) = (&self.trusted.signers, &self.algorithms);
-        let path = EndEntity::of(end_entity);
-        let path = path.leads_to(roots, intermediates, now, Purpose::Client, algorithms);
-        let trusted = || trusted_itself(&self.trusted, end_entity, now, Leaf::may_be_clients);
-        if let Err(error) = path
-            && trusted().is_none()
-        {
-            return Err(error);
-        }
-        self.rules.check(end_entity, intermediates)?;
+        let sent = Sent::parse(end_entity, intermediates)?;
+        sent.leads_to(&self.trusted, Purpose::Client, now)?;
+        sent.meets(&self.rules)?;
         Ok(ClientCertVerified::assertion())
     }
 
@@ -87,7 +56,7 @@ impl ClientCertVerifier for ClientVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, EndEntity::of(cert).der(), signed, &self.algorithms)
+        verify_handshake(Version::Tls12, message, cert, signed)
     }
 
     fn verify_tls13_signature(
@@ -96,11 +65,11 @@ impl ClientCertVerifier for ClientVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, EndEntity::of(cert).der(), signed, &self.algorithms)
+        verify_handshake(Version::Tls13, message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        signature::schemes()
     }
 }
 
@@ -109,7 +78,6 @@ impl ClientCertVerifier for ClientVerifier {
 pub(crate) struct ServerVerifier {
     /// The trusted authorities; `None` accepts any certificate.
     pub(crate) trusted: Option<Arc<Bundle>>,
-    pub(crate) algorithms: WebPkiSupportedAlgorithms,
     pub(crate) rules: Rules,
 }
 
@@ -123,18 +91,16 @@ impl ServerCertVerifier for ServerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let Some(trusted) = &self.trusted else { return Ok(ServerCertVerified::assertion()) };
-        let (roots, algorithms) = (&trusted.signers, &self.algorithms);
-        let server = EndEntity::of(end_entity);
-        let path = server.leads_to(roots, intermediates, now, Purpose::Server, algorithms);
-        let path = path
-            .and_then(|()| verify_server_name(&ParsedCertificate::try_from(server.der())?, name));
-        if let Err(error) = path {
-            let leaf = trusted_itself(trusted, end_entity, now, Leaf::may_be_servers);
-            if !leaf.is_some_and(|leaf| leaf.is_for(&name.to_str())) {
-                return Err(error);
-            }
+        let sent = Sent::parse(end_entity, intermediates)?;
+        sent.leads_to(trusted, Purpose::Server, now)?;
+        let names = &sent.leaf.extensions.names;
+        if !names.cover(&name.to_str()) {
+            let dns = names.dns.iter().map(|name| format!("DnsName({name:?})"));
+            let addresses = names.addresses.iter().map(|address| format!("IpAddress({address})"));
+            let (expected, presented) = (name.to_owned(), dns.chain(addresses).collect());
+            return Err(CertificateError::NotValidForNameContext { expected, presented }.into());
         }
-        self.rules.check(end_entity, intermediates)?;
+        sent.meets(&self.rules)?;
         Ok(ServerCertVerified::assertion())
     }
 
@@ -144,7 +110,7 @@ impl ServerCertVerifier for ServerVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, EndEntity::of(cert).der(), signed, &self.algorithms)
+        verify_handshake(Version::Tls12, message, cert, signed)
     }
 
     fn verify_tls13_signature(
@@ -153,46 +119,60 @@ impl ServerCertVerifier for ServerVerifier {
         cert: &CertificateDer<'_>,
         signed: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, EndEntity::of(cert).der(), signed, &self.algorithms)
+        verify_handshake(Version::Tls13, message, cert, signed)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
+        signature::schemes()
     }
 }
 
-/// A certificate that is in the bundle itself needs no path to it, as in Go: so a self-signed one
-/// can be its own authority, which webpki alone does not support.
-fn trusted_itself(
-    bundle: &Bundle,
+/// Checks that the other side has the key of its certificate.
+fn verify_handshake(
+    version: Version,
+    message: &[u8],
     cert: &CertificateDer<'_>,
-    now: UnixTime,
-    may: impl FnOnce(&Leaf) -> bool,
-) -> Option<Leaf> {
-    let now = i64::try_from(now.as_secs()).ok()?;
-    let leaf = bundle.holds(cert).then(|| Leaf::of(cert).ok())??;
-    (leaf.is_valid_at(now) && may(&leaf)).then_some(leaf)
+    signed: &DigitallySignedStruct,
+) -> Result<HandshakeSignatureValid, Error> {
+    let cert = Certificate::parse(cert).map_err(Refusal::Malformed)?;
+    match cert.key.verify_handshake(version, signed.scheme, message, signed.signature()) {
+        Ok(()) => Ok(HandshakeSignatureValid::assertion()),
+        Err(Unverified::Algorithm) => {
+            Err(PeerMisbehaved::SignedHandshakeWithUnadvertisedSigScheme.into())
+        }
+        Err(why) => Err(Refusal::signature(why, &cert, &cert).into()),
+    }
 }
 
-impl Rules {
-    /// Checks the lists, after the path was verified.
-    fn check(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-    ) -> Result<(), Error> {
-        let leaf = Leaf::of(end_entity)
-            .map_err(|_| Error::InvalidCertificate(CertificateError::BadEncoding))?;
-        let cns = &self.allowed_cns;
-        let named = |cn: &String| leaf.common_name.as_ref() == Some(cn);
-        let hostnames = &self.allowed_hostnames;
+/// The certificates that the other side sent. As in etcd, those that no chain needs must be
+/// well-formed and not revoked too.
+struct Sent {
+    leaf: Certificate,
+    others: Vec<Certificate>,
+}
+
+impl Sent {
+    fn parse(leaf: &CertificateDer<'_>, others: &[CertificateDer<'_>]) -> Result<Self, Refusal> {
+        let parse = |der: &CertificateDer<'_>| Certificate::parse(der).map_err(Refusal::Malformed);
+        Ok(Self { leaf: parse(leaf)?, others: others.iter().map(parse).collect::<Result<_, _>>()? })
+    }
+
+    fn leads_to(&self, trusted: &Bundle, purpose: Purpose, now: UnixTime) -> Result<(), Refusal> {
+        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+        chain::verify(&self.leaf, &self.others, &trusted.certs, purpose, now)
+    }
+
+    /// Checks the lists, after the chain was verified.
+    fn meets(&self, rules: &Rules) -> Result<(), Refusal> {
+        let Rules { allowed_cns: cns, allowed_hostnames: hosts, revoked } = rules;
+        let named = |cn: &String| self.leaf.common_name.as_ref() == Some(cn);
         let allowed = (cns.is_empty() || cns.iter().any(named))
-            && (hostnames.is_empty() || hostnames.iter().any(|host| leaf.is_for(host)));
+            && (hosts.is_empty()
+                || hosts.iter().any(|host| self.leaf.extensions.names.cover(host)));
         if !allowed {
-            return Err(other(NotAllowed));
+            return Err(Refusal::NotAllowed);
         }
-        let Some(revoked) = &self.revoked else { return Ok(()) };
-        let all = std::iter::once(end_entity).chain(intermediates);
-        revoked.check(all).map_err(other)
+        let Some(revoked) = revoked else { return Ok(()) };
+        iter::once(&self.leaf).chain(&self.others).try_for_each(|cert| revoked.check(cert))
     }
 }

@@ -7,11 +7,12 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 fn watched(path: &Path) -> (Watched<u32>, Arc<AtomicUsize>) {
     let made = Arc::new(AtomicUsize::new(0));
     let count = made.clone();
-    let watched_file = Watched::new("numbers", &[path], move |contents| {
-        count.fetch_add(1, Ordering::Relaxed);
-        let text = String::from_utf8_lossy(&contents[0]);
-        text.trim().parse().map_err(|_| Error::Make { reason: text.into_owned() })
-    });
+    let watched_file =
+        Watched::new("numbers", WhileInvalid::UseLastValid, &[path], move |contents| {
+            count.fetch_add(1, Ordering::Relaxed);
+            let text = String::from_utf8_lossy(&contents[0]);
+            text.trim().parse().map_err(|_| Error::Make { reason: text.into_owned() })
+        });
     (watched_file, made)
 }
 

@@ -55,7 +55,7 @@ const ROWS: &[Row] = &[
     row("authority-of-another-host", (true, false), order!(is_authority: true, hosts: &["b.c"])),
     // It has no names, so that no server can use it.
     row("version-1", (true, false), order!(is_version_1: true)),
-    // Tolerated fields do not affect the checks of dates and signatures.
+    // Dates and signatures count in every kind of certificate.
     row("late", (false, false), order!(days: -1)),
     row("late-authority", (false, false), order!(is_authority: true, days: -1)),
     row("late-anything", (false, false), order!(for_anything: true, days: -1)),
@@ -111,7 +111,54 @@ async fn certificates_are_taken_where_etcd_takes_them() {
     }
 }
 
-/// A certificate that was changed after it was signed, to add or remove a tolerated field.
+#[tokio::test]
+async fn a_trusted_ca_is_checked_like_any_other_on_both_sides() {
+    let ca = Order { common_name: "old", is_authority: true, ..Order::default() };
+    for (order, why) in [
+        (Order { days: -1, ..ca }, "expired on"),
+        (Order { is_for_handshakes: true, ..ca }, "may not sign"),
+        (Order { for_clients: false, ..ca }, "does not allow extended key usage for client"),
+        (Order { for_servers: false, ..ca }, "does not allow extended key usage for server"),
+    ] {
+        let rig = Rig::new();
+        let old = rig.authority.delegate(&order);
+        let _ = old.issue(&Order::default()).write(rig.folder(), "below");
+        // Its namesake must not hide the cause.
+        let trusted = [&Authority::new("old").pem, &old.pem].map(String::as_str).concat();
+        let trusted_ca = Some(write(&rig.path("old.crt"), trusted.as_bytes()));
+        let why = format!("the CA certificate \"old\" {why}");
+        let is_why = |error: String| assert!(error.starts_with(&why), "{error}");
+
+        let listens = Settings { trusted_ca: trusted_ca.clone(), ..rig.listens() };
+        match between(&listens, &rig.dials_as("below"), "localhost").await.0 {
+            Ok(_) => assert!(!order.for_servers, "{why}"),
+            Err(error) => is_why(error.to_string()),
+        }
+        let listens = Settings { pair: Some(rig.pair("below")), ..rig.listens() };
+        match between(&listens, &Settings { trusted_ca, ..rig.dials() }, "localhost").await.1 {
+            Ok(()) => assert!(!order.for_clients, "{why}"),
+            Err(error) => is_why(error.to_string()),
+        }
+    }
+}
+
+/// Each of them is a possible issuer of each other, so the number of chains is factorial.
+#[tokio::test]
+async fn the_search_for_a_chain_is_bounded() {
+    let rig = Rig::new();
+    let key = rcgen::KeyPair::generate().unwrap();
+    let certificate = |number: usize| {
+        let mut params = rcgen::CertificateParams::new([format!("{number}.test")]).unwrap();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        params.self_signed(&key).unwrap().pem()
+    };
+    let issued = Issued { cert: (0..40).map(certificate).collect(), key: key.serialize_pem() };
+    let _ = issued.write(rig.folder(), "many");
+    let (near, _) = between(&rig.demands(), &rig.dials_as("many"), "localhost").await;
+    assert!(near.unwrap_err().to_string().contains("too many possible issuers"));
+}
+
+/// A certificate that was changed after it was signed.
 #[tokio::test]
 async fn an_altered_certificate_is_refused() {
     let rig = Rig::new();

@@ -25,6 +25,14 @@ async fn a_client_is_identified_by_its_common_name() {
 }
 
 #[tokio::test]
+async fn a_certificate_without_a_common_name_is_verified_and_names_no_user() {
+    let rig = Rig::new();
+    rig.issue("probe", &Order { common_name: "", ..Order::default() });
+    let near = between(&rig.demands(), &rig.dials_as("probe"), "localhost").await.0.unwrap();
+    assert_eq!((near.verified, near.common_name), (true, None));
+}
+
+#[tokio::test]
 async fn clients_are_anonymous_without_client_certificates() {
     let rig = Rig::new();
     rig.issue("alice", &Order { common_name: "alice", ..Order::default() });

@@ -3,6 +3,7 @@
 mod auto;
 mod certificates;
 mod dialling;
+mod files;
 mod letting_in;
 mod rig;
 mod rotation;

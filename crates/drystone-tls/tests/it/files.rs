@@ -1,0 +1,139 @@
+//! Files as editors and shells save and join them.
+
+use crate::rig::{Rig, between, meet};
+use drystone_tls::testing::{Authority, Order, write};
+use drystone_tls::{Acceptor, Connector, Settings};
+use std::fs::{File, read_to_string};
+use std::sync::Arc;
+
+fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+    format!("\u{feff}{text}").encode_utf16().flat_map(unit).collect()
+}
+
+type Save = fn(&str) -> Vec<u8>;
+
+const SAVED: [(&str, Save); 10] = [
+    ("plain", |text| text.into()),
+    ("CRLF", |text| text.replace('\n', "\r\n").into()),
+    ("CR", |text| text.replace('\n', "\r").into()),
+    ("byte order mark", |text| format!("\u{feff}{text}").into()),
+    ("UTF-16LE", |text| utf16(&text.replace('\n', "\r\n"), u16::to_le_bytes)),
+    ("UTF-16BE", |text| utf16(text, u16::to_be_bytes)),
+    ("no last line end", |text| text.trim_end().into()),
+    ("indented", |text| {
+        text.lines().map(|line| format!("  {line}\t\n")).collect::<String>().into()
+    }),
+    ("text before", |text| format!("0 Issuer: CN = A\n\n{text}").into()),
+    ("comment in Latin-1", |text| [b"# J\xfcrg\n", text.as_bytes()].concat()),
+];
+
+fn crl(authority: &Authority, serials: &[u64]) -> String {
+    pem::encode(&pem::Pem::new("X509 CRL", authority.revoke(serials))).replace('\r', "")
+}
+
+/// A rig with clients that are named after their serial numbers, 2 to 4.
+fn with_crl() -> (Rig, Settings) {
+    let rig = Rig::new();
+    for serial in 2..5 {
+        rig.issue(&serial.to_string(), &Order { serial, ..Order::default() });
+    }
+    let listens = Settings { crl: Some(rig.path("crl")), ..rig.demands() };
+    (rig, listens)
+}
+
+async fn refusal(rig: &Rig, listens: &Settings, client: &str) -> Option<String> {
+    let (near, _) = between(listens, &rig.dials_as(client), "localhost").await;
+    near.err().map(|error| error.to_string())
+}
+
+async fn only_2_and_3_are_revoked(rig: &Rig, listens: &Settings, how: &str) {
+    for client in ["2", "3"] {
+        let revoked = format!("transport: certificate serial {client} revoked");
+        assert_eq!(refusal(rig, listens, client).await, Some(revoked), "{how}");
+    }
+    assert_eq!(refusal(rig, listens, "4").await, None, "{how}");
+}
+
+#[tokio::test]
+async fn every_section_of_a_pem_file_counts_however_it_was_saved() {
+    for (how, save) in SAVED {
+        let (rig, listens) = with_crl();
+        let other = Authority::new("B");
+        let cat = |name, parts: [&str; 2]| write(&rig.path(name), &parts.map(save).concat());
+        cat("ca.crt", [&other.pem, &rig.authority.pem]);
+        cat("crl", [&crl(&other, &[2]), &crl(&rig.authority, &[3])]);
+        for path in ["server.crt", "server.key", "4.crt", "4.key"].map(|name| rig.path(name)) {
+            write(&path, &save(&read_to_string(&path).unwrap()));
+        }
+        only_2_and_3_are_revoked(&rig, &listens, how).await;
+    }
+}
+
+#[tokio::test]
+async fn every_crl_in_der_counts() {
+    let (rig, listens) = with_crl();
+    write(&rig.path("crl"), &[2, 3].map(|serial| rig.authority.revoke(&[serial])).concat());
+    only_2_and_3_are_revoked(&rig, &listens, "DER").await;
+}
+
+#[tokio::test]
+async fn a_crl_that_cannot_be_read_is_not_skipped() {
+    let (rig, listens) = with_crl();
+    let (pem, der) = (crl(&rig.authority, &[2]), rig.authority.revoke(&[2]));
+    let (plain, wide) = (pem.as_bytes(), utf16(&pem, u16::to_le_bytes));
+    let cases: [([&[u8]; 2], &str); 7] = [
+        ([plain, &plain[..100]], "has no END line"),
+        ([plain, &plain[1..]], "has no valid BEGIN line"),
+        ([plain, &wide], "mixes encodings"),
+        ([&wide, plain], "mixes encodings"),
+        ([&der, &der[..100]], "list 2 is damaged"),
+        ([&der, plain], "list 2 is damaged"),
+        ([plain, &der], "mixes DER and PEM"),
+    ];
+    for (parts, why) in cases {
+        write(&rig.path("crl"), &parts.concat());
+        let refusal = refusal(&rig, &listens, "4").await.unwrap_or_default();
+        assert!(refusal.contains(why), "{why}: {refusal}");
+    }
+}
+
+#[test]
+fn the_error_for_a_key_names_the_cause_and_quotes_nothing() {
+    let rig = Rig::new();
+    let key = read_to_string(rig.path("server.key")).unwrap();
+    for (text, why) in [
+        (key.replace('\n', " "), "a PEM section has no END line"),
+        (key.replace('\n', "\\n"), "a BEGIN line is damaged"),
+        (
+            key.replace("PRIVATE", "ENCRYPTED PRIVATE"),
+            "it is encrypted; decrypt it with `openssl pkey`",
+        ),
+        (rig.authority.pem.clone(), "there is no PEM section PRIVATE KEY in it"),
+    ] {
+        let path = write(&rig.path("server.key"), text.as_bytes());
+        let error = Acceptor::new(&rig.listens()).unwrap_err().to_string();
+        assert_eq!(error, format!("{} contains no private key: {why}", path.display()));
+    }
+}
+
+#[tokio::test]
+async fn the_log_says_that_a_damaged_crl_refuses_everybody() {
+    let (rig, listens) = with_crl();
+    let log = Arc::new(File::create(rig.path("log")).unwrap());
+    // Files are read in other threads, so the log is that of all tests.
+    tracing_subscriber::fmt().with_writer(log).init();
+    write(&rig.path("crl"), &rig.authority.revoke(&[2]));
+    let acceptor = Acceptor::new(&listens).unwrap();
+    let connector = Connector::new(&rig.dials_as("4"), &[]).unwrap();
+    meet(&acceptor, &connector, "localhost").await.0.unwrap();
+    let path = write(&rig.path("crl"), b"junk").display().to_string();
+    for _ in 0..2 {
+        meet(&acceptor, &connector, "localhost").await.0.unwrap_err();
+    }
+    let log = read_to_string(rig.path("log")).unwrap();
+    let lines: Vec<&str> = log.lines().filter(|line| line.contains(&path)).collect();
+    assert!(
+        matches!(lines[..], [line] if line.contains("all new connections are refused")),
+        "{log}"
+    );
+}
