@@ -57,6 +57,7 @@ pub(crate) fn test(root: &Path) -> anyhow::Result<()> {
 pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
+    check_go(root)?;
     layers::run(root)?;
     codegen::check(root)?;
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
@@ -65,6 +66,18 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
         .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links")
         .run()?;
     if args.without_tests { Ok(()) } else { test(root) }
+}
+
+/// Formatting and lints of the Go programs that tests build.
+fn check_go(root: &Path) -> anyhow::Result<()> {
+    if etcd::folder(root).is_none() {
+        eprintln!("skipped gofmt and go vet: needs Go");
+        return Ok(());
+    }
+    let module = root.join("crates/drystone-cluster/go");
+    Step::new(&module, "gofmt").args("-d .").run()?;
+    // The settings of `go/build`, which has compiled the dependencies already.
+    Step::new(&module, "go").args("vet -trimpath ./...").env("CGO_ENABLED", "0").run()
 }
 
 /// Regenerates code, applies clippy's suggestions, and formats.

@@ -4,6 +4,7 @@ mod auto;
 mod certificates;
 mod dialling;
 mod files;
+mod generated;
 mod letting_in;
 mod rig;
 mod rotation;
