@@ -24,6 +24,7 @@ use std::time::Duration;
 
 mod ledger;
 mod quota;
+mod settings;
 
 const NOW: Duration = Duration::ZERO;
 

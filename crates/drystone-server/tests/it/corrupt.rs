@@ -9,7 +9,7 @@ use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, CompactionRequest, Compare, RangeRequest, RequestOp,
-    StatusRequest, TxnRequest,
+    SnapshotRequest, StatusRequest, TxnRequest,
 };
 use drystone_backend::{Backend, Batch, Read as _, Table};
 use drystone_rocks::RocksBackend;
@@ -19,6 +19,7 @@ use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::time::Duration;
 use tempfile::TempDir;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::transport::Channel;
 
 /// Repeats a check until it returns a value.
@@ -136,7 +137,8 @@ async fn a_compaction_shows_which_member_differs_and_writes_stop() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_with_different_data_is_quarantined_and_the_others_continue() {
     let folders = folders();
-    let configs = three_with(&folders, &["--feature-gates=InitialCorruptCheck=false"]);
+    let flags = ["--feature-gates=InitialCorruptCheck=false", "--compact-hash-check-time=100ms"];
+    let configs = three_with(&folders, &flags);
     let [a, b, c] = start(&configs).await;
     write(&connect(&c).await, "a", "what-was-written").await;
     c.stop().await;
@@ -175,8 +177,68 @@ async fn a_member_with_different_data_is_quarantined_and_the_others_continue() {
     }
     write(&sound, "d", "1").await;
     let member = answer.header.unwrap().member_id;
-    let status = MaintenanceClient::new(sound).status(StatusRequest {}).await.unwrap().into_inner();
+    let status =
+        MaintenanceClient::new(sound.clone()).status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.header.unwrap().member_id, member);
     assert!(status.errors.iter().all(|error| !error.starts_with("quarantined")));
+
+    // The quarantine outlasts a restart, and the member's hash raises no alarm after a compaction.
+    c.stop().await;
+    let c = Server::start(configs[2].clone()).await.unwrap();
+    c.ready().await;
+    let differs = connect(&c).await;
+    let compaction = CompactionRequest { revision, physical: true };
+    KvClient::new(sound.clone()).compact(compaction).await.unwrap();
+    let range = RangeRequest { key: "c".into(), ..Default::default() };
+    let snapshot = MaintenanceClient::new(differs.clone()).snapshot(SnapshotRequest {}).await;
+    for refused in [KvClient::new(differs).range(range).await.map(drop), snapshot.map(drop)] {
+        assert_eq!(refused.unwrap_err().message(), "etcdserver: corrupt cluster");
+    }
+    let probes = c.client_addresses()[0];
+    assert!(http_get(probes, "/livez", "").await.contains(" 200 "));
+    assert!(http_get(probes, "/readyz", "").await.contains("the member is quarantined"));
+    let peer = configs[2].initial_advertise_peer_urls[0].trim_start_matches("http://");
+    let hash = http_get(peer.parse().unwrap(), "/members/hashkv", "{}").await;
+    assert!(hash.contains("the member is quarantined"), "{hash}");
+
+    // It still votes, so the other sound member replaces the leader.
+    eventually(|| async { (a.is_leader() || b.is_leader()).then_some(()) }).await;
+    let (leader, other) = if a.is_leader() { (a, b) } else { (b, a) };
+    leader.stop().await;
+    write(&connect(&other).await, "e", "1").await;
+    stop([other, c]).await;
+}
+
+/// The whole response to a `GET` with this body.
+async fn http_get(address: std::net::SocketAddr, path: &str, body: &str) -> String {
+    let mut stream = tokio::net::TcpStream::connect(address).await.unwrap();
+    let length = body.len();
+    let head = format!("Host: {address}\r\nConnection: close\r\nContent-Length: {length}");
+    let request = format!("GET {path} HTTP/1.1\r\n{head}\r\n\r\n{body}");
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await.unwrap();
+    response
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_that_was_altered_is_found_although_the_others_have_compacted_since() {
+    let folders = folders();
+    let configs = three_with(&folders, &["--feature-gates=CompactHashCheck=false"]);
+    let [a, b, c] = start(&configs).await;
+    write(&connect(&c).await, "a", "what-was-written").await;
+    c.stop().await;
+    damage(folders[2].path(), "what-was-written");
+    let sound = connect(&a).await;
+    for value in ["1", "2", "3"] {
+        write(&sound, "b", value).await;
+    }
+    let compaction = CompactionRequest { revision: 4, physical: true };
+    KvClient::new(sound).compact(compaction).await.unwrap();
+    let c = Server::start(configs[2].clone()).await.unwrap();
+    c.ready().await;
+    let range = RangeRequest { key: "a".into(), ..Default::default() };
+    let refused = KvClient::new(connect(&c).await).range(range).await.unwrap_err();
+    assert_eq!(refused.message(), "etcdserver: corrupt cluster");
     stop([a, b, c]).await;
 }

@@ -4,6 +4,7 @@
 
 mod docs;
 mod flags;
+mod lifecycle;
 mod packaging;
 mod utl;
 

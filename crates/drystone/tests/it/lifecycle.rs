@@ -1,0 +1,242 @@
+//! Sequences of operator actions on real processes: each way in which a cluster begins, followed by
+//! each way in which a member comes or goes.
+
+mod site;
+
+use site::{Site, run};
+use std::process::Command;
+
+const EXISTING: &str = "--initial-cluster-state=existing";
+const ALL: &[usize] = &[0, 1, 2];
+
+/// A running member 0, alone, with the key `old`.
+fn founded(flags: &[&str]) -> Site {
+    let mut site = Site::new();
+    site.start(0, &[0], flags);
+    site.ask(0, "put old v");
+    site
+}
+
+/// The snapshot `s.db` with the key `old`, and no member.
+fn saved() -> Site {
+    let mut site = founded(&[]);
+    site.ask(0, &format!("snapshot save {}", site.text("s.db")));
+    site.kill(0);
+    site.remove("m0");
+    site
+}
+
+/// Creates member 0 with a command of `utl`, and starts it.
+fn restore(site: &mut Site, words: &[&str]) {
+    let flags = site.member_flags(0, &[0]);
+    let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+    run(&[&["utl"], words, &flags].concat()).unwrap();
+    site.start(0, &[0], &[]);
+}
+
+/// Checks that member `n` itself has the key `old`, once it has a new write.
+fn has_old_key(site: &Site, n: usize) {
+    let header = site.ask(0, "put new v -w fields");
+    let revision = header.lines().find_map(|line| line.strip_prefix("\"Revision\" : ")).unwrap();
+    let get = format!("get old --consistency=s --rev={revision}");
+    assert_eq!(site.ask(n, &get), "old\nv\n", "m{n}");
+}
+
+/// Grows the cluster of member 0 to three, and lets members lose each part of their data.
+fn members_come_and_go(mut site: Site) {
+    site.ask(0, "get old");
+    site.ask(0, &format!("member add m1 --peer-urls={}", site.peer(1)));
+    site.start(1, &[0, 1], &[EXISTING]);
+    has_old_key(&site, 1);
+
+    // With --auto-join and the flags of a founder, an added member keeps its id and its role.
+    site.add_learner(2);
+    let added = site.entry(0, 2);
+    site.start(2, ALL, &["--auto-join"]);
+    has_old_key(&site, 2);
+    assert_eq!(site.entry(0, 2), added);
+    site.promote(2);
+    has_old_key(&site, 2);
+
+    site.kill(2);
+    site.remove_member(2);
+    site.remove("m2");
+    site.add_learner(2);
+    site.start(2, ALL, &[EXISTING]);
+    site.promote(2);
+    has_old_key(&site, 2);
+
+    for (n, lost) in [(1, "m1/member/store"), (2, "m2/member/wal"), (0, "m0")] {
+        site.kill(n);
+        site.remove(lost);
+        site.start(n, ALL, &["--auto-join"]);
+        assert_eq!(site.ask(n, "get old"), "old\nv\n", "after the loss of {lost}");
+    }
+}
+
+#[test]
+fn members_of_a_founded_cluster_come_and_go() {
+    members_come_and_go(founded(&[]));
+}
+
+#[test]
+fn members_that_join_a_restored_cluster_get_the_restored_keys() {
+    let mut site = saved();
+    let file = site.text("s.db");
+    restore(&mut site, &["snapshot", "restore", &file]);
+    members_come_and_go(site);
+}
+
+#[test]
+fn members_that_join_after_a_restore_of_a_backup_with_a_raised_revision_get_its_keys() {
+    let mut site = Site::new();
+    let url = format!("file://{}", site.text("backup"));
+    std::fs::create_dir(site.path("backup")).unwrap();
+    site.start(0, &[0], &[&format!("--backup-url={url}"), "--backup-interval=100ms"]);
+    site.ask(0, "put old v");
+    let trial = site.text("trial.db");
+    site.awaited(|| run(&["utl", "backup", "export", &url, &trial, "--to-revision=2"]));
+    site.kill(0);
+    site.remove("m0");
+    let bump = ["--bump-revision=1000", "--mark-compacted"];
+    restore(&mut site, &[&["backup", "restore", &url], &bump[..]].concat());
+    members_come_and_go(site);
+}
+
+#[test]
+fn members_that_join_after_an_import_of_what_etcdutl_restored_get_its_keys() {
+    let Some(etcd) = drystone_cluster::built() else {
+        return eprintln!("skipped: there is no etcdutl, which needs Go");
+    };
+    let mut site = saved();
+    let mut etcdutl = Command::new(etcd.join("etcdutl"));
+    etcdutl.args(["snapshot", "restore", &site.text("s.db")]).args(site.member_flags(0, &[0]));
+    assert!(etcdutl.output().unwrap().status.success());
+    std::fs::rename(site.path("m0"), site.path("etcd")).unwrap();
+    let (from, to) = (site.text("etcd"), site.text("m0"));
+    run(&["utl", "import", "--from-data-dir", &from, "--data-dir", &to]).unwrap();
+    site.start(0, &[0], &[]);
+    members_come_and_go(site);
+}
+
+#[test]
+fn members_of_a_forced_cluster_come_and_go() {
+    let mut site = Site::new();
+    site.start(0, &[0, 3], &[]);
+    site.start(3, &[0, 3], &[]);
+    site.ask(0, "put old v");
+    site.kill(0);
+    site.kill(3);
+    site.start(0, &[0, 3], &["--force-new-cluster"]);
+    members_come_and_go(site);
+}
+
+#[test]
+fn a_crash_and_other_flags_change_neither_members_nor_leases() {
+    let mut site = founded(&["--max-learners=2", "--election-timeout=4000"]);
+    site.add_learner(1);
+    site.add_learner(2);
+    let refused = site.ctl(0, &format!("member add m3 --learner --peer-urls={}", site.peer(3)));
+    assert!(refused.unwrap_err().contains("too many learner members"));
+    let members = site.ask(0, "member list");
+    let granted = site.ask(0, "lease grant 1");
+    assert!(granted.contains("TTL(6s)"), "{granted}");
+    let time_to_live = format!("lease timetolive {}", granted.split(' ').nth(1).unwrap());
+    // The long election timeout also keeps the lease from expiring meanwhile.
+    for limit in ["--max-learners=1", "--max-learners=3"] {
+        site.kill(0);
+        site.start(0, &[0], &[limit, "--election-timeout=20000"]);
+        assert_eq!(site.ask(0, "member list"), members, "{limit}");
+        let lease = site.ask(0, &time_to_live);
+        assert!(lease.contains("granted with TTL(6s)"), "{lease}");
+    }
+}
+
+#[test]
+fn a_crash_right_after_a_removal_leaves_a_leader() {
+    let mut site = Site::new();
+    site.start(0, &[0, 1], &[]);
+    site.start(1, &[0, 1], &[]);
+    site.ask(0, "put old v");
+    site.remove_member(1);
+    site.kill(0);
+    site.kill(1);
+    site.start(0, &[0, 1], &[]);
+    assert_eq!(site.ask(0, "get old"), "old\nv\n");
+}
+
+#[test]
+fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
+    let mut site = founded(&[]);
+    for n in [1, 2] {
+        site.add_learner(n);
+        site.start(n, &ALL[..=n], &[EXISTING]);
+        site.promote(n);
+        has_old_key(&site, n);
+    }
+    let (old, _) = site.entry(1, 0).unwrap();
+    site.kill(0);
+    site.remove("m0");
+    site.ask(1, "put other v");
+    site.start(0, &[0], &["--auto-join"]);
+    assert!(site.refusal(0).contains("id has run before"));
+    site.start(0, &[0], &["--auto-join"]);
+    assert!(site.refusal(0).contains("stale.json"));
+    site.start(0, ALL, &["--auto-join"]);
+    assert_eq!(site.ask(0, "get old"), "old\nv\n");
+    assert_ne!(site.entry(1, 0).unwrap().0, old);
+}
+
+#[test]
+fn an_export_has_the_last_write_after_a_crash_and_the_store_after_the_loss_of_the_log() {
+    let mut site = Site::new();
+    let (data_dir, wal_dir) = (site.text("m0"), format!("--wal-dir={}", site.text("wal")));
+    let export = |file: &str, flags: &[&str]| {
+        let output =
+            crate::drystone(&[&["utl", "export", "--data-dir", &data_dir, file], flags].concat());
+        let status = run(&["utl", "snapshot", "status", file, "-w", "fields"]).unwrap_or_default();
+        (status, String::from_utf8(output.stderr).unwrap())
+    };
+    site.start(0, &[0], &[&wal_dir]);
+    site.ask(0, "put a v");
+    site.kill(0);
+    let (status, errors) = export(&site.text("crashed.db"), &[&wal_dir]);
+    assert!(status.contains("\"Keys\" : 1\n") && errors.is_empty(), "{status}{errors}");
+    let (status, errors) = export(&site.text("forgotten.db"), &[]);
+    assert!(status.is_empty() && errors.contains("give that as --wal-dir"), "{errors}");
+
+    site.start(0, &[0], &[&wal_dir]);
+    site.ask(0, "put b v");
+    site.terminate(0);
+    site.remove("wal");
+    site.start(0, &[0], &[&wal_dir]);
+    assert!(site.refusal(0).contains("drystone utl export"));
+    let (status, errors) = export(&site.text("store.db"), &[]);
+    assert!(
+        status.contains("\"Keys\" : 2\n") && errors.contains("store alone"),
+        "{status}{errors}"
+    );
+}
+
+#[test]
+fn a_restored_member_without_its_store_is_refused() {
+    let mut site = saved();
+    let file = site.text("s.db");
+    restore(&mut site, &["snapshot", "restore", &file]);
+    site.ask(0, "put new v");
+    site.kill(0);
+    site.remove("m0/member/store");
+    site.start(0, &[0], &[]);
+    assert!(site.refusal(0).contains("the log cannot rebuild it"));
+}
+
+#[test]
+fn a_start_changes_nothing_in_a_directory_that_another_start_has_locked() {
+    let mut site = Site::new();
+    std::fs::create_dir(site.path("m0")).unwrap();
+    let dir = std::fs::File::open(site.path("m0")).unwrap();
+    dir.lock().unwrap();
+    site.start(0, &[0], &[]);
+    assert!(site.refusal(0).contains("in use by another process"));
+    assert!(!site.path("m0/member").exists());
+}

@@ -1,0 +1,171 @@
+//! Members as processes, by number, each with its ports and directories in one folder.
+
+use crate::drystone;
+use std::fs::{self, File};
+use std::path::PathBuf;
+use std::process::{Child, Command};
+use std::time::{Duration, Instant};
+
+/// Timeout of all waits, on a busy machine.
+const AWAITED_MAX: Duration = Duration::from_secs(120);
+const MEMBERS: usize = 4;
+
+pub(super) struct Site {
+    folder: tempfile::TempDir,
+    ports: Vec<u16>,
+    running: [Option<Child>; MEMBERS],
+}
+
+/// Runs a command; its output, or its errors if it fails.
+pub(super) fn run(args: &[&str]) -> Result<String, String> {
+    let output = drystone(args);
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+impl Site {
+    pub(super) fn new() -> Self {
+        let ports = drystone_cluster::free_ports(2 * MEMBERS).unwrap();
+        Self { folder: tempfile::tempdir().unwrap(), ports, running: Default::default() }
+    }
+
+    pub(super) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(super) fn text(&self, name: &str) -> String {
+        self.path(name).display().to_string()
+    }
+
+    pub(super) fn remove(&self, name: &str) {
+        fs::remove_dir_all(self.path(name)).unwrap();
+    }
+
+    pub(super) fn peer(&self, n: usize) -> String {
+        format!("http://127.0.0.1:{}", self.ports[2 * n])
+    }
+
+    fn client(&self, n: usize) -> String {
+        format!("http://127.0.0.1:{}", self.ports[2 * n + 1])
+    }
+
+    /// The flags that the server and the restores share. The data directory is `m<n>`.
+    pub(super) fn member_flags(&self, n: usize, cluster: &[usize]) -> Vec<String> {
+        let cluster: Vec<String> =
+            cluster.iter().map(|n| format!("m{n}={}", self.peer(*n))).collect();
+        vec![
+            format!("--name=m{n}"),
+            format!("--data-dir={}", self.text(&format!("m{n}"))),
+            format!("--initial-advertise-peer-urls={}", self.peer(n)),
+            format!("--initial-cluster={}", cluster.join(",")),
+        ]
+    }
+
+    pub(super) fn start(&mut self, n: usize, cluster: &[usize], flags: &[&str]) {
+        assert!(self.running[n].is_none());
+        let log = File::create(self.path(&format!("log{n}"))).unwrap();
+        let server = Command::new(env!("CARGO_BIN_EXE_drystone"))
+            .env_clear()
+            .args(self.member_flags(n, cluster))
+            .arg(format!("--listen-peer-urls={}", self.peer(n)))
+            .arg(format!("--listen-client-urls={}", self.client(n)))
+            .arg(format!("--advertise-client-urls={}", self.client(n)))
+            .arg("--strict-reconfig-check=false")
+            .args(flags)
+            .stderr(log)
+            .spawn();
+        self.running[n] = Some(server.unwrap());
+    }
+
+    pub(super) fn kill(&mut self, n: usize) {
+        if let Some(mut child) = self.running[n].take() {
+            child.kill().unwrap();
+            child.wait().unwrap();
+        }
+    }
+
+    pub(super) fn terminate(&mut self, n: usize) {
+        let mut child = self.running[n].take().unwrap();
+        let kill = format!("kill {}", child.id());
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+        child.wait().unwrap();
+    }
+
+    /// The log of a member's last start.
+    pub(super) fn log(&self, n: usize) -> String {
+        fs::read_to_string(self.path(&format!("log{n}"))).unwrap_or_default()
+    }
+
+    /// Waits until a member exits with an error, and returns its log.
+    pub(super) fn refusal(&mut self, n: usize) -> String {
+        let since = Instant::now();
+        while self.running[n].as_mut().unwrap().try_wait().unwrap().is_none() {
+            assert!(since.elapsed() < AWAITED_MAX, "m{n} runs: {}", self.log(n));
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        assert_eq!(self.running[n].take().unwrap().wait().unwrap().code(), Some(1));
+        self.log(n)
+    }
+
+    /// Repeats `look` until it succeeds.
+    pub(super) fn awaited<T>(&self, mut look: impl FnMut() -> Result<T, String>) -> T {
+        let since = Instant::now();
+        loop {
+            match look() {
+                Ok(found) => return found,
+                Err(last) if since.elapsed() > AWAITED_MAX => {
+                    panic!("{last}\n{}", (0..MEMBERS).map(|n| self.log(n)).collect::<String>())
+                }
+                Err(_) => std::thread::sleep(Duration::from_millis(200)),
+            }
+        }
+    }
+
+    pub(super) fn ctl(&self, n: usize, words: &str) -> Result<String, String> {
+        let endpoint = self.client(n);
+        let args = ["ctl", "--endpoints", &endpoint].into_iter().chain(words.split(' '));
+        run(&args.collect::<Vec<_>>())
+    }
+
+    /// Repeats a command until it succeeds.
+    pub(super) fn ask(&self, n: usize, words: &str) -> String {
+        self.awaited(|| self.ctl(n, words))
+    }
+
+    /// The id of member `n` and whether it is a learner, as `asked` lists it.
+    pub(super) fn entry(&self, asked: usize, n: usize) -> Option<(String, bool)> {
+        let list = self.ask(asked, "member list");
+        let line = list.lines().find(|line| line.contains(&format!("{},", self.peer(n))))?;
+        Some((line.split(',').next()?.to_owned(), line.ends_with("true")))
+    }
+
+    /// Repeats a change of membership, which may time out, until the entry of member `n` shows it.
+    fn change(&self, n: usize, words: &str, is_done: impl Fn(Option<bool>) -> bool) {
+        self.awaited(|| {
+            let answer = self.ctl(0, words);
+            let is_learner = self.entry(0, n).map(|(_, is_learner)| is_learner);
+            is_done(is_learner).then_some(()).ok_or(format!("{words}: {answer:?}"))
+        });
+    }
+
+    pub(super) fn add_learner(&self, n: usize) {
+        let words = format!("member add m{n} --learner --peer-urls={}", self.peer(n));
+        self.change(n, &words, |role| role == Some(true));
+    }
+
+    pub(super) fn promote(&self, n: usize) {
+        let (id, _) = self.entry(0, n).unwrap();
+        self.change(n, &format!("member promote {id}"), |role| role == Some(false));
+    }
+
+    pub(super) fn remove_member(&self, n: usize) {
+        let (id, _) = self.entry(0, n).unwrap();
+        self.change(n, &format!("member remove {id}"), |role| role.is_none());
+    }
+}
+
+impl Drop for Site {
+    fn drop(&mut self) {
+        (0..MEMBERS).for_each(|n| self.kill(n));
+    }
+}
