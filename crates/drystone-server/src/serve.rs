@@ -164,6 +164,7 @@ impl Server {
         let seed: u64 = rand::random();
         let Opened { parts, initialized, others } =
             open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
+        let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
         let (shared, threads) = launch(config, layout, metrics, parts, seed)?;
         let mut server = Self::new(shared.clone(), threads);
@@ -183,8 +184,17 @@ impl Server {
             transport.add_remote(id, urls);
         }
         for listener in peers {
-            let transport = transport.clone();
-            server.peer_tasks.push(tokio::spawn(async move { transport.serve(listener).await }));
+            let (shared, transport) = (shared.clone(), transport.clone());
+            server.peer_tasks.push(tokio::spawn(async move {
+                if is_alone {
+                    // Until raft has applied that this is the only voter, it would follow the leader
+                    // of a cluster in which its id has run before (`StepError::UnknownLeader`).
+                    let limit = 2 * shared.config.election_timeout();
+                    shared.leader_becomes(limit, |leader| leader.is_some()).await;
+                }
+                drop(shared);
+                transport.serve(listener).await;
+            }));
         }
         // Peers are served by now: members that start together wait for each other's hashes.
         let recheck = match start::check(&shared, found).await {

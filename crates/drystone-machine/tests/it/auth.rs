@@ -613,13 +613,14 @@ fn random_logs_are_applied_as_far_as_the_naive_model_permits() {
                 _ => draw_identity(&mut random, now),
             };
             let call = Call::of(&request).unwrap();
+            // An entry with an empty name has no caller.
+            let named = caller.as_ref().filter(|caller| !caller.user.is_empty());
             // Entries about leases require an existing user, which the calls do not.
             let of_lease = matches!(call, Call::LeaseGrant(_) | Call::LeaseRevoke(_));
-            let is_unknown_user =
-                naive.decide(caller.as_ref(), &[Need::Root]) == Err(Denied::UserNotFound);
+            let is_unknown_user = naive.decide(named, &[Need::Root]) == Err(Denied::UserNotFound);
             let expected = match of_lease && is_unknown_user {
                 true => Err(Denied::PermissionDenied),
-                false => naive.decide(caller.as_ref(), &takes(&call, &attached(&bench.machine))),
+                false => naive.decide(named, &takes(&call, &attached(&bench.machine))),
             };
             let before = dump(&bench.store);
             let answer = bench.by(caller.as_ref(), request.clone());

@@ -33,6 +33,12 @@ impl Lost {
         Ok(Self { loss, owner })
     }
 
+    /// Whether `--auto-join` may remove what is left. Not without an owner, and not data that the
+    /// running cluster has never had.
+    pub(super) fn may_be_discarded(&self) -> bool {
+        self.owner.is_some() && self.loss != Loss::History
+    }
+
     /// The error for the operator.
     pub(super) fn explain(&self, config: &Config, layout: &Layout) -> String {
         let (stores, log) = (layout.stores(), layout.wal().display());
@@ -57,7 +63,7 @@ impl Lost {
                 "this member ran alone, but its id belongs to a cluster that has other members and is \
                  running. It had lost its data, or was restored while they ran on; what it \
                  acknowledged alone is not in that cluster. To keep this data instead, stop those \
-                 members for good and remove {}",
+                 members for good and remove {}. --auto-join does not remove this data",
                 layout.stale_path().display()
             ),
             _ => format!(
@@ -78,7 +84,10 @@ impl Lost {
 /// The commands that replace a member.
 pub(super) fn how_to_replace(own: MemberId, config: &Config) -> String {
     let automatic = match config.auto_join {
-        true => "--auto-join does this if another member of --initial-cluster responds",
+        true => {
+            "--auto-join does this only if another member of --initial-cluster responds and knows \
+             that this one has run"
+        }
         false => "With --auto-join this happens automatically",
     };
     format!(

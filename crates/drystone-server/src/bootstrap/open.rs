@@ -56,7 +56,7 @@ pub(crate) async fn open(
         Found::Nothing => start_mode(config, layout, peers).await?,
         Found::Lost(lost) => {
             let mut joining = None;
-            if config.auto_join {
+            if config.auto_join && !config.force_new_cluster && lost.may_be_discarded() {
                 find_members(config).await?;
                 joining = rejoin(config, layout, lost.owner).await?;
             }

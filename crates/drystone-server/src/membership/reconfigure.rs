@@ -227,7 +227,8 @@ impl Shared {
         }
     }
 
-    async fn leader_becomes(
+    /// Waits until the leader is one that is `wanted`; false after `limit`.
+    pub(crate) async fn leader_becomes(
         &self,
         limit: Duration,
         wanted: impl Fn(Option<MemberId>) -> bool,

@@ -78,7 +78,8 @@ pub(crate) async fn decided(shared: &Shared) {
     loop {
         let mut changed = std::pin::pin!(shared.view_changed.notified());
         changed.as_mut().enable();
-        if cluster(&shared.membership()).is_some() {
+        // The data of a quarantined member may lack the version, and it must still answer clients.
+        if cluster(&shared.membership()).is_some() || shared.quarantine.get().is_some() {
             return;
         }
         if shared.status.is_leader.load(Ordering::Acquire) {

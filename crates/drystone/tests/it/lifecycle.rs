@@ -180,11 +180,29 @@ fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
     site.ask(1, "put other v");
     site.start(0, &[0], &["--auto-join"]);
     assert!(site.refusal(0).contains("id has run before"));
-    site.start(0, &[0], &["--auto-join"]);
+    site.start(0, ALL, &["--auto-join"]);
     assert!(site.refusal(0).contains("stale.json"));
+    site.remove("m0");
     site.start(0, ALL, &["--auto-join"]);
     assert_eq!(site.ask(0, "get old"), "old\nv\n");
     assert_ne!(site.entry(1, 0).unwrap().0, old);
+}
+
+#[test]
+fn auto_join_keeps_a_store_if_the_others_have_founded_the_cluster_again() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start(*n, ALL, &["--auto-join"]));
+    site.ask(2, "put old v");
+    ALL.iter().for_each(|n| site.terminate(*n));
+    ["m0", "m1", "m2/member/wal"].into_iter().for_each(|lost| site.remove(lost));
+    [0, 1].into_iter().for_each(|n| site.start(n, ALL, &["--auto-join"]));
+    assert_eq!(site.ask(0, "get old"), "");
+    site.start(2, ALL, &["--auto-join"]);
+    assert!(site.refusal(2).contains("drystone utl export"));
+    let file = site.text("s.db");
+    run(&["utl", "export", "--data-dir", &site.text("m2"), &file]).unwrap();
+    let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
+    assert!(status.contains("\"Keys\" : 1\n"), "{status}");
 }
 
 #[test]
