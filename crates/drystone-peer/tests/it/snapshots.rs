@@ -361,7 +361,8 @@ async fn a_receiver_without_room_is_sent_nothing() {
     assert_eq!(reports(&a), [false]);
     let headers = [("X-Drystone-Snapshot-Bytes".to_owned(), "100000".to_owned())];
     let answer = raw(&b.address, "GET", "/raft/probing", &headers, b"").await;
-    let text = "it needs 100000 bytes, but only 99999 are available\n";
+    let text =
+        "it needs 100000 bytes, but only 99999 are available beside the reserve for its log\n";
     assert_eq!((answer.status, answer.body.as_str()), (507, text));
     assert!(a.streams_to(B), "the member is well otherwise");
 
