@@ -46,7 +46,7 @@ pub struct Situation<'a> {
 /// What the member does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
-    /// The cluster does not know it.
+    /// The cluster does not know it, or has never had the data that is left of it.
     NotMember,
     /// This is the first start of a founding member, or of one that an operator added. It keeps its
     /// id and its role.
@@ -67,9 +67,15 @@ impl Situation<'_> {
         };
         // A member publishes its client URLs at its first start.
         let unstarted = self.entry.filter(|entry| entry.client_urls.is_empty());
+        // A cluster that has never seen this member run was founded or restored again, with the same
+        // ids, and what is left here may be the only copy of the earlier data. A replacement is a
+        // learner until it has started.
+        let is_refounded = self.ran_as.is_some()
+            && unstarted.is_some_and(|entry| self.note.is_none() || !entry.is_learner);
         let unstarted = unstarted.map(Member::member_id).filter(|id| self.ran_as != Some(*id));
         match (self.note, self.entry) {
             (Some(note), _) if note.cluster != self.cluster => Decision::OtherCluster(note.cluster),
+            _ if is_refounded => Decision::NotMember,
             // There may have been a log under the new id, which was lost.
             (Some(note), _) if note.stage == Stage::Learning => replace(note.new, note.votes),
             // Earlier releases wrote a note for a member that an operator had added.
@@ -115,9 +121,24 @@ mod tests {
             assert_eq!(decide(Some(&entry(is_learner, true)), None, None), replaced);
             let added = entry(is_learner, false);
             assert_eq!(decide(Some(&added), None, None), Decision::FirstStart(OLD));
-            assert_eq!(decide(Some(&added), None, Some(OLD)), replaced, "its disk shows it");
         }
         assert_eq!(decide(None, None, Some(OLD)), Decision::NotMember);
+    }
+
+    #[test]
+    fn data_that_the_cluster_has_never_had_is_not_given_up() {
+        let founder = entry(false, false);
+        for stage in [None, Some(Stage::Replacing), Some(Stage::Learning)] {
+            let note = stage.map(|stage| note(stage, OLD, NEW, true));
+            for ran_as in [OLD, NEW] {
+                assert_eq!(decide(Some(&founder), note, Some(ran_as)), Decision::NotMember);
+            }
+        }
+        let replacement = Member { id: NEW.0, ..entry(true, false) };
+        assert_eq!(decide(Some(&replacement), None, Some(NEW)), Decision::NotMember);
+        let learning = Some(note(Stage::Learning, OLD, NEW, true));
+        let again = Decision::Replace(note(Stage::Replacing, NEW, UNUSED, true));
+        assert_eq!(decide(Some(&replacement), learning, Some(NEW)), again);
     }
 
     #[test]

@@ -3,10 +3,11 @@
 mod learners;
 
 use crate::applier::{Applier, ApplierConfig, lacks_fallback};
+use crate::{ForceError, Forced, ForcedFrom, force_alone};
 use drystone_backend::Backend;
 use drystone_machine::{EntrySettings, Machine, MachineConfig, MachineError, Membership};
 use drystone_probe::{mark, mutant};
-use drystone_types::{HardState, LogIndex};
+use drystone_types::{HardState, LogIndex, MemberId};
 use drystone_wal::{Marker, Recovered, Wal};
 use std::sync::Arc;
 use std::time::Duration;
@@ -107,6 +108,9 @@ pub enum ResumeError {
     /// The log failed.
     #[error(transparent)]
     Log(#[from] drystone_wal::Error),
+    /// It cannot be made a cluster of its own.
+    #[error(transparent)]
+    Force(#[from] ForceError),
 }
 
 /// Opens the machine of a member that resumes. `log` is what opening `wal` returned, with all
@@ -128,6 +132,32 @@ pub fn resume<R>(
         drop_first_entry(&mut applier, wal, log)?;
     }
     Ok(applier)
+}
+
+/// Makes member `own` the only one of its cluster (`--force-new-cluster`), after [`resume`].
+/// Returns what was appended to the log.
+///
+/// # Errors
+/// [`ResumeError`]; the member must not start.
+pub fn force(
+    own: MemberId,
+    peer_urls: &[String],
+    (wal, log): (&mut Wal, &mut Recovered),
+    machine: &Machine,
+) -> Result<Forced, ResumeError> {
+    let from = ForcedFrom {
+        membership: machine.membership(),
+        applied: machine.applied().index,
+        hard_state: log.hard_state,
+        entries: &log.entries,
+        last: log.last.index,
+        learners_max: machine.fallback_settings().learners_max,
+    };
+    let forced = force_alone(own, peer_urls, from)?;
+    wal.append_and_sync(&forced.entries, Some(forced.hard_state))?;
+    log.entries.extend(forced.entries.iter().cloned());
+    (log.hard_state, log.last) = (forced.hard_state, wal.last());
+    Ok(forced)
 }
 
 /// Opens the machine on a copy of a stopped member's store, whose flags are not known. `log` has the

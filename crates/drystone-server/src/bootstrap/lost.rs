@@ -63,7 +63,7 @@ impl Lost {
                 "this member ran alone, but its id belongs to a cluster that has other members and is \
                  running. It had lost its data, or was restored while they ran on; what it \
                  acknowledged alone is not in that cluster. To keep this data instead, stop those \
-                 members for good and remove {}. --auto-join does not remove this data",
+                 members for good and remove {}",
                 layout.stale_path().display()
             ),
             _ => format!(
@@ -74,14 +74,20 @@ impl Lost {
         };
         match self.owner {
             Some(owner) => {
-                format!("{what}. If the cluster runs on, {}", how_to_replace(owner.member, config))
+                let replace = match self.may_be_discarded() {
+                    true => how_to_replace(owner.member, config),
+                    false => {
+                        commands(owner.member, config) + ". --auto-join does not remove this data"
+                    }
+                };
+                format!("{what}. If the cluster runs on, {replace}")
             }
             None => what,
         }
     }
 }
 
-/// The commands that replace a member.
+/// The commands that replace a member, and what `--auto-join` would do.
 pub(super) fn how_to_replace(own: MemberId, config: &Config) -> String {
     let automatic = match config.auto_join {
         true => {
@@ -90,10 +96,14 @@ pub(super) fn how_to_replace(own: MemberId, config: &Config) -> String {
         }
         false => "With --auto-join this happens automatically",
     };
+    format!("{}. {automatic}", commands(own, config))
+}
+
+fn commands(own: MemberId, config: &Config) -> String {
     format!(
         "replace the member: etcdctl member remove {own}, then etcdctl member add {} \
          --peer-urls={}, and start it with an empty data directory{} and \
-         --initial-cluster-state=existing. {automatic}",
+         --initial-cluster-state=existing",
         config.name,
         config.initial_advertise_peer_urls.join(","),
         if config.wal_dir.is_some() { ", an empty --wal-dir" } else { "" },

@@ -8,11 +8,9 @@ use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
 use crate::storage::SEGMENT_BYTES;
 use anyhow::Context;
 use drystone_backend::Backend;
-use drystone_machine::{Machine, MachineConfig, Membership};
+use drystone_machine::{MachineConfig, Membership};
 use drystone_member::start::{self, OnDisk, Start};
-use drystone_member::{
-    Applier, ApplierConfig, ForcedFrom, LogWriter, Node, NodeConfig, force_alone,
-};
+use drystone_member::{Applier, ApplierConfig, LogWriter, Node, NodeConfig};
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, ClusterId, LogIndex, MemberId};
 use drystone_wal::{Disk, Identity, Wal};
@@ -210,41 +208,17 @@ pub(super) fn resume(
     let applier = start::resume(identity.origin, store, log, applier_config(config))?;
     if config.force_new_cluster {
         layout.refuse_quarantined("--force-new-cluster")?;
-        force(config, identity.owner, &mut wal, &mut recovered, applier.machine())?;
+        let (own, urls) = (identity.owner.member, &config.initial_advertise_peer_urls);
+        let forced = start::force(own, urls, (&mut wal, &mut recovered), applier.machine())
+            .context("--force-new-cluster")?;
+        tracing::warn!(
+            member = %own,
+            changes = forced.entries.len(),
+            "forcing restart member: the cluster is this member alone; start it without \
+             --force-new-cluster from now on"
+        );
     }
     assemble(config, seed, identity.owner, wal, recovered, applier)
-}
-
-/// Makes this member the only one of its cluster (`--force-new-cluster`).
-fn force(
-    config: &Config,
-    identity: Identity,
-    wal: &mut Wal,
-    recovered: &mut drystone_wal::Recovered,
-    machine: &Machine,
-) -> anyhow::Result<()> {
-    let from = ForcedFrom {
-        membership: machine.membership(),
-        applied: machine.applied().index,
-        hard_state: recovered.hard_state,
-        entries: &recovered.entries,
-        last: recovered.last.index,
-        learners_max: machine.fallback_settings().learners_max,
-    };
-    let own = identity.member;
-    let forced = force_alone(own, &config.initial_advertise_peer_urls, from)
-        .context("--force-new-cluster")?;
-    wal.append_and_sync(&forced.entries, Some(forced.hard_state))?;
-    tracing::warn!(
-        member = %own,
-        changes = forced.entries.len(),
-        "forcing restart member: the cluster is this member alone; start it without \
-         --force-new-cluster from now on"
-    );
-    recovered.entries.extend(forced.entries);
-    recovered.hard_state = forced.hard_state;
-    recovered.last = wal.last();
-    Ok(())
 }
 
 /// Fails if another process uses the data directory. Opening the log checks that too, but the store

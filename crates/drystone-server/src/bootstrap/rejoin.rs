@@ -77,10 +77,7 @@ pub(crate) async fn rejoin(
         };
         owner.cluster == cluster_info.cluster && !cluster_info.members.iter().any(is_another)
     };
-    // A cluster that has never seen this member run was founded or restored again, with the same ids.
-    // Then what is left here may be the only copy of the earlier data.
-    let is_known = note.is_some() || entry.as_ref().is_some_and(|own| !own.client_urls.is_empty());
-    if !ran_as.is_none_or(|owner| is_own(owner) && is_known) {
+    if !ran_as.is_none_or(is_own) {
         return Ok(None);
     }
     let situation = Situation {

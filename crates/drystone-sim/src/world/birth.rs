@@ -10,8 +10,7 @@ use crate::requests::{self, Seen};
 use drystone_backend::{Backend, MemBackend};
 use drystone_judge::{Operation, Outcome};
 use drystone_machine::{Machine, MachineConfig, header};
-use drystone_member::start::Origin;
-use drystone_member::{ForcedFrom, force_alone};
+use drystone_member::start::{self, Origin, ResumeError};
 use drystone_snapshot::RestoreOptions;
 use drystone_types::{Entry, LogIndex, MemberId, Term};
 use drystone_wal::{Recovered, Wal};
@@ -125,23 +124,15 @@ impl World {
     pub(super) fn force(
         &mut self,
         m: usize,
-        (wal, log): (&mut Wal, &mut Recovered),
+        log: (&mut Wal, &mut Recovered),
         machine: &Machine,
     ) -> anyhow::Result<()> {
-        let from = ForcedFrom {
-            membership: machine.membership(),
-            applied: machine.applied().index,
-            hard_state: log.hard_state,
-            entries: &log.entries,
-            last: log.last.index,
-            learners_max: machine.fallback_settings().learners_max,
-        };
         self.hosts[m].is_forced = false;
-        let Ok(forced) = force_alone(self.hosts[m].id, &[], from) else { return Ok(()) };
-        wal.append_and_sync(&forced.entries, Some(forced.hard_state))?;
+        let forced = match start::force(self.hosts[m].id, &[], log, machine) {
+            Err(ResumeError::Force(_)) => return Ok(()),
+            forced => forced?,
+        };
         self.checkers.raft.forced(m, &forced.entries, forced.hard_state);
-        log.entries.extend(forced.entries);
-        log.hard_state = forced.hard_state;
         self.hosts[m].is_forced = true;
         Ok(())
     }
