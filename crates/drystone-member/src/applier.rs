@@ -208,8 +208,8 @@ impl<R> Applier<R> {
     }
 
     /// Resets the clock of a lease, on the leader only; `None` when there is no such lease. The
-    /// caller confirmed leadership after the request came in, and answers only when a checkpoint
-    /// that [`Renewed::checkpoint_zero`] requires is applied.
+    /// caller confirmed leadership after the request came in, and renews again when a checkpoint
+    /// that [`Renewed::checkpoint_zero`] requires is applied, before it answers.
     ///
     /// # Errors
     /// [`NotPrimary`] when this member does not time leases (yet).

@@ -36,7 +36,7 @@
 //! ([`Node::propose_as_leader`]). The end of a lease is proposed only after a quorum has confirmed
 //! the leader since the decision, and before anything that clients propose. A renewal is answered
 //! when a read index that began after it is confirmed. It is logged only if a stored remaining time
-//! must be cleared, and then answered after that is applied.
+//! must be cleared, and then repeated after that is applied, since the leader may have changed.
 //!
 //! # Snapshots
 //! A follower that the log no longer reaches gets a copy of the store

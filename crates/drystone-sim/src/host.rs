@@ -150,9 +150,8 @@ pub(crate) struct PendingRequest {
 pub(crate) enum Stage {
     /// A read waits for its index, or a command for its application.
     Waiting,
-    /// A renewal waits for the log to forget a shorter remainder; then the lease lives so many
-    /// seconds.
-    Checkpoint(i64),
+    /// A renewal waits for the log to forget a shorter remainder; then it is repeated.
+    Checkpoint(drystone_types::LeaseId),
     /// A renewal waits for the leader's answer, or for the next try; then the header was taken
     /// at this revision.
     Forwarded,

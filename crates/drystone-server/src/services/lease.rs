@@ -43,12 +43,17 @@ pub(crate) async fn renew_here(shared: &Shared, id: LeaseId) -> Result<Option<i6
     let own = Authority::of_this_member();
     // Confirm leadership after the request arrived: a deposed leader must not renew leases.
     shared.confirm_read_as(Class::Lease).await?;
-    let Some(renewed) = shared.ask(&own, |reply| ApplyInput::Renew(id, reply)).await?? else {
-        return Ok(None);
-    };
-    if renewed.checkpoint_zero {
+    loop {
+        let Some(renewed) = shared.ask(&own, |reply| ApplyInput::Renew(id, reply)).await?? else {
+            return Ok(None);
+        };
+        if !renewed.checkpoint_zero {
+            shared.metrics.leases_renewed.increment(1);
+            return Ok(Some(renewed.ttl_seconds));
+        }
         // The log has a shorter remaining time, which the next leader would use. So the renewal is
-        // acknowledged only when the log has the full time again.
+        // acknowledged only when the log has the full time again. It is repeated then: a leader
+        // that was elected meanwhile has started the lease with the shorter time.
         let checkpoints = vec![LeaseCheckpoint { id: id.0, remaining_ttl: 0 }];
         let request = LeaseCheckpointRequest { checkpoints };
         let proposal =
@@ -59,8 +64,6 @@ pub(crate) async fn renew_here(shared: &Shared, id: LeaseId) -> Result<Option<i6
             Err(error) => return Err(error),
         }
     }
-    shared.metrics.leases_renewed.increment(1);
-    Ok(Some(renewed.ttl_seconds))
 }
 
 /// The remaining time of a lease on this member, which must lead.

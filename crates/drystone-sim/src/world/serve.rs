@@ -166,9 +166,9 @@ impl World {
         if let (Request::Members(_), Ok(_)) = (&pending.request, &answer) {
             return self.list_members(m, id);
         }
-        if let Stage::Checkpoint(ttl) = pending.stage {
+        if let Stage::Checkpoint(lease) = pending.stage {
             return match answer {
-                Ok(_) => self.renewal_done(m, id, Some(ttl)),
+                Ok(_) => self.apply_input(m, ApplyInput::Renew(lease, id)),
                 Err(_) => self.renewal_done(m, id, None),
             };
         }
@@ -279,7 +279,7 @@ impl World {
             Ok(Some(renewed)) if renewed.checkpoint_zero => {
                 let Request::LeaseKeepAlive(request) = &pending.request else { return };
                 let checkpoints = vec![LeaseCheckpoint { id: request.id, remaining_ttl: 0 }];
-                pending.stage = Stage::Checkpoint(renewed.ttl_seconds);
+                pending.stage = Stage::Checkpoint(LeaseId(request.id));
                 let request = LeaseCheckpointRequest { checkpoints };
                 self.propose_request(
                     m,
