@@ -8,16 +8,26 @@ use std::path::PathBuf;
 #[non_exhaustive]
 pub enum Error {
     /// The URL of the archive cannot be used.
-    #[error("{url:?} is no place for backups: {reason}; use file:///dir or s3://bucket/prefix")]
+    #[error(
+        "{url:?} is no place for backups: {reason}; use file:///dir or s3://bucket/prefix (or gs://, az://)"
+    )]
     Url {
         /// The URL.
         url: String,
         /// What is wrong.
         reason: String,
     },
+    /// A variable that configures the bucket, or a setting in a file, cannot be used.
+    #[error("the backup's store cannot be opened: {name} {reason}")]
+    Variable {
+        /// Its name.
+        name: String,
+        /// What is wrong.
+        reason: String,
+    },
     /// The directory or bucket failed.
-    #[error(transparent)]
-    Store(#[from] object_store::Error),
+    #[error("{0}")]
+    Store(object_store::Error),
     /// The file with the key cannot be read or has no key.
     #[error("the key file {}: {reason}", path.display())]
     KeyFile {

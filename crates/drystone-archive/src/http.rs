@@ -1,114 +1,123 @@
-//! Requests to a bucket, over this workspace's TLS. Each has a connection of its own: there are few,
-//! and most are large.
+//! Requests to a bucket and to the services that issue its credentials.
+//!
+//! The client of `object_store` would bring other rules for TLS than the rest of Drystone has, and
+//! cannot give up an upload that stalls without limiting how long a slow one takes.
+
+mod connect;
+mod proxy;
+
+pub(crate) use proxy::{Proxies, Proxy};
 
 use async_trait::async_trait;
-use drystone_tls::{Connector, Settings};
-use http::header::HOST;
+use connect::Connector;
+use http::header::PROXY_AUTHORIZATION;
 use http::uri::Scheme;
-use http::{HeaderValue, Uri};
 use http_body_util::BodyExt;
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
+use hyper_timeout::TimeoutConnector;
+use hyper_util::client::legacy::Client;
+use hyper_util::rt::{TokioExecutor, TokioTimer};
 use object_store::ClientOptions;
 use object_store::client::{
-    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
-    HttpResponseBody, HttpService,
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody,
+    HttpResponse, HttpResponseBody, HttpService,
 };
+use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
-use tokio::time::timeout;
+use std::{fmt, io, iter};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for the head of an answer, plus the same for each MiB that is sent.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long an unused connection is kept. S3 closes it after 20 seconds.
+const POOL_TIMEOUT: Duration = Duration::from_secs(15);
+const POOL_CONNECTIONS_MAX: usize = 64;
 
-/// Makes clients for `object_store`.
-#[derive(Debug)]
-pub(crate) struct Http;
+/// An HTTP client. Clones share their connections.
+#[derive(Clone)]
+pub(crate) struct Http {
+    client: Client<TimeoutConnector<Connector>, HttpRequestBody>,
+    proxies: Arc<Proxies>,
+    idle_timeout: Duration,
+}
 
-impl HttpConnector for Http {
-    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
-        let tls = Connector::new(&Settings::default(), &[]);
-        let tls = tls.map_err(|error| object_store::Error::Generic {
-            store: "S3",
-            source: Box::new(error),
-        })?;
-        Ok(HttpClient::new(Client { tls }))
+impl Http {
+    /// A request fails when no byte was sent or received for `idle_timeout`.
+    pub(crate) fn new(
+        tls: drystone_tls::Connector,
+        proxies: Proxies,
+        idle_timeout: Duration,
+    ) -> Self {
+        let proxies = Arc::new(proxies);
+        let mut connector = TimeoutConnector::new(Connector { tls, proxies: proxies.clone() });
+        connector.set_read_timeout(Some(idle_timeout));
+        connector.set_write_timeout(Some(idle_timeout));
+        connector.set_reset_reader_on_write(true);
+        let client = Client::builder(TokioExecutor::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(POOL_TIMEOUT)
+            .pool_max_idle_per_host(POOL_CONNECTIONS_MAX)
+            .build(connector);
+        Self { client, proxies, idle_timeout }
     }
 }
 
-struct Client {
-    tls: Connector,
+impl fmt::Debug for Http {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Http")
+    }
 }
 
-impl std::fmt::Debug for Client {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Client")
+impl HttpConnector for Http {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
     }
 }
 
 #[async_trait]
-impl HttpService for Client {
-    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        let invalid = || HttpError::new(HttpErrorKind::Request, Text("the URL has no host"));
-        let uri = request.uri().clone();
-        let host = uri.host().ok_or_else(invalid)?.trim_matches(['[', ']']);
-        let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
-        let port = uri.port_u16().unwrap_or(if is_tls { 443 } else { 80 });
-        let stream = timeout(CONNECT_TIMEOUT, TcpStream::connect((host, port))).await;
-        let stream = stream.map_err(|_| late())?.map_err(refused)?;
-        let _ = stream.set_nodelay(true);
-        if is_tls {
-            let stream = self.tls.connect(stream, host).await.map_err(refused)?;
-            exchange(stream, request, &uri).await
-        } else {
-            exchange(stream, request, &uri).await
+impl HttpService for Http {
+    async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        // With TLS the proxy gets its password when the tunnel is made, and the bucket must not.
+        let is_plain = request.uri().scheme() == Some(&Scheme::HTTP);
+        let proxy = self.proxies.find(request.uri()).filter(|_| is_plain);
+        if let Some(authorization) = proxy.and_then(|proxy| proxy.authorization.clone()) {
+            request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
         }
+        let idle_timeout = self.idle_timeout;
+        let answer = self.client.request(request).await.map_err(|error| {
+            let cause = error.source().unwrap_or(&error);
+            if error.is_connect() {
+                failure(HttpErrorKind::Connect, one_line(cause))
+            } else {
+                interrupted(cause, idle_timeout)
+            }
+        })?;
+        let interrupted = move |error: hyper::Error| interrupted(&error, idle_timeout);
+        Ok(answer.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
     }
 }
 
-async fn exchange<S>(
-    stream: S,
-    mut request: HttpRequest,
-    uri: &Uri,
-) -> Result<HttpResponse, HttpError>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(failed)?;
-    // It ends with the answer's body, because `sender` is dropped before.
-    tokio::spawn(async move {
-        if let Err(error) = connection.await {
-            tracing::debug!(%error, "a connection to the bucket ended");
-        }
+/// The kind decides whether `object_store` repeats the request.
+fn interrupted(error: &(dyn Error + 'static), idle_timeout: Duration) -> HttpError {
+    let mut io_errors = causes(error).filter_map(|cause| cause.downcast_ref::<io::Error>());
+    if io_errors.any(|error| error.kind() == io::ErrorKind::TimedOut) {
+        let reason = format!("no data was sent or received for {idle_timeout:?}");
+        return failure(HttpErrorKind::Timeout, reason);
+    }
+    // A server may close an unused connection just when a request is sent on it.
+    let was_closed = error.downcast_ref::<hyper::Error>().is_some_and(|error| {
+        error.is_canceled() || error.is_closed() || error.is_incomplete_message()
     });
-    let host = uri.authority().and_then(|host| HeaderValue::from_str(host.as_str()).ok());
-    if let (Some(host), false) = (host, request.headers().contains_key(HOST)) {
-        request.headers_mut().insert(HOST, host);
-    }
-    let path = uri.path_and_query().map_or("/", |path| path.as_str());
-    *request.uri_mut() = path
-        .parse()
-        .map_err(|_| HttpError::new(HttpErrorKind::Request, Text("the URL has no valid path")))?;
-    let mebibytes = u32::try_from(request.body().content_length() >> 20).unwrap_or(u32::MAX);
-    let limit = ANSWER_TIMEOUT.saturating_mul(mebibytes.saturating_add(1));
-    let answer = timeout(limit, sender.send_request(request)).await.map_err(|_| late())?;
-    Ok(answer.map_err(failed)?.map(|body| HttpResponseBody::new(body.map_err(failed))))
+    let kind = if was_closed { HttpErrorKind::Request } else { HttpErrorKind::Interrupted };
+    failure(kind, one_line(error))
 }
 
-fn refused(error: std::io::Error) -> HttpError {
-    HttpError::new(HttpErrorKind::Connect, error)
+pub(crate) fn failure(kind: HttpErrorKind, reason: String) -> HttpError {
+    HttpError::new_boxed(kind, reason.into())
 }
 
-fn late() -> HttpError {
-    HttpError::new(HttpErrorKind::Timeout, Text("the bucket does not answer"))
+/// An error with its sources.
+pub(crate) fn one_line(error: &(dyn Error + 'static)) -> String {
+    causes(error).map(ToString::to_string).collect::<Vec<_>>().join(": ")
 }
 
-fn failed(error: hyper::Error) -> HttpError {
-    HttpError::new(HttpErrorKind::Interrupted, error)
+fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
+    iter::successors(Some(error), |&error| error.source())
 }
-
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Text(&'static str);

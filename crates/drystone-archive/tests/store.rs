@@ -125,8 +125,7 @@ async fn an_image_that_is_not_finished_does_not_exist() {
 #[test]
 fn urls_that_cannot_be_used_are_refused() {
     let env = || [("AWS_REGION".to_owned(), "x".to_owned())];
-    for url in ["", "/dir", "ftp://host/dir", "file://host/dir", "s3://", "s3://bucket", "s3://b?x"]
-    {
+    for url in ["", "/dir", "ftp://host/dir", "file://host/dir", "s3://", "s3://b:1", "s3://b?x"] {
         assert!(Archive::open(url, None, env()).is_err(), "{url}");
     }
     let key = ("AWS_ACCESS_KEY_ID".to_owned(), "x".to_owned());

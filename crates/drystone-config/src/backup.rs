@@ -11,7 +11,7 @@ use std::time::Duration;
 /// Where and how a server archives its data.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Backup {
-    /// `file:///dir` or `s3://bucket/prefix`.
+    /// `file:///dir`, `s3://bucket/prefix`, `gs://bucket/prefix` or `az://container/prefix`.
     pub url: String,
     /// How old applied entries may be before they are archived.
     pub interval: Duration,
@@ -48,9 +48,10 @@ pub(super) fn backup(values: &Values) -> Option<Backup> {
 
 pub(super) fn check(values: &Values, _: &Gates) -> Result<(), UsageError> {
     let url = values.text("backup-url");
-    if !url.is_empty() && !url.starts_with("file:///") && !url.starts_with("s3://") {
+    let schemes = ["file:///", "s3://", "gs://", "az://"];
+    if !url.is_empty() && !schemes.iter().any(|scheme| url.starts_with(scheme)) {
         return Err(UsageError::config(format!(
-            "--backup-url={url} is invalid; use file:///dir or s3://bucket/prefix"
+            "--backup-url={url} is invalid; use file:///dir or s3://bucket/prefix (or gs://, az://)"
         )));
     }
     for name in ["backup-interval", "backup-base-interval"] {

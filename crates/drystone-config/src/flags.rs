@@ -575,7 +575,7 @@ const OWN: &[Flag] = &[
         "backup-url",
         Kind::Text,
         "",
-        "continuous backup to file:///dir or s3://bucket/prefix; empty is off",
+        "continuous backup to file:///dir or s3://bucket/prefix (or gs://, az://); empty is off",
     ),
     used("backup-interval", Kind::Duration, "5s", "how old writes may be before they are archived"),
     used("backup-base-interval", Kind::Duration, "24h", "interval between two base images"),

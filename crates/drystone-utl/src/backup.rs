@@ -30,7 +30,7 @@ pub(crate) enum Backup {
 /// Where the backups are.
 #[derive(Debug, Args)]
 pub(crate) struct Source {
-    /// The server's --backup-url: file:///dir or s3://bucket/prefix.
+    /// The server's --backup-url: file:///dir or s3://bucket/prefix (or gs://, az://).
     #[arg(value_name = "URL")]
     url: String,
     /// The server's --backup-key-file.
@@ -60,7 +60,7 @@ impl Source {
     fn open(&self) -> anyhow::Result<Opened> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let key = self.key_file.as_deref().map(Key::read).transpose()?;
-        let archive = Archive::open(&self.url, key, std::env::vars())?;
+        let archive = Archive::open(&self.url, key, Archive::environment())?;
         let cluster = match &self.cluster {
             Some(id) => ClusterId(
                 u64::from_str_radix(id, 16).with_context(|| format!("--cluster={id} is no id"))?,

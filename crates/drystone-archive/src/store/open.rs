@@ -1,30 +1,31 @@
 //! Opens an archive by its URL.
 
-use crate::http::Http;
+mod azure;
+mod credentials;
+mod directory;
+mod env;
+mod gcs;
+mod s3;
+#[cfg(test)]
+mod tests;
+
 use crate::{Archive, Error, Key};
+use directory::Directory;
 use drystone_types::url::without_passwords;
-use object_store::aws::AmazonS3Builder;
-use object_store::local::LocalFileSystem;
+use env::Env;
+use object_store::ObjectStore;
 use object_store::path::Path;
-use object_store::{ObjectStore, RetryConfig};
+use std::ffi::OsString;
 use std::sync::Arc;
-use std::time::Duration;
 use url::Url;
 
-/// How long one request is repeated. The server repeats whole uploads itself.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
-/// The variables that can name credentials. Without one, the client would ask the machine's
-/// metadata service, which may not exist.
-const CREDENTIALS: [&str; 4] = [
-    "AWS_ACCESS_KEY_ID",
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_CONTAINER_CREDENTIALS_FULL_URI",
-];
+/// The name of an object has at most 1,024 bytes.
+const PREFIX_BYTES_MAX: usize = 900;
 
 impl Archive {
-    /// Opens the archive at `file:///dir` or `s3://bucket/prefix`. `env` are the variables of the
-    /// process: those that begin with `AWS_` configure S3. This sends no request.
+    /// Opens the archive at `file:///dir`, `s3://bucket/prefix`, `gs://bucket/prefix` or
+    /// `az://container/prefix`. `env` are the [variables of the process](Archive::environment), of
+    /// which `docs/backup-stores.md` lists those that configure a bucket. This sends no request.
     ///
     /// # Errors
     /// When the URL, the variables or the directory cannot be used.
@@ -33,7 +34,7 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        Self::open_dir(url, key, env, false)
+        Self::open_url(url, key, env, false)
     }
 
     /// [`Archive::open`], but a directory that does not exist is created.
@@ -45,63 +46,78 @@ impl Archive {
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Self, Error> {
-        Self::open_dir(url, key, env, true)
+        Self::open_url(url, key, env, true)
     }
 
-    fn open_dir(
+    /// The variables of this process. Unlike [`std::env::vars`], it does not panic if one is not UTF-8.
+    pub fn environment() -> impl Iterator<Item = (String, String)> {
+        let text = |text: OsString| text.to_string_lossy().into_owned();
+        std::env::vars_os().map(move |(name, value)| (text(name), text(value)))
+    }
+
+    fn open_url(
         url: &str,
         key: Option<Key>,
         env: impl IntoIterator<Item = (String, String)>,
         creates: bool,
     ) -> Result<Self, Error> {
-        let refuse = |reason: String| Error::Url { url: without_passwords(url), reason };
-        let parsed = Url::parse(url).map_err(|error| refuse(error.to_string()))?;
-        if parsed.query().is_some() || parsed.fragment().is_some() {
-            return Err(refuse("it has more than a path".into()));
-        }
-        let (store, root): (Arc<dyn ObjectStore>, Path) = match parsed.scheme() {
-            "file" => {
-                let dir = parsed.to_file_path();
-                let dir = dir.map_err(|()| refuse("it has no absolute path".into()))?;
-                if creates {
-                    std::fs::create_dir_all(&dir).map_err(|error| refuse(error.to_string()))?;
-                }
-                let store = LocalFileSystem::new_with_prefix(dir)?.with_fsync(true);
-                (Arc::new(store), Path::default())
-            }
-            "s3" => {
-                let bucket = parsed.host_str().ok_or_else(|| refuse("it has no bucket".into()))?;
-                let root = Path::from_url_path(parsed.path());
-                let root = root.map_err(|error| refuse(error.to_string()))?;
-                (Arc::new(bucket_store(bucket, env, refuse)?), root)
-            }
-            scheme => return Err(refuse(format!("{scheme} is not supported"))),
-        };
+        let (store, root) = object_store(url, Env::new(env), creates)?;
         Ok(Self { store, root, key })
     }
 }
 
-fn bucket_store(
-    bucket: &str,
-    env: impl IntoIterator<Item = (String, String)>,
-    refuse: impl Fn(String) -> Error,
-) -> Result<impl ObjectStore, Error> {
-    let retry = RetryConfig { retry_timeout: RETRY_TIMEOUT, ..RetryConfig::default() };
-    let mut builder =
-        AmazonS3Builder::new().with_http_connector(Http).with_retry(retry).with_bucket_name(bucket);
-    let mut has_credentials = false;
-    for (name, value) in env.into_iter().filter(|(name, _)| name.starts_with("AWS_")) {
-        has_credentials |= CREDENTIALS.contains(&&*name);
-        if name == "AWS_ENDPOINT_URL" {
-            // Who writes http:// means it.
-            builder = builder.with_allow_http(value.starts_with("http://"));
-        }
-        if let Ok(setting) = name.to_ascii_lowercase().parse() {
-            builder = builder.with_config(setting, value);
-        }
+/// The store, and the archive's place in it.
+fn object_store(url: &str, env: Env, creates: bool) -> Result<(Arc<dyn ObjectStore>, Path), Error> {
+    let refuse = |reason: String| Error::Url { url: without_passwords(url), reason };
+    let parsed = Url::parse(url).map_err(|error| refuse(error.to_string()))?;
+    if parsed.query().is_some() || parsed.fragment().is_some() {
+        return Err(refuse("it has more than a path".into()));
     }
-    if !has_credentials {
-        return Err(refuse("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are not set".into()));
+    if parsed.scheme() == "file" {
+        let dir = parsed.to_file_path().map_err(|()| refuse("it has no absolute path".into()))?;
+        let store = Directory::open(&dir, creates).map_err(|error| refuse(error.to_string()))?;
+        return Ok((Arc::new(store), Path::default()));
     }
-    Ok(builder.build()?)
+    if !matches!(parsed.scheme(), "s3" | "gs" | "az") {
+        return Err(refuse(format!("{} is not supported", parsed.scheme())));
+    }
+    let (bucket, root) = bucket(&parsed, &env).map_err(refuse)?;
+    let store: Arc<dyn ObjectStore> = match parsed.scheme() {
+        "s3" => Arc::new(s3::open(bucket, env)?),
+        "gs" => Arc::new(gcs::open(bucket, &env)?),
+        _ => Arc::new(azure::open(bucket, env)?),
+    };
+    Ok((store, root))
+}
+
+/// The name of the bucket and the prefix.
+fn bucket<'a>(url: &'a Url, env: &Env) -> Result<(&'a str, Path), String> {
+    let name = url.host_str().ok_or("it has no bucket")?;
+    if url.port().is_some() {
+        return Err("it has a port, but the store's address belongs in a variable".into());
+    }
+    // Beside an access key, a login has always been ignored.
+    let has_key = url.scheme() == "s3" && env.get("AWS_ACCESS_KEY_ID").is_some();
+    if url.authority().contains('@') && !has_key {
+        return Err("it has a user, but account and credentials belong in variables".into());
+    }
+    // Ceph's buckets are `tenant%3Abucket`.
+    let is_name = name.len() <= 255
+        && name.starts_with(|c: char| c.is_ascii_alphanumeric())
+        && name.replace("%3A", "").chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c));
+    if !is_name {
+        return Err("the name of a bucket has letters, digits, '-', '_' and '.'".into());
+    }
+    let root = Path::from_url_path(url.path()).map_err(|error| error.to_string())?;
+    if root.as_ref().len() > PREFIX_BYTES_MAX {
+        return Err(format!("its prefix is longer than {PREFIX_BYTES_MAX} bytes"));
+    }
+    Ok((name, root))
+}
+
+/// The library's messages contain those of their sources. As a source, it would be printed again.
+impl From<object_store::Error> for Error {
+    fn from(error: object_store::Error) -> Self {
+        Self::Store(error)
+    }
 }

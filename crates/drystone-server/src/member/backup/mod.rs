@@ -39,7 +39,7 @@ impl BackupState {
     pub(crate) fn open(config: &Config) -> anyhow::Result<Option<Self>> {
         let Some(backup) = &config.backup else { return Ok(None) };
         let key = backup.key_file.as_deref().map(Key::read).transpose()?;
-        let archive = Archive::create(&backup.url, key, std::env::vars())?;
+        let archive = Archive::create(&backup.url, key, Archive::environment())?;
         Ok(Some(Self { archive, recent: Recent::default(), log: Arc::default() }))
     }
 

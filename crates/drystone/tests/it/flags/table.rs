@@ -281,8 +281,10 @@ pub(crate) const ROWS: &[Row] = &[
     row("drystone-max-connections-per-address", UINT, "7"),
     row("drystone-connections-per-second-per-address", Kind::Number("uint32"), "7"),
     row("native-snapshot", Kind::Bool, "true"),
-    row("backup-url", Kind::Text, "file:///tmp/none")
-        .bad("/dir", "--backup-url=/dir is invalid; use file:///dir or s3://bucket/prefix"),
+    row("backup-url", Kind::Text, "file:///tmp/none").bad(
+        "/dir",
+        "--backup-url=/dir is invalid; use file:///dir or s3://bucket/prefix (or gs://, az://)",
+    ),
     row("backup-interval", Kind::Duration, "7s")
         .bad("0s", "--backup-interval must be longer than 0"),
     row("backup-base-interval", Kind::Duration, "7s")

@@ -1,0 +1,175 @@
+//! Opens a bucket of S3, or of a store with its API.
+
+mod metadata;
+mod profile;
+
+use super::credentials::{checked, login_retries, store_retries};
+use super::env::{Env, Variable, configure, http_url, invalid, is_label};
+use crate::Error;
+use crate::http::Http;
+use metadata::{Container, Instance, Token};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+
+const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
+const WEB_IDENTITY: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
+const CONTAINER: [&str; 2] =
+    ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"];
+const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+
+pub(super) fn open(bucket: &str, mut env: Env) -> Result<AmazonS3, Error> {
+    profile::apply(&mut env)?;
+    let http = env.http("AWS_")?;
+    let (login, source) = login(&env, &http)?;
+    let login = login.with_bucket_name(bucket).with_retry(login_retries()).build()?;
+    let builder = AmazonS3Builder::new()
+        .with_bucket_name(bucket)
+        .with_http_connector(http)
+        .with_retry(store_retries())
+        .with_credentials(checked(login.credentials(), source));
+    configure(&settings(bucket, &env)?, |settings| {
+        let set = |builder: AmazonS3Builder, (key, value)| builder.with_config(key, value);
+        settings.into_iter().fold(builder.clone(), set).build()
+    })
+}
+
+/// Everything but the credentials.
+fn settings<'a>(bucket: &str, env: &'a Env) -> Result<Vec<(Key, &'a Variable, String)>, Error> {
+    let mut settings = Vec::new();
+    let endpoint = env.first(&ENDPOINTS);
+    if let Some(endpoint) = endpoint {
+        settings.push((Key::Endpoint, endpoint, endpoint.endpoint()?));
+    }
+    let is_express = env.get("AWS_S3_EXPRESS").is_some();
+    let is_amazon = endpoint.is_none() || is_express;
+    if let Some(region) = env.first(&REGIONS) {
+        // Only Amazon has the region in host names. Ceph's may have a colon.
+        let name = if is_amazon { region.label()? } else { region.ascii()? };
+        settings.push((Key::Region, region, name.to_owned()));
+    }
+    for (key, variable) in env.known("AWS_") {
+        match key {
+            Key::VirtualHostedStyleRequest | Key::S3Express if is_amazon && !is_label(bucket) => {
+                return Err(variable.invalid("needs a bucket whose name can be in a host name"));
+            }
+            Key::VirtualHostedStyleRequest
+            | Key::S3Express
+            | Key::UnsignedPayload
+            | Key::Checksum
+            | Key::ConditionalPut
+            | Key::SkipSignature
+            | Key::DisableTagging
+            | Key::DisableBulkDelete
+            | Key::RequestPayer
+            | Key::Encryption(_) => settings.push((key, variable, variable.ascii()?.to_owned())),
+            // Among these is `AWS_BUCKET`, which is meant for another program.
+            _ => {}
+        }
+    }
+    Ok(settings)
+}
+
+/// A builder that has only the credentials, and where they come from. The order is that of AWS's SDKs.
+fn login(env: &Env, http: &Http) -> Result<(AmazonS3Builder, &'static str), Error> {
+    let builder = AmazonS3Builder::new().with_http_connector(http.clone());
+    if env.first(&KEYS).is_some() {
+        Ok((access_key(env, builder)?, "the access key"))
+    } else if let Some(token_file) = env.get(WEB_IDENTITY) {
+        Ok((web_identity(env, builder, token_file)?, "the web identity"))
+    } else if let Some(url) = container_url(env)? {
+        let token = match env.get("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE") {
+            Some(file) => Some(Token::File(file.token_file()?.into())),
+            None => {
+                let token = env.get("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(Variable::ascii);
+                token.transpose()?.map(|token| Token::Text(token.to_owned()))
+            }
+        };
+        // `object_store` uses a full URL only together with a token file. `Container` sets the token.
+        let builder = builder
+            .with_config(Key::ContainerCredentialsFullUri, url)
+            .with_config(Key::ContainerAuthorizationTokenFile, "/dev/null")
+            .with_http_connector(Container { http: http.clone(), token });
+        Ok((builder, "the container's role"))
+    } else {
+        let source = "AWS_ACCESS_KEY_ID or a profile, which are not set, nor from an instance role";
+        Ok((instance(env, builder.with_http_connector(Instance(http.clone())))?, source))
+    }
+}
+
+fn access_key(env: &Env, builder: AmazonS3Builder) -> Result<AmazonS3Builder, Error> {
+    let half = || "is not set; an access key needs both its id and its secret";
+    let [id, secret] = KEYS.map(|name| env.get(name).ok_or_else(|| invalid(name, half())));
+    let builder = builder.with_access_key_id(id?.ascii()?).with_secret_access_key(secret?.text()?);
+    Ok(match env.first(&["AWS_SESSION_TOKEN", "AWS_TOKEN"]) {
+        Some(token) => builder.with_token(token.ascii()?),
+        None => builder,
+    })
+}
+
+fn web_identity(
+    env: &Env,
+    mut builder: AmazonS3Builder,
+    token_file: &Variable,
+) -> Result<AmazonS3Builder, Error> {
+    let short = |variable: &Variable| match variable.ascii()? {
+        text if text.len() > 512 => Err(variable.invalid("is longer than 512 bytes")),
+        text => Ok(text.to_owned()),
+    };
+    let role = env.get("AWS_ROLE_ARN").ok_or_else(|| token_file.invalid("needs AWS_ROLE_ARN"))?;
+    if let Some(name) = env.get("AWS_ROLE_SESSION_NAME") {
+        builder = builder.with_config(Key::RoleSessionName, short(name)?);
+    }
+    // Not `AWS_ENDPOINT_URL`: it may be an address of S3 alone.
+    if let Some(endpoint) = env.get("AWS_ENDPOINT_URL_STS") {
+        builder = builder.with_config(Key::StsEndpoint, endpoint.endpoint()?);
+    } else if let Some(region) = env.first(&REGIONS) {
+        builder = builder.with_region(region.label()?);
+    }
+    Ok(builder
+        .with_config(Key::WebIdentityTokenFile, token_file.token_file()?)
+        .with_config(Key::RoleArn, short(role)?))
+}
+
+fn container_url(env: &Env) -> Result<Option<String>, Error> {
+    let [relative, full] = CONTAINER.map(|name| env.get(name));
+    let Some(relative) = relative else { return full.map(Variable::url).transpose() };
+    let path = Some(relative.ascii()?).filter(|path| path.starts_with('/'));
+    let url = path.and_then(|path| http_url(&format!("http://169.254.170.2{path}")));
+    url.map(Some).ok_or_else(|| relative.invalid("is no path such as /v2/credentials/id"))
+}
+
+fn instance(env: &Env, mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, Error> {
+    let is_true = |name| env.get(name).is_some_and(|it| it.trimmed().eq_ignore_ascii_case("true"));
+    if is_true("AWS_EC2_METADATA_DISABLED") && !is_true("AWS_SKIP_SIGNATURE") {
+        let reason = "are not set, and AWS_EC2_METADATA_DISABLED rules out an instance role";
+        return Err(invalid("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY", reason));
+    }
+    let mode = env.get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE").map(Variable::trimmed);
+    if let Some(url) = env.first(&["AWS_EC2_METADATA_SERVICE_ENDPOINT", "AWS_METADATA_ENDPOINT"]) {
+        builder = builder.with_metadata_endpoint(url.endpoint()?);
+    } else if mode.is_some_and(|mode| mode.eq_ignore_ascii_case("IPv6")) {
+        builder = builder.with_metadata_endpoint("http://[fd00:ec2::254]");
+    }
+    Ok(builder)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Builds nothing that could send a request.
+    fn configured(variables: &[(&str, &str)], key: Key) -> Option<String> {
+        let env = Env::new(variables.iter().map(|&(name, value)| (name.into(), value.into())));
+        login(&env, &env.http("AWS_").unwrap()).unwrap().0.get_config_value(&key)
+    }
+
+    #[test]
+    fn metadata_services_have_the_addresses_that_aws_documents() {
+        assert_eq!(configured(&[], Key::MetadataEndpoint), None, "the default of object_store");
+        let mode = [("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "IPv6")];
+        assert_eq!(configured(&mode, Key::MetadataEndpoint).unwrap(), "http://[fd00:ec2::254]");
+        let task = [(CONTAINER[0], "/v2/credentials/id\n"), (CONTAINER[1], "http://other")];
+        let url = configured(&task, Key::ContainerCredentialsFullUri).unwrap();
+        assert_eq!(url, "http://169.254.170.2/v2/credentials/id");
+    }
+}
