@@ -1,10 +1,10 @@
 //! A data directory: the database and the log that continues it.
 
 use crate::log::Log;
-use crate::{Error, v2};
+use crate::{Error, SnapshotMembers, snap, v2};
 use drystone_backend::{Backend as _, Read as _, Table};
 use drystone_snapshot::SnapshotFile;
-use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId};
+use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs::File;
@@ -23,6 +23,7 @@ pub struct DataDir {
     database: SnapshotFile,
     log: Log,
     applied: Applied,
+    minor_version: Option<u64>,
     owner: (ClusterId, MemberId),
     /// With it, etcd cannot start.
     _lock: File,
@@ -51,8 +52,10 @@ impl DataDir {
             database = SnapshotFile::open(&path)?;
         }
         check_version(&database)?;
-        let applied = applied(&database, &log)?;
-        Ok(Self { path, database, log, applied, owner, _lock: lock })
+        let version = database.get(Table::Cluster, b"clusterVersion")?;
+        let minor_version = version.and_then(|version| minor(&String::from_utf8_lossy(&version)));
+        let applied = applied(&database, &log, minor_version)?;
+        Ok(Self { path, database, log, applied, minor_version, owner, _lock: lock })
     }
 
     /// The cluster.
@@ -83,6 +86,21 @@ impl DataDir {
     #[must_use]
     pub fn applied(&self) -> Applied {
         self.applied
+    }
+
+    /// The minor version of the cluster, if it has agreed on one: 5 for etcd 3.5.
+    #[must_use]
+    pub fn minor_version(&self) -> Option<u64> {
+        self.minor_version
+    }
+
+    /// The members at the snapshot that the log continues. Those in the database may be stale.
+    ///
+    /// # Errors
+    /// When the snapshot's file is damaged, or missing and needed.
+    pub fn snapshot_members(&self) -> Result<SnapshotMembers, Error> {
+        let dir = self.path.parent().unwrap_or(&self.path);
+        snap::members(dir, self.log.snapshot(), self.log.conf_state())
     }
 
     /// The log.
@@ -131,11 +149,26 @@ impl DataDir {
     /// When the log cannot be read again or an entry is of no known kind, and those of `take`.
     pub fn entries<E: From<Error>>(
         &self,
+        take: impl FnMut(Entry) -> Result<(), E>,
+    ) -> Result<(), E> {
+        self.entries_after(self.start().index, take)
+    }
+
+    /// As [`DataDir::entries`], after the entry `start`.
+    ///
+    /// # Errors
+    /// Also when the log begins later.
+    pub fn entries_after<E: From<Error>>(
+        &self,
+        start: LogIndex,
         mut take: impl FnMut(Entry) -> Result<(), E>,
     ) -> Result<(), E> {
-        let start = self.start().index;
         if self.log.last().is_none_or(|last| last <= start) {
             return Ok(());
+        }
+        if let Some(first) = self.log.first().filter(|first| *first > start.next()) {
+            let reason = format!("the log begins at entry {first}");
+            return Err(Error::Entry { index: start.next(), reason }.into());
         }
         self.log.entries(start, |mut entry: Entry| {
             if entry.kind == EntryKind::Normal {
@@ -165,22 +198,33 @@ fn lock(path: &Path) -> Result<File, Error> {
 fn check_version(database: &SnapshotFile) -> Result<(), Error> {
     let Some(version) = database.get(Table::Meta, b"storageVersion")? else { return Ok(()) };
     let version = String::from_utf8_lossy(&version).into_owned();
-    let mut numbers = version.split('.').map(|number| number.parse::<u64>().ok());
-    match (numbers.next().flatten(), numbers.next().flatten()) {
-        (Some(3), Some(minor)) if minor <= MINOR_MAX => Ok(()),
+    match minor(&version) {
+        Some(..=MINOR_MAX) => Ok(()),
         _ => Err(Error::Newer { found: version }),
     }
 }
 
+/// The minor version of an etcd 3.
+fn minor(version: &str) -> Option<u64> {
+    version.strip_prefix("3.")?.split('.').next()?.parse().ok()
+}
+
 /// The last entry in the database, if the log continues it.
-fn applied(database: &SnapshotFile, log: &Log) -> Result<Applied, Error> {
+fn applied(database: &SnapshotFile, log: &Log, minor: Option<u64>) -> Result<Applied, Error> {
     let mut applied = database.applied();
+    // etcd 3.4 does not store the term, but keeps that of a snapshot from a later version. Until it
+    // has started, such a snapshot also has that version, and only the log shows who restored it.
+    let snapshot = log.snapshot().index;
+    let is_restored_by_3_4 =
+        snapshot.0 > 0 && snapshot == applied.index && log.conf_state().is_none();
+    if is_restored_by_3_4 || minor.is_some_and(|minor| minor < 5) {
+        applied.term = Term(0);
+    }
     let index = applied.index;
     if let Some(first) = log.first().filter(|first| *first > index.next()) {
         return Err(Error::Gap { applied: index, first });
     }
     match log.term(index) {
-        // etcd 3.4 does not store the term.
         Some(term) if applied.term.0 == 0 => applied.term = term,
         Some(term) if applied.term != term => {
             return Err(Error::Foreign { index, database: applied.term, log: term });

@@ -83,6 +83,18 @@ pub enum Error {
         /// Where it should be.
         path: PathBuf,
     },
+    /// The file with the members is missing or damaged.
+    #[error(
+        "cannot read the members from {}: {reason}. Import another member's directory, or restore \
+         a snapshot",
+        path.display()
+    )]
+    Members {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong.
+        reason: String,
+    },
     /// An entry is of no known kind.
     #[error("entry {index} cannot be read: {reason}")]
     Entry {

@@ -5,6 +5,7 @@
 //! identity, term and vote, and every entry that the database does not contain yet.
 //! [`DataDir::entries`] returns these entries as Drystone's log holds them. The few requests of the
 //! old v2 store that etcd 3.4 and 3.5 still write are translated.
+//! [`DataDir::snapshot_members`] returns the members that these entries change.
 //!
 //! # What it is not
 //! It changes nothing in the directory, and does not convert the data itself.
@@ -27,6 +28,7 @@
 mod data_dir;
 mod error;
 mod log;
+mod snap;
 #[cfg(test)]
 mod testing;
 mod v2;
@@ -35,3 +37,4 @@ pub use data_dir::DataDir;
 pub use error::Error;
 pub use log::records::{Damage, Records};
 pub use log::{Log, Torn};
+pub use snap::SnapshotMembers;

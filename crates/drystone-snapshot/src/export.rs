@@ -2,9 +2,11 @@
 
 use crate::Error;
 use bytes::Bytes;
+use drystone_api::leasepb::Lease;
 use drystone_backend::{Read, Table};
 use drystone_bolt::trailer::Sealed;
 use drystone_bolt::{Layout, WriteError, Writer};
+use prost::Message as _;
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Write};
 use std::ops::{Bound, ControlFlow};
@@ -90,10 +92,18 @@ pub(crate) fn for_each_record(
     }
     let mut outcome = Ok(());
     view.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-        outcome = visit(key, value);
+        let changed = (table == Table::Lease).then(|| without_checkpoint(value)).flatten();
+        outcome = visit(key, changed.as_deref().unwrap_or(value));
         if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     })?;
     outcome
+}
+
+/// The record of a lease without its remaining time, if it has one. By default etcd reads that time
+/// but never clears it, so that each renewal would last only as long.
+fn without_checkpoint(record: &[u8]) -> Option<Vec<u8>> {
+    let lease = Lease::decode(record).ok().filter(|lease| lease.remaining_ttl != 0)?;
+    Some(Lease { remaining_ttl: 0, ..lease }.encode_to_vec())
 }
 
 /// The few entries of the table `meta`, with the storage version among them.

@@ -35,7 +35,7 @@
 //! ```
 //!
 //! # Invariants
-//! * Equal views give equal files.
+//! * Equal views give equal files. Leases have their whole TTL in them, not the remaining time.
 //! * No bytes of a file cause a panic, or take more memory than the file has.
 //! * A restored store has every key of the snapshot with its revisions; this is checked by reading
 //!   both again before [`restore()`] returns.

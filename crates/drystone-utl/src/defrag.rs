@@ -1,11 +1,12 @@
 //! `defrag`.
 
 use crate::offline::open_within;
-use crate::print::reading;
+use crate::print::{log, reading};
 use crate::space::{bytes_below, check_space};
 use anyhow::anyhow;
 use clap::Args;
 use drystone_rocks::{Config, RocksBackend};
+use serde_json::json;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -31,9 +32,14 @@ pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()
         let bytes = bytes_below(&path);
         // The old files are removed only when the new ones are complete.
         check_space(&path, bytes)?;
+        let shown = path.to_string_lossy();
+        log("defragmenting", &json!({"path": shown, "current-db-size-bytes": bytes}));
         reading("rewriting the store", bytes, || {
             RocksBackend::open(&path, Config::default())?.rewrite()
-        })
+        })?;
+        let fields = json!({"path": shown, "current-db-size-bytes": bytes_below(&path)});
+        log("finished defragmenting directory", &fields);
+        anyhow::Ok(())
     };
     defragment().map_err(failed)
 }

@@ -1,5 +1,8 @@
 //! `import`: a data directory of etcd becomes one of Drystone.
 
+mod members;
+mod source;
+
 use crate::print::{copying, progress};
 use crate::resume::{announce, check_remaining_space, identify};
 use anyhow::Context;
@@ -8,6 +11,8 @@ use drystone_etcd::DataDir;
 use drystone_server::NewDataDir;
 use drystone_types::Entry;
 use drystone_wal::{Identity, Marker, SnapshotMark, Wal};
+use members::Members;
+use source::Source;
 use std::fs;
 use std::path::PathBuf;
 
@@ -52,6 +57,8 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     });
     checked.with_context(|| format!("{} is damaged", path.display()))?;
     checking.finish_and_clear();
+    let members = Members::find(&found)?;
+    let copied = Source { database, members: members.tables()? };
 
     let source = format!("import of {}, entry {}", identify(path)?, found.applied().index);
     let dir = NewDataDir::begin(&args.data_dir, args.wal_dir.as_deref(), Some(&source))?;
@@ -60,11 +67,14 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
         Identity { cluster: found.cluster(), member: found.member() },
         |store| {
             copying("copying the database", database, |progress| {
-                drystone_snapshot::copy(database, found.applied(), store, progress)
+                drystone_snapshot::copy(&copied, found.applied(), store, progress)
             })
         },
         |wal| write_log(&found, wal),
     )?;
+    for line in members.describe() {
+        eprintln!("{line}");
+    }
     eprintln!(
         "imported member {} of cluster {}: the database up to entry {}, the log up to entry {}. Start \
          it with etcd's flags and --data-dir={}",

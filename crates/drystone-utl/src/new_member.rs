@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 #[derive(Debug, Args)]
 pub(crate) struct NewMember {
-    /// The data directory to create. Default: the member's name and `.drystone`.
+    /// The data directory to create. Default: the member's name and `.etcd`, as for the server.
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
     /// Separate directory for the log.
@@ -47,7 +47,7 @@ impl NewMember {
 
     /// The configuration of the member, read from the same flags as a server's.
     pub(crate) fn config(&self) -> anyhow::Result<Config> {
-        let default = PathBuf::from(format!("{}.drystone", self.name));
+        let default = PathBuf::from(format!("{}.etcd", self.name));
         let data_dir = self.data_dir.as_ref().unwrap_or(&default);
         let mut flags = vec![
             format!("--name={}", self.name),

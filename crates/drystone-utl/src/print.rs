@@ -33,6 +33,12 @@ impl Format {
     }
 }
 
+/// Writes a line of etcdutl's log to standard error. Scripts wait for these messages.
+pub(crate) fn log(message: &str, fields: &serde_json::Value) {
+    let now = humantime::format_rfc3339_seconds(std::time::SystemTime::now());
+    eprintln!("{now}\tinfo\t{message}\t{fields}");
+}
+
 /// Writes to standard output. A reader that has seen enough is no error.
 pub(crate) fn lines(text: &str) -> io::Result<()> {
     match io::stdout().write_all(text.as_bytes()) {

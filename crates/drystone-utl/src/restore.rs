@@ -1,13 +1,15 @@
 //! `snapshot restore`.
 
 use crate::args::Restore;
-use crate::print::copying;
+use crate::print::{copying, log};
 use crate::resume::{announce, check_remaining_space, identify};
 use crate::run::Failure;
 use crate::snapshot::Snapshot;
 use drystone_backend::{Backend, Read, Table};
+use drystone_machine::{cluster_id, member_id};
 use drystone_server::{Config, NewDataDir};
 use drystone_snapshot::RestoreOptions;
+use serde_json::json;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -25,8 +27,33 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<()> {
         snapshot.check_hash()?;
     }
     let dir = begin(&mut config, &identify(path)?, &options)?;
+    let member = config.data_dir.join("member");
+    let places = json!({
+        "path": path.to_string_lossy(),
+        "wal-dir": config.wal_dir.clone().unwrap_or_else(|| member.join("wal")).to_string_lossy(),
+        "data-dir": config.data_dir.to_string_lossy(),
+        "snap-dir": member.join("snap").to_string_lossy(),
+    });
+    log("restoring snapshot", &places);
     let store = snapshot.open(&dir.scratch())?;
-    finish(dir, &config, store, &options)
+    finish(dir, &config, store, &options)?;
+    log_members(&config);
+    log("restored snapshot", &places);
+    Ok(())
+}
+
+fn log_members(config: &Config) {
+    let id = |urls: &[String]| member_id(urls, &config.initial_cluster_token, None);
+    let cluster = cluster_id(config.initial_cluster.iter().map(|(_, urls)| id(urls)));
+    for (_, urls) in &config.initial_cluster {
+        let fields = json!({
+            "cluster-id": cluster.to_string(),
+            "added-peer-id": id(urls).to_string(),
+            "added-peer-peer-urls": urls,
+            "added-peer-is-learner": false,
+        });
+        log("added member", &fields);
+    }
 }
 
 /// Begins the data directory of a member of a new cluster, or continues one of the same `source`.

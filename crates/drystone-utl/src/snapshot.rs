@@ -8,9 +8,21 @@ use drystone_backend::Backend;
 use drystone_rocks::RocksBackend;
 use drystone_snapshot::{SnapshotFile, Trailer, checkpoint};
 use std::fs::{self, File};
-use std::io::BufReader;
+use std::io::{BufReader, Read as _};
 use std::path::Path;
 use std::sync::Arc;
+
+/// The length of a database is a multiple of this.
+const SECTOR_BYTES: u64 = 512;
+/// How compressed files begin, their format, and the command that unpacks them.
+const COMPRESSED: [(&[u8], &str, &str); 6] = [
+    (b"\x1f\x8b", "gzip", "gzip -dc"),
+    (b"\x28\xb5\x2f\xfd", "zstd", "zstd -dc"),
+    (b"\xfd7zXZ\0", "xz", "xz -dc"),
+    (b"BZh", "bzip2", "bzip2 -dc"),
+    (b"\x04\x22\x4d\x18", "lz4", "lz4 -dc"),
+    (b"PK\x03\x04", "zip", "unzip -p"),
+];
 
 pub(crate) struct Snapshot<'a> {
     path: &'a Path,
@@ -21,28 +33,45 @@ pub(crate) struct Snapshot<'a> {
 
 impl<'a> Snapshot<'a> {
     pub(crate) fn at(path: &'a Path) -> anyhow::Result<Self> {
-        let find = || -> std::io::Result<Self> {
+        refuse_data_dir(path)?;
+        let mut head = Vec::new();
+        let mut find = || -> std::io::Result<Self> {
             let file = File::open(path)?;
-            Ok(Self {
-                path,
-                bytes: file.metadata()?.len(),
-                is_native: checkpoint::is_archive(file)?,
-            })
+            let bytes = file.metadata()?.len();
+            (&file).take(SECTOR_BYTES).read_to_end(&mut head)?;
+            let is_native = checkpoint::is_archive(head.as_slice().chain(file))?;
+            Ok(Self { path, bytes, is_native })
         };
-        find().with_context(|| format!("open {}", path.display()))
+        let shown = path.display();
+        let snapshot = find().with_context(|| format!("open {shown}"))?;
+        if let Some((_, format, command)) = COMPRESSED.iter().find(|it| head.starts_with(it.0)) {
+            bail!("{shown} is compressed with {format}; unpack it first: {command} {shown} > FILE");
+        }
+        Ok(snapshot)
     }
 
-    /// Compares the file with the SHA-256 at its end.
+    /// Compares the file with the SHA-256 at its end, which it must have.
     pub(crate) fn check_hash(&self) -> anyhow::Result<()> {
+        if !self.check_hash_if_any()? {
+            // Skipping the check helps only a whole database.
+            self.database()?;
+            bail!("snapshot missing hash but --skip-hash-check=false");
+        }
+        Ok(())
+    }
+
+    /// Compares the file with the SHA-256 at its end. False for a copy of etcd's database, which has
+    /// none.
+    pub(crate) fn check_hash_if_any(&self) -> anyhow::Result<bool> {
         let verify = || SnapshotFile::verify_trailer(self.path);
         match reading("checking the SHA-256", self.bytes, verify)? {
-            Trailer::Valid => Ok(()),
-            Trailer::Absent if !self.is_native => {
-                bail!("snapshot missing hash but --skip-hash-check=false")
+            Trailer::Valid => Ok(true),
+            Trailer::Absent if !self.is_native && self.bytes.is_multiple_of(SECTOR_BYTES) => {
+                Ok(false)
             }
             Trailer::Absent | Trailer::Invalid => bail!(
                 "the SHA-256 at the end of {} is not that of its data: the file was damaged or \
-                 cut; take another snapshot",
+                 cut, or is no snapshot; take another snapshot",
                 self.path.display()
             ),
         }
@@ -67,18 +96,36 @@ impl<'a> Snapshot<'a> {
         Ok(Arc::new(RocksBackend::open(&dir, drystone_rocks::Config::default())?))
     }
 
-    /// Passes the content to `read`. A checkpoint archive is checked, and is in a temporary folder
-    /// below `temp_dir` meanwhile.
+    /// Checks the SHA-256, and passes the content to `read`. A checkpoint archive is in a temporary
+    /// folder below `temp_dir` meanwhile.
     pub(crate) fn read<T>(
         &self,
         temp_dir: &Path,
         read: impl FnOnce(Arc<dyn Backend>) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
         if !self.is_native {
-            return read(Arc::new(self.database()?));
+            let database = self.database()?;
+            self.check_hash_if_any()?;
+            return read(Arc::new(database));
         }
         self.check_hash()?;
         let workspace = Workspace::create(temp_dir)?;
         read(self.open(workspace.dir())?)
     }
+}
+
+/// Fails for a data directory of Drystone, and for the place in it where etcd has its database.
+fn refuse_data_dir(path: &Path) -> anyhow::Result<()> {
+    let is_database = path.ends_with("member/snap/db") && !path.exists();
+    let dir = if is_database { path.ancestors().nth(3).unwrap_or(path) } else { path };
+    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
+    if dir.join("member/identity.json").exists() {
+        bail!(
+            "{} is no snapshot: a data directory of Drystone has none. Stop the member, and save \
+             one with `drystone utl export --data-dir {} FILE`",
+            path.display(),
+            dir.display()
+        );
+    }
+    Ok(())
 }

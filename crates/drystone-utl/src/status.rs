@@ -22,7 +22,15 @@ pub(crate) fn run(args: &args::Status, format: Format) -> anyhow::Result<()> {
         })?
     } else {
         let file = snapshot.database()?;
-        reading("reading", bytes, || check(&file).and_then(|()| Ok(status(&file)?)))?
+        let status = reading("reading", bytes, || check(&file).and_then(|()| Ok(status(&file)?)))?;
+        if !snapshot.check_hash_if_any()? {
+            eprintln!(
+                "note: {} has no SHA-256, so a changed value cannot be found; a restore needs \
+                 --skip-hash-check",
+                path.display()
+            );
+        }
+        status
     };
     lines(&render(&status, format))?;
     Ok(())

@@ -2,7 +2,6 @@ use super::*;
 use crate::testing::TestLog;
 use drystone_backend::{Batch, MemBackend};
 use drystone_snapshot::Export;
-use drystone_types::Term;
 use std::fs;
 
 /// A directory whose database ends at `applied`.
@@ -126,4 +125,48 @@ fn what_does_not_belong_together_is_refused() {
     let error = DataDir::open(folder.path(), None).unwrap_err().to_string();
     assert!(error.contains("stop it first"), "{error}");
     assert!(matches!(DataDir::open(Path::new("/none"), None), Err(Error::Missing { .. })));
+}
+
+#[test]
+fn the_members_are_those_of_the_snapshot_or_are_refused() {
+    let testdata = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata");
+    let folder = tempfile::tempdir().unwrap();
+    let copy = |name: &str| {
+        let mut copy = std::process::Command::new("cp");
+        assert!(
+            copy.arg("-r").arg(testdata.join(name)).arg(folder.path()).status().unwrap().success()
+        );
+        folder.path().join(name)
+    };
+    let members = |dir: &Path| DataDir::open(dir, None).unwrap().snapshot_members();
+
+    let dir = copy("3.5-promoted");
+    let voters = [0x75fb_7df1_dacf_c315, 0xf33a_9624_0d70_dfc2].map(MemberId);
+    let found = members(&dir).unwrap();
+    assert_eq!((found.index, &*found.conf_state.voters), (LogIndex(41), &voters[..]));
+    assert_eq!((found.records.len(), found.removed), (2, vec![MemberId(0x192a_0a8d_84ab_b3de)]));
+    let file = dir.join("member/snap/0000000000000002-0000000000000029.snap");
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[500] ^= 1;
+    fs::write(&file, bytes).unwrap();
+    assert!(members(&dir).unwrap_err().to_string().contains("the checksum is wrong"));
+    // The log has the configuration too, since etcd 3.5.
+    fs::remove_file(file).unwrap();
+    assert_eq!(members(&dir).unwrap().conf_state.voters, voters);
+
+    let dir = copy("3.4-restored");
+    fs::remove_file(dir.join("member/snap/0000000000000001-0000000000000001.snap")).unwrap();
+    assert!(matches!(members(&dir), Err(Error::Members { .. })));
+}
+
+/// The database has the term and the version of the cluster that saved the snapshot.
+#[test]
+fn a_restore_by_etcd_3_4_that_never_started_has_the_term_of_its_log() {
+    let (folder, mut log) = directory(1, 5);
+    log.entry(1, 1, b"");
+    log.state(1, 7, 1);
+    log.snapshot(1, 1);
+    log.finish();
+    let found = DataDir::open(folder.path(), None).unwrap();
+    assert_eq!(found.applied(), Applied { index: LogIndex(1), term: Term(1) });
 }

@@ -8,6 +8,7 @@ use drystone_api::{etcdserverpb, raftpb};
 use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use prost::Message;
 use records::{Damage, Records};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufReader};
 use std::path::{Path, PathBuf};
@@ -38,6 +39,8 @@ pub struct Log {
     terms: Vec<Term>,
     /// The snapshots that the log continues.
     snapshots: Vec<Applied>,
+    /// Their configurations, which etcd 3.4 does not write.
+    conf_states: BTreeMap<Applied, raftpb::ConfState>,
     torn: Option<Torn>,
 }
 
@@ -63,6 +66,7 @@ impl Log {
             first: LogIndex(0),
             terms: Vec::new(),
             snapshots: Vec::new(),
+            conf_states: BTreeMap::new(),
             torn: None,
         };
         let mut checksum = 0;
@@ -110,8 +114,9 @@ impl Log {
             }
             SNAPSHOT => {
                 let found = walpb::Snapshot::decode(data).map_err(undecodable)?;
-                self.snapshots
-                    .push(Applied { index: checked_index(found.index)?, term: Term(found.term) });
+                let at = Applied { index: checked_index(found.index)?, term: Term(found.term) };
+                self.snapshots.push(at);
+                self.conf_states.extend(found.conf_state.map(|conf| (at, conf)));
             }
             CHECKSUM => {}
             _ => return Err(Damage::Invalid("a record is of an unknown type")),
@@ -183,6 +188,11 @@ impl Log {
         let commit = self.hard_state.commit;
         let valid = self.snapshots.iter().filter(|snapshot| snapshot.index <= commit);
         valid.max().copied().unwrap_or_default()
+    }
+
+    /// The configuration at [`Log::snapshot`], if the log has it.
+    pub(crate) fn conf_state(&self) -> Option<&raftpb::ConfState> {
+        self.conf_states.get(&self.snapshot())
     }
 
     /// Where an incomplete write at the end begins, if there is one.

@@ -1,13 +1,10 @@
 //! Creates the data directory of a member that goes on from the data of another program.
 
 use crate::bootstrap::new_data_dir::NewDataDir;
-use crate::member::layout::move_folder;
-use anyhow::Context;
 use drystone_backend::Backend;
 use drystone_member::start::Origin;
 use drystone_wal::{FsDisk, Identity, Wal};
 use rand::Rng;
-use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -40,28 +37,10 @@ impl NewDataDir {
         self.fill_store(fill_store)?;
         let layout = &self.layout;
         layout.set_identity(identity, Origin::Unknown)?;
-        // A member must not start with a part of the log, because it could break its promises. So the
-        // log gets its name when it is complete.
-        let mut unfinished = layout.wal().as_os_str().to_owned();
-        unfinished.push(".new");
-        let unfinished = Path::new(&unfinished);
-        if self.is_resumed() {
-            crate::member::snapshots::make_room(unfinished)?;
-        }
         let wal_config = super::recover::wal_config(rand::rng().random());
-        let write = || {
-            let mut wal = Wal::create(Arc::new(FsDisk), unfinished, wal_config, identity)?;
-            fill_log(&mut wal)?;
-            wal.close()?;
-            move_folder(unfinished, layout.wal())
-                .with_context(|| format!("cannot rename {}", unfinished.display()))
-        };
-        let written = write();
-        if written.is_err() {
-            // The first error is the one to report.
-            let _ = fs::remove_dir_all(unfinished);
-        }
-        written?;
+        let mut wal = Wal::create(Arc::new(FsDisk), layout.wal(), wal_config, identity)?;
+        fill_log(&mut wal)?;
+        wal.close()?;
         self.finish()
     }
 }

@@ -1,7 +1,7 @@
 //! What is written is read again.
 
 use crate::stores::{Op, build, hashes, ops, save};
-use drystone_backend::{MemBackend, Read, Table};
+use drystone_backend::{Backend as _, Batch, MemBackend, Read, Table};
 use drystone_mvcc::{Config, KeyValue, OpError, RangeQuery, Store};
 use drystone_snapshot::{RestoreOptions, SnapshotFile, Trailer, restore, status, status_of_store};
 use drystone_types::KeyRange;
@@ -73,4 +73,16 @@ fn a_revision_is_not_raised_beyond_the_largest() {
     let options = RestoreOptions { bump_revision: i64::MAX.cast_unsigned() - 2 };
     let error = restore(&file, &MemBackend::new(), &options, |_| {}).unwrap_err();
     assert_eq!(error.to_string(), "revision 2 cannot be raised by 9223372036854775805");
+}
+
+#[test]
+fn a_lease_is_saved_without_its_remaining_time() {
+    let (backend, folder) = (build(&[]), tempfile::tempdir().unwrap());
+    let mut batch = Batch::new();
+    // The id 7, a TTL of 100 s, and 20 s left.
+    batch.put(Table::Lease, "7", b"\x08\x07\x10\x64\x18\x14".as_slice());
+    backend.write(&batch).unwrap();
+    let file = SnapshotFile::open(&save(&backend, &folder)).unwrap();
+    assert_eq!(file.get(Table::Lease, b"7").unwrap().unwrap(), b"\x08\x07\x10\x64".as_slice());
+    assert_eq!(status_of_store(&*backend, Some("3.7.0")).unwrap(), status(&file).unwrap());
 }

@@ -1,8 +1,9 @@
 //! `drystone utl`: output, errors and exit codes are those of etcdutl.
 
-use drystone_backend::{Backend as _, Batch, MemBackend, Table};
-use drystone_snapshot::Export;
+use drystone_backend::{Backend as _, Batch, MemBackend, Read as _, Table};
+use drystone_snapshot::{Export, SnapshotFile};
 use std::fs::{self, File};
+use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::process::Command;
 
@@ -64,8 +65,139 @@ fn a_restore_of_kubernetes_says_what_a_raised_revision_is_for() {
     assert_eq!(code, Some(0), "{errors}");
     assert!(errors.contains("--bump-revision 1000000000 --mark-compacted"), "{errors}");
     let raised = ["b", "--bump-revision=1000", "--mark-compacted"];
-    let raised = utl(folder.path(), &[&restore[..], &raised].concat());
-    assert_eq!(raised, (Some(0), String::new(), String::new()));
+    let (code, output, errors) = utl(folder.path(), &[&restore[..], &raised].concat());
+    assert_eq!((code, &*output), (Some(0), ""));
+    assert_eq!(logged(&errors), ["restoring snapshot", "added member", "restored snapshot"]);
+}
+
+/// The messages of a log, and other lines as they are.
+fn logged(errors: &str) -> Vec<&str> {
+    errors.lines().map(|line| line.split('\t').nth(2).unwrap_or(line)).collect()
+}
+
+#[test]
+fn a_restore_takes_new_volumes_and_logs_as_etcdutl() {
+    let folder = tempfile::tempdir().unwrap();
+    save(&folder.path().join("s.db"));
+    for volume in ["data/lost+found", "log/lost+found"] {
+        fs::create_dir_all(folder.path().join(volume)).unwrap();
+    }
+    let places = ["--data-dir=data", "--wal-dir=log"];
+    let run = |args: &[&str]| utl(folder.path(), &[args, &places].concat());
+    let (code, _, errors) = run(&["snapshot", "restore", "s.db"]);
+    assert_eq!(code, Some(0), "{errors}");
+    for id in [r#""cluster-id":"cdf818194e3a8c32""#, r#""added-peer-id":"8e9e05c52164694d""#] {
+        assert!(errors.contains(id), "{errors}");
+    }
+    assert_eq!(run(&["verify"]).0, Some(0));
+    assert_eq!(logged(&run(&["defrag"]).2), ["defragmenting", "finished defragmenting directory"]);
+}
+
+#[test]
+fn every_reader_of_snapshots_refuses_what_is_none_and_says_why() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    save(&path("s.db"));
+    assert_eq!(utl(folder.path(), &["snapshot", "restore", "s.db", "--data-dir=d"]).0, Some(0));
+    let bytes = fs::read(path("s.db")).unwrap();
+    let mut changed = bytes.clone();
+    changed[bytes.windows(3).position(|value| value == b"baz").unwrap()] = b'X';
+    fs::write(path("changed"), changed).unwrap();
+    fs::write(path("cut"), &bytes[..bytes.len() - 1]).unwrap();
+    fs::write(path("longer"), [&bytes[..], b"\n"].concat()).unwrap();
+    fs::write(path("a"), b"\x1f\x8b\x08\0").unwrap();
+    fs::write(path("b"), b"\x28\xb5\x2f\xfd\0").unwrap();
+    for (file, text) in [
+        ("changed", "the file was damaged or cut"),
+        ("cut", "the file was damaged or cut"),
+        ("longer", "the file was damaged or cut"),
+        ("a", "a is compressed with gzip; unpack it first: gzip -dc a > FILE"),
+        ("b", "b is compressed with zstd"),
+        ("d/member/snap/db", "`drystone utl export --data-dir d FILE`"),
+        ("d", "`drystone utl export --data-dir d FILE`"),
+    ] {
+        for command in [&["snapshot", "status"][..], &["snapshot", "restore"], &["hashkv"]] {
+            let (code, output, errors) = utl(folder.path(), &[command, &[file]].concat());
+            assert_eq!((code, &*output), (Some(1), ""), "{command:?} {file}");
+            assert!(errors.contains(text), "{command:?} {file}: {errors}");
+        }
+    }
+    fs::write(path("copied"), &bytes[..bytes.len() - 32]).unwrap();
+    let (code, _, errors) = utl(folder.path(), &["snapshot", "status", "copied"]);
+    assert!(code == Some(0) && errors.contains("copied has no SHA-256"), "{errors}");
+}
+
+/// Imports a directory of `drystone-etcd/testdata` as `new`, and returns the command's messages.
+fn import(folder: &Path, name: &str, flags: &[&str]) -> String {
+    let from = format!("{}/../drystone-etcd/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
+    let import = ["import", "--data-dir=new", "--from-data-dir", &from];
+    let (code, _, errors) = utl(folder, &[&import, flags].concat());
+    assert_eq!(code, Some(0), "{errors}");
+    errors
+}
+
+/// The records of a table in the export of `new`.
+fn exported(folder: &Path, table: Table) -> Vec<(String, String)> {
+    if !folder.join("s.db").exists() {
+        assert_eq!(utl(folder, &["export", "s.db", "--data-dir=new"]).0, Some(0));
+    }
+    let mut records = Vec::new();
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    let visit = &mut |key: &[u8], value: &[u8]| {
+        records.push((text(key), text(value)));
+        ControlFlow::Continue(())
+    };
+    let file = SnapshotFile::open(&folder.join("s.db")).unwrap();
+    file.scan(table, (Bound::Unbounded, Bound::Unbounded), visit).unwrap();
+    records
+}
+
+/// The members are those that etcd 3.5.17 listed. Its database has two of the voters as learners.
+#[test]
+fn an_import_keeps_promoted_members_as_voters() {
+    let folder = tempfile::tempdir().unwrap();
+    let errors = import(folder.path(), "3.5-promoted", &[]);
+    let line = "voter f33a96240d70dfc2 \"m2\" at http://127.0.0.1:2400; a learner only in etcd's";
+    assert!(errors.contains(line), "{errors}");
+    let voter = |id: u64, n: u16| {
+        let url = |port: u16| format!(r#"["http://127.0.0.1:{}"]"#, port + 10 * n);
+        let (peer, client) = (url(2380), url(2379));
+        let json =
+            format!(r#"{{"id":{id},"peerURLs":{peer},"name":"m{n}","clientURLs":{client}}}"#);
+        (format!("{id:x}"), json)
+    };
+    let learner =
+        r#"{"id":9224471941822630477,"peerURLs":["http://127.0.0.1:2420"],"isLearner":true}"#;
+    let members = [
+        voter(0x75fb_7df1_dacf_c315, 1),
+        ("8003e85b94e54a4d".to_owned(), learner.to_owned()),
+        voter(0x92ed_b0c5_07db_89a3, 3),
+        voter(0xf33a_9624_0d70_dfc2, 2),
+    ];
+    assert_eq!(exported(folder.path(), Table::Members), members);
+    let removed = exported(folder.path(), Table::MembersRemoved).into_iter().map(|(id, _)| id);
+    assert_eq!(Vec::from_iter(removed), ["192a0a8d84abb3de", "faaabf737ef2d1d7"]);
+}
+
+#[test]
+fn an_import_leaves_out_what_a_restore_by_etcd_has_kept_of_the_old_cluster() {
+    let folder = tempfile::tempdir().unwrap();
+    let errors = import(folder.path(), "3.4-restored", &[]);
+    assert!(errors.contains("left out b71f75320dc06a6c \"m0\""), "{errors}");
+    let keys = |table| Vec::from_iter(exported(folder.path(), table).into_iter().map(|it| it.0));
+    assert_eq!(keys(Table::Members), ["75fb7df1dacfc315"]);
+    assert_eq!(keys(Table::Key).len(), 5);
+    assert!(!keys(Table::Meta).contains(&"drystoneFeatureLevel".to_owned()));
+}
+
+#[test]
+fn an_import_takes_every_form_of_a_path_for_the_log() {
+    for wal in ["wal", "wal/", "./a/wal/", "new/wal"] {
+        let (folder, flag) = (tempfile::tempdir().unwrap(), format!("--wal-dir={wal}"));
+        import(folder.path(), "3.7", &[&flag]);
+        let (_, output, errors) = utl(folder.path(), &["verify", "--data-dir=new", &flag]);
+        assert!(output.contains("entries 1 to 14 are sound"), "{wal}: {output}{errors}");
+    }
 }
 
 #[test]
@@ -99,12 +231,12 @@ fn a_restore_that_cannot_succeed_says_why_and_creates_nothing() {
         let (found, output, errors) = utl(folder.path(), &args);
         assert_eq!((found, &*output), (Some(code), ""), "{args:?}: {errors}");
         assert!(errors.contains(text), "{args:?}: {errors}");
-        assert!(!path("default.drystone/member").exists(), "{args:?}");
+        assert!(!path("default.etcd/member").exists(), "{args:?}");
     }
 
     let restore = ["snapshot", "restore", "copied.db", "--skip-hash-check"];
     assert_eq!(utl(folder.path(), &restore).0, Some(0));
-    assert!(path("default.drystone/member/identity.json").exists());
+    assert!(path("default.etcd/member/identity.json").exists());
 }
 
 /// The hashes are those that etcd gave before it was killed.

@@ -1,0 +1,198 @@
+//! The members that etcd had at the last entry in its database.
+//!
+//! The database's own buckets cannot be trusted. etcd 3.4 and 3.5 do not read them, and leave members
+//! there that a restore or `--force-new-cluster` has removed, and learners that were promoted (etcd's
+//! issues 20967, 20793 and 19557). Later versions inherit these records. So the members are those of
+//! raft: the last snapshot, and the changes in the log after it.
+
+use anyhow::{Context as _, anyhow, ensure};
+use drystone_api::etcdserverpb::InternalRaftRequest;
+use drystone_backend::{Backend as _, Batch, MemBackend, Read as _, Table};
+use drystone_etcd::{DataDir, SnapshotMembers};
+use drystone_machine::{Change, ChangeError, Member, Membership};
+use drystone_types::{Entry, EntryKind, MemberId};
+use prost::Message as _;
+use std::collections::BTreeSet;
+use std::ops::{Bound, ControlFlow};
+
+/// The limit of etcd 3.4 and 3.5.
+const LEARNERS_MAX: usize = 1;
+const ADVICE: &str = "Import another member's directory, or restore a snapshot";
+
+/// The members of an imported store.
+pub(super) struct Members {
+    /// What the database says.
+    stored: Membership,
+    actual: Membership,
+    /// The records of `actual`.
+    batch: Batch,
+    /// Since etcd 3.6 the database decides whether a member may be added.
+    database_decides: bool,
+    /// The subjects of changes after the last entry. The buckets of etcd 3.4 may have them already.
+    changed_later: BTreeSet<MemberId>,
+}
+
+impl Members {
+    pub(super) fn find(dir: &DataDir) -> anyhow::Result<Self> {
+        let snapshot = dir.snapshot_members()?;
+        let mut members = Self::at(&snapshot, Membership::load(dir.database())?)?;
+        members.database_decides = dir.minor_version().is_some_and(|minor| minor >= 6);
+        let applied = dir.applied().index;
+        dir.entries_after(snapshot.index, |entry| {
+            let unreadable = |reason| anyhow!("entry {} cannot be read: {reason}", entry.index);
+            if entry.kind == EntryKind::ConfChange {
+                let (_, change) = Change::decode(&entry.data).map_err(unreadable)?;
+                if entry.index <= applied {
+                    members.change(change);
+                } else {
+                    members.changed_later.insert(subject(&change));
+                }
+            } else if entry.index <= applied {
+                members.publish(&entry);
+            }
+            anyhow::Ok(())
+        })?;
+        // Without the last entries of the log nothing shows which side is right.
+        let is_logged = applied <= dir.log().last().unwrap_or_default().max(snapshot.index);
+        ensure!(
+            is_logged || members.actual.conf_state() == members.stored.conf_state(),
+            "the log ends before the database, and they have different members. {ADVICE}"
+        );
+        if let Some(member) = members.actual.members().find(|member| member.peer_urls.is_empty()) {
+            anyhow::bail!("no file has the peer URLs of member {}. {ADVICE}", member.member_id());
+        }
+        for id in removed(dir)? {
+            if members.actual.member(id).is_none() && !members.changed_later.contains(&id) {
+                members.apply(Change::Remove(id));
+            }
+        }
+        Ok(members)
+    }
+
+    fn at(snapshot: &SnapshotMembers, stored: Membership) -> anyhow::Result<Self> {
+        let (actual, batch) = (Membership::default(), Batch::new());
+        let mut members =
+            Self { stored, actual, batch, database_decides: false, changed_later: BTreeSet::new() };
+        let conf = &snapshot.conf_state;
+        let ids = || conf.voters.iter().chain(&conf.learners);
+        for id in ids() {
+            let member = match snapshot.records.get(id) {
+                Some(json) => serde_json::from_str(json)
+                    .with_context(|| format!("the v2 store has a damaged member {id}"))?,
+                None => members.stored.member(*id).cloned().unwrap_or_default(),
+            };
+            let is_learner = conf.learners.contains(id);
+            members.apply(Change::Add(Member { id: id.0, is_learner, ..member }));
+        }
+        for id in snapshot.removed.iter().filter(|removed| ids().all(|id| id != *removed)) {
+            members.apply(Change::Remove(*id));
+        }
+        Ok(members)
+    }
+
+    /// Applies a change of the log, unless etcd refused it.
+    fn change(&mut self, change: Change) {
+        let id = subject(&change);
+        let is_stored = self.stored.member(id).is_some() || self.stored.is_removed(id);
+        let is_accepted = match (&change, self.actual.check(&change, LEARNERS_MAX)) {
+            (Change::Add(_), Ok(())) => is_stored || !self.database_decides,
+            // The limit is a flag, and without a v2 store the URLs are those of a later time.
+            (Change::Add(_), Err(ChangeError::TooManyLearners | ChangeError::PeerUrlExists)) => {
+                is_stored
+            }
+            (_, checked) => checked.is_ok(),
+        };
+        if is_accepted {
+            self.apply(change);
+        }
+    }
+
+    fn apply(&mut self, change: Change) {
+        self.actual.apply(change, &mut self.batch);
+    }
+
+    /// Takes the name and the client URLs from an entry that has them.
+    fn publish(&mut self, entry: &Entry) {
+        let request = InternalRaftRequest::decode(entry.data.clone()).ok();
+        if let Some(set) = request.and_then(|request| request.cluster_member_attr_set) {
+            let (id, to) = (MemberId(set.member_id), set.member_attributes.unwrap_or_default());
+            self.actual.set_attributes(id, to.name, to.client_urls, &mut self.batch);
+        }
+    }
+
+    /// A store with the tables of members and of removed members.
+    pub(super) fn tables(&self) -> anyhow::Result<MemBackend> {
+        let store = MemBackend::new();
+        store.write(&self.batch)?;
+        Ok(store)
+    }
+
+    /// A line for each member, and for each record of the database that is wrong.
+    pub(super) fn describe(&self) -> Vec<String> {
+        let role = |member: &Member| if member.is_learner { "learner" } else { "voter" };
+        let text = |member: &Member| {
+            format!("{} {:?} at {}", member.member_id(), member.name, member.peer_urls.join(","))
+        };
+        let actual = self.actual.members().map(|member| {
+            let stored = self.stored.member(member.member_id());
+            let note = match stored.filter(|stored| stored.is_learner != member.is_learner) {
+                Some(stored) => format!("; a {} only in etcd's database", role(stored)),
+                None => String::new(),
+            };
+            format!("{} {}{note}", role(member), text(member))
+        });
+        let stale = self.stored.members().filter(|it| self.actual.member(it.member_id()).is_none());
+        let stale = stale.map(|it| match self.changed_later.contains(&it.member_id()) {
+            true => format!("member {}: the rest of the log decides", text(it)),
+            false => format!("left out {}: only in etcd's database", text(it)),
+        });
+        actual.chain(stale).collect()
+    }
+}
+
+fn subject(change: &Change) -> MemberId {
+    match change {
+        Change::Add(member) | Change::Update(member) => member.member_id(),
+        Change::Promote(id) | Change::Remove(id) => *id,
+    }
+}
+
+/// The removed members in the database.
+fn removed(dir: &DataDir) -> anyhow::Result<Vec<MemberId>> {
+    let mut ids = Vec::new();
+    let all = (Bound::Unbounded, Bound::Unbounded);
+    dir.database().scan(Table::MembersRemoved, all, &mut |key, _| {
+        ids.extend(u64::from_str_radix(&String::from_utf8_lossy(key), 16).map(MemberId));
+        ControlFlow::Continue(())
+    })?;
+    Ok(ids)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(id: u64, is_learner: bool) -> Member {
+        Member { id, is_learner, peer_urls: vec![format!("http://m{id}:1")], ..Member::default() }
+    }
+
+    /// The log has the additions of a voter and three learners. The database has all but one.
+    #[test]
+    fn the_database_shows_which_additions_etcd_accepted() {
+        for (database_decides, lacking, learners) in
+            [(false, 4, [2, 3]), (true, 4, [2, 3]), (true, 2, [3, 4])]
+        {
+            let added = || (1..=4).map(|id| member(id, id > 1));
+            let mut stored = Membership::default();
+            for member in added().filter(|member| member.id != lacking) {
+                stored.apply(Change::Add(member), &mut Batch::new());
+            }
+            let mut members = Members::at(&SnapshotMembers::default(), stored).unwrap();
+            members.database_decides = database_decides;
+            added().for_each(|member| members.change(Change::Add(member)));
+            let conf = Membership::load(&members.tables().unwrap()).unwrap().conf_state();
+            assert_eq!(conf.voters, [MemberId(1)]);
+            assert_eq!(conf.learners, learners.map(MemberId));
+        }
+    }
+}
