@@ -76,6 +76,7 @@ pub trait Backend: Read {
     /// Lets the engine remove garbage in the background, where that is cheaper than deletes. It
     /// may remove any part of it, also none: when [`Backend::is_purging`] is false again, the caller
     /// deletes the rest. No removal is durable before the batches that were written before this call.
+    /// Records in the garbage's range that were deleted before free their space too.
     ///
     /// # Errors
     /// Any error is final: the store is poisoned.
@@ -86,6 +87,12 @@ pub trait Backend: Read {
     /// True while the last [`Backend::purge`] may still remove records.
     fn is_purging(&self) -> bool {
         false
+    }
+
+    /// The first [`BackendError::Corrupt`] that a read of the store or of a view has returned, if the
+    /// engine has checksums. Cheap.
+    fn damage(&self) -> Option<BackendError> {
+        None
     }
 
     /// The newest entry whose effects are visible; all zero for a new store.

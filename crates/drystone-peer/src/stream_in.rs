@@ -38,7 +38,13 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         }
     };
     peer.health.activate();
-    tracing::debug!(peer = %peer.id, stream = kind.name(), "stream from peer is open");
+    // Start scripts wait for this line of etcd.
+    tracing::info!(
+        "stream-reader-type" = kind.name(),
+        "local-member-id" = %peer.shared.config.member,
+        "remote-peer-id" = %peer.id,
+        "established TCP streaming connection with remote peer"
+    );
     let outcome = receive(peer, kind, body).await;
     drop(connection);
     if let Err(error) = &outcome {

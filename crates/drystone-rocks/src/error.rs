@@ -3,6 +3,50 @@
 use drystone_backend::BackendError;
 use rocksdb::ErrorKind;
 use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+/// With less free space a file of the engine may not fit.
+const FREE_BYTES_MIN: u64 = 64 << 20;
+
+/// The first damage that a read has found. Shared by the store and its views.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Damage(Arc<OnceLock<(String, String)>>);
+
+impl Damage {
+    /// Passes on the result of a read.
+    pub(crate) fn note<T>(&self, read: Result<T, BackendError>) -> Result<T, BackendError> {
+        if let Err(BackendError::Corrupt { place, reason }) = &read {
+            self.0.get_or_init(|| (place.clone(), reason.clone()));
+        }
+        read
+    }
+
+    pub(crate) fn get(&self) -> Option<BackendError> {
+        self.0.get().map(|(place, reason)| BackendError::corrupt(place, reason))
+    }
+}
+
+/// The backend error for `count` failed flushes or compactions. `cause` is what the engine says, if
+/// it still does. Its own log has the rest, unless the disk is full.
+pub(crate) fn from_background(
+    dir: &Path,
+    count: u64,
+    cause: Option<&rocksdb::Error>,
+) -> BackendError {
+    const ACTION: &str = "flush or compact in the background";
+    if let Some(cause) = cause {
+        return from_engine(ACTION, dir, cause);
+    }
+    let free = rustix::fs::statvfs(dir).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    let shown = dir.display();
+    let reason = match free {
+        Ok(free @ ..FREE_BYTES_MIN) => {
+            format!("No space left on device: {free} bytes are free (store {shown})")
+        }
+        _ => format!("{count} failures, described in {shown}/LOG"),
+    };
+    BackendError::io(ACTION, reason)
+}
 
 /// The backend error for RocksDB's `error` during `action` on the store in `dir`.
 pub(crate) fn from_engine(

@@ -1,6 +1,6 @@
 //! The store.
 
-use crate::error::{from_engine, from_opening};
+use crate::error::{Damage, from_background, from_engine, from_opening};
 use crate::pace::{Backlog, Pace};
 use crate::purge::Purger;
 use crate::view::View;
@@ -44,6 +44,7 @@ pub struct RocksBackend {
     writer: Mutex<()>,
     marks: Mutex<Marks>,
     poisoned: AtomicBool,
+    damage: Damage,
     pace: Pace,
     purger: Purger,
 }
@@ -91,6 +92,7 @@ impl RocksBackend {
             writer: Mutex::new(()),
             marks: Mutex::new(Marks { applied: Applied::default(), durable: Applied::default() }),
             poisoned: AtomicBool::new(false),
+            damage: Damage::default(),
             purger: Purger::new(pace.gate.clone()),
             pace,
         };
@@ -180,9 +182,10 @@ impl RocksBackend {
             Some(0) | None => Ok(()),
             Some(count) => {
                 self.poisoned.store(true, Ordering::Release);
-                let log = self.db.path().join("LOG");
-                let reason = format_args!("{count} failures, described in {}", log.display());
-                Err(BackendError::io("flush or compact in the background", reason))
+                // The engine returns the cause only from a write.
+                let cause = self.db.write_opt(WriteBatch::default(), &self.at_once).err();
+                let cause = cause.filter(|error| error.kind() != ErrorKind::Incomplete);
+                Err(from_background(self.db.path(), count, cause.as_ref()))
             }
         }
     }
@@ -251,11 +254,11 @@ pub(crate) fn flush(db: &DB) -> Result<(), rocksdb::Error> {
 
 impl Read for RocksBackend {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
-        read::get(&self.db, self.options_for(table), table, key)
+        self.damage.note(read::get(&self.db, self.options_for(table), table, key))
     }
 
     fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
-        read::get_many(&self.db, self.options_for(table), table, keys)
+        self.damage.note(read::get_many(&self.db, self.options_for(table), table, keys))
     }
 
     fn scan(
@@ -265,7 +268,7 @@ impl Read for RocksBackend {
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
         let scan = |visit: &mut Visit<'_>| {
-            read::scan(&self.db, ReadOptions::default(), table, bounds, visit)
+            self.damage.note(read::scan(&self.db, ReadOptions::default(), table, bounds, visit))
         };
         // A member reads all revisions before it serves.
         if table == Table::Key && bounds == (Bound::Unbounded, Bound::Unbounded) {
@@ -277,7 +280,7 @@ impl Read for RocksBackend {
 
 impl Backend for RocksBackend {
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
-        Ok(Arc::new(View::of(&self.db, self.purger.gate.hold())))
+        Ok(Arc::new(View::of(&self.db, self.purger.gate.hold(), self.damage.clone())))
     }
 
     fn write(&self, batch: &Batch) -> Result<(), BackendError> {
@@ -306,6 +309,10 @@ impl Backend for RocksBackend {
 
     fn is_purging(&self) -> bool {
         self.purger.is_running()
+    }
+
+    fn damage(&self) -> Option<BackendError> {
+        self.damage.get()
     }
 
     fn applied(&self) -> Applied {

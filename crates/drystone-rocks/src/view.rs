@@ -1,5 +1,6 @@
 //! A frozen state of the store.
 
+use crate::error::Damage;
 use crate::purge::Hold;
 use crate::read;
 use bytes::Bytes;
@@ -14,6 +15,7 @@ struct Frozen<'db> {
     snapshot: Snapshot<'db>,
     /// Read options that use `snapshot`.
     options: ReadOptions,
+    damage: Damage,
     _hold: Hold,
 }
 
@@ -27,14 +29,14 @@ self_cell!(
 );
 
 impl View {
-    pub(crate) fn of(db: &Arc<DB>, hold: Hold) -> Self {
+    pub(crate) fn of(db: &Arc<DB>, hold: Hold, damage: Damage) -> Self {
         Self::new(Arc::clone(db), |db| {
             let snapshot = db.snapshot();
             let mut options = ReadOptions::default();
             options.set_snapshot(&snapshot);
             // Views serve long lists, whose blocks would replace all others in the cache.
             options.fill_cache(false);
-            Frozen { db, snapshot, options, _hold: hold }
+            Frozen { db, snapshot, options, damage, _hold: hold }
         })
     }
 }
@@ -42,12 +44,12 @@ impl View {
 impl Read for View {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         let frozen = self.borrow_dependent();
-        read::get(frozen.db, &frozen.options, table, key)
+        frozen.damage.note(read::get(frozen.db, &frozen.options, table, key))
     }
 
     fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
         let frozen = self.borrow_dependent();
-        read::get_many(frozen.db, &frozen.options, table, keys)
+        frozen.damage.note(read::get_many(frozen.db, &frozen.options, table, keys))
     }
 
     fn scan(
@@ -59,7 +61,7 @@ impl Read for View {
         let frozen = self.borrow_dependent();
         let mut options = ReadOptions::default();
         options.set_snapshot(&frozen.snapshot);
-        read::scan(frozen.db, options, table, bounds, visit)
+        frozen.damage.note(read::scan(frozen.db, options, table, bounds, visit))
     }
 }
 

@@ -7,7 +7,7 @@ use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::config::Config;
 use crate::http::{Endpoint, Traffic};
-use crate::integrity::{corrupt, digest, start};
+use crate::integrity::{corrupt, damage, digest, start};
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use crate::member::access::Authority;
@@ -234,6 +234,7 @@ impl Server {
             tokio::spawn(version::keep(shared(), stop())),
             tokio::spawn(level::raise(shared(), stop())),
             tokio::spawn(version::end_downgrades(shared(), stop())),
+            tokio::spawn(damage::check_periodically(shared(), stop())),
             tokio::spawn(corrupt::check_periodically(shared(), stop())),
             tokio::spawn(corrupt::check_compactions(shared(), stop())),
             tokio::spawn(digest::compare_periodically(shared(), stop())),

@@ -55,7 +55,7 @@ pub(super) const FAMILIES: [Family; 19] = of(
             doubling(0.1, 13),
             "Time of a defragmentation.",
         )
-        .idle("the store frees space automatically; Defragment has nothing to do"),
+        .idle("the store frees space automatically; Defragment does not block it"),
         histogram(
             "etcd_disk_backend_snapshot_duration_seconds",
             NONE,
@@ -64,7 +64,7 @@ pub(super) const FAMILIES: [Family; 19] = of(
         )
         .nearest("a checkpoint, which shares the store's files where the file system can"),
         gauge("etcd_disk_defrag_inflight", NONE, "1 while the store is being defragmented.")
-            .idle("the store frees space automatically; Defragment has nothing to do"),
+            .idle("the store frees space automatically; Defragment does not block it"),
         gauge(
             "etcd_mvcc_db_total_size_in_bytes",
             NONE,

@@ -4,6 +4,9 @@
 //! is costly. The first pass over them then only hashes. The backend purges what it can, and a second
 //! pass deletes the rest.
 //!
+//! Deletes free no space until the backend rewrites the files, which a few large records never make
+//! it do. So where many bytes were deleted, it is asked to purge that range at the end.
+//!
 //! A key must not come back after a crash, so its tombstone must not go before its older puts. Deletes
 //! ensure that by their ascending order. A purge has no order, so it gets no tombstones.
 
@@ -19,6 +22,10 @@ use std::sync::Arc;
 
 /// A compaction purges only if its new revisions fill at least so many steps.
 const PURGED_STEPS_MIN: usize = 10;
+/// Deleted records are purged if they have at least so many bytes.
+const DELETED_BYTES_MIN: u64 = 8 << 20;
+/// That rewrites the records between them, which may have at most so many times their bytes.
+const KEPT_PER_DELETED_MAX: u64 = 2;
 
 #[derive(Debug)]
 pub(super) struct Records {
@@ -32,6 +39,42 @@ pub(super) struct Records {
     passed: usize,
     hasher: KvHasher,
     pass: Pass,
+    deleted: Deleted,
+}
+
+/// The range of the records that were deleted.
+#[derive(Debug, Default)]
+struct Deleted {
+    /// The main revisions of the first and the last one.
+    range: Option<(i64, i64)>,
+    bytes: u64,
+    /// Bytes of the other records in the range, and of those that were seen after it.
+    kept_bytes: u64,
+    later_bytes: u64,
+}
+
+impl Deleted {
+    fn add(&mut self, main: i64, bytes: u64, is_deleted: bool) {
+        if is_deleted {
+            let (first, last) = self.range.unwrap_or((main, main));
+            self.range = Some((first.min(main), last.max(main)));
+            self.bytes += bytes;
+            self.kept_bytes += std::mem::take(&mut self.later_bytes);
+        } else if self.range.is_some() {
+            self.later_bytes += bytes;
+        }
+    }
+
+    fn is_worth_a_purge(&self) -> bool {
+        self.bytes >= DELETED_BYTES_MIN.max(self.kept_bytes / KEPT_PER_DELETED_MAX)
+    }
+
+    /// The range, with no garbage but what is deleted already.
+    fn garbage(&self) -> Garbage {
+        let (first, last) = self.range.unwrap_or_default();
+        let [start, end] = [first, last + 1].map(|main| Revision::first(main).to_key(false));
+        Garbage::new(start, end, self.bytes, |_| false)
+    }
 }
 
 #[derive(Debug)]
@@ -40,6 +83,8 @@ enum Pass {
     First { purged_from: i64, garbage_bytes: u64 },
     /// Deletes what the purge has left.
     Second,
+    /// All deletes are written, and their space is to be freed.
+    Free,
 }
 
 /// The result of one step.
@@ -70,6 +115,7 @@ impl Records {
             passed: 0,
             hasher: KvHasher::new(previous, revision),
             pass: Pass::First { purged_from, garbage_bytes: 0 },
+            deleted: Deleted::default(),
         }
     }
 
@@ -84,6 +130,10 @@ impl Records {
         budget: usize,
         batch: &mut Batch,
     ) -> Result<Removed, Error> {
+        if matches!(self.pass, Pass::Free) {
+            backend.purge(self.deleted.garbage())?;
+            return Ok(Removed { bytes: 0, is_last: true });
+        }
         let beyond = i64::from(mutant!("mvcc.sweep_goes_one_too_far"));
         let end = Revision::first(self.revision + 1 + beyond).to_key(false);
         let (mut seen, mut bytes, mut rest, mut damaged) = (0, 0, None, None);
@@ -112,6 +162,7 @@ impl Records {
                     deletes = false;
                 }
             }
+            self.deleted.add(revision.main, record_bytes(key, value), deletes);
             if deletes {
                 batch.delete(Table::Key, Bytes::copy_from_slice(key));
             }
@@ -126,8 +177,11 @@ impl Records {
                 mark!("mvcc.sweep_purged");
                 (self.next, self.pass) = (Revision::first(purged_from).to_key(false), Pass::Second);
                 self.passed = self.keep.partition_point(|kept| kept.main < purged_from);
+                // The second pass sees again what stays of these.
+                self.deleted.later_bytes = 0;
                 backend.purge(self.garbage(bytes))?;
             }
+            (None, _) if self.deleted.is_worth_a_purge() => self.pass = Pass::Free,
             (None, _) => return Ok(Removed { bytes, is_last: true }),
         }
         Ok(Removed { bytes, is_last: false })
@@ -141,5 +195,26 @@ impl Records {
                 !is_tombstone && keep.binary_search(&revision).is_err()
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deleted_records_are_purged_unless_they_are_few_or_far_apart() {
+        // Records as MiB and whether they are deleted.
+        let purged = |records: &[(u64, bool)]| {
+            let mut deleted = Deleted::default();
+            for (main, (mib, is_deleted)) in (1..).zip(records) {
+                deleted.add(main, mib << 20, *is_deleted);
+            }
+            deleted.range.filter(|_| deleted.is_worth_a_purge())
+        };
+        assert_eq!(purged(&[(900, false), (4, true), (4, true), (900, false)]), Some((2, 3)));
+        assert_eq!(purged(&[(4, true), (16, false), (4, true)]), Some((1, 3)));
+        assert_eq!(purged(&[(4, true), (17, false), (4, true)]), None);
+        assert_eq!(purged(&[(7, true)]), None);
     }
 }

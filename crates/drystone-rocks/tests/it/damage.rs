@@ -45,11 +45,13 @@ fn a_flipped_bit_in_a_file_is_found_when_it_is_read() {
         }
         other => panic!("reading a damaged block gave {other:?}"),
     };
+    assert!(store.damage().is_none());
+    check(store.view().unwrap().get(Table::Key, b"k000").map(drop));
+    check(Err(store.damage().unwrap()));
     check(store.get(Table::Key, b"k000").map(drop));
     check(store.get_many(Table::Key, &["k000".into(), "k001".into()]).map(drop));
     let all = (Bound::Unbounded, Bound::Unbounded);
     check(store.scan(Table::Key, all, &mut |_, _| ControlFlow::Continue(())));
-    check(store.view().unwrap().get(Table::Key, b"k000").map(drop));
 }
 
 #[test]

@@ -2,9 +2,12 @@
 
 use crate::config::Config;
 use crate::member::layout::{Layout, StoredIdentity};
-use drystone_member::start::Loss;
+use drystone_backend::BackendError;
+use drystone_machine::MachineError;
+use drystone_member::start::{Loss, ResumeError};
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{Identity, Wal};
+use std::error::Error;
 
 /// What is lost, and of which member.
 #[derive(Debug)]
@@ -85,6 +88,53 @@ impl Lost {
             None => what,
         }
     }
+}
+
+/// Adds to the error of a start what the operator can do, if a file is damaged.
+pub(super) fn advise_on_damage(
+    error: anyhow::Error,
+    config: &Config,
+    layout: &Layout,
+) -> anyhow::Error {
+    let (in_log, in_store) = (error.chain().any(is_in_log), error.chain().any(is_in_store));
+    let identity = layout.identity().ok().flatten();
+    let Some(identity) = identity.filter(|_| in_log || in_store) else { return error };
+    let (log, data_dir) = (layout.wal().display(), config.data_dir.display());
+    let export = format!(
+        ", or move {log} away and save what the store holds with `drystone utl export --data-dir \
+         {data_dir} FILE`"
+    );
+    anyhow::anyhow!(
+        "{error:#}. If the cluster runs on, {}. With --auto-join it is enough to move the damaged \
+         data away. If no other member has the data, restore a backup{}",
+        commands(identity.owner.member, config),
+        if in_log { &export } else { "" },
+    )
+}
+
+fn is_in_log(error: &(dyn Error + 'static)) -> bool {
+    let error = match error.downcast_ref() {
+        Some(ResumeError::Log(error)) => Some(error),
+        _ => error.downcast_ref(),
+    };
+    matches!(error, Some(drystone_wal::Error::Corrupt { .. }))
+}
+
+fn is_in_store(error: &(dyn Error + 'static)) -> bool {
+    // These errors are transparent, so the chain does not have what they wrap.
+    let error = match error.downcast_ref() {
+        Some(ResumeError::Machine(MachineError::Store(drystone_mvcc::Error::Corrupt {
+            ..
+        }))) => {
+            return true;
+        }
+        Some(ResumeError::Machine(
+            MachineError::Backend(error)
+            | MachineError::Store(drystone_mvcc::Error::Backend(error)),
+        )) => Some(error),
+        _ => error.downcast_ref(),
+    };
+    matches!(error, Some(BackendError::Corrupt { .. }))
 }
 
 /// The commands that replace a member, and what `--auto-join` would do.

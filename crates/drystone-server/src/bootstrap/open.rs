@@ -4,6 +4,7 @@
 use crate::bootstrap::create::create;
 use crate::bootstrap::discovery::find_members;
 use crate::bootstrap::founding::{StartMode, start_mode};
+use crate::bootstrap::lost::advise_on_damage;
 use crate::bootstrap::recover::{Found, Parts, recover};
 use crate::bootstrap::rejoin::rejoin;
 use crate::config::{Bootstrap, Config};
@@ -40,6 +41,13 @@ pub(crate) async fn open(
 ) -> anyhow::Result<Opened> {
     layout.refuse_unfinished()?;
     layout.refuse_etcd()?;
+    if layout.etcd_database().exists() {
+        tracing::warn!(
+            file = %layout.etcd_database().display(),
+            "ignoring a database of etcd beside this member's own data; to use it, restore it with \
+             `drystone utl snapshot restore` into a new data directory"
+        );
+    }
     // Held until there is a log, which has a lock of its own.
     let is_used = || format!("{} is in use by another process", config.data_dir.display());
     let _lock = layout.lock()?.with_context(is_used)?;
@@ -48,7 +56,8 @@ pub(crate) async fn open(
         milestones::starting(config, true);
     }
     let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
-    let mode = match spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await?? {
+    let found = spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await?;
+    let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
             warn_of_flags(config, &parts);
             return Ok(Opened { parts: *parts, initialized, others: Vec::new() });

@@ -212,7 +212,7 @@ pub(super) fn frozen(shared: &Shared) -> Snapshot {
 }
 
 /// Raises the CORRUPT alarm, which stops writes. Only an operator clears it.
-async fn raise(shared: &Shared, member: MemberId) {
+pub(super) async fn raise(shared: &Shared, member: MemberId) {
     if shared.view.read().alarms.raised_by(member, Alarm::Corrupt).is_some() {
         return;
     }

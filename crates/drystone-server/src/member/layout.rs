@@ -9,6 +9,7 @@
 //! member/store/CURRENT          name of the store in use
 //! member/store/quarantine.json  mark of a store that differs from the majority's
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
+//! member/snap/                  empty; start scripts for etcd take it as the sign of data
 //! member/snapshots/             checkpoints on their way to or from other members
 //! ```
 
@@ -64,7 +65,7 @@ impl Layout {
         for error in self.open_to_others() {
             tracing::warn!(error, "check file permission");
         }
-        for folder in [self.stores(), self.snapshots()] {
+        for folder in [self.stores(), self.snapshots(), self.member.join("snap")] {
             disk.create_dir_all(&folder)
                 .with_context(|| format!("cannot create {}", folder.display()))?;
         }
@@ -129,13 +130,31 @@ impl Layout {
         })
     }
 
-    /// Fails if this is a data directory of etcd.
+    /// The file in which etcd has its data. Drystone does not use it.
+    pub(crate) fn etcd_database(&self) -> PathBuf {
+        self.member.join("snap").join("db")
+    }
+
+    /// Fails if this is a data directory of etcd, or has a snapshot in the place of etcd's database.
     pub(crate) fn refuse_etcd(&self) -> anyhow::Result<()> {
-        if self.member.join("snap").join("db").exists() && self.identity()?.is_none() {
-            let dir = self.data_dir().display();
-            bail!("{dir} is a data directory of etcd; convert it with drystone utl import");
+        let database = self.etcd_database();
+        if !database.exists() || self.identity()?.is_some() {
+            return Ok(());
         }
-        Ok(())
+        let dir = self.data_dir().display();
+        let import = format!("drystone utl import --from-data-dir {dir} --data-dir NEW");
+        // The segments of both logs have names of one form.
+        if Wal::exists(&*self.log_disk(), &self.wal)? {
+            let wal = self.separate_wal().map(|wal| format!(" --from-wal-dir {}", wal.display()));
+            let wal = wal.unwrap_or_default();
+            bail!("{dir} is a data directory of etcd; convert it with {import}{wal}");
+        }
+        bail!(
+            "{dir} has a database of etcd, but no log. Restore it as a new cluster with `drystone \
+             utl snapshot restore {} --data-dir NEW`, with --skip-hash-check if it was copied from \
+             a data directory. If etcd had a --wal-dir, convert it with `{import} --from-wal-dir DIR`",
+            database.display()
+        )
     }
 
     /// The source of a restore or an import that has not ended, if there is one.
@@ -401,7 +420,14 @@ mod tests {
         Layout::new(&data, None).create_on(&notes).unwrap();
         let mut made = notes.0.into_inner().unwrap();
         made.sort();
-        let names = ["", "data", "data/member", "data/member/snapshots", "data/member/store"];
+        let names = [
+            "",
+            "data",
+            "data/member",
+            "data/member/snap",
+            "data/member/snapshots",
+            "data/member/store",
+        ];
         assert_eq!(made, names.map(|name| folder.path().join("some").join(name)));
     }
 

@@ -1,5 +1,6 @@
 //! The Maintenance service: status, hashes, alarms, snapshots and downgrades.
 
+use crate::member::access::Authority;
 use crate::member::access::split;
 use crate::member::shared::Shared;
 use crate::range::read_error;
@@ -11,15 +12,22 @@ use drystone_api::etcdserverpb::{
     InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, SnapshotResponse,
     StatusRequest, StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
-use drystone_backend::{Backend, BackendError, Table};
+use drystone_backend::{Backend, BackendError, Garbage, Table};
 use drystone_machine::Answer;
 use drystone_types::MemberId;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
+/// How often `Defragment` looks whether a purge has ended.
+const PURGE_POLL: Duration = Duration::from_millis(20);
+/// `Defragment` leaves less than this. The empty write buffers take half of it.
+const UNUSED_BYTES_MIN: u64 = 1 << 20;
+/// `Defragment` does not rewrite more than so many live bytes to free one.
+const LIVE_PER_UNUSED_MAX: u64 = 20;
 /// Keys of the table `meta` that differ between members and are not hashed.
 const UNHASHED: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
 
@@ -53,6 +61,31 @@ impl MaintenanceService {
         );
         errors
     }
+}
+
+/// Frees the space of deleted revisions, if there is much. The member serves meanwhile, and the
+/// purge goes on if the caller gives up.
+async fn defragment(shared: &Shared) -> Result<(), BackendError> {
+    // Not held, because a snapshot of the leader may replace the store.
+    let backend = || shared.view.read().backend(&Authority::of_this_member()).clone();
+    let purged = async || {
+        while backend().is_purging() {
+            tokio::time::sleep(PURGE_POLL).await;
+        }
+    };
+    purged().await;
+    let (allocated_bytes, live_bytes) = shared.db_bytes();
+    if allocated_bytes - live_bytes >= UNUSED_BYTES_MIN.max(live_bytes / LIVE_PER_UNUSED_MAX) {
+        // The largest size, so that the engine does not find it too small.
+        backend().purge(Garbage::new(Vec::new(), vec![u8::MAX], u64::MAX, |_| false))?;
+        purged().await;
+    }
+    tracing::info!(
+        "previous-db-size-bytes" = allocated_bytes,
+        "current-db-size-bytes" = shared.db_bytes().0,
+        "finished defragmenting directory"
+    );
+    Ok(())
 }
 
 /// CRC-32C over the name of every table and the keys and values in it, as etcd's
@@ -171,20 +204,14 @@ impl Maintenance for MaintenanceService {
         }
     }
 
-    /// Returns at once. As in etcd the response has no header.
+    /// As in etcd the response has no header.
     async fn defragment(
         &self,
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
         let (caller, request) = split(request);
         self.shared.authorize(&caller, request).await?;
-        // The storage engine reclaims space in the background, so there is nothing to do.
-        let size = self.shared.store_size();
-        tracing::info!(
-            allocated_bytes = size.allocated_bytes,
-            live_bytes = self.shared.status.live_bytes.load(Ordering::Acquire),
-            "ignored a request to defragment: compactions free space in the background"
-        );
+        defragment(&self.shared).await.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(DefragmentResponse::default()))
     }
 

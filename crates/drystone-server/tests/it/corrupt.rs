@@ -2,14 +2,14 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use super::{READY_MAX, find, put, three_with};
+use super::{READY_MAX, config, find, put, three_with};
 use drystone_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmType, CompactionRequest, Compare, RangeRequest, RequestOp,
-    SnapshotRequest, StatusRequest, TxnRequest,
+    AlarmMember, AlarmRequest, AlarmType, CompactionRequest, Compare, HashRequest, RangeRequest,
+    RequestOp, SnapshotRequest, StatusRequest, TxnRequest,
 };
 use drystone_backend::{Backend, Batch, Read as _, Table};
 use drystone_rocks::RocksBackend;
@@ -241,4 +241,78 @@ async fn a_store_that_was_altered_is_found_although_the_others_have_compacted_si
     let refused = KvClient::new(connect(&c).await).range(range).await.unwrap_err();
     assert_eq!(refused.message(), "etcdserver: corrupt cluster");
     stop([a, b, c]).await;
+}
+
+/// A value that does not compress, so that its file is the largest of the store.
+fn large_value() -> String {
+    use rand::distr::{Alphanumeric, SampleString as _};
+    Alphanumeric.sample_string(&mut rand::rng(), 100_000)
+}
+
+/// Changes a byte in the largest file of a member's store, as a failing disk does.
+fn damage_a_block(folder: &Path) {
+    use std::os::unix::fs::FileExt as _;
+    let files = std::fs::read_dir(folder.join("member/store/db-0000000000000000")).unwrap();
+    let files = files.map(|file| file.unwrap().path());
+    let tables = files.filter(|path| path.extension().is_some_and(|it| it == "sst"));
+    let path = tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"!", 50_000).unwrap();
+}
+
+async fn read_everything(server: &Server) {
+    let hash = MaintenanceClient::new(connect(server).await).hash(HashRequest {}).await;
+    assert!(hash.is_err(), "{hash:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_leader_that_reads_a_damaged_block_is_quarantined_and_another_leads() {
+    let folders = folders();
+    let configs = three_with(&folders, &[]);
+    let servers = start(&configs).await;
+    write(&connect(&servers[0]).await, "a", &large_value()).await;
+    for server in &servers {
+        // Its store has the value when it has answered a later write.
+        write(&connect(server).await, "b", "1").await;
+    }
+    stop(servers).await;
+    let servers = start(&configs).await;
+    for server in &servers {
+        server.ready().await;
+    }
+    let leader = eventually(|| async { servers.iter().position(Server::is_leader) }).await;
+    damage_a_block(folders[leader].path());
+    read_everything(&servers[leader]).await;
+    eventually(|| async {
+        let ready = http_get(servers[leader].client_addresses()[0], "/readyz", "").await;
+        let is_replaced = (0..3).any(|n| n != leader && servers[n].is_leader());
+        (ready.contains("the member is quarantined") && is_replaced).then_some(())
+    })
+    .await;
+    write(&connect(&servers[(leader + 1) % 3]).await, "b", "2").await;
+    stop(servers).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_single_member_with_a_damaged_block_raises_an_alarm_and_its_start_says_what_to_do() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = || Server::start(config(folder.path()));
+    let server = start().await.unwrap();
+    write(&connect(&server).await, "a", &large_value()).await;
+    server.stop().await;
+    let server = start().await.unwrap();
+    server.ready().await;
+    damage_a_block(folder.path());
+    read_everything(&server).await;
+    let alarm = eventually(|| async {
+        let mut maintenance = MaintenanceClient::new(connect(&server).await);
+        maintenance.alarm(AlarmRequest::default()).await.unwrap().into_inner().alarms.pop()
+    })
+    .await;
+    assert_eq!(alarm.alarm, i32::from(AlarmType::Corrupt));
+    server.stop().await;
+    let refused = start().await.unwrap_err().to_string();
+    let remove = format!("member remove {:x}", alarm.member_id);
+    for part in ["the store is damaged at", ".sst", &remove, "restore a backup"] {
+        assert!(refused.contains(part), "{refused}");
+    }
 }

@@ -16,6 +16,7 @@ mod metrics;
 mod quota;
 mod rounds;
 mod secure;
+mod space;
 mod stopping;
 mod traces;
 

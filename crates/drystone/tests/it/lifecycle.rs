@@ -4,6 +4,7 @@
 mod site;
 
 use site::{Site, run};
+use std::os::unix::fs::FileExt as _;
 use std::process::Command;
 
 const EXISTING: &str = "--initial-cluster-state=existing";
@@ -257,4 +258,60 @@ fn a_start_changes_nothing_in_a_directory_that_another_start_has_locked() {
     site.start(0, &[0], &[]);
     assert!(site.refusal(0).contains("in use by another process"));
     assert!(!site.path("m0/member").exists());
+}
+
+#[test]
+fn a_member_has_the_log_line_and_the_folder_that_start_scripts_look_for() {
+    let mut site = Site::new();
+    site.start(0, &[0, 1], &[]);
+    site.start(1, &[0, 1], &[]);
+    let line = "established TCP streaming connection with remote peer";
+    site.awaited(|| if site.log(0).contains(line) { Ok(()) } else { Err(line.to_owned()) });
+    assert!(site.path("m0/member/snap").is_dir());
+}
+
+#[test]
+fn a_start_on_files_of_etcd_names_the_command_for_them_and_changes_nothing() {
+    let mut site = Site::new();
+    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
+    assert!(Command::new("cp").args(["-r", etcd, &site.text("m0")]).status().unwrap().success());
+    let folders = |site: &Site| site.path("m0/member").read_dir().unwrap().count();
+    site.start(0, &[0], &[]);
+    let log = site.refusal(0);
+    assert!(log.contains("convert it with drystone utl import --from-data-dir"), "{log}");
+    assert_eq!(folders(&site), 2);
+    site.remove("m0/member/wal");
+    for flags in [&[][..], &["--force-new-cluster"]] {
+        site.start(0, &[0], flags);
+        let log = site.refusal(0);
+        assert!(log.contains("drystone utl snapshot restore"), "{log}");
+        assert_eq!(folders(&site), 1);
+    }
+}
+
+#[test]
+fn a_start_with_a_damaged_log_says_what_to_do_and_that_works() {
+    let mut site = founded(&[]);
+    site.ask(0, "put marked damaged-here");
+    site.ask(0, "put later v");
+    site.terminate(0);
+    let files = site.path("m0/member/wal").read_dir().unwrap().map(|file| file.unwrap().path());
+    let segment =
+        files.filter(|path| path.extension().is_some_and(|it| it == "wal")).min().unwrap();
+    let file = std::fs::File::options().read(true).write(true).open(segment).unwrap();
+    let mut head = vec![0; 256 << 10];
+    file.read_exact_at(&mut head, 0).unwrap();
+    let at = head.windows(12).position(|bytes| bytes == b"damaged-here").unwrap();
+    file.write_all_at(b"X", at as u64).unwrap();
+    site.start(0, &[0], &[]);
+    let log = site.refusal(0);
+    for part in ["the log is damaged in", "member remove", "--auto-join", "drystone utl export"] {
+        assert!(log.contains(part), "{log}");
+    }
+    site.remove("m0/member/wal");
+    run(&["utl", "export", "--data-dir", &site.text("m0"), &site.text("s.db")]).unwrap();
+    site.remove("m0");
+    let snapshot = site.text("s.db");
+    restore(&mut site, &["snapshot", "restore", &snapshot]);
+    has_old_key(&site, 0);
 }

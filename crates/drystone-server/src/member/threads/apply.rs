@@ -12,9 +12,11 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
+use drystone_machine::FeatureLevel;
 use drystone_machine::quota::QuotaMonitor;
 use drystone_machine::{Alarm, Answer, MachineError, TokenChange};
 use drystone_member::Applier;
+use drystone_member::Decision;
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
@@ -91,7 +93,9 @@ impl ApplyThread {
                 self.next_quota_check = now + QUOTA_CHECK_INTERVAL;
                 self.check_quota();
             }
-            for command in self.apply.lease_commands(now) {
+            let level = self.apply.machine().membership().feature_level();
+            let commands = self.apply.lease_commands(now).into_iter();
+            for command in commands.filter(|command| is_proposed(&command.decision, level)) {
                 // If the inbox is full, the lessor repeats the command after a pause.
                 if self.shared.inbox.try_send(Input::Lead(command)).is_err() {
                     break;
@@ -351,5 +355,25 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn wake_consensus(&mut self) {
         self.shared.wake();
+    }
+}
+
+/// At the initial level a member may be etcd. By default it applies the remaining time of a lease but
+/// never clears it, and would end the lease early although it is renewed.
+fn is_proposed(decision: &Decision, level: FeatureLevel) -> bool {
+    level > FeatureLevel::INITIAL || !matches!(decision, Decision::Checkpoint(_))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_types::LeaseId;
+
+    #[test]
+    fn leases_are_checkpointed_only_when_no_member_is_etcd() {
+        let checkpoint = Decision::Checkpoint(vec![(LeaseId(1), 20)]);
+        assert!(!is_proposed(&checkpoint, FeatureLevel::INITIAL));
+        assert!(is_proposed(&checkpoint, FeatureLevel::NO_LOCAL_SETTINGS));
+        assert!(is_proposed(&Decision::Revoke(LeaseId(1)), FeatureLevel::INITIAL));
     }
 }

@@ -119,6 +119,10 @@ impl Backend for MeasuredStore {
         self.store.is_purging()
     }
 
+    fn damage(&self) -> Option<BackendError> {
+        self.store.damage()
+    }
+
     fn applied(&self) -> Applied {
         self.store.applied()
     }

@@ -1,0 +1,79 @@
+//! The space of large values is freed after they are compacted.
+
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+use super::{READY_MAX, put, start};
+use drystone_api::etcdserverpb::kv_client::KvClient;
+use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use drystone_api::etcdserverpb::{
+    CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, StatusRequest,
+};
+use rand::RngCore as _;
+use std::time::Duration;
+use tonic::transport::Channel;
+
+const VALUE_BYTES: usize = 1_000_000;
+/// The size of a store without such values.
+const EMPTY_BYTES_MAX: i64 = 3_000_000;
+
+/// Writes values that do not compress.
+async fn fill(channel: &Channel, values: usize) {
+    let mut value = vec![0; VALUE_BYTES];
+    rand::rng().fill_bytes(&mut value);
+    for n in 0..values {
+        let put = PutRequest { value: value.clone().into(), ..put(&format!("k{n}"), "") };
+        KvClient::new(channel.clone()).put(put).await.unwrap();
+    }
+}
+
+async fn compact(channel: &Channel) {
+    let mut kv = KvClient::new(channel.clone());
+    let revision = kv.put(put("a", "1")).await.unwrap().into_inner().header.unwrap().revision;
+    kv.compact(CompactionRequest { revision, physical: true }).await.unwrap();
+}
+
+async fn delete_and_compact(channel: &Channel) {
+    let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    KvClient::new(channel.clone()).delete_range(all).await.unwrap();
+    compact(channel).await;
+}
+
+async fn size(channel: &Channel) -> i64 {
+    let status = MaintenanceClient::new(channel.clone()).status(StatusRequest {}).await;
+    status.unwrap().into_inner().db_size
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_compaction_frees_the_space_of_a_few_large_values() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) = start(folder.path()).await;
+    for were_kept_once in [false, true] {
+        fill(&channel, 10).await;
+        if were_kept_once {
+            compact(&channel).await;
+        }
+        delete_and_compact(&channel).await;
+        let freed = async {
+            while size(&channel).await > EMPTY_BYTES_MAX {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        };
+        tokio::time::timeout(READY_MAX, freed).await.unwrap();
+    }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn defragmenting_frees_what_small_compactions_have_left() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) = start(folder.path()).await;
+    for _ in 0..2 {
+        fill(&channel, 5).await;
+        delete_and_compact(&channel).await;
+    }
+    assert!(size(&channel).await > EMPTY_BYTES_MAX);
+    MaintenanceClient::new(channel.clone()).defragment(DefragmentRequest {}).await.unwrap();
+    let left = size(&channel).await;
+    assert!(left <= EMPTY_BYTES_MAX, "{left}");
+    server.stop().await;
+}
