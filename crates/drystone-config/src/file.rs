@@ -154,7 +154,20 @@ fn is_root_key(flag: &Flag) -> bool {
 /// Why it cannot be read or is invalid, with etcd's text.
 pub(super) fn read(path: &str, notes: &mut Vec<Note>) -> Result<Values, UsageError> {
     let text = load(path).map_err(UsageError::config)?;
-    let root = yaml::read(&text).map_err(|reason| {
+    let false_space = yaml::false_space(&text).map(|(line, found)| {
+        let code = u32::from(found);
+        format!("line {line} of {path} has U+{code:04X}, which YAML does not take as a space")
+    });
+    let values = take_all(path, &text, notes);
+    let Some(false_space) = false_space else { return values };
+    // It may be meant so in a value, but it can also hide a key.
+    let message = "the configuration file has an invisible character";
+    notes.push(Note::warn(message).with("place", false_space.clone()));
+    values.map_err(|error| error.with_hint(format!("{false_space}; replace it")))
+}
+
+fn take_all(path: &str, text: &str, notes: &mut Vec<Note>) -> Result<Values, UsageError> {
+    let root = yaml::read(text).map_err(|reason| {
         UsageError::config(format!("error converting YAML to JSON: yaml: {reason}"))
             .with_hint(format!("the configuration file is {path}"))
     })?;

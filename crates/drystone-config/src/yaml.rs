@@ -35,6 +35,20 @@ impl Node {
     }
 }
 
+/// The first character outside comments that looks like a space or like nothing, but is text for
+/// YAML, with its line. Files that were copied from web pages have them.
+pub(super) fn false_space(text: &str) -> Option<(usize, char)> {
+    let is_false = |c: &char| {
+        !c.is_ascii() && c.is_whitespace()
+            || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
+    };
+    (1..).zip(text.lines()).find_map(|(number, line)| {
+        let is_comment = |(at, _): &(usize, &str)| *at == 0 || line[..*at].ends_with([' ', '\t']);
+        let end = line.match_indices('#').find(is_comment).map_or(line.len(), |(at, _)| at);
+        Some((number, line[..end].chars().find(is_false)?))
+    })
+}
+
 /// Reads the first document of a file; an empty file is null.
 ///
 /// # Errors

@@ -180,3 +180,21 @@ fn every_flag_that_is_used_has_a_key_of_its_own() {
         }
     }
 }
+
+#[test]
+fn a_character_that_only_looks_like_a_space_is_named_with_its_line() {
+    for (text, place, code) in [
+        ("# a\u{a0}member\nname:\u{a0} a\nsnapshot-count: 5", "line 2 of", "U+00A0"),
+        ("name: a\nsnapshot-count:\u{2003}5\n", "line 2 of", "U+2003"),
+        ("name: a # b\n\nsnapshot-count: 5\u{200b}\n", "line 3 of", "U+200B"),
+    ] {
+        let hint = run(text, &[]).unwrap_err().hint.unwrap();
+        assert!(hint.starts_with(place) && hint.contains(code), "{hint}");
+    }
+    let warnings = |text: &str| {
+        let (_, notes) = run(text, &[]).unwrap();
+        notes.iter().filter(|note| note.message.contains("invisible")).count()
+    };
+    assert_eq!(warnings("client-transport-security:\n\u{a0}\u{a0}client-cert-auth: true"), 1);
+    assert_eq!(warnings("name: a # b\u{a0}c"), 0);
+}
