@@ -8,4 +8,5 @@ mod monitoring;
 mod programs;
 mod public_items;
 mod released_data;
+mod released_examples;
 mod server;
