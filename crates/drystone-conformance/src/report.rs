@@ -294,13 +294,16 @@ alarm may be raised below it.
 a compaction. In etcd it stays until `etcdctl alarm disarm`. An alarm that an operator set stays.
 - An invalid write that also exceeds the quota gets `database space exceeded`, as in etcd, but \
 raises no alarm: the permissions of its caller were not checked.
-- `Defragment` answers at once and does nothing: space is freed automatically, some time after a \
-compaction. A script that defragments until `dbSize` falls does not end.
+- Space is freed automatically after a compaction. `Defragment` frees the rest while the member \
+serves, unless that is less than 1 MiB or a twentieth of the live bytes. A script that defragments \
+until `dbSize` equals `dbSizeInUse` does not end.
+- The data directory has `member/snap/`, but no `db` in it. Save a snapshot instead of copying that \
+file, or use `drystone utl export`.
 
 Checks of the data:
 
 - The feature gates `InitialCorruptCheck` and `CompactHashCheck` are on by default, and lease \
-checkpoints are always on. In etcd all three are off.
+checkpoints are on unless a member is etcd or d6815dc. In etcd all three are off.
 - Members compare a digest of what they write every second. One that differs from the majority is \
 quarantined. etcd has no such check.
 
