@@ -14,6 +14,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("drystone-api", &[]),
     ("drystone-probe", &[]),
     ("drystone-metrics", &[]),
+    ("drystone-go", &["drystone-types"]),
     ("drystone-backend", &["drystone-types", "drystone-probe"]),
     ("drystone-mvcc", &["drystone-types", "drystone-probe", "drystone-backend"]),
     ("drystone-lease", &["drystone-types", "drystone-probe", "drystone-backend"]),
@@ -62,7 +63,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ),
     ("drystone-peer", &["drystone-types", "drystone-api", "drystone-raft"]),
     ("drystone-gateway", &["drystone-api"]),
-    ("drystone-config", &["drystone-types", "drystone-tls"]),
+    ("drystone-config", &["drystone-types", "drystone-go", "drystone-tls"]),
     (
         "drystone-server",
         &[
@@ -73,6 +74,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-backend",
             "drystone-config",
             "drystone-gateway",
+            "drystone-go",
             "drystone-http2",
             "drystone-lease",
             "drystone-machine",
@@ -94,7 +96,7 @@ const CRATES: &[(&str, &[&str])] = &[
         ],
     ),
     ("drystone-client", &["drystone-types", "drystone-api", "drystone-tls"]),
-    ("drystone-ctl", &["drystone-types", "drystone-api", "drystone-client"]),
+    ("drystone-ctl", &["drystone-types", "drystone-api", "drystone-go", "drystone-client"]),
     (
         "drystone-utl",
         &[
@@ -103,6 +105,7 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-backend",
             "drystone-ctl",
             "drystone-etcd",
+            "drystone-go",
             "drystone-mvcc",
             "drystone-rocks",
             "drystone-server",
@@ -116,8 +119,9 @@ const CRATES: &[(&str, &[&str])] = &[
         &[
             "drystone-api",
             "drystone-client",
-            "drystone-config",
+            "drystone-go",
             "drystone-tls",
+            "drystone-types",
             // In tests: the servers behind the proxy.
             "drystone-cluster",
         ],

@@ -183,12 +183,17 @@ impl Client {
     /// error if auth is disabled.
     pub async fn connect(config: Config) -> Result<Client, Error> {
         let client = Client::new(config)?;
-        match client.authenticate().await {
-            Err(error) if error.is_server("etcdserver: authentication is not enabled") => {}
-            Err(error) => return Err(error),
-            Ok(()) => client.transport().connect().await?,
-        }
+        client.log_in().await?;
         Ok(client)
+    }
+
+    /// The second step of [`Client::connect`], for a client from [`Client::new`] or [`Client::over`].
+    pub async fn log_in(&self) -> Result<(), Error> {
+        match self.authenticate().await {
+            Err(error) if error.is_server("etcdserver: authentication is not enabled") => Ok(()),
+            Err(error) => Err(error),
+            Ok(()) => self.transport().connect().await,
+        }
     }
 
     /// The settings of this client.
@@ -241,8 +246,8 @@ impl Client {
         }
     }
 
-    /// One call as seen by the caller: retried as allowed, and once with a new token if the old one
-    /// is refused.
+    /// One call as seen by the caller: retried as allowed, and with a new token if the old one is
+    /// refused.
     pub(crate) async fn call<Q, R, F, A>(
         &self,
         method: &'static str,
@@ -261,12 +266,20 @@ impl Client {
             return Err(Error::RequestTooLarge { bytes, bytes_max });
         }
         let whole = async {
-            match self.repeat(repeat, request.clone(), &attempt).await {
-                Err(error) if self.wants_new_token(&error) => {
-                    self.authenticate().await?;
-                    self.repeat(repeat, request, &attempt).await
+            let mut refusals = 0;
+            loop {
+                match self.repeat(repeat, request.clone(), &attempt).await {
+                    Err(error)
+                        if self.wants_new_token(&error) && refusals < refusals_max(&error) =>
+                    {
+                        if refusals > 0 {
+                            tokio::time::sleep(self.inner.config.retries.pause).await;
+                        }
+                        refusals += 1;
+                        self.authenticate().await?;
+                    }
+                    done => return done,
                 }
-                done => done,
             }
         };
         let began = Instant::now();
@@ -330,12 +343,23 @@ impl Client {
         matches!(self.inner.config.credentials, Credentials::Password { .. })
     }
 
+    /// Whether the call had no effect and may succeed after [`Client::authenticate`].
     pub(crate) fn wants_new_token(&self, error: &Error) -> bool {
-        self.has_password()
-            && [TEXT_USER_EMPTY, TEXT_TOKEN_INVALID, TEXT_AUTH_OLD]
+        match self.inner.config.credentials {
+            Credentials::Password { .. } => [TEXT_USER_EMPTY, TEXT_TOKEN_INVALID, TEXT_AUTH_OLD]
                 .iter()
-                .any(|text| error.is_server(text))
+                .any(|text| error.is_server(text)),
+            // The user of a certificate is looked up anew for each call.
+            Credentials::None => error.is_server(TEXT_AUTH_OLD),
+            Credentials::Token(_) => false,
+        }
     }
+}
+
+/// How often a call is sent again after such a refusal. Each change of users or roles can overtake
+/// it anew (etcd's client: 100 attempts).
+fn refusals_max(error: &Error) -> u32 {
+    if error.is_server(TEXT_AUTH_OLD) { 100 } else { 1 }
 }
 
 fn metadata(token: &str) -> Result<MetadataValue<Ascii>, Error> {

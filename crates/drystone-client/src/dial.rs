@@ -10,6 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 
 use drystone_tls::Connector;
+use drystone_types::address::Address;
 
 use crate::endpoint::Target;
 use crate::{Config, Endpoint, Error};
@@ -49,7 +50,8 @@ impl Dial for SystemDialer {
 async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
     let stream: Box<dyn Stream> = match target {
         Target::Tcp(address) => {
-            let stream = TcpStream::connect(address).await?;
+            let address = Address::parse(&address).map_err(io::Error::other)?;
+            let stream = TcpStream::connect((address.host(), address.port())).await?;
             stream.set_nodelay(true)?;
             Box::new(stream)
         }
@@ -89,8 +91,7 @@ impl Dial for SecureDialer {
         }
         let (connector, authority) = (self.connector.clone(), endpoint.authority().clone());
         Box::pin(async move {
-            let host = authority.host();
-            let host = host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host);
+            let host = Address::parse(authority.as_str()).map_or(authority.host(), Address::host);
             let stream: Box<dyn Stream> =
                 Box::new(connector.connect(connecting.await?, host).await?);
             Ok(stream)
@@ -98,7 +99,7 @@ impl Dial for SecureDialer {
     }
 }
 
-fn with_sources(error: &dyn std::error::Error) -> String {
+pub(crate) fn with_sources(error: &dyn std::error::Error) -> String {
     let mut text = error.to_string();
     let mut source = error.source();
     while let Some(deeper) = source {

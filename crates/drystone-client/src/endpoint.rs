@@ -4,14 +4,15 @@ use std::fmt;
 use std::path::PathBuf;
 use std::str::FromStr;
 
+use drystone_types::address::{Address, AddressError, unescape_zone};
 use http::uri::Authority;
 
 /// The parsed address of one server.
 ///
 /// Accepted forms: `host:port`, `http://host:port[/…]`, `unix:///absolute/path`,
 /// `unix://relative/path` and `unix:path`, and the same with `https` and `unixs`. The scheme is
-/// case-insensitive. Surrounding spaces are ignored. The original text is kept, because tools print
-/// it.
+/// case-insensitive. An empty host is this machine, and any host may be in brackets. Surrounding
+/// spaces are ignored. The original text is kept, because tools print it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Endpoint {
     text: String,
@@ -48,7 +49,7 @@ pub enum EndpointError {
         /// The original text.
         endpoint: String,
     },
-    /// Host or path is empty, or contains invalid bytes.
+    /// The path is empty, or the host is invalid.
     #[error("endpoint {endpoint:?} is not an address")]
     Malformed {
         /// The original text.
@@ -71,19 +72,23 @@ impl Endpoint {
         };
         let (target, authority) = match scheme.as_str() {
             "" | "http" | "https" => {
-                let host = rest.split('/').next().unwrap_or_default();
-                let authority: Authority = host.parse().map_err(|_| malformed())?;
-                if authority.port_u16().is_none() {
-                    return Err(EndpointError::MissingPort { endpoint: given() });
-                }
-                if authority.host().is_empty() || host.contains('@') {
-                    return Err(malformed());
-                }
-                (Target::Tcp(host.to_owned()), authority)
+                let authority = unescape_zone(rest.split('/').next().unwrap_or_default());
+                let address = Address::parse(&authority).map_err(|error| match error {
+                    AddressError::MissingPort(_) | AddressError::Port(_) => {
+                        EndpointError::MissingPort { endpoint: given() }
+                    }
+                    _ => malformed(),
+                })?;
+                let address = address.or_loopback();
+                (Target::Tcp(address.to_string()), authority_of(address).ok_or_else(malformed)?)
             }
             "unix" | "unixs" if rest.is_empty() => return Err(malformed()),
             "unix" | "unixs" => {
-                (Target::Unix(PathBuf::from(rest)), Authority::from_static("localhost"))
+                // As in etcd's client, a file named `host:port` stands for that host.
+                let file = Address::parse(rest.rsplit('/').next().unwrap_or_default()).ok();
+                let authority = file.and_then(authority_of);
+                let authority = authority.unwrap_or(Authority::from_static("localhost"));
+                (Target::Unix(PathBuf::from(rest)), authority)
             }
             other => {
                 let scheme = other.to_owned();
@@ -116,6 +121,11 @@ impl Endpoint {
     }
 }
 
+fn authority_of(address: Address<'_>) -> Option<Authority> {
+    let is_host = !address.host().is_empty() && !address.host().contains('@');
+    address.without_zone().to_string().parse().ok().filter(|_| is_host)
+}
+
 impl FromStr for Endpoint {
     type Err = EndpointError;
     fn from_str(text: &str) -> Result<Endpoint, EndpointError> {
@@ -146,6 +156,29 @@ mod tests {
     }
 
     #[test]
+    fn hosts_are_read_as_go_reads_them() {
+        for (text, target, authority) in [
+            (":2379", "127.0.0.1:2379", "127.0.0.1:2379"),
+            ("http://:2379", "127.0.0.1:2379", "127.0.0.1:2379"),
+            ("https://[127.0.0.1]:1", "127.0.0.1:1", "127.0.0.1:1"),
+            ("[localhost]:1", "localhost:1", "localhost:1"),
+            ("[fe80::1%eth0]:1", "[fe80::1%eth0]:1", "[fe80::1]:1"),
+            ("http://[fe80::1%25eth0]:1", "[fe80::1%eth0]:1", "[fe80::1]:1"),
+        ] {
+            let endpoint = Endpoint::parse(text).unwrap();
+            assert_eq!(endpoint.target, Target::Tcp(target.into()), "{text}");
+            assert_eq!(endpoint.authority, authority, "{text}");
+        }
+        for (text, authority) in [
+            ("unix://localhost:2379", "localhost:2379"),
+            ("unixs:///run/m1:2379", "m1:2379"),
+            ("unix:///run/e.sock", "localhost"),
+        ] {
+            assert_eq!(Endpoint::parse(text).unwrap().authority, authority, "{text}");
+        }
+    }
+
+    #[test]
     fn the_scheme_decides_whether_tls_is_used() {
         let secure = |text: &str| {
             let endpoint = Endpoint::parse(text).unwrap();
@@ -165,7 +198,7 @@ mod tests {
         assert!(matches!(err("a"), EndpointError::MissingPort { .. }));
         assert!(matches!(err("http://a"), EndpointError::MissingPort { .. }));
         assert!(matches!(err("ftp://a:1"), EndpointError::UnknownScheme { .. }));
-        for text in ["", ":", ":2379", "http://", "unix://", "a b:1", "u@h:1"] {
+        for text in ["", ":", "::1:2379", "http://", "unix://", "a b:1", "u@h:1"] {
             assert!(
                 matches!(
                     err(text),

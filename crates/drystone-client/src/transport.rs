@@ -6,6 +6,7 @@
 
 mod health;
 mod node;
+mod observed;
 
 pub(crate) use node::Node;
 
@@ -14,8 +15,10 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use drystone_tls::Connector;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use http::{Request, Response};
 use hyper::body::Incoming;
 use parking_lot::RwLock;
@@ -27,6 +30,9 @@ use crate::error::NotSent;
 use crate::{Config, Dial, Endpoint, Error};
 use health::Attempt;
 use node::Sender;
+
+/// How long an endpoint may be silent before the next one is tried too (RFC 8305, section 5).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 
 /// A gRPC service over the endpoints of one cluster: pass it to any generated client of
 /// `drystone-api` to make calls that [`Client`](crate::Client) has no method for.
@@ -104,6 +110,32 @@ impl Transport {
         }
     }
 
+    /// Makes the first calls go to the first endpoint that responds, if one does. Without this, they
+    /// may go to a server that hangs, and wait for their deadline.
+    pub async fn skip_silent_endpoints(&self) {
+        let nodes = self.shared.nodes.read().clone();
+        let (mut attempts, mut begun) = (FuturesUnordered::new(), 0);
+        let first = loop {
+            if let Some(node) = nodes.get(begun) {
+                attempts.push(async move { node.responds().await.then_some(begun) });
+                begun += 1;
+            }
+            match tokio::time::timeout(ATTEMPT_DELAY, attempts.next()).await {
+                Ok(Some(Some(first))) => break first,
+                Ok(None) => return,
+                Ok(Some(None)) | Err(_) => {}
+            }
+        };
+        (0..begun).filter(|&at| at != first).for_each(|at| nodes[at].suspect());
+        self.shared.next.store(first, Ordering::Relaxed);
+    }
+
+    /// The last error of each endpoint, if all have failed since their last response. It is the cause
+    /// of an [`Error::Deadline`] of a call that found no connection.
+    pub fn connection_errors(&self) -> Option<Vec<String>> {
+        self.shared.nodes.read().iter().map(|node| node.last_error()).collect()
+    }
+
     /// How many endpoints there are.
     pub fn endpoints(&self) -> usize {
         self.shared.nodes.read().len()
@@ -131,7 +163,7 @@ impl Transport {
                 }
             }
         }
-        Err(nodes[turn % nodes.len()].last_error())
+        Err(nodes[turn % nodes.len()].last_error().unwrap_or_default())
     }
 
     async fn send(self, turn: usize, request: Request<Body>) -> Result<Response<Incoming>, Status> {
@@ -147,6 +179,7 @@ impl Transport {
             attempt.end(answer.as_ref().ok().map(Response::headers));
             match answer {
                 Ok(mut response) => {
+                    node.answered();
                     response.extensions_mut().insert(node);
                     return Ok(response);
                 }

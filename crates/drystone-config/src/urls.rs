@@ -2,7 +2,8 @@
 
 use super::note::Note;
 use super::values::Values;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+use drystone_types::address::Address;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
 /// Reads comma-separated URLs: checks each, removes duplicates, and sorts them as etcd does.
 ///
@@ -128,14 +129,7 @@ fn default_host() -> Option<Ipv4Addr> {
 
 /// Splits `host:port`. An IPv6 address is in brackets.
 pub fn split_host_port(authority: &str) -> Option<(&str, u16)> {
-    let (host, port) = authority.rsplit_once(':')?;
-    let port = port.parse().ok()?;
-    let host = match host.strip_prefix('[') {
-        Some(rest) => rest.strip_suffix(']')?,
-        None if host.contains(':') => return None,
-        None => host,
-    };
-    Some((host, port))
+    Address::parse(authority).ok().map(|address| (address.host(), address.port()))
 }
 
 /// The socket address of a listen URL, whose host must be an IP address or `localhost`.
@@ -144,16 +138,15 @@ pub fn split_host_port(authority: &str) -> Option<(&str, u16)> {
 /// Why the URL is invalid.
 pub fn bind_address(url: &str) -> Result<SocketAddr, String> {
     let authority = url.split_once("://").map(|(_, authority)| authority);
-    let (host, port) = authority
-        .and_then(split_host_port)
+    let address = authority
+        .and_then(|authority| Address::parse(authority).ok())
         .ok_or_else(|| format!(r#"URL address does not have the form "host:port": {url}"#))?;
-    if let Ok(ip) = host.parse::<IpAddr>() {
-        return Ok(SocketAddr::new(ip, port));
+    if let Some(ip) = address.ip() {
+        return Ok(SocketAddr::new(ip, address.port()));
     }
-    if host == "localhost" {
-        let resolved = ("localhost", port).to_socket_addrs().ok();
-        let v4 = resolved.and_then(|mut found| found.find(SocketAddr::is_ipv4));
-        return Ok(v4.unwrap_or(SocketAddr::from(([127, 0, 0, 1], port))));
+    if address.host() == "localhost" {
+        let resolved = drystone_go::net::listen_address(address).ok().filter(SocketAddr::is_ipv4);
+        return Ok(resolved.unwrap_or((Ipv4Addr::LOCALHOST, address.port()).into()));
     }
     Err(format!("expected IP in URL for binding ({url})"))
 }

@@ -353,6 +353,9 @@ Other:
 in etcd.
 - With a list in `--cors`, pages of other origins get status 403. etcd answers them without the \
 header that lets the page read the answer.
+- `drystone ctl` ends a write at once with the TLS alert when the server refuses its \
+certificate, for example a revoked one. etcdctl tries until its deadline. Both exit with 1. \
+`crates/drystone-ctl/README.md` lists the other differences of the tools.
 ";
 const COMMANDS: &str = "\
 etcd's `etcdctl` runs the same commands against both: output, errors and exit codes are compared \

@@ -5,22 +5,26 @@ use std::process::{Command as Process, Stdio};
 use std::time::Duration;
 
 use drystone_client::{Client, Config, Credentials, Endpoint, Pair, TlsSettings};
+use rand::seq::SliceRandom as _;
 
-use crate::cli::Parsed;
+use crate::cli::Values;
+use crate::connections::Connections;
+use crate::direct;
 use crate::discovery::Discovery;
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
 use crate::io::{Io, read_password};
-use crate::print::{Answer, Format, Printer};
+use crate::print::{Answer, Format, Printer, log_line};
 use crate::tree::GLOBAL;
 
 /// One run of one command.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
     pub(crate) io: &'a mut Io,
-    pub(crate) flags: Parsed,
+    pub(crate) flags: Values,
     /// Whether long commands print their progress.
     pub(crate) shows_progress: bool,
+    pub(crate) connections: Connections,
 }
 
 /// The timeout of a command's calls.
@@ -38,11 +42,12 @@ pub(crate) enum Limit {
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
     /// The endpoints as given.
-    pub(crate) endpoints: Vec<String>,
+    endpoints: Vec<String>,
     pub(crate) printer: Printer,
     /// The discovery of `--discovery-srv`, which precedes the given endpoints.
     discovery: Option<Discovery>,
     config: Config,
+    connections: Connections,
 }
 
 /// A client and the output format.
@@ -51,6 +56,9 @@ pub(crate) struct Session {
     pub(crate) client: Client,
     pub(crate) printer: Printer,
 }
+
+/// What gRPC's Go library takes for a timeout of zero, when it connects and for keep-alive.
+const TIMEOUT_OF_ZERO: Duration = Duration::from_secs(20);
 
 /// Environment variables that only `watch` uses.
 pub(crate) const ENV_WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
@@ -97,14 +105,18 @@ impl Context<'_> {
         let tls = self.tls("")?;
         let mut config = Config::new(Vec::new());
         config.tls = tls;
-        config.timeouts.connect = self.flags.duration("dial-timeout");
+        let timeout = |name| match self.flags.duration(name) {
+            Duration::ZERO => TIMEOUT_OF_ZERO,
+            timeout => timeout,
+        };
+        config.timeouts.connect = timeout("dial-timeout");
         config.timeouts.call = match limit {
             Limit::Command => Some(self.flags.duration("command-timeout")),
             Limit::Given => self.given_timeout(),
             Limit::None => None,
         };
         config.timeouts.keepalive_interval = self.flags.duration("keepalive-time");
-        config.timeouts.keepalive_answer = self.flags.duration("keepalive-timeout");
+        config.timeouts.keepalive_answer = timeout("keepalive-timeout");
         config.retries.attempts_max = u32::MAX;
         config.retries.pause_max = Duration::from_millis(500);
         if let Some(bytes) = positive(self.flags.int("max-request-bytes")) {
@@ -115,7 +127,14 @@ impl Context<'_> {
         }
         config.credentials = self.credentials("", "Password: ")?;
         let endpoints = without_empty(self.flags.list("endpoints"));
-        Ok(Settings { endpoints, printer, discovery: Discovery::from_flags(&self.flags), config })
+        let discovery = Discovery::from_flags(&self.flags);
+        Ok(Settings {
+            endpoints,
+            printer,
+            discovery,
+            config,
+            connections: self.connections.clone(),
+        })
     }
 
     /// A client of all endpoints.
@@ -194,12 +213,11 @@ impl Context<'_> {
 
     /// A line in the format of etcdctl's log.
     fn log(&mut self, level: &str, message: &str, variable: &str) {
-        let quote = |text: &str| format!("\"{}\"", text.escape_debug());
-        self.err(format!(
-            "{{\"level\":\"{level}\",\"msg\":{},\"environment-variable\":{}}}",
-            quote(message),
-            quote(variable)
-        ));
+        self.err(log_line(&[
+            ("level", level),
+            ("msg", message),
+            ("environment-variable", variable),
+        ]));
     }
 
     fn dump_flags(&mut self) {
@@ -221,7 +239,7 @@ impl Context<'_> {
         let mut config = source.config.clone();
         config.tls = self.tls("dest-")?;
         config.credentials = self.credentials("dest-", "Destination Password: ")?;
-        Ok(Settings { endpoints: vec![endpoint], printer: source.printer, discovery: None, config })
+        Ok(Settings { endpoints: vec![endpoint], discovery: None, config, ..source.clone() })
     }
 
     /// The TLS settings from the flags whose names begin with `side`; `None` without any. An
@@ -325,15 +343,18 @@ impl Settings {
             endpoints.iter().map(|endpoint| Endpoint::parse(endpoint)).collect();
         let mut config = self.config.clone();
         config.endpoints = parsed.map_err(|error| bad(error.to_string()))?;
-        let authenticates = matches!(config.credentials, Credentials::Password { .. });
-        let patience = config.timeouts.call.unwrap_or(Duration::MAX);
-        let client = match authenticates {
-            false => Client::new(config),
-            true => tokio::time::timeout(patience, Client::connect(config))
-                .await
-                .unwrap_or(Err(drystone_client::Error::Deadline)),
-        };
-        client.map_err(|error| bad(call_message(&error)))
+        // Most commands make one call, which would always go to the first endpoint.
+        config.endpoints.shuffle(&mut rand::rng());
+        let client = Client::new(config).map_err(|error| bad(call_message(&error)))?;
+        self.connections.add(&client);
+        if endpoints.len() > 1 {
+            client.transport().skip_silent_endpoints().await;
+        }
+        if matches!(self.config.credentials, Credentials::Password { .. }) {
+            let logged_in = direct::limited(&client, client.log_in()).await;
+            logged_in.map_err(|error| bad(call_message(&error)))?;
+        }
+        Ok(client)
     }
 }
 

@@ -2,7 +2,7 @@
 
 use drystone_client::{Resolver, discover_endpoints};
 
-use crate::cli::Parsed;
+use crate::cli::Values;
 use crate::exit::{Exit, Failure};
 
 /// The settings of the discovery.
@@ -25,7 +25,7 @@ pub(crate) struct Found {
 
 impl Discovery {
     /// The settings from the flags; `None` if discovery is off.
-    pub(crate) fn from_flags(flags: &Parsed) -> Option<Discovery> {
+    pub(crate) fn from_flags(flags: &Values) -> Option<Discovery> {
         let domain = flags.text("discovery-srv");
         (!domain.is_empty()).then(|| Discovery {
             domain: domain.to_owned(),

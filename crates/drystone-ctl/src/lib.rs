@@ -33,6 +33,7 @@
 mod cli;
 mod commands;
 mod completion;
+mod connections;
 mod context;
 mod describe;
 mod direct;

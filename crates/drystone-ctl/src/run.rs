@@ -4,9 +4,10 @@ use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStringExt;
 
-use crate::cli::{self, Action, ParseError, Resolved};
+use crate::cli::{self, Action, ParseError, Resolved, Values};
 use crate::commands;
 use crate::completion;
+use crate::connections::{Connections, SharedWriter};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::io::Io;
@@ -67,23 +68,27 @@ async fn dispatch(
     shows_progress: bool,
 ) -> Result<Exit, Failure> {
     let resolved = cli::resolve(&ROOT, args);
-    if let Some(arg) = &resolved.unknown {
+    let flags = match (Values::read(&resolved.flags(), &resolved.args), &resolved.unknown) {
         // `--help` after an unknown command still prints the help.
-        if let Err(ParseError::Help) = cli::parse(&resolved.flags(), &resolved.args) {
-            return print(io, cli::help(program, &resolved.path));
+        (Err(ParseError::Help), _) => return print(io, cli::help(program, &resolved.path)),
+        (_, Some(arg)) if resolved.path.len() == 1 => return Err(unknown_command(program, arg)),
+        // Other groups print their help and succeed, as in etcdctl. Here that would pass for a backup
+        // that was saved, checked or restored.
+        (_, Some(arg)) if resolved.command().name == "snapshot" => {
+            let message = format!(
+                "unknown command {arg:?} for \"{program} snapshot\": it has save; restore and \
+                 status are commands of drystone utl (etcdutl)"
+            );
+            return Err(Failure::new(Exit::ERROR, message));
         }
-        return Err(unknown_command(program, arg));
-    }
-    let flags = match cli::parse(&resolved.flags(), &resolved.args) {
-        Ok(flags) => flags,
-        Err(ParseError::Help) => return print(io, cli::help(program, &resolved.path)),
-        Err(ParseError::Bad(message)) => return Err(bad_usage(program, &resolved, message)),
+        (Err(error), _) => return Err(bad_usage(program, &resolved, error.to_string())),
+        (Ok(flags), _) => flags,
     };
     match resolved.command().action {
         None => print(io, cli::help(program, &resolved.path)),
         Some(Action::Help) => {
             let Resolved { path, unknown, .. } = cli::resolve(&ROOT, &flags.args);
-            match unknown {
+            match unknown.filter(|_| path.len() == 1) {
                 Some(arg) => Err(unknown_command(program, &arg)),
                 None => print(io, cli::help(program, &path)),
             }
@@ -93,8 +98,14 @@ async fn dispatch(
             Err(message) => Err(bad_usage(program, &resolved, message)),
         },
         Some(action) => {
-            let mut context = Context { io, flags, shows_progress };
-            commands::run(action, &mut context).await
+            let (connections, stderr) =
+                (Connections::default(), SharedWriter::share(&mut io.stderr));
+            let mut context =
+                Context { io, flags, shows_progress, connections: connections.clone() };
+            let command = commands::run(action, &mut context);
+            let result = connections.log_errors(stderr.clone(), command).await;
+            io.stderr = stderr.take();
+            result
         }
     }
 }

@@ -15,7 +15,7 @@ pub(crate) static ROOT: Command = Command {
 
 /// Global flags. Each can be set in the environment: `ETCDCTL_` and the name in capitals.
 pub(crate) const GLOBAL: &[Flag] = &[
-    Flag { kind: Kind::List, ..Flag::text("endpoints", "127.0.0.1:2379", "servers to connect to") },
+    Flag::new("endpoints", Kind::List, "127.0.0.1:2379", "servers to connect to"),
     Flag::text("write-out", "simple", "output format: simple, json, fields, table, protobuf")
         .short('w')
         .values(&["simple", "json", "fields", "table", "protobuf"]),
@@ -27,15 +27,14 @@ pub(crate) const GLOBAL: &[Flag] = &[
     Flag::int("max-request-bytes", "largest request in bytes, 0 for 2 MiB"),
     Flag::int("max-recv-bytes", "largest response in bytes, 0 for 2 GiB"),
     Flag::bool("debug", "print the global flags"),
-    Flag {
-        default: "true",
-        ..Flag::bool("insecure-transport", "use plaintext for endpoints without https")
-    },
+    Flag::new(
+        "insecure-transport",
+        Kind::Bool,
+        "true",
+        "use plaintext for endpoints without https",
+    ),
     Flag::bool("insecure-skip-tls-verify", "do not verify the server's certificate"),
-    Flag {
-        default: "true",
-        ..Flag::bool("insecure-discovery", "accept discovered servers without TLS")
-    },
+    Flag::new("insecure-discovery", Kind::Bool, "true", "accept discovered servers without TLS"),
     Flag::text("cacert", "", "file with the CA certificates that verify the servers"),
     Flag::text("cert", "", "file with the client's certificate"),
     Flag::text("key", "", "file with the key of the client's certificate"),
@@ -154,10 +153,12 @@ const COMMANDS: &[Command] = &[
         "lock",
         "<name> [command ...]",
         "Hold a lock, or run a command while holding it",
-        &[Flag {
-            default: "10",
-            ..Flag::int("ttl", "lease TTL in seconds, after which a failed holder loses the lock")
-        }],
+        &[Flag::new(
+            "ttl",
+            Kind::Int,
+            "10",
+            "lease TTL in seconds, after which a failed holder loses the lock",
+        )],
         Action::Lock,
     ),
     leaf(
@@ -213,17 +214,21 @@ const MIRROR: &[Flag] = &[
     Flag::int("rev", "start with the changes of this revision, without a copy of all keys"),
     Flag::text("dest-prefix", "", "prefix at the destination instead of --prefix"),
     Flag::bool("no-dest-prefix", "remove the prefix at the destination"),
-    Flag {
-        default: "128",
-        ..Flag::int("max-txn-ops", "most keys that the destination accepts in a transaction")
-    },
+    Flag::new(
+        "max-txn-ops",
+        Kind::Int,
+        "128",
+        "most keys that the destination accepts in a transaction",
+    ),
     Flag::text("dest-cert", "", "file with the client's certificate for the destination"),
     Flag::text("dest-key", "", "file with the key of that certificate"),
     Flag::text("dest-cacert", "", "file with the CA certificates that verify the destination"),
-    Flag {
-        default: "true",
-        ..Flag::bool("dest-insecure-transport", "use plaintext for a destination without https")
-    },
+    Flag::new(
+        "dest-insecure-transport",
+        Kind::Bool,
+        "true",
+        "use plaintext for a destination without https",
+    ),
     Flag::text("dest-user", "", "user name at the destination, and password after a colon"),
     Flag::text("dest-password", "", "password of --dest-user"),
 ];
@@ -287,7 +292,7 @@ const AUTH: &[Command] = &[
 ];
 
 const INTERACTIVE: Flag =
-    Flag { default: "true", ..Flag::bool("interactive", "read the password from standard input") };
+    Flag::new("interactive", Kind::Bool, "true", "read the password from standard input");
 
 const USER: &[Command] = &[
     leaf(
@@ -348,10 +353,8 @@ const ROLE: &[Command] = &[
     ),
 ];
 
-const PEER_URLS: Flag = Flag {
-    kind: Kind::List,
-    ..Flag::text("peer-urls", "", "comma-separated peer URLs of the member")
-};
+const PEER_URLS: Flag =
+    Flag::new("peer-urls", Kind::List, "", "comma-separated peer URLs of the member");
 
 const MEMBER: &[Command] = &[
     leaf(

@@ -1,6 +1,7 @@
 //! Establishing connections, and timeouts that end hanging ones.
 
 use crate::{PeerUrl, Scheme};
+use drystone_types::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
 use std::future::Future;
 use std::io;
@@ -94,7 +95,9 @@ impl Dial for TcpDialer {
         Box::pin(async move {
             let stream: Box<dyn Stream> = match url.scheme() {
                 Scheme::Http => {
-                    let stream = TcpStream::connect(url.authority()).await?;
+                    let authority = unescape_zone(url.authority());
+                    let address = Address::parse(&authority).map_err(io::Error::other)?;
+                    let stream = TcpStream::connect((address.host(), address.port())).await?;
                     stream.set_nodelay(true)?;
                     Box::new(stream)
                 }

@@ -1,5 +1,6 @@
 //! Peer URLs.
 
+use drystone_types::address::Address;
 use std::fmt;
 use std::str::FromStr;
 
@@ -51,11 +52,10 @@ impl PeerUrl {
         &self.authority
     }
 
-    /// The host without its port and without the brackets of an IPv6 address.
+    /// The host without its port, and without the brackets and the zone of an IPv6 address.
     #[must_use]
     pub fn host(&self) -> &str {
-        let host = self.authority.rsplit_once(':').map_or(self.authority.as_str(), |(h, _)| h);
-        host.strip_prefix('[').and_then(|h| h.strip_suffix(']')).unwrap_or(host)
+        Address::parse(&self.authority).map_or("", |address| address.without_zone().host())
     }
 }
 
@@ -88,10 +88,9 @@ impl FromStr for PeerUrl {
         if authority.contains(['/', '?', '#']) {
             return Err(UrlError::Path(shown()));
         }
-        let port = authority.rsplit_once(':').map(|(host, port)| (host, port.parse::<u16>()));
         let sound = authority.bytes().all(|b| b.is_ascii_graphic() && b != b'@');
-        match port {
-            Some((host, Ok(_))) if !host.is_empty() && sound => {
+        match Address::parse(authority) {
+            Ok(address) if !address.host().is_empty() && sound => {
                 Ok(Self { scheme, authority: authority.to_owned() })
             }
             _ => Err(UrlError::Authority(shown())),

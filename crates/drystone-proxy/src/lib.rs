@@ -28,9 +28,9 @@
 //! * In a namespace, a call shows and changes only keys of the namespace, or it is refused.
 //! * What waits for a slow client has a limit.
 
-mod flags;
 mod gateway;
 mod grpc;
+mod listen;
 mod log;
 mod process;
 mod usage;

@@ -1,6 +1,6 @@
 //! Help texts, manual pages and the common start of both commands.
 
-use crate::flags::{self, Flag, Kind, Parsed, Values};
+use drystone_go::flags::{self, Flag, Kind, ParseError, Values};
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::process::ExitCode;
@@ -18,32 +18,26 @@ pub(crate) struct Program {
 impl Program {
     /// The flags of `start`, or the exit code when there is nothing to start.
     pub(crate) fn parse(&self, args: &[String]) -> Result<Values, ExitCode> {
-        let Some((command, args)) = args.split_first() else {
-            return Err(print(&self.group_help()));
-        };
-        if command != "start" {
-            if let Some(flag) = command.strip_prefix("--").filter(|flag| *flag != "help") {
-                return Err(fail(&format!("unknown flag: --{flag}")));
+        let args: Vec<Vec<u8>> = args.iter().map(|arg| arg.clone().into_bytes()).collect();
+        let group = self.describe();
+        let found = flags::find(&group, &args);
+        let is_start = !found.names().is_empty();
+        match Values::read(if is_start { self.flags } else { &[] }, &found.args) {
+            Ok(values) if is_start => Ok(values),
+            Err(ParseError::Help) if is_start => {
+                Err(print(&format!("{}\n\n{}", self.about, self.usage())))
             }
-            return Err(print(&self.group_help()));
-        }
-        match flags::parse(self.flags, args) {
-            Ok(Parsed::Run(values)) => Ok(values),
-            Ok(Parsed::Help) => Err(print(&format!("{}\n\n{}", self.about, self.usage()))),
-            Err(error) => Err(fail(&format!("Error: {error}\n{}\n{error}", self.usage()))),
+            Ok(_) | Err(ParseError::Help) => Err(print(&self.group_help())),
+            Err(error) if is_start => {
+                Err(fail(&format!("Error: {error}\n{}\n{error}", self.usage())))
+            }
+            Err(error) => Err(fail(&error.to_string())),
         }
     }
 
-    /// The command for shell completion and manual pages.
+    /// The command for `clap`.
     pub(crate) fn describe(&self) -> clap::Command {
-        let args = self.flags.iter().map(|flag| {
-            let arg = clap::Arg::new(flag.name).long(flag.name).help(flag.help);
-            if flag.kind == Kind::Bool {
-                return arg.action(clap::ArgAction::SetTrue);
-            }
-            let arg = arg.value_name(flag.kind.name().to_uppercase());
-            if is_zero(flag) { arg } else { arg.default_value(flag.default) }
-        });
+        let args = self.flags.iter().map(Flag::arg);
         let start = clap::Command::new("start").about(self.about).args(args);
         clap::Command::new(self.name).about(self.group_about).subcommand(start)
     }
@@ -63,8 +57,8 @@ impl Program {
         let mut text = format!("Usage:\n  drystone {} start [flags]\n\nFlags:\n", self.name);
         let _ = writeln!(text, "  -h, --{:<width$}help for start", "help", width = width);
         for flag in self.flags {
-            let _ = write!(text, "      {:<width$}  {}", left(flag), flag.help);
-            let _ = match (is_zero(flag), flag.kind) {
+            let _ = write!(text, "      {:<width$}  {}", left(flag), flag.about);
+            let _ = match (flag.shown_default().is_none(), flag.kind) {
                 (true, _) => writeln!(text),
                 (false, Kind::Text) => writeln!(text, " (default {:?})", flag.default),
                 (false, Kind::List) => writeln!(text, " (default [{}])", flag.default),
@@ -75,9 +69,10 @@ impl Program {
     }
 }
 
-/// Whether the default is the type's own, which is not shown.
-fn is_zero(flag: &Flag) -> bool {
-    matches!(flag.default, "" | "0")
+/// The items of a list without the spaces and the empty ones that templates leave.
+pub(crate) fn items(values: &Values, name: &str) -> Vec<String> {
+    let items = values.list(name).iter().map(|item| item.trim());
+    items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
 }
 
 fn print(text: &str) -> ExitCode {

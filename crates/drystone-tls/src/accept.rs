@@ -4,7 +4,7 @@ use crate::bundle::Bundle;
 use crate::certificate::Certificate;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::pair::FixedCertificate;
-use crate::refusal::explain;
+use crate::refusal::{explain, is_refused_remotely};
 use crate::san::{Resolver, SystemResolver};
 use crate::verify::ClientVerifier;
 use crate::{Error, Expiry, Settings, san};
@@ -259,6 +259,11 @@ fn rejected(error: &io::Error, server_name: Option<String>) -> Rejected {
         io::ErrorKind::UnexpectedEof
         | io::ErrorKind::ConnectionReset
         | io::ErrorKind::BrokenPipe => Rejected::Closed,
+        // Go's clients send one alert for all causes, and monitoring tools search for its text.
+        _ if is_refused_remotely(error) => {
+            let reason = format!("{} (remote error: tls: bad certificate)", explain(error));
+            Rejected::Handshake { reason, server_name }
+        }
         _ => Rejected::Handshake { reason: explain(error), server_name },
     }
 }

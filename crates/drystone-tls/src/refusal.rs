@@ -117,6 +117,24 @@ impl From<Refusal> for rustls::Error {
     }
 }
 
+/// Whether the other side has refused this side's certificate.
+pub(crate) fn is_refused_remotely(error: &io::Error) -> bool {
+    use rustls::AlertDescription as Alert;
+    matches!(
+        error.get_ref().and_then(|inner| inner.downcast_ref()),
+        Some(rustls::Error::AlertReceived(
+            Alert::BadCertificate
+                | Alert::UnsupportedCertificate
+                | Alert::CertificateRevoked
+                | Alert::CertificateExpired
+                | Alert::CertificateUnknown
+                | Alert::UnknownCA
+                // What rustls sends for a wrong signature of the CA.
+                | Alert::DecryptError
+        ))
+    )
+}
+
 /// The error of a failed handshake, without rustls' wrapping of errors from here.
 pub(crate) fn explain(error: &io::Error) -> String {
     let Some(error) = error.get_ref().and_then(|inner| inner.downcast_ref::<rustls::Error>())

@@ -24,6 +24,7 @@
 //! * Ordering of [`Revision`] equals the byte order of its stored key.
 //! * [`KeyRange::contains`] agrees with the bounds that [`KeyRange::bounds`] returns.
 
+pub mod address;
 pub mod auth;
 mod event;
 mod ids;

@@ -7,14 +7,14 @@ use std::time::Duration;
 
 /// Work with snapshots and data directories without a server.
 #[derive(Debug, Parser)]
-#[command(name = "utl", infer_subcommands = true)]
+#[command(name = "utl")]
 pub(crate) struct Utl {
     /// Output format: simple, json, fields, table.
     #[arg(long, short, global = true, default_value = "simple", value_name = "FORMAT")]
     pub(crate) write_out: String,
     /// How long defrag and migrate wait for a running server to stop, such as 10s; 0 for ever.
     /// Default: they do not wait.
-    #[arg(long, global = true, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = timeout)]
     pub(crate) timeout: Option<Duration>,
     #[command(subcommand)]
     pub(crate) command: Command,
@@ -23,10 +23,10 @@ pub(crate) struct Utl {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Work with snapshot files.
-    #[command(subcommand, infer_subcommands = true)]
+    #[command(subcommand)]
     Snapshot(Snapshot),
     /// List, verify, restore and export continuous backups.
-    #[command(subcommand, infer_subcommands = true)]
+    #[command(subcommand)]
     Backup(crate::backup::Backup),
     /// Turn the data directory of a stopped etcd into one of Drystone.
     Import(crate::import::Import),
@@ -35,7 +35,7 @@ pub(crate) enum Command {
     /// Check everything in the data directory of a stopped member.
     Verify(crate::verify::Verify),
     /// Print the log or the store of a stopped member.
-    #[command(subcommand, infer_subcommands = true)]
+    #[command(subcommand)]
     Dump(crate::dump::Dump),
     /// Check this machine and a server's configuration before the server starts.
     Doctor(crate::doctor::Doctor),
@@ -92,6 +92,15 @@ pub(crate) struct Restore {
     /// Ignored. It is for etcd's storage.
     #[arg(long, default_value_t = 0, hide = true)]
     pub(crate) initial_memory_map_size: u64,
+}
+
+/// A duration as Go writes it, or with the longer names of units, such as `5min`.
+fn timeout(text: &str) -> Result<Duration, String> {
+    let in_go = drystone_go::parse_nanoseconds(text).map(|nanoseconds| {
+        // Zero waits for ever; a negative time has passed already.
+        Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(1))
+    });
+    in_go.or_else(|error| humantime::parse_duration(text).map_err(|_| error))
 }
 
 /// The command line for `clap`, under this name.

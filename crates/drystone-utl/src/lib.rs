@@ -21,6 +21,7 @@ mod defrag;
 mod doctor;
 mod dump;
 mod export;
+mod from_ctl;
 mod hashkv;
 mod import;
 mod migrate;
@@ -37,4 +38,5 @@ mod verify;
 mod workspace;
 
 pub use args::describe;
+pub use from_ctl::run_for_ctl;
 pub use run::run_process;

@@ -4,6 +4,7 @@ use crate::args::{Command, Snapshot, Utl, describe};
 use crate::print::Format;
 use crate::{hashkv, restore, status};
 use clap::{CommandFactory, FromArgMatches};
+use drystone_go::flags;
 use std::ffi::OsString;
 use std::io;
 use std::process::ExitCode;
@@ -31,14 +32,24 @@ impl Failure {
 /// Runs the command in `args`, which begin behind the program's name. `program` is what the program
 /// is called in usage texts.
 pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args = std::iter::once(OsString::from(program)).chain(args);
-    let command = Utl::command().bin_name(program).disable_version_flag(true);
-    let parsed = command.try_get_matches_from(args);
+    execute(program, Utl::command(), args)
+}
+
+/// [`run_process`] with a `command` that may have more flags than [`Utl`].
+pub(crate) fn execute(
+    program: &str,
+    command: clap::Command,
+    args: impl IntoIterator<Item = OsString>,
+) -> ExitCode {
+    let parsed = flags::matches(command.bin_name(program).disable_version_flag(true), args);
     let utl = match parsed.and_then(|matches| Utl::from_arg_matches(&matches)) {
         Ok(utl) => utl,
         Err(error) => {
             // Help goes to standard output, everything else is an error of exit code 1 as in etcdutl.
-            let _ = error.print();
+            match error.to_string().strip_prefix("error: ") {
+                Some(message) => eprint!("Error: {message}"),
+                None => drop(error.print()),
+            }
             return ExitCode::from(u8::from(error.use_stderr()));
         }
     };

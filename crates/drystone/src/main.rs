@@ -19,13 +19,13 @@ fn main() -> ExitCode {
     let program = args.next().unwrap_or_default();
     let mut args: Vec<OsString> = args.collect();
     if Path::new(&program).file_name() == Some(OsStr::new("etcdctl")) {
-        return drystone_ctl::run_process("etcdctl", args).into();
+        return ctl("etcdctl", args);
     }
     if Path::new(&program).file_name() == Some(OsStr::new("etcdutl")) {
         return drystone_utl::run_process("etcdutl", args);
     }
     match args.first().and_then(|arg| arg.to_str()) {
-        Some("ctl") => drystone_ctl::run_process("drystone ctl", args.into_iter().skip(1)).into(),
+        Some("ctl") => ctl("drystone ctl", args.split_off(1)),
         Some("utl") => drystone_utl::run_process("drystone utl", args.into_iter().skip(1)),
         Some("gateway") => with_text(args.split_off(1), drystone_proxy::run_gateway),
         Some("grpc-proxy") => with_text(args.split_off(1), drystone_proxy::run_grpc_proxy),
@@ -35,6 +35,11 @@ fn main() -> ExitCode {
         Some("config") => config(args.split_off(1)),
         _ => with_text(args, drystone_server::run),
     }
+}
+
+fn ctl(program: &str, args: Vec<OsString>) -> ExitCode {
+    drystone_utl::run_for_ctl(program, &args)
+        .unwrap_or_else(|| drystone_ctl::run_process(program, args).into())
 }
 
 fn report(outcome: anyhow::Result<()>) -> ExitCode {

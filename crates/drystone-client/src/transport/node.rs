@@ -9,11 +9,14 @@ use hyper::client::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
 use super::health::Health;
-use crate::{Config, Dial, Endpoint, Stream, Timeouts, Windows};
+use super::observed::ObservedStream;
+use crate::dial::with_sources;
+use crate::{Config, Dial, Endpoint, Timeouts, Windows};
 
 pub(super) type Sender = http2::SendRequest<Body>;
 
@@ -28,6 +31,11 @@ pub(crate) struct Node {
     /// Whether requests have the scheme `https`, by which servers recognise secure ones.
     secure: bool,
     state: Mutex<State>,
+    /// Why the endpoint failed since its last response. A new connection does not clear it, because
+    /// the server may still refuse that.
+    last_error: Arc<Mutex<Option<String>>>,
+    /// Lasts until the first connection has received something, or has ended.
+    silence: CancellationToken,
     /// Held while connecting, so that many concurrent calls open only one connection.
     connecting: tokio::sync::Mutex<()>,
 }
@@ -37,7 +45,6 @@ struct State {
     live: Option<Sender>,
     failures: u32,
     retry_at: Option<Instant>,
-    last_error: String,
 }
 
 /// Shortest and longest delay before an endpoint that failed is tried again in the background.
@@ -53,6 +60,8 @@ impl Node {
             timeouts: config.timeouts,
             windows: config.windows,
             state: Mutex::default(),
+            last_error: Arc::default(),
+            silence: CancellationToken::new(),
             connecting: tokio::sync::Mutex::default(),
             health: Health::default(),
         })
@@ -81,8 +90,12 @@ impl Node {
         self.state.lock().retry_at.is_some_and(|at| Instant::now() < at)
     }
 
-    pub(super) fn last_error(&self) -> String {
-        self.state.lock().last_error.clone()
+    pub(super) fn last_error(&self) -> Option<String> {
+        self.last_error.lock().as_ref().map(|error| format!("{}: {error}", self.endpoint))
+    }
+
+    pub(super) fn answered(&self) {
+        *self.last_error.lock() = None;
     }
 
     pub(super) fn uri(&self, given: &Uri) -> Uri {
@@ -95,6 +108,8 @@ impl Node {
     }
 
     pub(super) fn lost(&self, cause: hyper::Error) -> Status {
+        // An earlier error, such as an alert, tells more than the end of a request.
+        self.last_error.lock().get_or_insert_with(|| with_sources(&cause));
         let mut status = Status::unavailable(format!("{}", self.endpoint));
         status.set_source(Arc::new(cause));
         status
@@ -119,19 +134,27 @@ impl Node {
                 let wait = DOWN_MIN.saturating_mul(1 << state.failures.min(16)).min(DOWN_MAX);
                 state.failures = state.failures.saturating_add(1);
                 state.retry_at = Some(Instant::now() + wait);
-                state.last_error = format!("{}: {message}", self.endpoint);
                 tracing::debug!(endpoint = %self.endpoint, %message, "cannot connect");
+                *self.last_error.lock() = Some(message);
                 Err(())
             }
         }
     }
 
-    async fn open(&self) -> Result<Sender, String> {
-        let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
-        self.handshake(stream).await
+    /// Connects, and waits for the server's first bytes.
+    pub(super) async fn responds(&self) -> bool {
+        self.connect().await.is_ok()
+            && tokio::time::timeout(self.timeouts.connect, self.silence.cancelled()).await.is_ok()
     }
 
-    async fn handshake(&self, stream: Box<dyn Stream>) -> Result<Sender, String> {
+    async fn open(&self) -> Result<Sender, String> {
+        let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
+        let silence = Some(self.silence.clone().drop_guard());
+        self.handshake(ObservedStream { stream, last_error: self.last_error.clone(), silence })
+            .await
+    }
+
+    async fn handshake(&self, stream: ObservedStream) -> Result<Sender, String> {
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .initial_stream_window_size(self.windows.stream_bytes)

@@ -3,7 +3,8 @@
 use std::time::{Duration, Instant};
 
 use drystone_api::etcdserverpb as pb;
-use drystone_client::{Client, Code, Config, Credentials, Error};
+use drystone_client::{Client, Code, Config, Credentials, Error, TlsSettings};
+use drystone_tls::testing::{Authority, Order};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_stream::wrappers::UnixListenerStream;
@@ -71,6 +72,81 @@ async fn answered_writes_are_not_repeated() {
     let error = client(&[fake.serve().await]).put(put("k")).await.unwrap_err();
     assert!(error.is_server("etcdserver: request timed out"), "{error:?}");
     assert_eq!(fake.puts.lock().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn a_call_by_certificate_is_repeated_after_users_have_changed() {
+    let fake = Fake::default();
+    let address = fake.serve().await;
+    let old = Status::invalid_argument("etcdserver: revision of auth store is old");
+    fake.failures.lock().unwrap().extend(std::iter::repeat_n(old.clone(), 3));
+    client(&[address]).put(put("k")).await.unwrap();
+    assert_eq!(fake.puts.lock().unwrap().len(), 4);
+    // A given token stays old.
+    fake.failures.lock().unwrap().push_back(old);
+    let token = Credentials::Token("t".into());
+    client_with(&[address], |config| config.credentials = token).put(put("k")).await.unwrap_err();
+    assert_eq!(fake.puts.lock().unwrap().len(), 5);
+}
+
+#[tokio::test]
+async fn errors_of_connections_are_kept_while_no_endpoint_answers() {
+    let (dead, broken) = (dead().await, hangs_up().await);
+    let failing = client(&[dead, broken]);
+    failing.put(put("k")).await.unwrap_err();
+    // Being able to connect again is no answer.
+    failing.transport().connect().await.unwrap();
+    let errors = failing.transport().connection_errors().unwrap();
+    assert!(errors[0].starts_with(&format!("{dead}: Connection refused")), "{errors:?}");
+    assert!(errors[1].starts_with(&format!("{broken}: ")), "{errors:?}");
+
+    let working = client(&[dead, Fake::default().serve().await]);
+    working.put(put("k")).await.unwrap();
+    assert_eq!(working.transport().connection_errors(), None);
+}
+
+#[tokio::test]
+async fn the_alert_of_a_server_that_refuses_the_connection_is_kept() {
+    let folder = tempfile::tempdir().unwrap();
+    let (authority, ca) = (Authority::new("A"), folder.path().join("ca.crt"));
+    std::fs::write(&ca, &authority.pem).unwrap();
+    let trusts = TlsSettings { trusted_ca: Some(ca), ..TlsSettings::default() };
+    let pair = Some(authority.issue(&Order::default()).write(folder.path(), "server"));
+    let acceptor = drystone_tls::Acceptor::new(&TlsSettings { pair, ..trusts.clone() }).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            assert!(acceptor.accept(stream, None).await.is_err());
+        }
+    });
+    for (tls, error) in [
+        (Some(trusts), "received fatal alert: CertificateRequired"),
+        (None, "the server expects TLS; use an https endpoint"),
+    ] {
+        let client = client_with(&[address], |config| {
+            (config.tls, config.timeouts.call, config.retries.attempts_max) = (tls, None, 5);
+            config.timeouts.connect = Duration::from_secs(60);
+        });
+        client.range(pb::RangeRequest::default()).await.unwrap_err();
+        assert_eq!(
+            client.transport().connection_errors(),
+            Some(vec![format!("{address}: {error}")])
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_server_that_hangs_can_be_skipped() {
+    let (silent, fake) = (TcpListener::bind("127.0.0.1:0").await.unwrap(), Fake::default());
+    let addresses = [dead().await, silent.local_addr().unwrap(), fake.serve().await];
+    let client =
+        client_with(&addresses, |config| config.timeouts.connect = Duration::from_secs(60));
+    client.transport().skip_silent_endpoints().await;
+    for _ in 0..3 {
+        client.put(put("k")).await.unwrap();
+    }
+    assert_eq!(fake.puts.lock().unwrap().len(), 3);
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
-//! The tree of commands, and look-ups in it by unambiguous prefixes.
+//! The tree of commands.
 
-use super::{Flag, Kind};
+use super::Flag;
 
 /// A command or a group of commands.
 #[derive(Debug)]
@@ -81,7 +81,7 @@ pub(crate) struct Resolved {
     pub(crate) path: Vec<&'static Command>,
     /// The arguments without the command's name.
     pub(crate) args: Vec<Vec<u8>>,
-    /// The first argument, if it is no command at all.
+    /// The argument that should name a command of the last group, but does not.
     pub(crate) unknown: Option<String>,
 }
 
@@ -99,65 +99,30 @@ impl Resolved {
 
 /// Walks down the tree, using arguments that are not flags or their values.
 pub(crate) fn resolve(root: &'static Command, args: &[Vec<u8>]) -> Resolved {
-    let mut resolved = Resolved { path: vec![root], args: args.to_vec(), unknown: None };
-    loop {
-        let here = resolved.command();
-        if here.children.is_empty() {
-            return resolved;
-        }
-        let Some(at) = first_argument(root, &resolved.args) else { return resolved };
-        let arg = String::from_utf8_lossy(&resolved.args[at]).into_owned();
-        match here.child(&arg) {
-            Some(child) => {
-                resolved.args.remove(at);
-                resolved.path.push(child);
-            }
-            None => {
-                resolved.unknown = (resolved.path.len() == 1).then_some(arg);
-                return resolved;
-            }
-        }
+    let described = root.describe();
+    let found = drystone_go::flags::find(&described, args);
+    let mut path = vec![root];
+    for name in found.names() {
+        path.extend(path[path.len() - 1].children.iter().find(|child| child.name == name));
     }
-}
-
-/// The index of the first argument that is neither a flag nor a flag's value.
-fn first_argument(root: &'static Command, args: &[Vec<u8>]) -> Option<usize> {
-    let mut at = 0;
-    while let Some(arg) = args.get(at) {
-        let flag = match arg.as_slice() {
-            b"--" => return None,
-            [b'-', b'-', name @ ..] if !name.contains(&b'=') => {
-                root.find_flag(|flag| flag.name.as_bytes() == name)
-            }
-            // `-w json`: a single letter.
-            [b'-', letter] => root.find_flag(|flag| flag.short == Some(char::from(*letter))),
-            [b'-', _, ..] => None,
-            _ => return Some(at),
-        };
-        let takes_next = flag.is_some_and(|flag| flag.kind != Kind::Bool);
-        at += if takes_next { 2 } else { 1 };
-    }
-    None
+    Resolved { path, args: found.args, unknown: found.unknown }
 }
 
 impl Command {
-    /// An exact name wins; else the only child with this prefix.
-    pub(crate) fn child(&'static self, arg: &str) -> Option<&'static Command> {
-        if let Some(exact) = self.children.iter().find(|child| child.name == arg) {
-            return Some(exact);
-        }
-        let mut matches = self.children.iter().filter(|child| child.name.starts_with(arg));
-        let first = matches.next().filter(|_| !arg.is_empty())?;
-        matches.next().is_none().then_some(first)
-    }
-
-    /// Any flag of this command or below it.
-    fn find_flag(&'static self, wanted: impl Fn(&Flag) -> bool + Copy) -> Option<&'static Flag> {
-        self.flags
-            .iter()
-            .chain(self.shared)
-            .find(|flag| wanted(flag))
-            .or_else(|| self.children.iter().find_map(|child| child.find_flag(wanted)))
+    /// The command and all below it for `clap`.
+    pub(crate) fn describe(&self) -> clap::Command {
+        let arguments = (!self.arguments.is_empty()).then(|| {
+            // The usage line shows the arguments as in the table.
+            let rest = clap::Arg::new("arguments").value_name(self.arguments);
+            rest.num_args(0..).hide(true)
+        });
+        clap::Command::new(self.name)
+            .about(self.about)
+            .args(self.flags.iter().map(Flag::arg))
+            .args(self.shared.iter().map(|flag| flag.arg().global(true)))
+            .args(arguments)
+            .disable_help_subcommand(true)
+            .subcommands(self.children.iter().map(Command::describe))
     }
 
     /// Commands with similar names, like cobra's suggestions.
@@ -210,7 +175,11 @@ mod tests {
         leads("-w json get a", "get", "-w json a");
         leads("--prefix get a", "get", "--prefix a");
         leads("--endpoints a:1 lease -w json list x", "lease list", "--endpoints a:1 -w json x");
-        leads("lease foo", "lease", "foo");
+        // `--prefix` is a switch of some commands, and has a value in others.
+        leads("--prefix a/ make-mirror b:1", "make-mirror", "--prefix a/ b:1");
+        leads("--prefix get make-mirror b:1", "make-mirror", "--prefix get b:1");
+        leads("check --prefix /p perf", "check perf", "--prefix /p");
+        leads("--prefix get del", "get", "--prefix del");
         leads("", "", "");
         leads("get -- lease", "get", "-- lease");
     }
@@ -223,7 +192,7 @@ mod tests {
         // No name begins with this.
         assert_eq!(lead("getx").2.as_deref(), Some("getx"));
         assert_eq!(lead("foo").2.as_deref(), Some("foo"));
-        assert_eq!(lead("le x").0, "lease");
+        assert_eq!(lead("le x"), ("lease".into(), "x".into(), Some("x".into())));
         assert_eq!(ROOT.suggestions("gte"), ["get"]);
         assert_eq!(ROOT.suggestions("watc"), ["watch"]);
         assert_eq!(ROOT.suggestions("zzzzzzz"), [""; 0]);

@@ -44,16 +44,13 @@ pub(crate) fn list(flags: &[Flag]) -> String {
     for flag in flags {
         let short = flag.short.map_or("    ".to_owned(), |short| format!("-{short}, "));
         let kind = match flag.kind {
-            Kind::Bool => "",
-            Kind::Text => " string",
-            Kind::Int => " int",
-            Kind::Duration => " duration",
-            Kind::List => " strings",
+            Kind::Bool => String::new(),
+            kind => format!(" {}", kind.name()),
         };
-        let default = match (flag.kind, flag.default) {
-            (_, "" | "false" | "0") => String::new(),
-            (Kind::Text, default) => format!(" (default {default:?})"),
-            (_, default) => format!(" (default {default})"),
+        let default = match (flag.kind, flag.shown_default()) {
+            (_, None) => String::new(),
+            (Kind::Text, Some(default)) => format!(" (default {default:?})"),
+            (_, Some(default)) => format!(" (default {default})"),
         };
         let _ = writeln!(out, "  {short}--{}{kind}   {}{default}", flag.name, flag.about);
     }

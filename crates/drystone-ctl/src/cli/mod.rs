@@ -1,9 +1,8 @@
-//! Parses the command line with the rules of cobra and pflag, which etcdctl uses.
+//! The tree of commands and its help texts. `drystone_go::flags` reads the command line.
 
 mod command;
-mod flags;
 mod help;
 
 pub(crate) use command::{Action, Command, Resolved, resolve};
-pub(crate) use flags::{Flag, Kind, ParseError, Parsed, parse};
+pub(crate) use drystone_go::flags::{Flag, Kind, ParseError, Values};
 pub(crate) use help::{help, list, usage};

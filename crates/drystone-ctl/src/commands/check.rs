@@ -14,7 +14,7 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::range::bounds;
-use crate::cli::Parsed;
+use crate::cli::Values;
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::ANY;
@@ -101,7 +101,7 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
 }
 
 /// The size that `--load` names.
-fn size(flags: &Parsed) -> Result<Size, Failure> {
+fn size(flags: &Values) -> Result<Size, Failure> {
     let name = flags.text("load");
     let named = SIZES.into_iter().find(|size| size.names.contains(&name));
     named.ok_or_else(|| Failure::feature(format!("unknown load option {name}")))

@@ -144,17 +144,17 @@ async fn alarms(client: &Client) -> Result<String, Error> {
     Ok(response.alarms.iter().map(name).collect())
 }
 
-/// The endpoints to use: the given ones, or with `--cluster` those of all members.
+/// The endpoints to use: the given or discovered ones, or with `--cluster` those of all members.
 async fn endpoints(
     context: &mut Context<'_>,
     formats: &[Format],
 ) -> Result<(Settings, Vec<String>), Failure> {
     let settings = context.settings(formats, Limit::Command, false)?;
+    let endpoints = context.endpoints(&settings).await?;
     if !context.flags.bool("cluster") {
-        let endpoints = settings.endpoints.clone();
         return Ok((settings, endpoints));
     }
-    let client = settings.client(&settings.endpoints).await?;
+    let client = settings.client(&endpoints).await?;
     let request = pb::MemberListRequest { linearizable: true };
     let members = client.member_list(request).await.map_err(|error| {
         let reason = call_message(&error);

@@ -7,7 +7,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 
 use super::range::{range, serializable};
-use crate::cli::Parsed;
+use crate::cli::Values;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::go;
@@ -27,7 +27,7 @@ pub(crate) async fn put(context: &mut Context<'_>) -> Result<Exit, Failure> {
 const PUT_ARGUMENTS: &str = "put command needs 1 argument and input from stdin or 2 arguments";
 
 /// Whether the value is to be read from standard input.
-pub(crate) fn needs_input(flags: &Parsed) -> bool {
+pub(crate) fn needs_input(flags: &Values) -> bool {
     flags.args.len() < 2 && !flags.bool("ignore-value")
 }
 
@@ -46,7 +46,7 @@ fn read_value(context: &mut Context<'_>) -> Result<Vec<u8>, Failure> {
 }
 
 /// The request for `put`'s arguments; without its value if [`needs_input`].
-pub(crate) fn put_request(flags: &Parsed) -> Result<pb::PutRequest, Failure> {
+pub(crate) fn put_request(flags: &Values) -> Result<pb::PutRequest, Failure> {
     let ignore_value = flags.bool("ignore-value");
     let Some(key) = flags.args.first() else { return Err(Failure::arguments(PUT_ARGUMENTS)) };
     if ignore_value && flags.args.len() > 1 {
@@ -93,7 +93,7 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// The request for `get`'s arguments.
-pub(crate) fn get_request(flags: &Parsed) -> Result<pb::RangeRequest, Failure> {
+pub(crate) fn get_request(flags: &Values) -> Result<pb::RangeRequest, Failure> {
     let Some(key) = flags.args.first() else {
         return Err(Failure::arguments(
             "get command needs one argument as key and an optional argument as range_end",
@@ -137,7 +137,7 @@ pub(crate) fn get_request(flags: &Parsed) -> Result<pb::RangeRequest, Failure> {
     })
 }
 
-fn sort(flags: &Parsed) -> Result<(SortOrder, SortTarget), Failure> {
+fn sort(flags: &Values) -> Result<(SortOrder, SortTarget), Failure> {
     let (order, by) = (flags.text("order"), flags.text("sort-by"));
     let sort_order = match order.to_uppercase().as_str() {
         "ASCEND" => SortOrder::Ascend,
@@ -179,7 +179,7 @@ pub(crate) async fn del(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 /// The request for `del`'s arguments.
-pub(crate) fn del_request(flags: &Parsed) -> Result<pb::DeleteRangeRequest, Failure> {
+pub(crate) fn del_request(flags: &Values) -> Result<pb::DeleteRangeRequest, Failure> {
     let (key, end) = match flags.args.as_slice() {
         [key] => (key, None),
         [key, end] => (key, Some(end.as_slice())),

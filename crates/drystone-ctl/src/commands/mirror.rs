@@ -1,6 +1,7 @@
 //! `make-mirror`: copies keys to another cluster, then every change of them.
 
 mod copier;
+mod history;
 mod leases;
 
 use std::sync::Arc;
@@ -12,7 +13,7 @@ use drystone_client::{Client, Code, Error};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 
-use crate::cli::Parsed;
+use crate::cli::Values;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure, call_message};
 use crate::go::format_duration;
@@ -28,6 +29,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 
 /// The most messages that wait to be printed; others are dropped.
 const MESSAGES_MAX: usize = 16;
+
+const SOURCE_REPLACED: &str = "the source no longer has the history that was mirrored: it was \
+    restored or replaced. Delete the mirrored keys at the destination, and start again without --rev";
 
 pub(crate) async fn make_mirror(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [destination] = context.args() else {
@@ -69,7 +73,11 @@ async fn copy(mut copier: Copier, messages: mpsc::Sender<String>) -> Failure {
     let mut pause = PAUSE_MIN;
     loop {
         let before = copier.steps();
-        let Err(error) = copier.run().await;
+        let Err(error) = match copier.can_continue().await {
+            Ok(true) => copier.run().await,
+            Ok(false) => return Failure::new(Exit::ERROR, SOURCE_REPLACED),
+            Err(error) => Err(error),
+        };
         if !is_temporary(&error) {
             return Failure::call(&error);
         }
@@ -115,7 +123,7 @@ struct Names {
 }
 
 impl Names {
-    fn from_flags(flags: &Parsed) -> Result<Names, Failure> {
+    fn from_flags(flags: &Values) -> Result<Names, Failure> {
         let text = |name| Bytes::copy_from_slice(flags.text(name).as_bytes());
         let (prefix, replacement) = (text("prefix"), text("dest-prefix"));
         match (replacement.is_empty(), flags.bool("no-dest-prefix")) {

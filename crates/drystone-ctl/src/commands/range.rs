@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::cli::Parsed;
+use crate::cli::Values;
 use crate::exit::Failure;
 
 /// The range end that means "up to the last key".
@@ -11,7 +11,7 @@ const OPEN_END: &[u8] = b"\0";
 /// Key and range end from the arguments `key [range_end]` and the flags `--prefix`, `--from-key`.
 /// An empty range end selects the key alone.
 pub(crate) fn range(
-    flags: &Parsed,
+    flags: &Values,
     key: &[u8],
     end: Option<&[u8]>,
 ) -> Result<(Bytes, Bytes), Failure> {
@@ -57,7 +57,7 @@ pub(crate) fn prefix_end(prefix: &[u8]) -> Bytes {
 }
 
 /// `--consistency`: whether a single member may answer a read.
-pub(crate) fn serializable(flags: &Parsed) -> Result<bool, Failure> {
+pub(crate) fn serializable(flags: &Values) -> Result<bool, Failure> {
     match flags.text("consistency") {
         "l" => Ok(false),
         "s" => Ok(true),

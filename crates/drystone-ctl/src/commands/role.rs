@@ -77,19 +77,13 @@ pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit,
             "role revoke-permission command requires role name and key [endkey] as its argument",
         ));
     };
-    let role = text(role);
+    let (role, given) = (text(role), text(key));
     let (key, range_end) = keys(context, key, rest)?;
     let session = context.session(RPC, Limit::None).await?;
     let message = match range_end.as_ref() {
-        b"" => format!("Permission of key {} is revoked from role {role}", text(&key)),
-        b"\0" => {
-            format!("Permission of range [{}, <open ended> is revoked from role {role}", text(&key))
-        }
-        end => format!(
-            "Permission of range [{}, {}) is revoked from role {role}",
-            text(&key),
-            text(end)
-        ),
+        b"" => format!("Permission of key {given} is revoked from role {role}"),
+        b"\0" => format!("Permission of range [{given}, <open ended> is revoked from role {role}"),
+        end => format!("Permission of range [{given}, {}) is revoked from role {role}", text(end)),
     };
     let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
     let response = session.client.role_revoke_permission(request).await;

@@ -5,7 +5,7 @@ use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUn
 use drystone_api::etcdserverpb::request_op::Request;
 
 use super::kv::{del_request, get_request, needs_input, put_request};
-use crate::cli::{self, Command, ParseError, Parsed};
+use crate::cli::{self, Command, Values};
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::go;
@@ -168,8 +168,6 @@ fn operation(line: &[u8]) -> Result<pb::RequestOp, Failure> {
 const OPERATIONS: [&str; 3] = ["put", "get", "del"];
 
 /// Parses an operation's flags; the error is the usage text.
-fn parse(command: &'static Command, args: &[Vec<u8>]) -> Result<Parsed, String> {
-    cli::parse(command.flags, args).map_err(|error| match error {
-        ParseError::Help | ParseError::Bad(_) => cli::usage("etcdctl", &[&ROOT, command]),
-    })
+fn parse(command: &'static Command, args: &[Vec<u8>]) -> Result<Values, String> {
+    Values::read(command.flags, args).map_err(|_| cli::usage("etcdctl", &[&ROOT, command]))
 }

@@ -126,15 +126,15 @@ fn one(context: &Context<'_>, command: &str) -> Result<String, Failure> {
     Ok(name)
 }
 
-/// A password for `user` from standard input: entered twice, or once, up to the first space.
+/// A password for `user` from standard input: entered twice, or one line. etcdctl cuts that line at
+/// its first space, which sets a password that nobody knows.
 fn new_password(
     context: &mut Context<'_>,
     user: &str,
     interactive: bool,
 ) -> Result<String, Failure> {
     if !interactive {
-        let line = read_password(&mut context.io.stdin)?;
-        return Ok(line.split_whitespace().next().unwrap_or_default().to_owned());
+        return Ok(read_password(&mut context.io.stdin)?);
     }
     let first = context.read_hidden(&format!("Password of {user}: "))?;
     if first.is_empty() {

@@ -9,7 +9,7 @@ use drystone_client::{Error, Watch, WatchOptions};
 use tokio::sync::mpsc;
 
 use super::range::bounds;
-use crate::cli::{self, ParseError, Parsed};
+use crate::cli::Values;
 use crate::context::{Context, ENV_WATCH_KEY, ENV_WATCH_RANGE_END, Limit, Session};
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
@@ -64,7 +64,7 @@ impl WatchEnv {
 }
 
 /// Combines arguments and environment.
-fn order(flags: &Parsed, env: &WatchEnv) -> Result<WatchCommand, String> {
+fn order(flags: &Values, env: &WatchEnv) -> Result<WatchCommand, String> {
     let split = flags.dash.unwrap_or(flags.args.len());
     let (keys, command) = flags.args.split_at(split);
     if flags.dash.is_some() && command.is_empty() {
@@ -115,7 +115,7 @@ impl Running {
         Running { out, happened, progress: Vec::new() }
     }
 
-    fn start(&mut self, session: &Session, flags: &Parsed, order: WatchCommand) {
+    fn start(&mut self, session: &Session, flags: &Values, order: WatchCommand) {
         let request = pb::WatchCreateRequest {
             key: order.key,
             range_end: order.range_end,
@@ -239,10 +239,8 @@ fn execute_line(
         Some(b"watch") => {
             let known: Vec<_> =
                 WATCH.iter().filter(|flag| flag.name != "interactive").copied().collect();
-            let flags = cli::parse(&known, &args[1..]).map_err(|error| match error {
-                ParseError::Help => Failure::arguments("pflag: help requested"),
-                ParseError::Bad(message) => Failure::arguments(message),
-            })?;
+            let flags = Values::read(&known, &args[1..])
+                .map_err(|error| Failure::arguments(error.to_string()))?;
             match order(&flags, env) {
                 Ok(order) => running.start(session, &flags, order),
                 Err(reason) if reason.starts_with('`') => {

@@ -109,6 +109,13 @@ impl Object<'_> {
     }
 }
 
+/// An object of texts, as a line of a log.
+pub(crate) fn log_line(fields: &[(&str, &str)]) -> String {
+    let mut out = String::new();
+    object(&mut out, |o| fields.iter().for_each(|(name, value)| o.all_text(name, value)));
+    out
+}
+
 /// A string with Go's additional escapes for HTML.
 fn text(out: &mut String, value: &str) {
     out.push('"');

@@ -7,6 +7,7 @@ mod simple;
 pub(crate) mod table;
 pub(crate) mod units;
 
+pub(crate) use json::log_line;
 pub(crate) use simple::health_line;
 
 #[cfg(test)]

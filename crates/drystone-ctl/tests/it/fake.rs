@@ -25,7 +25,7 @@ type Refusal = (u32, &'static str);
 const UNAVAILABLE: u32 = 14;
 
 /// Longer than any wait of a test that succeeds.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 pub(crate) struct Fake {
     pub(crate) address: String,
@@ -52,6 +52,8 @@ pub(crate) struct State {
     /// How the snapshot ends; `None` if it never does.
     pub(crate) snapshot_end: Option<Result<(), Refusal>>,
     pub(crate) downgrades: Vec<pb::DowngradeRequest>,
+    /// New passwords.
+    pub(crate) passwords: Vec<String>,
     /// The page of metrics.
     pub(crate) metrics: String,
     connections: Vec<AbortHandle>,
@@ -160,6 +162,18 @@ impl Fake {
             state.revision += 1;
             ops.into_iter().for_each(|op| state.apply(op));
         });
+    }
+
+    /// Goes back to a revision as a restore does, and writes each of `ops` before a client returns.
+    pub(crate) fn restore(&self, revision: i64, ops: Vec<Op>) {
+        self.close_connections();
+        let mut state = self.state();
+        state.history.retain(|event| event.kv.as_ref().unwrap().mod_revision <= revision);
+        state.revision = revision;
+        for op in ops {
+            state.revision += 1;
+            state.apply(op);
+        }
     }
 
     pub(crate) fn close_connections(&self) {
@@ -357,7 +371,16 @@ impl Fake {
                 let token = pb::AuthenticateRequest::decode(request).unwrap().name;
                 pb::AuthenticateResponse { header: None, token }.encode_to_vec()
             }
-            "Compact" | "Defragment" => Vec::new(),
+            "UserAdd" => {
+                state.passwords.push(pb::AuthUserAddRequest::decode(request).unwrap().password);
+                Vec::new()
+            }
+            "UserChangePassword" => {
+                let request = pb::AuthUserChangePasswordRequest::decode(request).unwrap();
+                state.passwords.push(request.password);
+                Vec::new()
+            }
+            "Compact" | "Defragment" | "RoleRevokePermission" => Vec::new(),
             "Downgrade" => {
                 state.downgrades.push(pb::DowngradeRequest::decode(request).unwrap());
                 let version = "3.7".to_owned();
@@ -373,7 +396,11 @@ fn range(state: &State, request: &pb::RangeRequest) -> Result<pb::RangeResponse,
     if revision < state.compacted {
         return Err((11, "etcdserver: mvcc: required revision has been compacted"));
     }
+    if revision > state.revision {
+        return Err((11, "etcdserver: mvcc: required revision is a future revision"));
+    }
     let pairs = state.pairs(revision).into_values();
+    let pairs = pairs.filter(|kv| kv.mod_revision >= request.min_mod_revision);
     let mut kvs: Vec<KeyValue> =
         pairs.filter(|kv| is_in(&kv.key, &request.key, &request.range_end)).collect();
     let count = kvs.len();

@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex};
 
 use drystone_ctl::{Exit, Io, run};
 
+mod auth;
 mod check;
+mod connections;
 mod downgrade;
 mod fake;
 mod mirror;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use drystone_api::mvccpb::event::EventType;
 
-use crate::fake::{Fake, State, delete, put};
+use crate::fake::{Fake, PATIENCE, State, delete, put};
 use crate::line;
 
 struct Clusters {
@@ -153,4 +153,31 @@ async fn a_start_before_the_compacted_history_is_an_error() {
     let (code, out, err) = line(&clusters.args("--rev 2")).await;
     let message = "Error: etcdserver: mvcc: required revision has been compacted\n";
     assert_eq!((code, out.as_str(), err.as_str()), (1, "", message));
+}
+
+#[tokio::test]
+async fn a_restored_source_ends_the_mirror() {
+    let other = || put("other", "", 0);
+    for (restored, since) in [
+        (2, vec![]),
+        // It has passed the mirror's position again.
+        (2, vec![put("m/b", "new", 0), other(), other()]),
+        // Only changes of keys that are not mirrored were lost.
+        (3, vec![put("m/c", "new", 0), other()]),
+    ] {
+        let clusters = Clusters::start().await;
+        let source = &clusters.source;
+        for op in [put("m/a", "1", 0), put("m/b", "2", 0), other()] {
+            source.write([op]);
+        }
+        let restore = async {
+            source.until(|state| state.calls.iter().any(|(name, _)| name == "Watch")).await;
+            source.restore(restored, since);
+        };
+        let args = clusters.args("--prefix m/");
+        let (ended, ()) = tokio::join!(tokio::time::timeout(PATIENCE, line(&args)), restore);
+        let (code, _, err) = ended.expect("the mirror goes on");
+        assert_eq!(code, 1);
+        assert!(err.contains("Error: the source no longer has the history"), "{err}");
+    }
 }

@@ -1,7 +1,7 @@
 //! `snapshot save` with a server that sends a small database.
 
 use std::fs;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
 
 use drystone_api::etcdserverpb as pb;
@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 use tempfile::TempDir;
 
 use crate::fake::Fake;
-use crate::{Case, ran};
+use crate::{Case, line, ran};
 
 /// A database with its checksum.
 fn database() -> Vec<u8> {
@@ -97,6 +97,70 @@ async fn a_failure_leaves_no_file_and_keeps_the_old_one() {
         assert!(err.starts_with(&format!("Error: {message}")), "{err}");
         assert_eq!(names(&folder), ["s.db"]);
         assert_eq!(fs::read(&file).unwrap(), b"old");
+    }
+}
+
+#[tokio::test]
+async fn a_second_save_leaves_the_file_of_a_running_one_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("s.db");
+    let (stalled, quick) = (Fake::start().await, Fake::start().await);
+    quick.state().snapshot = pieces(&database());
+    quick.state().snapshot_end = Some(Ok(()));
+    let second = async {
+        stalled.until(|state| !state.calls.is_empty()).await;
+        let (code, _, err) = save(&quick, &file, &[]).await;
+        assert_eq!(code, 5);
+        assert!(err.starts_with("Error: another snapshot save is writing "), "{err}");
+        assert_eq!(names(&folder), ["s.db.part"]);
+    };
+    tokio::select! {
+        first = save(&stalled, &file, &[]) => panic!("{first:?}"),
+        () = second => {}
+    }
+    assert_eq!(save(&quick, &file, &[]).await.0, 0);
+    assert_eq!(fs::read(&file).unwrap(), database());
+}
+
+#[tokio::test]
+async fn only_a_regular_file_is_replaced() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let fake = Fake::start().await;
+    rustix::fs::mkfifoat(rustix::fs::CWD, path("pipe"), rustix::fs::Mode::RWXU).unwrap();
+    fs::create_dir(path("folder")).unwrap();
+    symlink(path("pipe"), path("link")).unwrap();
+    symlink("/proc/self/fd/1", path("stdout")).unwrap();
+    for name in ["pipe", "folder", "link", "stdout"] {
+        let (code, _, err) = save(&fake, &path(name), &[]).await;
+        assert_eq!(code, 5);
+        assert!(err.contains(&format!("{name} is not a regular file")), "{err}");
+        assert!(!fs::symlink_metadata(path(name)).unwrap().is_file());
+    }
+    assert_eq!(names(&folder).len(), 4);
+}
+
+/// Root may list it all the same.
+#[tokio::test]
+async fn a_folder_that_cannot_be_listed_takes_a_snapshot() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("s.db");
+    let fake = Fake::start().await;
+    fake.state().snapshot = pieces(&database());
+    fake.state().snapshot_end = Some(Ok(()));
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o300)).unwrap();
+    let (code, _, err) = save(&fake, &file, &[]).await;
+    fs::set_permissions(&folder, fs::Permissions::from_mode(0o700)).unwrap();
+    assert_eq!((code, err.as_str()), (0, ""));
+    assert_eq!(fs::read(&file).unwrap(), database());
+}
+
+#[tokio::test]
+async fn other_commands_of_the_group_fail_and_name_utl() {
+    for args in ["snapshot restore s.db --data-dir=d", "-w table snapshot status s.db", "snap x"] {
+        let (code, out, err) = line(args).await;
+        assert_eq!((code, out.as_str()), (1, ""), "{args}");
+        assert!(err.ends_with("are commands of drystone utl (etcdutl)\n"), "{args}: {err}");
     }
 }
 

@@ -1,11 +1,11 @@
 //! Which endpoint the next connection goes to.
 
 use super::own::OwnAddress;
-use super::sources::Source;
+use super::sources::{Source, look_up};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// Timeout for connecting to one endpoint, with the lookup of its name.
@@ -37,10 +37,6 @@ impl Backends {
 
     pub(crate) fn addresses(&self) -> Vec<&str> {
         self.all.iter().map(|backend| backend.source.address.as_str()).collect()
-    }
-
-    pub(crate) fn own(&self) -> &OwnAddress {
-        &self.own
     }
 
     /// The order in which a connection tries the endpoints: working ones by priority, those of
@@ -83,7 +79,7 @@ impl Backends {
     async fn dial(&self, address: &str) -> io::Result<TcpStream> {
         let dialled = timeout(CONNECT_MAX, async {
             let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-            for to in lookup_host(address).await? {
+            for to in look_up(address).await? {
                 // Names may have changed since the start.
                 if self.own.is(to) {
                     last = io::Error::new(
@@ -125,11 +121,11 @@ impl Backends {
 mod tests {
     use super::*;
 
-    #[tokio::test]
-    async fn working_endpoints_by_priority_and_in_turn() {
+    #[test]
+    fn working_endpoints_by_priority_and_in_turn() {
         let source = |priority, address: &str| Source { priority, address: address.to_owned() };
         let sources = vec![source(1, "a:1"), source(0, "b:1"), source(0, "c:1")];
-        let own = OwnAddress::resolve("127.0.0.1:7").await.unwrap();
+        let own = OwnAddress::resolve("127.0.0.1:7").unwrap();
         let backends = Backends::new(sources, own, Duration::ZERO);
         let order = || {
             let order = backends.order();

@@ -2,7 +2,6 @@
 
 use super::backends::Backends;
 use crate::process;
-use anyhow::Context as _;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::copy_bidirectional;
@@ -17,12 +16,10 @@ const FILES_PER_CONNECTION: u64 = 2;
 
 /// Serves until `stop` becomes true, which closes all connections.
 pub(crate) async fn serve(
-    listen: &str,
+    listener: TcpListener,
     backends: Backends,
     mut stop: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
-    let listener = TcpListener::bind(backends.own().addresses()).await;
-    let listener = listener.with_context(|| format!("listen tcp {listen}"))?;
     tracing::info!(endpoints = ?backends.addresses(), "ready to proxy client requests");
     process::notify_ready();
     let backends = Arc::new(backends);

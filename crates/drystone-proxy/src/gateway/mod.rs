@@ -5,9 +5,9 @@ mod forward;
 mod own;
 mod sources;
 
-use crate::flags::{Flag, Kind, Values};
 use crate::usage::Program;
 use crate::{log, process};
+use drystone_go::flags::{Flag, Kind, Values};
 use std::process::ExitCode;
 
 const PROGRAM: Program = Program {
@@ -18,48 +18,33 @@ const PROGRAM: Program = Program {
 };
 
 const FLAGS: &[Flag] = &[
-    Flag {
-        name: "discovery-srv",
-        kind: Kind::Text,
-        default: "",
-        help: "DNS domain whose SRV records name the endpoints",
-    },
-    Flag {
-        name: "discovery-srv-name",
-        kind: Kind::Text,
-        default: "",
-        help: "suffix of the service name to query in DNS",
-    },
-    Flag {
-        name: "endpoints",
-        kind: Kind::List,
-        default: "127.0.0.1:2379",
-        help: "comma-separated endpoints of the cluster",
-    },
-    Flag {
-        name: "insecure-discovery",
-        kind: Kind::Bool,
-        default: "",
-        help: "accept endpoints from SRV records without checking their certificates",
-    },
-    Flag {
-        name: "listen-addr",
-        kind: Kind::Text,
-        default: "127.0.0.1:23790",
-        help: "listen address",
-    },
-    Flag {
-        name: "retry-delay",
-        kind: Kind::Duration,
-        default: "1m0s",
-        help: "delay before an endpoint that failed is tried again",
-    },
-    Flag {
-        name: "trusted-ca-file",
-        kind: Kind::Text,
-        default: "",
-        help: "CA file for checking the certificates of endpoints from SRV records",
-    },
+    Flag::new("discovery-srv", Kind::Text, "", "DNS domain whose SRV records name the endpoints"),
+    Flag::new("discovery-srv-name", Kind::Text, "", "suffix of the service name to query in DNS"),
+    Flag::new(
+        "endpoints",
+        Kind::List,
+        "127.0.0.1:2379",
+        "comma-separated endpoints of the cluster",
+    ),
+    Flag::new(
+        "insecure-discovery",
+        Kind::Bool,
+        "",
+        "accept endpoints from SRV records without checking their certificates",
+    ),
+    Flag::new("listen-addr", Kind::Text, "127.0.0.1:23790", "listen address"),
+    Flag::new(
+        "retry-delay",
+        Kind::Duration,
+        "1m0s",
+        "delay before an endpoint that failed is tried again",
+    ),
+    Flag::new(
+        "trusted-ca-file",
+        Kind::Text,
+        "",
+        "CA file for checking the certificates of endpoints from SRV records",
+    ),
 ];
 
 /// The command for shell completion and manual pages.
@@ -81,9 +66,9 @@ pub fn run(args: Vec<String>) -> ExitCode {
 
 async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyhow::Result<()> {
     let listen = values.text("listen-addr");
-    let own = own::OwnAddress::resolve(listen).await?;
+    let own = own::OwnAddress::resolve(listen)?;
     let backends = sources::find(&values).await?;
     own.check(listen, &backends).await?;
     let backends = backends::Backends::new(backends, own, values.duration("retry-delay"));
-    forward::serve(listen, backends, stop).await
+    forward::serve(crate::listen::bind(own.0)?, backends, stop).await
 }

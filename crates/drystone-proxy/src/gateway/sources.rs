@@ -1,9 +1,13 @@
 //! The endpoints of the gateway: from its flag or from DNS.
 
-use crate::flags::Values;
+use crate::usage::items;
 use anyhow::bail;
 use drystone_client::{Endpoint, Resolver, Target, lookup_srv};
+use drystone_go::flags::Values;
 use drystone_tls::{Connector, Settings};
+use drystone_types::address::Address;
+use std::io;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -24,7 +28,7 @@ pub(crate) struct Source {
 pub(crate) async fn find(values: &Values) -> anyhow::Result<Vec<Source>> {
     let domain = values.text("discovery-srv");
     let found = if domain.is_empty() {
-        given(&values.list("endpoints"))?
+        given(&items(values, "endpoints"))?
     } else {
         discover(domain, values).await?
     };
@@ -32,6 +36,12 @@ pub(crate) async fn find(values: &Values) -> anyhow::Result<Vec<Source>> {
         bail!("no endpoints found");
     }
     Ok(found)
+}
+
+/// The addresses of an endpoint's `host:port`.
+pub(crate) async fn look_up(address: &str) -> io::Result<Vec<SocketAddr>> {
+    let address = Address::parse(address).map_err(io::Error::other)?;
+    Ok(tokio::net::lookup_host((address.host(), address.port())).await?.collect())
 }
 
 fn given(endpoints: &[String]) -> anyhow::Result<Vec<Source>> {
@@ -60,7 +70,7 @@ async fn discover(domain: &str, values: &Values) -> anyhow::Result<Vec<Source>> 
     let secure: Vec<Source> = secure.unwrap_or_default().into_iter().map(source).collect();
     let clear = clear.unwrap_or_default().into_iter().map(source);
     let ca = values.text("trusted-ca-file");
-    if values.is_set("insecure-discovery") || ca.is_empty() {
+    if values.bool("insecure-discovery") || ca.is_empty() {
         return Ok(secure.into_iter().chain(clear).collect());
     }
     // Whoever can forge DNS answers could name any server. Only those with a valid certificate
@@ -85,7 +95,7 @@ async fn discover(domain: &str, values: &Values) -> anyhow::Result<Vec<Source>> 
     Ok(valid)
 }
 
-async fn check(connector: &Connector, address: &str, domain: &str) -> std::io::Result<()> {
+async fn check(connector: &Connector, address: &str, domain: &str) -> io::Result<()> {
     let stream = timeout(CHECK_CONNECT_MAX, TcpStream::connect(address)).await??;
     connector.connect(stream, domain).await.map(drop)
 }
@@ -99,6 +109,8 @@ mod tests {
         let of = |text: &str| given(&[text.to_owned()]).map(|mut found| found.remove(0).address);
         assert_eq!(of("https://a:1/").unwrap(), "a:1");
         assert_eq!(of("a:1").unwrap(), "a:1");
+        assert_eq!(of(":1").unwrap(), "127.0.0.1:1");
+        assert_eq!(of("[127.0.0.1]:1").unwrap(), "127.0.0.1:1");
         let error = of("http://[::1").unwrap_err().to_string();
         assert_eq!(error, "error parsing endpoint \"http://[::1\"");
     }

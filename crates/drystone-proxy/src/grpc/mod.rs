@@ -17,14 +17,14 @@ mod table;
 mod upstream;
 mod watch;
 
-use crate::flags::Values;
 use crate::usage::Program;
-use crate::{log, process};
-use anyhow::{Context as _, bail};
+use crate::{listen, log, process};
+use anyhow::bail;
+use drystone_go::flags::Values;
 use drystone_tls::Acceptor;
+use drystone_types::address::unescape_zone;
 use std::process::ExitCode;
 use std::sync::Arc;
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
@@ -44,7 +44,7 @@ pub fn describe() -> clap::Command {
 pub fn run(args: Vec<String>) -> ExitCode {
     match PROGRAM.parse(&args) {
         Ok(values) => {
-            log::start(values.is_set("debug"));
+            log::start(values.bool("debug"));
             process::run(async move |stop| serve(values, stop).await)
         }
         Err(code) => code,
@@ -59,7 +59,7 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     let upstream = Arc::new(upstream::Upstream::new(config, connector)?);
     let namespace = namespace::Namespace::new(values.text("namespace"));
     let cache: Arc<cache::Cache> = Arc::default();
-    let newest = values.is_set("experimental-serializable-ordering").then(Arc::default);
+    let newest = values.bool("experimental-serializable-ordering").then(Arc::default);
     let leases = Arc::new(lease_owners::LeaseOwners::new(upstream.clone(), namespace.clone()));
     let kv = kv::KvService {
         upstream: upstream.clone(),
@@ -74,11 +74,7 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     let locks = locks::LockService { upstream: upstream.clone(), namespace, leases };
     let router = router::Router::new(kv, watch.clone(), lease, locks, advertised.clone());
     let pages = pages::Pages { upstream: upstream.clone(), router: router.clone(), watch };
-    let http2 = listener::Http2 {
-        streams_max: u32::try_from(values.int("max-concurrent-streams")).unwrap_or(u32::MAX),
-        keepalive_interval: values.duration("grpc-keepalive-interval"),
-        keepalive_timeout: values.duration("grpc-keepalive-timeout"),
-    };
+    let http2 = settings::http2(&values);
     let room = Arc::new(Semaphore::new(process::connections_max(1)));
     let service = listener::Service { router: Some(router), pages, tls, http2, room };
 
@@ -90,14 +86,15 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
             bail!("cannot listen on TLS for {metrics}: KeyFile and CertFile are not presented");
         }
         let (_, address) = metrics.split_once("://").unwrap_or(("", metrics));
-        let listener = bind(address.trim_end_matches('/')).await?;
+        let listener =
+            listen::bind(listen::resolve(&unescape_zone(address.trim_end_matches('/')))?)?;
         let tls = service.tls.clone().filter(|_| is_secure);
         let service = listener::Service { router: None, tls, ..service.clone() };
         serving.spawn(listener::serve(listener, service, stop.clone()));
     }
-    let listen = values.text("listen-addr");
-    serving.spawn(listener::serve(bind(listen).await?, service, stop));
-    tracing::info!(address = listen, "started gRPC proxy");
+    let address = values.text("listen-addr");
+    serving.spawn(listener::serve(listen::bind(listen::resolve(address)?)?, service, stop));
+    tracing::info!(address, "started gRPC proxy");
     process::notify_ready();
 
     let mut background = JoinSet::new();
@@ -109,8 +106,4 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     background.spawn(async move { advertised.register(upstream).await });
     while serving.join_next().await.is_some() {}
     Ok(())
-}
-
-async fn bind(address: &str) -> anyhow::Result<TcpListener> {
-    TcpListener::bind(address).await.with_context(|| format!("listen tcp {address}"))
 }

@@ -7,6 +7,7 @@ use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_client::Target;
 use drystone_tls::{Connector, Settings};
+use drystone_types::address::Address;
 use http::{Method, Request, Response, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use std::io;
@@ -69,14 +70,15 @@ impl Pages {
         let Target::Tcp(address) = endpoint.target() else {
             return Err(io::Error::other("metrics are only read over TCP"));
         };
-        let stream = TcpStream::connect(address).await?;
+        let address = Address::parse(address).map_err(io::Error::other)?;
+        let stream = TcpStream::connect((address.host(), address.port())).await?;
         let host = endpoint.authority().as_str();
         if !endpoint.is_secure(config.tls.is_some()) {
             return fetch(stream, host).await;
         }
         let settings: Settings = config.tls.clone().unwrap_or_default();
         let connector = Connector::new(&settings, &["http/1.1"]).map_err(io::Error::other)?;
-        let name = endpoint.authority().host().trim_matches(['[', ']']);
+        let name = address.without_zone().host();
         fetch(connector.connect(stream, name).await?, host).await
     }
 }

@@ -1,11 +1,18 @@
 //! Settings from the flags, with etcd's texts for invalid ones.
 
+use super::listener::Http2;
 use super::members::Advertised;
-use crate::flags::Values;
+use crate::usage::items;
 use anyhow::bail;
 use drystone_client::{Config, Resolver, discover_endpoints};
+use drystone_go::flags::Values;
 use drystone_tls::{Connector, Pair, Settings, Version, self_signed};
+use drystone_types::address::Address;
 use std::path::Path;
+use std::time::Duration;
+
+/// What gRPC's Go library takes for a keep-alive timeout of zero.
+const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Checks flags that depend on each other, and returns how the proxy presents itself.
 pub(crate) fn advertised(values: &Values) -> anyhow::Result<Advertised> {
@@ -27,7 +34,7 @@ pub(crate) fn advertised(values: &Values) -> anyhow::Result<Advertised> {
 /// TLS for clients, if a certificate is set or to be generated.
 pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
     let years = u64::try_from(values.int("self-signed-cert-validity")).unwrap_or_default();
-    let auto = values.is_set("auto-tls");
+    let auto = values.bool("auto-tls");
     if auto && years == 0 {
         bail!("selfSignedCertValidity is invalid,it should be greater than 0");
     }
@@ -41,9 +48,8 @@ pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
     let mut pair = Pair::of(values.text("cert-file"), values.text("key-file"))?;
     if pair.is_none() && auto {
         let dir = Path::new(values.text("data-dir")).join("fixtures").join("proxy");
-        let listen = values.text("listen-addr");
-        let host = listen.rsplit_once(':').map_or(listen, |(host, _)| host);
-        pair = Some(self_signed(&dir, &[host.trim_matches(['[', ']']).to_owned()], years)?.pair);
+        let host = Address::parse(values.text("listen-addr"))?.or_loopback().without_zone().host();
+        pair = Some(self_signed(&dir, &[host.to_owned()], years)?.pair);
     }
     let settings = Settings {
         pair,
@@ -51,7 +57,7 @@ pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
         crl: file("client-crl-file"),
         version_min: min.unwrap_or(Version::Tls12),
         version_max: max,
-        suites: values.list("listen-cipher-suites"),
+        suites: items(values, "listen-cipher-suites"),
         ..Settings::default()
     };
     settings.check()?;
@@ -59,24 +65,38 @@ pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
     Ok((settings.pair.is_some() || settings.trusted_ca.is_some()).then_some(settings))
 }
 
-/// The connections to the servers.
+/// HTTP/2 for clients. Zero is no limit for the streams.
+pub(crate) fn http2(values: &Values) -> Http2 {
+    let streams = u32::try_from(values.int("max-concurrent-streams")).ok();
+    Http2 {
+        streams_max: streams.filter(|&streams| streams > 0).unwrap_or(u32::MAX),
+        keepalive_interval: values.duration("grpc-keepalive-interval"),
+        keepalive_timeout: keepalive_timeout(values, "grpc-keepalive-timeout"),
+    }
+}
+
+fn keepalive_timeout(values: &Values, name: &str) -> Duration {
+    Some(values.duration(name)).filter(|time| !time.is_zero()).unwrap_or(KEEPALIVE_TIMEOUT)
+}
+
+/// The connections to the servers. A limit of zero is the client's default.
 pub(crate) async fn connecting(values: &Values) -> anyhow::Result<Config> {
     let domain = values.text("discovery-srv");
     let endpoints = match domain {
-        "" => values.list("endpoints"),
+        "" => items(values, "endpoints"),
         _ => {
             discover_endpoints(domain, values.text("discovery-srv-name"), Resolver::System).await?
         }
     };
     let mut config = Config::parse(endpoints)?;
-    let bytes = |name: &str| usize::try_from(values.int(name)).unwrap_or_default();
-    config.request_bytes_max = bytes("max-send-bytes");
-    config.response_bytes_max = bytes("max-recv-bytes");
+    let bytes = |name: &str| usize::try_from(values.int(name)).ok().filter(|&bytes| bytes > 0);
+    config.request_bytes_max = bytes("max-send-bytes").unwrap_or(config.request_bytes_max);
+    config.response_bytes_max = bytes("max-recv-bytes").unwrap_or(config.response_bytes_max);
     config.timeouts.keepalive_interval = values.duration("dial-keepalive-time");
-    config.timeouts.keepalive_answer = values.duration("dial-keepalive-timeout");
+    config.timeouts.keepalive_answer = keepalive_timeout(values, "dial-keepalive-timeout");
     let client_pair = Pair::for_dialling(values.text("cert"), values.text("key"))?;
     let trusted_ca = Some(values.text("cacert")).filter(|file| !file.is_empty()).map(Into::into);
-    let skip_verify = values.is_set("insecure-skip-tls-verify");
+    let skip_verify = values.bool("insecure-skip-tls-verify");
     if client_pair.is_some() || trusted_ca.is_some() || skip_verify {
         let settings = Settings { client_pair, trusted_ca, skip_verify, ..Settings::default() };
         config.tls = Some(settings);
@@ -106,4 +126,33 @@ pub(crate) fn connector(config: &Config) -> anyhow::Result<Connector> {
         Err(format!("cert has non empty Common Name ({name}): {file}"))
     };
     Ok(Connector::new(&settings, &["h2"])?.checking_own_certificate(check)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::grpc::PROGRAM;
+
+    fn values(line: &str) -> Values {
+        PROGRAM.parse(&line.split(' ').map(String::from).collect::<Vec<_>>()).unwrap()
+    }
+
+    #[test]
+    fn flags_may_stand_before_start() {
+        let values = values("--endpoints a:1, --debug --namespace start start --endpoints=b:1");
+        assert_eq!(items(&values, "endpoints"), ["a:1", "b:1"]);
+        assert_eq!((values.bool("debug"), values.text("namespace")), (true, "start"));
+    }
+
+    #[tokio::test]
+    async fn a_limit_of_zero_is_the_default() {
+        let values = values(
+            "start --max-send-bytes=0 --max-recv-bytes=0 --max-concurrent-streams=0 \
+             --dial-keepalive-timeout=0 --grpc-keepalive-timeout=0",
+        );
+        let (config, http2) = (connecting(&values).await.unwrap(), http2(&values));
+        assert_eq!((config.request_bytes_max, config.response_bytes_max), (2 << 20, (1 << 31) - 1));
+        assert_eq!(config.timeouts.keepalive_answer, Duration::from_secs(20));
+        assert_eq!((http2.streams_max, http2.keepalive_timeout.as_secs()), (u32::MAX, 20));
+    }
 }

@@ -1,132 +1,153 @@
 //! The flags of `drystone grpc-proxy start`.
 
-use crate::flags::{Flag, Kind};
-
-const fn flag(name: &'static str, kind: Kind, default: &'static str, help: &'static str) -> Flag {
-    Flag { name, kind, default, help }
-}
+use drystone_go::flags::{Flag, Kind};
 
 /// etcd's flags and defaults.
 pub(crate) const FLAGS: &[Flag] = &[
-    flag(
+    Flag::new(
         "advertise-client-url",
         Kind::Text,
         "127.0.0.1:23790",
         "address that clients get as the member list",
     ),
-    flag("auto-tls", Kind::Bool, "", "serve clients with a generated certificate"),
-    flag("cacert", Kind::Text, "", "CA file for the certificates of the servers"),
-    flag("cert", Kind::Text, "", "client certificate for the servers"),
-    flag("cert-file", Kind::Text, "", "certificate for serving clients"),
-    flag("client-crl-file", Kind::Text, "", "revocation list for certificates of clients"),
-    flag("data-dir", Kind::Text, "default.proxy", "directory for generated certificates"),
-    flag("debug", Kind::Bool, "", "log details"),
-    flag(
+    Flag::new("auto-tls", Kind::Bool, "", "serve clients with a generated certificate"),
+    Flag::new("cacert", Kind::Text, "", "CA file for the certificates of the servers"),
+    Flag::new("cert", Kind::Text, "", "client certificate for the servers"),
+    Flag::new("cert-file", Kind::Text, "", "certificate for serving clients"),
+    Flag::new("client-crl-file", Kind::Text, "", "revocation list for certificates of clients"),
+    Flag::new("data-dir", Kind::Text, "default.proxy", "directory for generated certificates"),
+    Flag::new("debug", Kind::Bool, "", "log details"),
+    Flag::new(
         "dial-keepalive-time",
         Kind::Duration,
         "0",
         "time without data until a connection to a server is probed, at least 10s",
     ),
-    flag("dial-keepalive-timeout", Kind::Duration, "20s", "time to wait for the answer to a probe"),
-    flag("discovery-srv", Kind::Text, "", "DNS domain whose SRV records name the endpoints"),
-    flag("discovery-srv-name", Kind::Text, "", "suffix of the service name to query in DNS"),
-    flag(
+    Flag::new(
+        "dial-keepalive-timeout",
+        Kind::Duration,
+        "20s",
+        "time to wait for the answer to a probe",
+    ),
+    Flag::new("discovery-srv", Kind::Text, "", "DNS domain whose SRV records name the endpoints"),
+    Flag::new("discovery-srv-name", Kind::Text, "", "suffix of the service name to query in DNS"),
+    Flag::new(
         "enable-pprof",
         Kind::Bool,
         "",
         "accepted, has no effect: the proxy has no profiles of Go",
     ),
-    flag("endpoints", Kind::List, "127.0.0.1:2379", "comma-separated endpoints of the cluster"),
-    flag(
+    Flag::new(
+        "endpoints",
+        Kind::List,
+        "127.0.0.1:2379",
+        "comma-separated endpoints of the cluster",
+    ),
+    Flag::new(
         "endpoints-auto-sync-interval",
         Kind::Duration,
         "0",
         "interval for reading the endpoints from the member list, 0 for never",
     ),
-    flag(
+    Flag::new(
         "experimental-enable-grpc-logging",
         Kind::Bool,
         "",
         "accepted, has no effect: use --debug",
     ),
-    flag(
+    Flag::new(
         "experimental-leasing-prefix",
         Kind::Text,
         "",
         "accepted, has no effect: reads are not leased",
     ),
-    flag(
+    Flag::new(
         "experimental-serializable-ordering",
         Kind::Bool,
         "",
         "serializable reads never go back to an older revision",
     ),
-    flag(
+    Flag::new(
         "grpc-keepalive-interval",
         Kind::Duration,
         "2h0m0s",
         "time without data until a client's connection is probed, 0 for never",
     ),
-    flag(
+    Flag::new(
         "grpc-keepalive-min-time",
         Kind::Duration,
         "5s",
         "accepted, has no effect: clients may probe at any time",
     ),
-    flag(
+    Flag::new(
         "grpc-keepalive-timeout",
         Kind::Duration,
         "20s",
         "time to wait for a client's answer to a probe",
     ),
-    flag(
+    Flag::new(
         "insecure-discovery",
         Kind::Bool,
         "",
         "accepted, has no effect: the scheme of the SRV service decides about TLS",
     ),
-    flag(
+    Flag::new(
         "insecure-skip-tls-verify",
         Kind::Bool,
         "",
         "do not check the certificates of the servers (for tests only)",
     ),
-    flag("key", Kind::Text, "", "key of the client certificate for the servers"),
-    flag("key-file", Kind::Text, "", "key of the certificate for serving clients"),
-    flag("listen-addr", Kind::Text, "127.0.0.1:23790", "listen address"),
-    flag("listen-cipher-suites", Kind::List, "", "cipher suites of TLS 1.2 for clients"),
-    flag(
+    Flag::new("key", Kind::Text, "", "key of the client certificate for the servers"),
+    Flag::new("key-file", Kind::Text, "", "key of the certificate for serving clients"),
+    Flag::new("listen-addr", Kind::Text, "127.0.0.1:23790", "listen address"),
+    Flag::new("listen-cipher-suites", Kind::List, "", "cipher suites of TLS 1.2 for clients"),
+    Flag::new(
         "max-concurrent-streams",
         Kind::Uint32,
         "4294967295",
         "open calls of one client connection",
     ),
-    flag("max-recv-bytes", Kind::Int, "2147483647", "largest answer of a server"),
-    flag("max-send-bytes", Kind::Int, "1572864", "largest request to a server"),
-    flag("metrics-addr", Kind::Text, "", "URL of one more listener for metrics and health checks"),
-    flag("namespace", Kind::Text, "", "prefix for all keys, which clients do not see"),
-    flag(
+    Flag::new("max-recv-bytes", Kind::Int, "2147483647", "largest answer of a server"),
+    Flag::new("max-send-bytes", Kind::Int, "1572864", "largest request to a server"),
+    Flag::new(
+        "metrics-addr",
+        Kind::Text,
+        "",
+        "URL of one more listener for metrics and health checks",
+    ),
+    Flag::new("namespace", Kind::Text, "", "prefix for all keys, which clients do not see"),
+    Flag::new(
         "permit-without-stream",
         Kind::Bool,
         "",
         "accepted, has no effect: only connections with open calls are probed",
     ),
-    flag("resolver-prefix", Kind::Text, "", "prefix under which all proxies register"),
-    flag("resolver-ttl", Kind::Int, "0", "seconds until the registration of a stopped proxy ends"),
-    flag(
+    Flag::new("resolver-prefix", Kind::Text, "", "prefix under which all proxies register"),
+    Flag::new(
+        "resolver-ttl",
+        Kind::Int,
+        "0",
+        "seconds until the registration of a stopped proxy ends",
+    ),
+    Flag::new(
         "self-signed-cert-validity",
         Kind::Uint,
         "1",
         "years that a generated certificate is valid",
     ),
-    flag("tls-max-version", Kind::Text, "", "newest version of TLS for clients: TLS1.2 or TLS1.3"),
-    flag(
+    Flag::new(
+        "tls-max-version",
+        Kind::Text,
+        "",
+        "newest version of TLS for clients: TLS1.2 or TLS1.3",
+    ),
+    Flag::new(
         "tls-min-version",
         Kind::Text,
         "TLS1.2",
         "oldest version of TLS for clients: TLS1.2 or TLS1.3",
     ),
-    flag(
+    Flag::new(
         "trusted-ca-file",
         Kind::Text,
         "",

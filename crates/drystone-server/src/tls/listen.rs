@@ -4,20 +4,19 @@
 use super::is_secure;
 use crate::config::bind_address;
 use anyhow::{Context, bail};
+use drystone_go::net;
 use drystone_peer::Stream;
 use rustix::net::sockopt;
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::fs::FileTypeExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream, UnixListener, UnixStream};
+use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 
 /// Interval of TCP keep-alive (etcd: 30 s).
 const KEEPALIVE: Duration = Duration::from_secs(30);
-/// The listen backlog. The system may limit it further.
-const BACKLOG: u32 = 4096;
 /// The first byte of a TLS handshake. No HTTP request begins with it.
 const HANDSHAKE_RECORD: u8 = 22;
 
@@ -33,7 +32,11 @@ pub(crate) struct BoundSocket {
 
 #[derive(Debug)]
 enum Socket {
-    Tcp(TcpListener),
+    Tcp {
+        listener: TcpListener,
+        /// As configured: the socket of `0.0.0.0` is bound to `::`.
+        ip: IpAddr,
+    },
     Unix {
         listener: UnixListener,
         /// Kept to be dropped with the listener.
@@ -90,7 +93,7 @@ impl BoundSocket {
     /// The address; `None` for a Unix socket.
     pub(crate) fn address(&self) -> io::Result<Option<SocketAddr>> {
         match &self.socket {
-            Socket::Tcp(listener) => listener.local_addr().map(Some),
+            Socket::Tcp { listener, ip } => Ok(Some((*ip, listener.local_addr()?.port()).into())),
             Socket::Unix { .. } => Ok(None),
         }
     }
@@ -98,7 +101,9 @@ impl BoundSocket {
     /// The address for the log, including the path of a Unix socket.
     pub(crate) fn at(&self) -> ListenAddress {
         let address = match &self.socket {
-            Socket::Tcp(listener) => listener.local_addr().map(|address| address.to_string()),
+            Socket::Tcp { listener, .. } => {
+                listener.local_addr().map(|address| address.to_string())
+            }
             Socket::Unix { removed, .. } => Ok(removed.path.display().to_string()),
         };
         // An error here is reported when the socket is used.
@@ -109,8 +114,9 @@ impl BoundSocket {
     /// Waits for the next connection. Cancel-safe.
     pub(super) async fn accept(&self) -> io::Result<RawConnection> {
         match &self.socket {
-            Socket::Tcp(listener) => {
-                listener.accept().await.map(|(stream, address)| RawConnection::Tcp(stream, address))
+            Socket::Tcp { listener, .. } => {
+                let (stream, address) = listener.accept().await?;
+                Ok(RawConnection::Tcp(stream, net::canonical(address)))
             }
             Socket::Unix { listener, .. } => {
                 listener.accept().await.map(|(stream, _)| RawConnection::Unix(stream))
@@ -169,9 +175,14 @@ pub(crate) fn bind(
     flag: &str,
     reuse_port: bool,
 ) -> anyhow::Result<Vec<BoundSocket>> {
-    let mut places: BTreeMap<&str, (bool, bool, &String)> = BTreeMap::new();
+    let mut places: BTreeMap<Place<'_>, (bool, bool, &String)> = BTreeMap::new();
     for url in urls {
-        let place = place(url);
+        let place = match bind_address(url) {
+            Ok(address) if !is_unix(url) && address.ip().is_unspecified() => {
+                Place::Wildcard(address.port())
+            }
+            _ => Place::Named(place(url)),
+        };
         let entry = places.entry(place).or_insert((false, false, url));
         entry.0 |= !is_secure(url);
         entry.1 |= is_secure(url);
@@ -194,6 +205,15 @@ pub(crate) fn bind(
     Ok(all)
 }
 
+/// What URLs with one socket have in common, in the order of binding: `0.0.0.0` leaves IPv6 alone if
+/// another URL has such an address with its port.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Place<'a> {
+    Named(&'a str),
+    /// `0.0.0.0` or `::`, with this port.
+    Wildcard(u16),
+}
+
 fn is_unix(url: &str) -> bool {
     url.starts_with("unix:") || url.starts_with("unixs:")
 }
@@ -204,13 +224,9 @@ fn place(url: &str) -> &str {
     if place == url { url.split_once(':').map_or(url, |(_, place)| place) } else { place }
 }
 
-/// `SO_REUSEADDR` is always set, so that a restarted server can bind its port at once.
 fn tcp(address: SocketAddr, reuse_port: bool) -> io::Result<Socket> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
-    socket.set_reuseport(reuse_port)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG).map(Socket::Tcp)
+    let listener = TcpListener::from_std(net::listen(address, reuse_port)?)?;
+    Ok(Socket::Tcp { listener, ip: address.ip() })
 }
 
 fn unix(path: &Path) -> io::Result<Socket> {
@@ -220,4 +236,24 @@ fn unix(path: &Path) -> io::Result<Socket> {
     }
     let listener = UnixListener::bind(path)?;
     Ok(Socket::Unix { listener, removed: SocketFile { path: path.to_owned() } })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn wildcards_share_a_socket_that_takes_both_families() {
+        let urls = ["http://0.0.0.0:0", "https://[::]:0"].map(String::from);
+        let [bound] = bind(&urls, "--flag", false).unwrap().try_into().unwrap();
+        assert!(bound.is_clear && bound.is_secure);
+        let address = bound.address().unwrap().unwrap();
+        assert_eq!(address.ip().to_string(), "0.0.0.0");
+        let has_ipv6 = std::net::TcpListener::bind("[::1]:0").is_ok();
+        for host in ["127.0.0.1"].into_iter().chain(has_ipv6.then_some("::1")) {
+            let _client = TcpStream::connect((host, address.port())).await.unwrap();
+            let remote = bound.accept().await.unwrap().address().unwrap();
+            assert_eq!(remote.ip().to_string(), host);
+        }
+    }
 }

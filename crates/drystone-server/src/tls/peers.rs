@@ -2,11 +2,12 @@
 
 use super::listen::{BoundSocket, prepare};
 use super::{already_logged, log_rejected};
-use crate::config::{Config, split_host_port};
+use crate::config::Config;
 use crate::resolver::look_up;
 use anyhow::Context;
 use drystone_peer::{Dial, Listen, Opened, Opening, PeerUrl, Scheme, Stream};
 use drystone_tls::{Acceptor, Connector};
+use drystone_types::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
 use std::io;
 use std::sync::Arc;
@@ -86,9 +87,10 @@ impl Dial for PeerDialer {
 }
 
 async fn connect(url: &PeerUrl) -> io::Result<TcpStream> {
-    let (host, port) = split_host_port(url.authority())
-        .ok_or_else(|| io::Error::new(io::ErrorKind::InvalidInput, format!("{url} has no port")))?;
-    let stream = TcpStream::connect(look_up(host, port).await?.as_slice()).await?;
+    let authority = unescape_zone(url.authority());
+    let address = Address::parse(&authority).map_err(io::Error::other)?;
+    let found = look_up(address.host(), address.port()).await?;
+    let stream = TcpStream::connect(found.as_slice()).await?;
     prepare(&stream)?;
     Ok(stream)
 }

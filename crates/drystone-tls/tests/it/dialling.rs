@@ -69,3 +69,19 @@ async fn a_certificate_may_be_its_own_authority() {
     let _ = rig.issue("x", &Order::default());
     assert!(connect(&rig.listens(), &dials, "localhost").await.is_err());
 }
+
+#[tokio::test]
+async fn a_refused_server_has_gos_text_in_its_error() {
+    let rig = Rig::new();
+    write(&rig.path("other.crt"), Authority::new("B").pem.as_bytes());
+    write(&rig.path("namesake.crt"), Authority::new("A").pem.as_bytes());
+    for (dials, host) in [
+        (Settings { trusted_ca: Some(rig.path("other.crt")), ..rig.dials() }, "localhost"),
+        (Settings { trusted_ca: Some(rig.path("namesake.crt")), ..rig.dials() }, "localhost"),
+        (Settings { allowed_cns: vec!["peer".into()], ..rig.dials() }, "localhost"),
+        (rig.dials(), "etcd.example"),
+    ] {
+        let error = between(&rig.listens(), &dials, host).await.0.unwrap_err().to_string();
+        assert!(error.ends_with("(remote error: tls: bad certificate)"), "{error}");
+    }
+}

@@ -55,6 +55,32 @@ fn a_snapshot_has_the_status_and_the_hashes_that_etcd_gives() {
 }
 
 #[test]
+fn restore_and_status_are_read_as_guides_write_them() {
+    let folder = tempfile::tempdir().unwrap();
+    save(&folder.path().join("s.db"));
+    let run = |line: &str| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
+        command.args(line.split(' ')).current_dir(&folder).output().unwrap()
+    };
+    for (dir, line) in [
+        ("a", "utl --data-dir a snapshot restore s.db --skip-hash-check=true --wal-dir="),
+        ("r", "ctl --endpoints :1 --cacert x --data-dir r snapshot restore s.db"),
+    ] {
+        let output = run(line);
+        assert!(output.status.success(), "{line}: {output:?}");
+        assert!(folder.path().join(dir).join("member/identity.json").exists(), "{line}");
+    }
+    let status = run("ctl --write-out=fields snapshot status s.db").stdout;
+    assert!(String::from_utf8(status).unwrap().contains("\"Revision\" : 4\n"));
+    assert_eq!(run("ctl snapshot status none.db").status.code(), Some(1));
+    // This is `save`, which wants one file.
+    assert_eq!(
+        run("ctl snapshot s").stderr,
+        b"Error: snapshot save expects one argument <filename>\n"
+    );
+}
+
+#[test]
 fn a_restore_of_kubernetes_says_what_a_raised_revision_is_for() {
     let folder = tempfile::tempdir().unwrap();
     let record: &[u8] = b"\x0a\x0b/registry/a\x10\x02\x18\x02\x20\x01";

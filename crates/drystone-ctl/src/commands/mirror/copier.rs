@@ -13,6 +13,7 @@ use drystone_client::{Code, Error, WatchOptions};
 use prost::Message as _;
 use tokio::sync::mpsc;
 
+use super::history::History;
 use super::leases::Leases;
 use super::{Clients, Names};
 use crate::commands::range::bounds;
@@ -55,6 +56,7 @@ pub(super) struct Copier {
     page_pairs: i64,
     /// What the destination has. During the first copy, the revision of that copy; 0 before it.
     revision: i64,
+    history: History,
     leases: Leases,
     steps: u64,
     /// Copied pairs and changes.
@@ -83,6 +85,7 @@ impl Copier {
             copy_from,
             page_pairs: PAGE_PAIRS_FIRST,
             revision,
+            history: History::after(revision),
             steps: 0,
             total,
             messages,
@@ -92,6 +95,13 @@ impl Copier {
     /// Grows whenever something was copied.
     pub(super) fn steps(&self) -> u64 {
         self.steps
+    }
+
+    /// Whether the position is still one of the source's history.
+    pub(super) async fn can_continue(&self) -> Result<bool, Error> {
+        let (key, range_end) = bounds(&self.names.prefix, None, true, false);
+        let copied = (key, self.copy_from.clone().unwrap_or(range_end));
+        self.history.is_at(&self.clients.source, copied).await
     }
 
     /// Copies from the last position on, until something fails.
@@ -121,7 +131,9 @@ impl Copier {
             _ => (self.page_pairs / 2).max(1),
         };
         let after_last = page.kvs.last().map(|kv| [&kv.key[..], b"\0"].concat().into());
-        self.write(page.kvs.into_iter().map(put).collect()).await?;
+        let pairs: Vec<Event> = page.kvs.into_iter().map(put).collect();
+        self.write(pairs.clone()).await?;
+        self.history.record(self.revision, &pairs);
         self.copy_from = after_last.filter(|_| page.more);
         Ok(())
     }
@@ -171,10 +183,12 @@ impl Copier {
         if response.events.is_empty() {
             let revision = response.header.unwrap_or_default().revision;
             self.revision = self.revision.max(revision);
+            self.history.record(revision, &[]);
         }
         for events in response.events.chunk_by(|a, b| revision(a) == revision(b)) {
             self.write(events.to_vec()).await?;
             self.revision = events.first().map_or(self.revision, revision);
+            self.history.record(self.revision, events);
         }
         Ok(())
     }

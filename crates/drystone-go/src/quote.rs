@@ -1,7 +1,7 @@
-//! `strconv.Quote`, `strconv.Unquote` and the splitting of a line into arguments.
+//! `strconv.Quote` and `strconv.Unquote`.
 
 /// `strconv.Quote` (the verb `%q`): double quotes, escapes, bytes that are not UTF-8 as `\xNN`.
-pub(crate) fn quote(bytes: &[u8]) -> String {
+pub fn quote(bytes: &[u8]) -> String {
     let mut out = String::with_capacity(bytes.len() + 2);
     out.push('"');
     for chunk in bytes.utf8_chunks() {
@@ -52,13 +52,13 @@ fn printable(c: char) -> bool {
 }
 
 /// `strconv.Unquote` for double quotes and backquotes; `None` if `text` is not one literal.
-fn unquote(text: &[u8]) -> Option<Vec<u8>> {
+pub fn unquote(text: &[u8]) -> Option<Vec<u8>> {
     let (value, rest) = scan_quoted(text)?;
     rest.is_empty().then_some(value)
 }
 
 /// Parses one Go string literal at the start of `text`; returns its value and the rest.
-pub(crate) fn scan_quoted(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
+pub fn scan_quoted(text: &[u8]) -> Option<(Vec<u8>, &[u8])> {
     match text {
         [b'`', body @ ..] => {
             let end = body.iter().position(|&b| b == b'`')?;
@@ -122,57 +122,6 @@ fn push<'a>(out: &mut Vec<u8>, byte: u8, rest: &'a [u8]) -> Option<&'a [u8]> {
     Some(rest)
 }
 
-/// Splits a line of `txn` or `watch -i` into arguments: `"…"` with escapes, `'…'` without, or
-/// unquoted text up to the next space (etcdctl's `Argify`). `None` for a double-quoted argument
-/// with an invalid escape.
-pub(crate) fn split_args(line: &[u8]) -> Option<Vec<Vec<u8>>> {
-    let mut args = Vec::new();
-    let mut rest = line;
-    while let [first, after @ ..] = rest {
-        match first {
-            b'"' => match close_quote(after) {
-                Some(end) => {
-                    args.push(unquote(&rest[..end + 2])?);
-                    rest = &after[end + 1..];
-                }
-                // A single quote without an end is skipped.
-                None => rest = after,
-            },
-            b'\'' => match after.iter().position(|&b| b == b'\'') {
-                Some(end) => {
-                    args.push(after[..end].to_vec());
-                    rest = &after[end + 1..];
-                }
-                None => rest = after,
-            },
-            b if is_space(*b) => rest = after,
-            _ => {
-                let end = rest.iter().position(|&b| is_space(b)).unwrap_or(rest.len());
-                args.push(rest[..end].to_vec());
-                rest = &rest[end..];
-            }
-        }
-    }
-    Some(args)
-}
-
-fn close_quote(body: &[u8]) -> Option<usize> {
-    let mut at = 0;
-    while at < body.len() {
-        match body[at] {
-            b'"' => return Some(at),
-            b'\\' => at += 2,
-            _ => at += 1,
-        }
-    }
-    None
-}
-
-/// Regular expressions' `\s`.
-pub(crate) fn is_space(byte: u8) -> bool {
-    matches!(byte, b' ' | b'\t' | b'\n' | b'\r' | 0x0c)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -196,21 +145,6 @@ mod tests {
         }
     }
 
-    #[test]
-    fn a_line_is_split_into_arguments() {
-        let args = |line: &str| -> Vec<String> {
-            split_args(line.as_bytes())
-                .unwrap()
-                .into_iter()
-                .map(|arg| String::from_utf8(arg).unwrap())
-                .collect()
-        };
-        assert_eq!(args(r#"put "a b" 'c\n' d"#), ["put", "a b", "c\\n", "d"]);
-        assert_eq!(args(r#"put k a"b"c"#), ["put", "k", "a\"b\"c"]);
-        assert_eq!(args(r#"put k "x\ty""#), ["put", "k", "x\ty"]);
-        assert!(split_args(br#"put "\q""#).is_none());
-    }
-
     proptest! {
         #[test]
         fn quoting_is_undone_by_unquoting(bytes: Vec<u8>) {
@@ -218,8 +152,7 @@ mod tests {
         }
 
         #[test]
-        fn splitting_never_panics(bytes: Vec<u8>) {
-            let _ = split_args(&bytes);
+        fn scanning_never_panics(bytes: Vec<u8>) {
             let _ = scan_quoted(&bytes);
         }
     }

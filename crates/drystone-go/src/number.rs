@@ -1,44 +1,58 @@
-//! `strconv.ParseInt` and its error texts.
+//! `strconv`: booleans and integers. Errors are its texts.
 
-use super::quote;
+use crate::quote;
 
 /// `strconv.ParseInt(text, 10, 64)`.
-pub(crate) fn parse_i64(text: &str) -> Result<i64, String> {
+pub fn parse_i64(text: &str) -> Result<i64, String> {
     signed(text, 10, text)
 }
 
 /// `strconv.ParseInt(text, 16, 64)`.
-pub(crate) fn parse_hex_i64(text: &str) -> Result<i64, String> {
+pub fn parse_hex_i64(text: &str) -> Result<i64, String> {
     signed(text, 16, text)
 }
 
 /// `strconv.ParseUint(text, 16, 64)`.
-pub(crate) fn parse_hex_u64(text: &str) -> Result<u64, String> {
-    unsigned(text, 16)
-        .map_err(|kind| format!("strconv.ParseUint: parsing {}: {kind}", quote(text.as_bytes())))
+pub fn parse_hex_u64(text: &str) -> Result<u64, String> {
+    unsigned(text, 16).map_err(|kind| failure("ParseUint", text, kind))
 }
 
 /// `strconv.ParseInt(text, 0, 64)`: Go's integer literals with their prefixes and `_`.
-pub(crate) fn parse_i64_any_base(text: &str) -> Result<i64, String> {
-    let (sign, digits) = match text.strip_prefix('-') {
-        Some(digits) => ("-", digits),
-        None => ("", text.strip_prefix('+').unwrap_or(text)),
-    };
-    let lower = digits.to_ascii_lowercase();
-    let (base, digits) = match lower.as_bytes() {
-        [b'0', b'x', ..] => (16, &lower[2..]),
-        [b'0', b'b', ..] => (2, &lower[2..]),
-        [b'0', b'o', ..] => (8, &lower[2..]),
-        [b'0', _, ..] => (8, &lower[1..]),
-        _ => (10, lower.as_str()),
+pub fn parse_i64_any_base(text: &str) -> Result<i64, String> {
+    let (sign, digits) = text.split_at(usize::from(text.starts_with(['-', '+'])));
+    let (digits, base) = literal(digits);
+    // The sign of the text is the only one.
+    signed(&format!("{}{digits}", if sign == "-" { "-" } else { "+" }), base, text)
+}
+
+/// `strconv.ParseUint(text, 0, bits)`, for a type whose largest number is `max`.
+pub fn parse_u64_any_base(text: &str, max: u64) -> Result<u64, String> {
+    let (digits, base) = literal(text);
+    let fitting = |number| if number <= max { Ok(number) } else { Err("value out of range") };
+    unsigned(&digits, base).and_then(fitting).map_err(|kind| failure("ParseUint", text, kind))
+}
+
+/// `strconv.ParseBool`.
+pub fn parse_bool(text: &str) -> Result<bool, String> {
+    match text {
+        "1" | "t" | "T" | "TRUE" | "true" | "True" => Ok(true),
+        "0" | "f" | "F" | "FALSE" | "false" | "False" => Ok(false),
+        _ => Err(failure("ParseBool", text, "invalid syntax")),
+    }
+}
+
+/// The digits of a literal without a sign, and their base. A misplaced `_` stays among them.
+fn literal(text: &str) -> (String, u32) {
+    let (base, digits) = match text.as_bytes() {
+        [b'0', b'x' | b'X', ..] => (16, &text[2..]),
+        [b'0', b'b' | b'B', ..] => (2, &text[2..]),
+        [b'0', b'o' | b'O', ..] => (8, &text[2..]),
+        [b'0', _, ..] => (8, &text[1..]),
+        _ => (10, text),
     };
     // Underscores separate digits, and may follow a base prefix.
-    let after_prefix = digits.len() < lower.len();
-    let lone = (digits.starts_with('_') && !after_prefix)
-        || digits.ends_with('_')
-        || digits.contains("__");
-    let plain = if lone { String::from("_") } else { digits.replace('_', "") };
-    signed(&format!("{sign}{plain}"), base, text)
+    let is_misplaced = text.starts_with('_') || text.ends_with('_') || text.contains("__");
+    (if is_misplaced { digits.to_owned() } else { digits.replace('_', "") }, base)
 }
 
 fn signed(text: &str, base: u32, shown: &str) -> Result<i64, String> {
@@ -47,7 +61,7 @@ fn signed(text: &str, base: u32, shown: &str) -> Result<i64, String> {
         [b'+', ..] => (false, &text[1..]),
         _ => (false, text),
     };
-    let fail = |kind| failure(shown, kind);
+    let fail = |kind| failure("ParseInt", shown, kind);
     let size = unsigned(digits, base).map_err(fail)?;
     let value = if negative { 0_i64.checked_sub_unsigned(size) } else { i64::try_from(size).ok() };
     value.ok_or_else(|| fail("value out of range"))
@@ -60,8 +74,8 @@ fn unsigned(digits: &str, base: u32) -> Result<u64, &'static str> {
     u64::from_str_radix(digits, base).map_err(|_| "value out of range")
 }
 
-fn failure(text: &str, kind: &str) -> String {
-    format!("strconv.ParseInt: parsing {}: {kind}", quote(text.as_bytes()))
+fn failure(function: &str, text: &str, kind: &str) -> String {
+    format!("strconv.{function}: parsing {}: {kind}", quote(text.as_bytes()))
 }
 
 #[cfg(test)]
@@ -98,7 +112,7 @@ mod tests {
         {
             assert_eq!(parse_i64_any_base(text), Ok(value), "{text}");
         }
-        for text in ["x", "1__0", "_1", "1_", "0x", "08", ""] {
+        for text in ["x", "1__0", "_1", "1_", "0x", "0x-1", "+-1", "08", ""] {
             assert!(parse_i64_any_base(text).is_err(), "{text}");
         }
         assert_eq!(parse_i64_any_base("0"), Ok(0));

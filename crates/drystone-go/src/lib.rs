@@ -1,0 +1,31 @@
+//! The rules that etcd's programs inherit from Go and its libraries.
+//!
+//! # What it is
+//! [`flags`] reads command lines as cobra and pflag do, [`net`] opens listeners as `net.Listen`
+//! does, and the functions here read and write values as `strconv` and `time` do, with their error
+//! texts.
+//!
+//! # What it is not
+//! It knows no command and no flag of etcd. The server's command line follows Go's package `flag`,
+//! which has other rules than pflag: `drystone-config` reads it, with the values' syntax from here.
+//!
+//! # Example
+//! ```
+//! assert_eq!(drystone_go::parse_i64_any_base("0x1_0"), Ok(16));
+//! assert_eq!(drystone_go::parse_nanoseconds("1.5s"), Ok(1_500_000_000));
+//! ```
+//!
+//! # Invariants
+//! * No input panics.
+
+mod duration;
+pub mod flags;
+pub mod net;
+mod number;
+mod quote;
+
+pub use duration::{format_duration, format_nanoseconds, parse_duration, parse_nanoseconds};
+pub use number::{
+    parse_bool, parse_hex_i64, parse_hex_u64, parse_i64, parse_i64_any_base, parse_u64_any_base,
+};
+pub use quote::{quote, scan_quoted, unquote};
