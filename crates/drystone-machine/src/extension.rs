@@ -15,4 +15,10 @@ pub(crate) struct Extension {
     /// The members that were found to support that level.
     #[prost(fixed64, repeated, tag = "60003")]
     pub(crate) supported_by: Vec<u64>,
+    /// With `cluster_member_attr_set`: the history id for a cluster that has none.
+    #[prost(fixed64, tag = "60004")]
+    pub(crate) first_history: u64,
+    /// With `cluster_member_attr_set`: the history id that replaces the cluster's.
+    #[prost(fixed64, tag = "60005")]
+    pub(crate) new_history: u64,
 }

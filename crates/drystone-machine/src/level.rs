@@ -19,8 +19,10 @@ impl FeatureLevel {
     pub const INITIAL: Self = Self(0);
     /// Stores have no fallback settings of their own: see [`EntrySettings`](crate::EntrySettings).
     pub const NO_LOCAL_SETTINGS: Self = Self(1);
+    /// Entries can set a [`HistoryId`](crate::HistoryId).
+    pub const HISTORY_ID: Self = Self(2);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::NO_LOCAL_SETTINGS;
+    pub const SUPPORTED: Self = Self::HISTORY_ID;
 
     /// The level of a store.
     ///

@@ -60,6 +60,7 @@ mod call;
 mod change;
 pub mod convert;
 mod extension;
+mod history;
 mod level;
 mod machine;
 mod membership;
@@ -72,6 +73,7 @@ pub use auth_reader::AuthReader;
 pub use call::{Attachments, Call, NoAttachments, header, identity, needs};
 pub use drystone_auth::{Auth, Denied, Identity, Need};
 pub use drystone_lease::{Renewed, TimeToLive};
+pub use history::HistoryId;
 pub use level::FeatureLevel;
 pub use machine::{Machine, MachineConfig, MachineError, NotPrimary, change_refusal};
 pub use membership::{

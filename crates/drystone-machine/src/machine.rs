@@ -359,7 +359,9 @@ impl Machine {
                     grant.ttl = grant.ttl.max(carried.unwrap_or(self.fallback.ttl_seconds_min));
                 }
                 if request.cluster_member_attr_set.is_some() {
-                    self.raise_feature_level(&decode(entry)?)?;
+                    let extension = decode(entry)?;
+                    self.raise_feature_level(&extension)?;
+                    self.set_history(&extension);
                 }
                 let id = request_id(&request);
                 output.cluster_changed |= request.alarm.is_some()
@@ -396,6 +398,16 @@ impl Machine {
             self.fallback = EntrySettings::default();
         }
         Ok(())
+    }
+
+    fn set_history(&mut self, extension: &Extension) {
+        let history = self.membership.history().after(extension);
+        if history != self.membership.history()
+            && self.membership.feature_level() >= FeatureLevel::HISTORY_ID
+        {
+            mark!("machine.history_id_set");
+            self.membership.set_history(history, &mut self.batch);
+        }
     }
 
     /// Checks permissions first, then alarms, then applies.

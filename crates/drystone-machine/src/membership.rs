@@ -4,6 +4,7 @@
 //! format (`server/etcdserver/api/membership`), so that a store can be converted in both
 //! directions.
 
+use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
@@ -143,6 +144,7 @@ pub struct Membership {
     version: Option<String>,
     downgrade: Downgrade,
     feature_level: FeatureLevel,
+    history: HistoryId,
 }
 
 impl Membership {
@@ -151,7 +153,8 @@ impl Membership {
     /// # Errors
     /// [`BackendError::Corrupt`] when a record cannot be read.
     pub fn load(store: &dyn Read) -> Result<Self, BackendError> {
-        let mut loaded = Self { feature_level: FeatureLevel::of(store)?, ..Self::default() };
+        let (feature_level, history) = (FeatureLevel::of(store)?, HistoryId::of(store)?);
+        let mut loaded = Self { feature_level, history, ..Self::default() };
         let mut broken = None;
         let everything = (Bound::Unbounded, Bound::Unbounded);
         store.scan(
@@ -228,6 +231,12 @@ impl Membership {
     #[must_use]
     pub fn feature_level(&self) -> FeatureLevel {
         self.feature_level
+    }
+
+    /// The id of the cluster's history.
+    #[must_use]
+    pub fn history(&self) -> HistoryId {
+        self.history
     }
 
     /// The downgrade in progress, if there is one.
@@ -349,6 +358,11 @@ impl Membership {
     pub(crate) fn set_feature_level(&mut self, level: FeatureLevel, out: &mut Batch) {
         level.store(out);
         self.feature_level = level;
+    }
+
+    pub(crate) fn set_history(&mut self, history: HistoryId, out: &mut Batch) {
+        history.store(out);
+        self.history = history;
     }
 
     /// Starts a downgrade to `target`, or ends the current one.

@@ -4,11 +4,16 @@ mod learners;
 
 use crate::applier::{Applier, ApplierConfig, lacks_fallback};
 use crate::{ForceError, Forced, ForcedFrom, force_alone};
+use drystone_api::etcdserverpb::InternalRaftRequest;
+use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_backend::Backend;
-use drystone_machine::{EntrySettings, Machine, MachineConfig, MachineError, Membership};
+use drystone_machine::{
+    EntrySettings, HistoryId, Machine, MachineConfig, MachineError, Membership,
+};
 use drystone_probe::{mark, mutant};
-use drystone_types::{HardState, LogIndex, MemberId};
+use drystone_types::{Entry, EntryKind, HardState, LogIndex, MemberId};
 use drystone_wal::{Marker, Recovered, Wal};
+use prost::Message as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -134,14 +139,15 @@ pub fn resume<R>(
     Ok(applier)
 }
 
-/// Makes member `own` the only one of its cluster (`--force-new-cluster`), after [`resume`].
-/// Returns what was appended to the log.
+/// Makes member `own` the only one of its cluster (`--force-new-cluster`), after [`resume`],
+/// with `history` as the id of its new history. Returns what was appended to the log.
 ///
 /// # Errors
 /// [`ResumeError`]; the member must not start.
 pub fn force(
     own: MemberId,
     peer_urls: &[String],
+    history: HistoryId,
     (wal, log): (&mut Wal, &mut Recovered),
     machine: &Machine,
 ) -> Result<Forced, ResumeError> {
@@ -153,7 +159,16 @@ pub fn force(
         last: log.last.index,
         learners_max: machine.fallback_settings().learners_max,
     };
-    let forced = force_alone(own, peer_urls, from)?;
+    let mut forced = force_alone(own, peer_urls, from)?;
+    // The field needs a request that every release knows. The member publishes itself when it starts.
+    let member = machine.membership().member(own).cloned().unwrap_or_default();
+    let attributes = Attributes { name: member.name, client_urls: member.client_urls };
+    let set = ClusterMemberAttrSetRequest { member_id: own.0, member_attributes: Some(attributes) };
+    let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
+    let data = [request.encode_to_vec(), history.replace()].concat().into();
+    let HardState { term, commit, .. } = &mut forced.hard_state;
+    *commit = commit.next();
+    forced.entries.push(Entry { term: *term, index: *commit, kind: EntryKind::Normal, data });
     wal.append_and_sync(&forced.entries, Some(forced.hard_state))?;
     log.entries.extend(forced.entries.iter().cloned());
     (log.hard_state, log.last) = (forced.hard_state, wal.last());

@@ -144,6 +144,12 @@ pub trait Answers: Send + Sync + 'static {
         0
     }
 
+    /// A hash of the data that this member's cluster was restored from, if it is known. Peers with
+    /// another one are refused. It is asked for once.
+    fn restored_state(&self) -> Option<u64> {
+        None
+    }
+
     /// Renews a lease on this member, which the caller assumes to be the leader. Waits until this
     /// member has applied everything that was committed on arrival.
     fn lease_keep_alive(

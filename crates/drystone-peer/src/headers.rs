@@ -19,17 +19,22 @@ pub(crate) const SNAPSHOT_BYTES: HeaderName = HeaderName::from_static("x-dryston
 pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-token-hash");
 /// The highest feature level that a member supports.
 pub(crate) const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-drystone-feature-level");
+/// A hash of the data that a member's cluster was restored from.
+pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-drystone-restored-state");
 /// Marks the responses of a member that belongs to no cluster yet.
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");
 
 /// The headers of every raft request of this member.
-pub(crate) fn own(config: &Config) -> HeaderMap {
+pub(crate) fn own(config: &Config, restored_state: Option<u64>) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(SERVER_FROM, value(&config.member));
     headers.insert(SERVER_VERSION, value(&config.version));
     headers.insert(MIN_CLUSTER_VERSION, value(&ApiVersion::OLDEST));
     headers.insert(CLUSTER_ID, value(&config.cluster));
+    if let Some(hash) = restored_state {
+        headers.insert(RESTORED_STATE, value(&format!("{hash:016x}")));
+    }
     if !config.peer_urls.is_empty() {
         let urls = config.peer_urls.iter().map(ToString::to_string).collect::<Vec<_>>();
         headers.insert(PEER_URLS, value(&urls.join(",")));

@@ -90,7 +90,7 @@ impl Transport {
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConfigError::NoRuntime)?;
         crate::snapshot::dir::remove_partial(&handler.snapshot_dir());
         let shared = Shared {
-            headers: headers::own(&config),
+            headers: headers::own(&config, handler.restored_state()),
             snapshot_sends: Arc::new(Semaphore::new(config.snapshot_sends_max)),
             config,
             handler,

@@ -34,6 +34,7 @@ const LOG_ROOM_BYTES: u64 = 2 * crate::storage::SEGMENT_BYTES as u64;
 pub(crate) struct PeerHandler {
     pub(crate) shared: Weak<Shared>,
     pub(crate) layout: Layout,
+    pub(crate) restored_state: Option<u64>,
 }
 
 impl PeerHandler {
@@ -147,6 +148,10 @@ impl Answers for PeerHandler {
     fn version(&self) -> VersionInfo {
         let membership = self.shared().ok().map(|shared| shared.view.read().membership.clone());
         crate::version::info(membership.as_deref())
+    }
+
+    fn restored_state(&self) -> Option<u64> {
+        self.restored_state
     }
 
     fn feature_level(&self) -> u32 {

@@ -23,6 +23,7 @@ pub const MARKS: &[&str] = &[
     "machine.auth_changed",
     "machine.change_refused",
     "machine.feature_level_raised",
+    "machine.history_id_set",
     "machine.lease_reopened",
     "machine.permission_denied",
     "machine.refused_as_corrupt",

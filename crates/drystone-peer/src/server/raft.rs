@@ -6,8 +6,8 @@ use super::{Answer, reply};
 use crate::call::collect;
 use crate::codec::decode_message;
 use crate::headers::{
-    MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, SERVER_FROM, SERVER_VERSION, native_snapshot,
-    parse_member, text, value, version,
+    MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, RESTORED_STATE, SERVER_FROM, SERVER_VERSION,
+    native_snapshot, parse_member, text, value, version,
 };
 use crate::peer::{Shared, StreamKind};
 use crate::snapshot::receive::{ReceiveError, receive};
@@ -94,6 +94,19 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
             );
         }
         return Some(reply::text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
+    }
+    let (remote, local) = (text(headers, &RESTORED_STATE), text(&shared.headers, &RESTORED_STATE));
+    if remote != local && !remote.is_empty() && !local.is_empty() {
+        if shared.refusal_pace.is_due() {
+            tracing::error!(
+                remote_member = text(headers, &SERVER_FROM),
+                remote_state = remote,
+                local_state = local,
+                "refused a member that was restored from other data than this one; restore all \
+                 members from one snapshot file, or with the flags that `backup restore` prints"
+            );
+        }
+        return Some(reply::text(StatusCode::PRECONDITION_FAILED, "restored from other data"));
     }
     None
 }

@@ -209,8 +209,10 @@ pub(super) fn resume(
     if config.force_new_cluster {
         layout.refuse_quarantined("--force-new-cluster")?;
         let (own, urls) = (identity.owner.member, &config.initial_advertise_peer_urls);
-        let forced = start::force(own, urls, (&mut wal, &mut recovered), applier.machine())
-            .context("--force-new-cluster")?;
+        let history = drystone_machine::HistoryId(rand::random());
+        let forced =
+            start::force(own, urls, history, (&mut wal, &mut recovered), applier.machine())
+                .context("--force-new-cluster")?;
         tracing::warn!(
             member = %own,
             changes = forced.entries.len(),

@@ -4,11 +4,14 @@ use crate::bootstrap::create::founding_log;
 use crate::bootstrap::discovery::find_members;
 use crate::bootstrap::new_data_dir::NewDataDir;
 use crate::config::Config;
-use drystone_backend::Backend;
+use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_member::start::Origin;
 use drystone_wal::FsDisk;
 use rand::Rng;
 use std::sync::Arc;
+
+/// Key of the hash of the restored data in [`Table::Meta`].
+const RESTORED_STATE: &[u8] = b"drystoneRestoredState";
 
 /// Creates the data directory of one member of the new cluster that `config` describes. `fill`
 /// writes the data into its store. All members of the cluster must be created from the same data,
@@ -45,8 +48,29 @@ impl NewDataDir {
         fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         self.fill_store(fill)?;
+        record_state(crate::storage::open_offline(&self.layout.current_store()?)?)?;
         let wal_config = super::recover::wal_config(rand::rng().random());
         founding_log(config, &self.layout, Origin::Unknown, (Arc::new(FsDisk), wal_config))?;
         self.finish()
     }
+}
+
+/// Stores a hash of the restored data, which members compare when they connect. It does not depend on
+/// which member a snapshot came from, or on how far that one had removed compacted records.
+fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
+    let config = drystone_mvcc::Config::default().with_value_cache_bytes(0);
+    let keys = drystone_mvcc::Store::open(store.clone(), config)?.reader().snapshot().hash_kv(0)?;
+    let others = drystone_archive::checksum(&*store)?;
+    let others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
+    let mut batch = Batch::new();
+    batch.put(Table::Meta, RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));
+    store.write(&batch)?;
+    store.flush()?;
+    Ok(())
+}
+
+/// The hash of the data that the cluster of a store was restored from.
+pub(crate) fn restored_state(store: &dyn Read) -> anyhow::Result<Option<u64>> {
+    let text = store.get(Table::Meta, RESTORED_STATE)?;
+    Ok(text.and_then(|text| u64::from_str_radix(str::from_utf8(&text).ok()?, 16).ok()))
 }

@@ -1,8 +1,9 @@
-//! Raises the cluster's feature level once all members support a higher one.
+//! Raises the cluster's feature level once all members support a higher one, and gives the cluster
+//! its history id.
 
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
-use drystone_machine::{FeatureLevel, Member};
+use drystone_machine::{FeatureLevel, HistoryId, Member};
 use drystone_peer::PeerUrl;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -42,7 +43,8 @@ async fn try_to_raise(shared: &Shared) -> bool {
     }
     let published = join_all(membership.members().map(|member| supported(shared, member))).await;
     let Some(level) = from.next(published) else { return false };
-    let extension = level.raise(membership.members().map(Member::member_id));
+    let mut extension = level.raise(membership.members().map(Member::member_id));
+    extension.extend(HistoryId(rand::random()).set_first());
     let own = Authority::of_this_member();
     if let Err(error) = shared.propose_extended(&own, shared.own_attributes(), extension).await {
         tracing::debug!(%error, "failed to raise the cluster's feature level; retrying");

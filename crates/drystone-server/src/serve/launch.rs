@@ -1,6 +1,7 @@
 //! The shared state of a member that starts, and its threads.
 
 use crate::bootstrap::recover::{Parts, open_store};
+use crate::bootstrap::restore::restored_state;
 use crate::config::Config;
 use crate::limits::memory::MemoryLimitLayer;
 use crate::limits::range_pool::RangePool;
@@ -76,7 +77,7 @@ pub(super) fn launch(
     if membership.is_removed(member) {
         shared.leave();
     }
-    connect(&shared, &expected, dialer)?;
+    connect(&shared, &expected, restored_state(&**machine.backend())?, dialer)?;
     if let Some(backup) = &shared.backup {
         backup.read_from(log.reader());
     }
@@ -199,6 +200,7 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> anyhow::Result<Joi
 fn connect(
     shared: &Arc<Shared>,
     membership: &Membership,
+    restored_state: Option<u64>,
     dialer: Arc<dyn Dial>,
 ) -> anyhow::Result<()> {
     let parse = |urls: &[String]| -> Vec<PeerUrl> {
@@ -209,7 +211,8 @@ fn connect(
     config.token_hash = Some(crate::bootstrap::founding::token_hash(&shared.config));
     config.read_timeout = shared.config.raft_read_timeout;
     config.write_timeout = shared.config.raft_write_timeout;
-    let handler = PeerHandler { shared: Arc::downgrade(shared), layout: shared.layout.clone() };
+    let layout = shared.layout.clone();
+    let handler = PeerHandler { shared: Arc::downgrade(shared), layout, restored_state };
     let transport = Transport::new(config, Arc::new(handler), dialer)?;
     follow(&transport, membership);
     shared.transport.set(transport).map_err(|_| anyhow::anyhow!("the transport is set already"))

@@ -128,7 +128,8 @@ impl World {
         machine: &Machine,
     ) -> anyhow::Result<()> {
         self.hosts[m].is_forced = false;
-        let forced = match start::force(self.hosts[m].id, &[], log, machine) {
+        let history = drystone_machine::HistoryId(self.now + 1);
+        let forced = match start::force(self.hosts[m].id, &[], history, log, machine) {
             Err(ResumeError::Force(_)) => return Ok(()),
             forced => forced?,
         };

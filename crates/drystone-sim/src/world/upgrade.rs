@@ -4,7 +4,7 @@
 use super::World;
 use crate::host::Input;
 use crate::random::Draw;
-use drystone_machine::{EntrySettings, FeatureLevel, Member};
+use drystone_machine::{EntrySettings, FeatureLevel, HistoryId, Member};
 use prost::Message as _;
 
 impl World {
@@ -42,6 +42,7 @@ impl World {
         let Some(level) = membership.feature_level().next(published) else { return };
         let mut data = self.own_attributes(m, 0).encode_to_vec();
         data.extend(level.raise(ids()));
+        data.extend(HistoryId(self.now + 1).set_first());
         self.input(m, Input::Propose { id: 0, data: data.into() });
     }
 }
