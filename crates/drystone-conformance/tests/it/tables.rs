@@ -71,7 +71,9 @@ async fn equal(config: random::Config) -> random::Outcome {
     let outcome = comparison().random(&config).await;
     let outcome = outcome.unwrap_or_else(|error| panic!("{error}"));
     let seed = config.seed;
-    assert_eq!(outcome.difference, None, "seed {seed}");
+    if let Some(difference) = &outcome.difference {
+        panic!("seed {seed}: {difference}");
+    }
     assert!(outcome.operations >= config.operations, "{outcome}");
     outcome
 }

@@ -60,12 +60,16 @@ async fn write(channel: &Channel, key: &str, value: &str) {
     eventually(|| async { KvClient::new(channel.clone()).put(put(key, value)).await.ok() }).await;
 }
 
-/// Changes a byte of the value `from` on the disk of a stopped member.
-fn damage(folder: &Path, from: &str) {
+fn store_of_stopped(folder: &Path) -> RocksBackend {
     let stores = folder.join("member/store");
     let current = std::fs::read_to_string(stores.join("CURRENT")).unwrap();
     let dir = stores.join(current.trim());
-    let store = RocksBackend::open(&dir, drystone_rocks::Config::default()).unwrap();
+    RocksBackend::open(&dir, drystone_rocks::Config::default()).unwrap()
+}
+
+/// Changes a byte of the value `from` on the disk of a stopped member.
+fn damage(folder: &Path, from: &str) {
+    let store = store_of_stopped(folder);
     let mut batch = Batch::new();
     let all = (Bound::Unbounded, Bound::Unbounded);
     let change = &mut |key: &[u8], value: &[u8]| {
@@ -229,6 +233,12 @@ async fn a_store_that_was_altered_is_found_although_the_others_have_compacted_si
     write(&connect(&c).await, "a", "what-was-written").await;
     c.stop().await;
     damage(folders[2].path(), "what-was-written");
+    // A member that lacks restored data has no cluster version either, and must answer all the same.
+    let (store, mut batch) = (store_of_stopped(folders[2].path()), Batch::new());
+    batch.delete(Table::Cluster, "clusterVersion");
+    store.write(&batch).unwrap();
+    store.flush().unwrap();
+    drop(store);
     let sound = connect(&a).await;
     for value in ["1", "2", "3"] {
         write(&sound, "b", value).await;

@@ -77,8 +77,13 @@ impl World {
         opened.map_or(LogIndex(u64::MAX), |(_, recovered)| recovered.last.index)
     }
 
-    /// Whether a member lacks entries that it had acknowledged, and so has no vote.
+    /// Whether a member lacks entries that it had acknowledged, and so has no vote. It gets that back
+    /// only with an entry of the current term, also if a snapshot has brought the others.
     pub(super) fn lacks_entries(&self, id: MemberId) -> bool {
-        self.numbers.get(&id).is_some_and(|m| self.checkers.raft.lacks_entries(*m))
+        self.numbers.get(&id).is_some_and(|m| {
+            let process = self.hosts[*m].process.as_ref();
+            self.checkers.raft.lacks_entries(*m)
+                || process.is_some_and(|it| it.consensus.node().has_lost_entries())
+        })
     }
 }
