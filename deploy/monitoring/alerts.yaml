@@ -193,8 +193,25 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $labels.job }}: the continuous backup lacks the writes of the last {{ $value | humanizeDuration }}.'
+          summary: '{{ $labels.job }}: the continuous backup cannot restore the last {{ $value | humanizeDuration }}.'
           description: 'The log of {{ $labels.instance }} says why. Look at the directory or bucket of --backup-url.'
+      - alert: drystoneBackupFails
+        expr: |
+          increase(drystone_backup_failures_total{job=~".*(etcd|drystone).*"}[70m]) > 0
+        for: 90m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} fails again and again to write, verify or expire the continuous backup.'
+          description: 'Its log says why. Look at the permissions and the free space at --backup-url.'
+      - alert: drystoneBackupImageOverdue
+        expr: |
+          drystone_backup_base_overdue_seconds{job=~".*(etcd|drystone).*"} > 6 * 3600
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: the next base image of the continuous backup has been due for {{ $value | humanizeDuration }}.'
+          description: 'Restores take ever longer. The log of {{ $labels.instance }} says why.'
       - alert: drystoneRestartsAgainAndAgain
         expr: |
           changes(process_start_time_seconds{job=~".*(etcd|drystone).*"}[15m]) > 3

@@ -59,7 +59,15 @@ const CRATES: &[(&str, &[&str])] = &[
     ("drystone-tls", &["drystone-types"]),
     (
         "drystone-archive",
-        &["drystone-types", "drystone-api", "drystone-backend", "drystone-machine", "drystone-tls"],
+        &[
+            "drystone-types",
+            "drystone-api",
+            "drystone-backend",
+            "drystone-machine",
+            "drystone-mvcc",
+            "drystone-probe",
+            "drystone-tls",
+        ],
     ),
     ("drystone-peer", &["drystone-types", "drystone-api", "drystone-raft"]),
     ("drystone-gateway", &["drystone-api"]),
@@ -105,8 +113,8 @@ const CRATES: &[(&str, &[&str])] = &[
             "drystone-backend",
             "drystone-ctl",
             "drystone-etcd",
-            "drystone-machine",
             "drystone-go",
+            "drystone-machine",
             "drystone-mvcc",
             "drystone-rocks",
             "drystone-server",
@@ -157,6 +165,7 @@ const CRATES: &[(&str, &[&str])] = &[
     (
         "drystone-sim",
         &[
+            "drystone-archive",
             "drystone-types",
             "drystone-api",
             "drystone-probe",

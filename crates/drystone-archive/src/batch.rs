@@ -1,27 +1,23 @@
-//! The format of a batch of log entries.
-//!
-//! ```text
-//! magic "DRYLOG" and version   8 bytes
-//! lease TTL minimum, seconds   8
-//! most learners                8
-//! index of the first entry     8
-//! number of entries            8
-//! CRC-32C of all of the above and the rest   4
-//! entries, compressed with deflate; each:
-//!   term 8, time in ms 8, kind 1, length 4, data
-//! ```
-//! Numbers are little-endian.
+//! The format of a batch of log entries (`docs/formats/backup-archive.md`).
 
+use crate::chain::{Chain, Link};
+use crate::clock::Idle;
+use crate::record::number;
 use bytes::Bytes;
+use drystone_machine::HistoryId;
+use drystone_mvcc::DigestMark;
+use drystone_probe::mutant;
 use drystone_types::{Entry, EntryKind, LogIndex, Term};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
 use flate2::write::DeflateEncoder;
 use std::io::{Read, Write};
 
-const MAGIC: &[u8; 8] = b"DRYLOG\x00\x01";
+/// The version follows: 1, or 2 for a batch with a [`Header`].
+const MAGIC: &[u8; 7] = b"DRYLOG\x00";
 const SUM_AT: usize = 40;
 const HEAD_BYTES: usize = 44;
+const HEADER_NUMBERS: usize = 9;
 /// The most that one entry can have. Larger lengths are damage.
 const ENTRY_BYTES_MAX: u64 = 1 << 30;
 
@@ -48,24 +44,100 @@ pub struct Settings {
 #[error("{0}")]
 pub struct Invalid(pub &'static str);
 
+/// What the entries of a batch did to the store of the member that archived them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct State {
+    /// The revision after them; 0 if it is not known.
+    pub(crate) revision: i64,
+    /// The revision before them; 0 if it is not known, and neither is the digest.
+    pub(crate) revision_before: i64,
+    /// The digest of the records of the revisions between.
+    pub(crate) digest: u64,
+}
+
+impl State {
+    pub(crate) fn between(before: Option<DigestMark>, after: Option<DigestMark>) -> Self {
+        let Some(after) = after else { return Self::default() };
+        let digest = before.map_or(0, |before| after.sum.wrapping_sub(before.sum));
+        let revision_before = before.map_or(0, |before| before.revision);
+        Self { revision: after.revision, revision_before, digest }
+    }
+
+    /// Whether the two differ in what both know.
+    pub(crate) fn contradicts(self, other: Self) -> bool {
+        let have_digests = self.revision_before != 0 && other.revision_before != 0;
+        let have_revisions = self.revision != 0 && other.revision != 0;
+        have_digests && self != other || have_revisions && self.revision != other.revision
+    }
+}
+
+/// What format 2 adds to a batch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Header {
+    /// With the chain before the first entry.
+    pub(crate) link: Link,
+    /// The time before the first entry.
+    pub(crate) idle: Idle,
+    /// False if the entries were applied at their times or any time earlier.
+    pub(crate) has_exact_times: bool,
+    pub(crate) state: State,
+}
+
+impl Header {
+    fn numbers(self) -> [u64; HEADER_NUMBERS] {
+        let Self { link: Link { history, chain }, idle, has_exact_times, state } = self;
+        let [until, since, jumped] = idle.numbers();
+        let (before, after) =
+            (state.revision_before.cast_unsigned(), state.revision.cast_unsigned());
+        let exact = has_exact_times.into();
+        [history.0, chain.0, before, after, state.digest, exact, until, since, jumped]
+    }
+
+    fn from_numbers(numbers: [u64; HEADER_NUMBERS]) -> Self {
+        let [history, chain, before, after, digest, exact, idle @ ..] = numbers;
+        let (revision_before, revision) = (before.cast_signed(), after.cast_signed());
+        Self {
+            link: Link { history: HistoryId(history), chain: Chain(chain) },
+            idle: Idle::from_numbers(idle),
+            has_exact_times: exact != 0,
+            state: State { revision, revision_before, digest },
+        }
+    }
+}
+
 /// A batch whose checksum is correct.
 #[derive(Clone, Debug)]
 pub struct Batch {
     /// The settings of the cluster at that time.
     pub settings: Settings,
-    first: LogIndex,
+    /// `None` in format 1.
+    pub(crate) header: Option<Header>,
+    pub(crate) first: LogIndex,
     count: u64,
     compressed: Bytes,
 }
 
-/// Writes consecutive entries as one batch.
+/// Writes consecutive entries as one batch of format 1, which does not say what it continues.
 ///
 /// # Errors
-/// When an entry is longer than the format allows.
+/// When an entry is longer than the format allows, or does not follow the one before.
 pub fn encode(settings: Settings, entries: &[LoggedEntry]) -> Result<Vec<u8>, Invalid> {
+    encode_linked(settings, None, entries)
+}
+
+pub(crate) fn encode_linked(
+    settings: Settings,
+    header: Option<Header>,
+    entries: &[LoggedEntry],
+) -> Result<Vec<u8>, Invalid> {
+    let has_hole = entries.windows(2).any(|pair| pair[0].entry.index.next() != pair[1].entry.index);
+    if has_hole && !mutant!("archive.batch_hides_a_hole") {
+        return Err(Invalid("its entries are not consecutive"));
+    }
     let first = entries.first().map_or(0, |applied| applied.entry.index.0);
     let mut out = Vec::with_capacity(HEAD_BYTES);
     out.extend_from_slice(MAGIC);
+    out.push(if header.is_some() { 2 } else { 1 });
     let numbers = [
         u64::from_le_bytes(settings.lease_ttl_seconds_min.to_le_bytes()),
         settings.learners_max,
@@ -74,6 +146,7 @@ pub fn encode(settings: Settings, entries: &[LoggedEntry]) -> Result<Vec<u8>, In
     ];
     out.extend(numbers.iter().flat_map(|number| number.to_le_bytes()));
     out.extend_from_slice(&[0; HEAD_BYTES - SUM_AT]);
+    out.extend(header.into_iter().flat_map(Header::numbers).flat_map(u64::to_le_bytes));
     let mut out = DeflateEncoder::new(out, Compression::fast());
     let in_memory = |_| Invalid("the batch cannot be compressed");
     for LoggedEntry { entry, time_ms } in entries {
@@ -97,22 +170,16 @@ fn sum_of(bytes: &[u8]) -> u32 {
     crc32c::crc32c_append(crc32c::crc32c(&bytes[..SUM_AT]), &bytes[HEAD_BYTES..])
 }
 
-fn number(bytes: &[u8], at: usize) -> u64 {
-    let mut number = [0; 8];
-    number.copy_from_slice(&bytes[at..at + 8]);
-    u64::from_le_bytes(number)
-}
-
 impl Batch {
     /// Checks the checksum and reads the head.
     ///
     /// # Errors
     /// When the bytes are no batch, or a damaged one.
     pub fn decode(bytes: &Bytes) -> Result<Self, Invalid> {
-        if bytes.len() < HEAD_BYTES || bytes[..7] != MAGIC[..7] {
+        if bytes.len() < HEAD_BYTES || !bytes.starts_with(MAGIC) {
             return Err(Invalid("it is no batch of log entries"));
         }
-        if bytes[7] != MAGIC[7] {
+        if !(1..=2).contains(&bytes[7]) {
             return Err(Invalid("a newer version of the program wrote it"));
         }
         if bytes[SUM_AT..HEAD_BYTES] != sum_of(bytes).to_le_bytes() {
@@ -122,14 +189,20 @@ impl Batch {
         if first.checked_add(count).is_none() {
             return Err(Invalid("its indexes are too large"));
         }
+        let entries_at = HEAD_BYTES + if bytes[7] == 2 { 8 * HEADER_NUMBERS } else { 0 };
+        if bytes.len() < entries_at {
+            return Err(Invalid("its header is cut off"));
+        }
+        let numbers = || std::array::from_fn(|at| number(bytes, HEAD_BYTES + 8 * at));
         Ok(Self {
+            header: (bytes[7] == 2).then(|| Header::from_numbers(numbers())),
             settings: Settings {
                 lease_ttl_seconds_min: i64::from_le_bytes(number(bytes, 8).to_le_bytes()),
                 learners_max: number(bytes, 16),
             },
             first: LogIndex(first),
             count,
-            compressed: bytes.slice(HEAD_BYTES..),
+            compressed: bytes.slice(entries_at..),
         })
     }
 

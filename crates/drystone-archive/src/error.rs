@@ -57,7 +57,7 @@ pub enum Error {
         reason: &'static str,
     },
     /// Two objects have different entries at one place of the log.
-    #[error("two backups of entry {index} differ: the archive mixes two clusters")]
+    #[error("entry {index} does not continue the ones before it: the timeline mixes two clusters")]
     Disagree {
         /// The entry.
         index: LogIndex,
@@ -70,6 +70,26 @@ pub enum Error {
         /// The next entry that exists.
         found: LogIndex,
     },
+    /// An object is encrypted with a key that was not given.
+    #[error("{object} is encrypted with another key, whose id is {key:016x}: give its key file")]
+    OtherKey {
+        /// The object.
+        object: String,
+        /// The [id](crate::Key::id) of its key.
+        key: u64,
+    },
+    /// Entries give another state than they gave in the cluster.
+    #[error("the entries of {object} give another state than the cluster had")]
+    OtherState {
+        /// Their batch.
+        object: String,
+    },
+    /// The state that was asked for cannot be restored, or not with certainty. The text says which can.
+    #[error("{0}")]
+    Refused(String),
+    /// The member's store cannot be read.
+    #[error("the store cannot be read: {0}")]
+    Member(crate::Cause),
     /// The caller stopped it.
     #[error("cancelled")]
     Cancelled,
@@ -82,6 +102,32 @@ pub enum Error {
 }
 
 impl Error {
+    /// Whether an object is missing or of no use, so that trying again does not help.
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        matches!(
+            self,
+            Self::Store(object_store::Error::NotFound { .. })
+                | Self::NoKey { .. }
+                | Self::NotEncrypted { .. }
+                | Self::OtherKey { .. }
+                | Self::Damaged { .. }
+                | Self::Disagree { .. }
+                | Self::Missing { .. }
+                | Self::OtherState { .. }
+        )
+    }
+
+    /// Whether an object does not exist.
+    #[must_use]
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::Store(object_store::Error::NotFound { .. }))
+    }
+
+    pub(crate) fn is_denied_read(&self) -> bool {
+        matches!(self, Self::Store(object_store::Error::PermissionDenied { .. }))
+    }
+
     pub(crate) fn damaged(object: impl Into<String>, reason: &'static str) -> Self {
         Self::Damaged { object: object.into(), reason }
     }

@@ -1,23 +1,13 @@
 //! Continuous backup: committed log entries and base images in a directory or a bucket.
 //!
 //! # What it is
-//! An [`Archive`] holds, for each cluster, base images in the format of etcd's snapshots and batches
-//! of the log entries after them. [`plan()`] finds the objects that lead to a revision or a moment,
-//! and [`Replay`] applies the entries to the image, so that the state is exactly what the cluster
-//! had. [`expired`] lists what a window of time no longer needs.
-//!
-//! ```text
-//! <url>/<cluster>/<timeline>/base/<index>-<revision>-<time>-<term>
-//! <url>/<cluster>/<timeline>/log/<first index>-<last index>-<time>-<revision>-<term>
-//! ```
-//!
-//! All numbers are hexadecimal with 16 digits, times in milliseconds since 1970. A [`Timeline`] is an
-//! unbroken run of entries, named by the time at which it began. A cluster that is restored with the
-//! same URLs and token has the same id as before but a new log; it begins a new timeline.
+//! An [`Archive`] holds, for each cluster, base images with etcd's snapshots and batches of the log
+//! entries after them (`docs/formats/backup-archive.md`). [`archive()`] writes and verifies it for a
+//! member. [`Archive::choose`] finds the state at a revision or a moment, and [`Archive::replay`] applies
+//! the entries to an image, so that the state is exactly what the cluster had.
 //!
 //! # What it is not
-//! It does not decide when to archive, and reads no running member: that is in the server. It makes
-//! no data directory.
+//! It reads no store or log but through [`Source`], and makes no data directory.
 //!
 //! # Example
 //! ```
@@ -45,22 +35,38 @@
 //!
 //! # Invariants
 //! * No bytes of an object cause a panic, or take more memory than they have when decompressed.
-//! * A plan has every entry between its image and its target.
-//! * What [`expired`] lists is needed by no moment in the window.
+//! * A restore gives the state that was asked for, or names the last one that it can give.
+//! * A member continues only a timeline whose last entries are in its own log.
 //! * A replay never goes beyond its target, and never applies two versions of one entry.
 
+mod archiver;
 mod batch;
+mod chain;
+mod choose;
+mod clock;
 mod error;
+mod head;
 mod http;
+mod image;
+mod listing;
+mod moment;
 mod name;
 mod plan;
+mod record;
 mod replay;
+mod restore;
 mod retention;
 mod seal;
 mod store;
 
+pub use archiver::{Applied, Cause, Config, Export, Recent, Report, Source, archive};
 pub use batch::{Batch, Invalid, LoggedEntry, Settings, encode};
+pub use choose::Choice;
+pub use clock::{Now, format_time};
 pub use error::Error;
+pub use head::Head;
+pub use image::{ImageHeader, ImageWriter};
+pub use listing::{Listing, Point};
 pub use name::{BaseName, LogName};
 pub use plan::{Gap, Object, Plan, Target, Timeline, Unreachable, plan};
 pub use replay::{Reached, Replay, checksum};

@@ -16,7 +16,7 @@ pub struct Object<N> {
 /// missing, and when a cluster begins again from a backup.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Timeline {
-    /// When it began, in milliseconds since 1970.
+    /// About when it began, in milliseconds since 1970.
     pub id: u64,
     /// The base images, by index.
     pub bases: Vec<Object<BaseName>>,
@@ -111,7 +111,8 @@ impl Timeline {
     }
 }
 
-/// Chooses the timeline and its objects for a target.
+/// Chooses the timeline and its objects for a target, by their names alone.
+/// [`Archive::choose`](crate::Archive::choose) also refuses what the archive does not know for certain.
 ///
 /// # Errors
 /// When there is no image to begin with, or entries are missing.
@@ -130,7 +131,7 @@ pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable>
     let timeline = timeline.ok_or(Unreachable::NoBase)?;
     let base = timeline.base(target).ok_or(Unreachable::NoBase)?;
     let mut next = base.name.index.next();
-    let mut logs = Vec::new();
+    let mut logs: Vec<Object<LogName>> = Vec::new();
     for log in &timeline.logs {
         let is_behind = match target {
             Target::Time(time_ms) => log.name.time_ms > time_ms,
@@ -141,6 +142,10 @@ pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable>
             continue;
         }
         if log.name.first > next {
+            let reached = logs.last().map_or(base.name.revision, |log| log.name.revision);
+            if target == Target::Revision(reached) {
+                break;
+            }
             let last = LogIndex(log.name.first.0 - 1);
             return Err(Unreachable::Gap(Gap { first: next, last }));
         }

@@ -1,11 +1,14 @@
 //! Applies archived entries to a base image.
 
-use crate::batch::{Batch, LoggedEntry, Settings};
+use crate::batch::{Batch, LoggedEntry, Settings, State};
+use crate::chain::{Chain, Link};
 use crate::plan::Target;
-use crate::{Error, Invalid};
+use crate::{Error, ImageHeader, Invalid};
 use drystone_api::etcdserverpb::InternalRaftRequest;
+use drystone_api::leasepb::Lease;
 use drystone_backend::{Backend, Read, Table};
 use drystone_machine::{EntrySettings, Machine, MachineConfig};
+use drystone_mvcc::DigestMark;
 use drystone_types::{Entry, EntryKind, LogIndex, Term};
 use prost::Message;
 use std::ops::{Bound, ControlFlow};
@@ -40,6 +43,8 @@ pub struct Replay {
     is_done: bool,
     /// The first entry of each term, to compare entries that were archived twice.
     terms: Vec<(LogIndex, Term)>,
+    /// At the last applied entry.
+    link: Link,
 }
 
 impl Replay {
@@ -64,7 +69,14 @@ impl Replay {
         let machine = open(&store, settings)?;
         let applied = machine.applied();
         let terms = vec![(applied.index, applied.term)];
-        Ok(Self { store, machine, settings, target, time_ms: 0, is_done: false, terms })
+        let link = Link::default();
+        Ok(Self { store, machine, settings, target, time_ms: 0, is_done: false, terms, link })
+    }
+
+    /// Requires that the next batch continues the image with this header, which the store contains.
+    #[must_use]
+    pub fn after_image(self, header: &ImageHeader) -> Self {
+        Self { link: header.link, ..self }
     }
 
     /// True when the target is reached and later batches are not needed.
@@ -89,7 +101,8 @@ impl Replay {
     /// Applies a batch, as far as the target allows. `object` is its name for errors.
     ///
     /// # Errors
-    /// When the batch is damaged, does not continue the entries before, or contradicts them.
+    /// When the batch is damaged, does not continue the entries before, contradicts them, or gives
+    /// another state than it gave in the cluster.
     pub fn apply(&mut self, object: &str, batch: &Batch) -> Result<(), Error> {
         if self.settings != batch.settings {
             // What entries do depends on the settings that the cluster had then.
@@ -98,11 +111,20 @@ impl Replay {
         }
         let mut waiting: Vec<Entry> = Vec::new();
         let mut waiting_bytes = 0;
+        let (applied_before, mark_before) = (self.machine.applied().index, self.mark());
+        let mut link = batch.header.map(|header| header.link);
+        let is_linked = link.is_some_and(|link| link.chain != Chain::UNKNOWN);
         for applied in batch.entries() {
             let damaged = |Invalid(reason)| Error::damaged(object, reason);
             let LoggedEntry { entry, time_ms } = applied.map_err(damaged)?;
             let next =
                 waiting.last().map_or(self.machine.applied().index, |last| last.index).next();
+            if let Some(link) = &mut link {
+                if entry.index == applied_before.next() && is_linked {
+                    self.link.check(*link, entry.index)?;
+                }
+                link.chain = link.chain.after(&entry);
+            }
             if entry.index < next {
                 self.compare(&entry)?;
                 self.time_ms = self.time_ms.max(time_ms);
@@ -127,6 +149,14 @@ impl Replay {
             }
         }
         self.write(&mut waiting)?;
+        if self.machine.applied().index > applied_before && !self.is_done {
+            self.link = link.unwrap_or_default();
+            let mark_before = mark_before.filter(|_| batch.first == applied_before.next());
+            let state = State::between(mark_before, self.mark());
+            if batch.header.is_some_and(|header| header.state.contradicts(state)) {
+                return Err(Error::OtherState { object: object.to_owned() });
+            }
+        }
         while self.machine.is_sweeping() && self.machine.sweep(SWEEP_REVISIONS)? {}
         Ok(())
     }
@@ -171,6 +201,10 @@ impl Replay {
         Ok(())
     }
 
+    fn mark(&self) -> Option<DigestMark> {
+        self.machine.reader().digests_at(&[self.revision()]).pop()
+    }
+
     fn revision(&self) -> i64 {
         self.machine.reader().snapshot().revision()
     }
@@ -198,7 +232,8 @@ fn writes(entry: &Entry) -> bool {
     })
 }
 
-/// A checksum of everything but the keys, their history and the place in the log.
+/// A checksum of everything but the keys, their history, the place in the log, and the remaining times
+/// of leases, which images do not have.
 ///
 /// # Errors
 /// When the store cannot be read.
@@ -206,6 +241,9 @@ pub fn checksum(store: &dyn Read) -> Result<u32, Error> {
     let mut sum = 0;
     for table in Table::ALL.into_iter().filter(|table| !matches!(table, Table::Key | Table::Meta)) {
         store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
+            let lease = (table == Table::Lease).then(|| Lease::decode(value).ok()).flatten();
+            let lease = lease.map(|lease| Lease { remaining_ttl: 0, ..lease }.encode_to_vec());
+            let value = lease.as_deref().unwrap_or(value);
             for part in [&[u8::try_from(table.position()).unwrap_or(u8::MAX)], key, value] {
                 sum = crc32c::crc32c_append(sum, &(part.len() as u64).to_le_bytes());
                 sum = crc32c::crc32c_append(sum, part);

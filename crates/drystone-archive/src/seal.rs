@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! magic "DRYSEAL" and version   8 bytes
+//! id of the operator's key      8, from version 2 on
 //! salt                         32
 //! chunks of 64 KiB, each with a tag of 16 bytes; the last one may be shorter
 //! ```
@@ -12,19 +13,22 @@
 use crate::Error;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use ring::hkdf::{HKDF_SHA256, Salt};
+use ring::hmac;
 use ring::rand::{SecureRandom, SystemRandom};
 use std::fmt;
 use std::path::Path;
 
-const MAGIC: &[u8; 8] = b"DRYSEAL\x01";
+const MAGIC: &[u8; 8] = b"DRYSEAL\x02";
 const SALT_BYTES: usize = 32;
-const HEAD_BYTES: usize = MAGIC.len() + SALT_BYTES;
 const CHUNK_BYTES: usize = 64 << 10;
 const TAG_BYTES: usize = 16;
 
-/// The operator's key.
+/// The operator's key, and further ones for reading.
 #[derive(Clone)]
-pub struct Key([u8; 32]);
+pub struct Key(Vec<Secret>);
+
+#[derive(Clone, Copy)]
+struct Secret([u8; 32]);
 
 impl fmt::Debug for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -55,7 +59,33 @@ impl Key {
             let digit = |digit: u8| char::from(digit).to_digit(16);
             *byte = u8::try_from(digit(digits[0])? * 16 + digit(digits[1])?).ok()?;
         }
-        Some(Self(key))
+        Some(Self::from(key))
+    }
+
+    /// This key, which also reads what `other` reads.
+    #[must_use]
+    pub fn and(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
+    /// A number that objects name their key by. It does not reveal the key.
+    #[must_use]
+    pub fn id(&self) -> u64 {
+        self.0[0].id()
+    }
+}
+
+impl From<[u8; 32]> for Key {
+    fn from(bytes: [u8; 32]) -> Self {
+        Self(vec![Secret(bytes)])
+    }
+}
+
+impl Secret {
+    fn id(&self) -> u64 {
+        let id = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), b"drystone key id");
+        crate::record::number(id.as_ref(), 0)
     }
 
     fn of_object(&self, salt: &[u8]) -> Option<LessSafeKey> {
@@ -96,9 +126,9 @@ impl Sealer {
     pub(crate) fn new(key: &Key, name: &str) -> Result<Self, Error> {
         let mut salt = [0; SALT_BYTES];
         let random = SystemRandom::new().fill(&mut salt);
-        let key = random.ok().and_then(|()| key.of_object(&salt));
+        let out = [MAGIC.as_slice(), &key.id().to_le_bytes(), &salt].concat();
+        let key = random.ok().and_then(|()| key.0[0].of_object(&salt));
         let key = key.ok_or_else(|| Error::damaged(name, "the system gives no random numbers"))?;
-        let out = [MAGIC.as_slice(), &salt].concat();
         Ok(Self { key, name: name.to_owned(), chunk: 0, waiting: Vec::new(), out })
     }
 
@@ -137,7 +167,8 @@ impl Sealer {
 /// Decrypts an object piece by piece.
 pub(crate) struct Opener {
     master: Key,
-    key: Option<LessSafeKey>,
+    /// The keys that the object may have; none until its head is read.
+    keys: Vec<LessSafeKey>,
     name: String,
     chunk: u64,
     waiting: Vec<u8>,
@@ -146,21 +177,17 @@ pub(crate) struct Opener {
 impl Opener {
     pub(crate) fn new(key: &Key, name: &str) -> Self {
         let (master, name) = (key.clone(), name.to_owned());
-        Self { master, key: None, name, chunk: 0, waiting: Vec::new() }
+        Self { master, keys: Vec::new(), name, chunk: 0, waiting: Vec::new() }
     }
 
     /// Takes encrypted bytes; returns plain ones, which are authentic but may not be all.
     pub(crate) fn push(&mut self, bytes: &[u8]) -> Result<Vec<u8>, Error> {
         self.waiting.extend_from_slice(bytes);
-        if self.key.is_none() && self.waiting.len() >= HEAD_BYTES {
-            if !self.waiting.starts_with(MAGIC) {
-                return Err(Error::damaged(&*self.name, "its encryption is of an unknown version"));
-            }
-            self.key = self.master.of_object(&self.waiting[MAGIC.len()..HEAD_BYTES]);
-            self.waiting.drain(..HEAD_BYTES);
+        if self.keys.is_empty() {
+            self.read_head()?;
         }
         let mut plain = Vec::new();
-        if self.key.is_some() {
+        if !self.keys.is_empty() {
             const SEALED_BYTES: usize = CHUNK_BYTES + TAG_BYTES;
             let waiting = std::mem::take(&mut self.waiting);
             let mut rest = &waiting[..];
@@ -174,6 +201,27 @@ impl Opener {
         Ok(plain)
     }
 
+    /// Finds the keys, once the head has arrived.
+    fn read_head(&mut self) -> Result<(), Error> {
+        let salt_at = match self.waiting.get(MAGIC.len() - 1) {
+            None => return Ok(()),
+            Some(1) if is_sealed(&self.waiting) => MAGIC.len(),
+            Some(2) if is_sealed(&self.waiting) => MAGIC.len() + 8,
+            Some(_) => {
+                return Err(Error::damaged(&*self.name, "its encryption is of an unknown version"));
+            }
+        };
+        let Some(salt) = self.waiting.get(salt_at..salt_at + SALT_BYTES) else { return Ok(()) };
+        let id = (salt_at > MAGIC.len()).then(|| crate::record::number(&self.waiting, MAGIC.len()));
+        let secrets = self.master.0.iter().filter(|secret| id.is_none_or(|id| secret.id() == id));
+        self.keys = secrets.filter_map(|secret| secret.of_object(salt)).collect();
+        if self.keys.is_empty() {
+            return Err(Error::OtherKey { object: self.name.clone(), key: id.unwrap_or_default() });
+        }
+        self.waiting.drain(..salt_at + SALT_BYTES);
+        Ok(())
+    }
+
     /// Returns the rest. Fails when the end is missing.
     pub(crate) fn finish(mut self) -> Result<Vec<u8>, Error> {
         let last = std::mem::take(&mut self.waiting);
@@ -181,11 +229,15 @@ impl Opener {
     }
 
     fn open(&mut self, mut chunk: Vec<u8>, is_last: bool) -> Result<Vec<u8>, Error> {
-        let (nonce, aad) = (nonce(self.chunk, is_last), Aad::from(self.name.as_bytes()));
-        let opened = self.key.as_ref().and_then(|key| {
-            let plain = key.open_in_place(nonce, aad, &mut chunk).ok()?;
-            Some(plain.len())
-        });
+        let open = |key: &LessSafeKey, chunk: &mut [u8]| {
+            let (nonce, aad) = (nonce(self.chunk, is_last), Aad::from(self.name.as_bytes()));
+            Some(key.open_in_place(nonce, aad, chunk).ok()?.len())
+        };
+        if self.keys.len() > 1 {
+            // Version 1 does not name its key.
+            self.keys.retain(|key| open(key, &mut chunk.clone()).is_some());
+        }
+        let opened = self.keys.first().and_then(|key| open(key, &mut chunk));
         let bytes = opened.ok_or_else(|| {
             Error::damaged(&*self.name, "it cannot be decrypted: another key, or changed bytes")
         })?;
@@ -201,7 +253,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn seal(plain: &[u8], piece: usize) -> Vec<u8> {
-        let mut sealer = Sealer::new(&Key([7; 32]), "log/1").unwrap();
+        let mut sealer = Sealer::new(&Key::from([7; 32]), "log/1").unwrap();
         let mut out = Vec::new();
         for bytes in plain.chunks(piece) {
             out.extend(sealer.push(bytes).unwrap());
@@ -231,11 +283,13 @@ mod tests {
             at: prop::sample::Index,
         ) {
             let plain: Vec<u8> = (0..bytes).map(|at| at.to_le_bytes()[1]).collect();
-            let key = Key([7; 32]);
+            let key = Key::from([6; 32]).and(Key::from([7; 32]));
             let sealed = seal(&plain, pieces.0);
-            prop_assert_eq!(open(&key, "log/1", &sealed, pieces.1).unwrap(), plain);
+            prop_assert_eq!(&open(&key, "log/1", &sealed, pieces.1).unwrap(), &plain);
+            let version_1 = [b"DRYSEAL\x01", &sealed[16..]].concat();
+            prop_assert_eq!(open(&key, "log/1", &version_1, pieces.1).unwrap(), plain);
             prop_assert!(open(&key, "log/2", &sealed, pieces.1).is_err());
-            prop_assert!(open(&Key([8; 32]), "log/1", &sealed, pieces.1).is_err());
+            prop_assert!(open(&Key::from([8; 32]), "log/1", &sealed, pieces.1).is_err());
             let at = at.index(sealed.len());
             prop_assert!(open(&key, "log/1", &sealed[..at], pieces.1).is_err());
             let mut changed = sealed;
@@ -249,12 +303,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("key");
         std::fs::write(&path, format!("{}\n", "0aF1".repeat(16))).unwrap();
-        assert_eq!(Key::read(&path).unwrap().0[..2], [0x0a, 0xf1]);
+        assert_eq!(Key::read(&path).unwrap().0[0].0[..2], [0x0a, 0xf1]);
         let marked = format!("\u{feff}{}\r\n", "0aF1".repeat(16));
         let wide = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
         for bytes in [wide, marked.into_bytes()] {
             std::fs::write(&path, bytes).unwrap();
-            assert_eq!(Key::read(&path).unwrap().0[..2], [0x0a, 0xf1]);
+            assert_eq!(Key::read(&path).unwrap().0[0].0[..2], [0x0a, 0xf1]);
         }
         for text in ["", "0aF1", &"0xF1".repeat(16)] {
             std::fs::write(&path, text).unwrap();

@@ -2,11 +2,12 @@
 
 mod open;
 
+use crate::image::Unpacker;
 use crate::name::{self, BaseName, LogName};
 use crate::plan::{Object, Timeline};
 use crate::retention::Expired;
 use crate::seal::{self, Opener, Sealer};
-use crate::{Batch, Error, Invalid, Key};
+use crate::{Batch, Error, Head, ImageHeader, Invalid, Key, Listing};
 use bytes::Bytes;
 use drystone_types::ClusterId;
 use futures::{StreamExt, TryStreamExt};
@@ -20,6 +21,10 @@ const PART_BYTES_MIN: u64 = 8 << 20;
 const PARTS_MAX: u64 = 9_000;
 /// Parts of an image that are on their way at once.
 const PARTS_WAITING_MAX: usize = 2;
+/// The objects of a timeline that are rewritten, and the most that is read of them.
+const HEAD: &str = "head";
+const REQUEST: &str = "request";
+const NOTE_BYTES_MAX: u64 = 4 << 10;
 
 /// The archives of clusters below one URL. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -30,6 +35,17 @@ pub struct Archive {
 }
 
 impl Archive {
+    /// An archive at the root of any object store.
+    #[must_use]
+    pub fn in_store(store: Arc<dyn ObjectStore>, key: Option<Key>) -> Self {
+        Self { store, root: Path::default(), key }
+    }
+
+    /// The id of the key for writing; 0 without one.
+    pub(crate) fn key_id(&self) -> u64 {
+        self.key.as_ref().map_or(0, Key::id)
+    }
+
     /// The clusters that have an archive here.
     ///
     /// # Errors
@@ -68,6 +84,80 @@ impl Archive {
         Ok(timelines)
     }
 
+    pub(crate) async fn timeline_ids(&self, cluster: ClusterId) -> Result<Vec<u64>, Error> {
+        self.folders(&self.cluster(cluster)).await
+    }
+
+    /// [`Archive::timelines`] with their heads, without those that have no objects.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn listings(&self, cluster: ClusterId) -> Result<Vec<Listing>, Error> {
+        let mut listings = Vec::new();
+        for id in self.timeline_ids(cluster).await? {
+            // The head first: it is written after the batches that it covers.
+            let head = self.head(cluster, id).await?;
+            let timeline = self.timeline(cluster, id, false).await?;
+            if head.is_some() || timeline.end().is_some() {
+                listings.push(Listing { timeline, head });
+            }
+        }
+        Ok(listings)
+    }
+
+    fn note_path(&self, cluster: ClusterId, timeline: u64, name: &str) -> Path {
+        self.cluster(cluster).join(format!("{timeline:016x}")).join(name)
+    }
+
+    async fn note(&self, cluster: ClusterId, timeline: u64, name: &str) -> Result<Bytes, Error> {
+        match self.store.get(&self.note_path(cluster, timeline, name)).await {
+            Ok(found) if found.meta.size <= NOTE_BYTES_MAX => Ok(found.bytes().await?),
+            Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(Bytes::new()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// `None` if it is missing or damaged. No state depends on it.
+    pub(crate) async fn head(&self, cluster: ClusterId, id: u64) -> Result<Option<Head>, Error> {
+        Ok(Head::decode(&self.note(cluster, id, HEAD).await?).ok())
+    }
+
+    pub(crate) async fn put_head(
+        &self,
+        cluster: ClusterId,
+        id: u64,
+        head: &Head,
+    ) -> Result<(), Error> {
+        self.store.put(&self.note_path(cluster, id, HEAD), head.encode().into()).await?;
+        Ok(())
+    }
+
+    /// Asks the leader for an image after `newest`, the newest one of its timeline. It sees that at
+    /// its next check.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn request_image(
+        &self,
+        cluster: ClusterId,
+        timeline: u64,
+        newest: BaseName,
+    ) -> Result<(), Error> {
+        self.store
+            .put(&self.note_path(cluster, timeline, REQUEST), newest.to_string().into())
+            .await?;
+        Ok(())
+    }
+
+    pub(crate) async fn image_request(
+        &self,
+        cluster: ClusterId,
+        timeline: u64,
+    ) -> Result<Option<BaseName>, Error> {
+        let text = self.note(cluster, timeline, REQUEST).await?;
+        Ok(str::from_utf8(&text).ok().and_then(BaseName::parse))
+    }
+
     /// The newest timeline, from its newest image on.
     ///
     /// # Errors
@@ -79,7 +169,11 @@ impl Archive {
         }
     }
 
-    async fn timeline(
+    /// A timeline; with `newest_only`, without the batches before its newest image.
+    ///
+    /// # Errors
+    /// When the store fails.
+    pub async fn timeline(
         &self,
         cluster: ClusterId,
         id: u64,
@@ -157,7 +251,13 @@ impl Archive {
         if !rest.is_empty() {
             bytes = [bytes, rest].concat().into();
         }
-        let batch = Batch::decode(&bytes);
+        let batch = Batch::decode(&bytes).and_then(|batch| {
+            let is_named =
+                batch.first == name.first && batch.count() == name.last.0 + 1 - name.first.0;
+            is_named
+                .then_some(batch)
+                .ok_or(Invalid("it does not have the entries that its name says"))
+        });
         batch.map_err(|Invalid(reason)| Error::damaged(path.to_string(), reason))
     }
 
@@ -182,7 +282,7 @@ impl Archive {
         Ok(BaseUpload { parts, sealer, bytes: 0 })
     }
 
-    /// Reads a base image piece by piece.
+    /// Reads the snapshot in a base image piece by piece.
     ///
     /// # Errors
     /// When the store fails, the object is damaged, or `out` fails.
@@ -193,13 +293,29 @@ impl Archive {
         name: BaseName,
         mut out: impl FnMut(&[u8]) -> Result<(), Error>,
     ) -> Result<(), Error> {
+        self.image(cluster, timeline, name, |_, bytes| out(bytes)).await.map(drop)
+    }
+
+    /// [`Archive::base`], with the image's header.
+    ///
+    /// # Errors
+    /// As [`Archive::base`].
+    pub async fn image(
+        &self,
+        cluster: ClusterId,
+        timeline: u64,
+        name: BaseName,
+        out: impl FnMut(&ImageHeader, &[u8]) -> Result<(), Error>,
+    ) -> Result<ImageHeader, Error> {
+        let mut snapshot = Unpacker::new(name, out);
         let path = self.path(cluster, timeline, "base", name);
         let mut pieces = self.store.get(&path).await?.into_stream();
         let mut plain = Plain::new(self.key.as_ref(), &name.to_string());
         while let Some(piece) = pieces.next().await {
-            out(&plain.push(piece?)?)?;
+            snapshot.push(&plain.push(piece?)?)?;
         }
-        out(&plain.finish()?)
+        snapshot.push(&plain.finish()?)?;
+        snapshot.finish()
     }
 
     /// Removes objects. One that is gone already is no error.
@@ -207,13 +323,28 @@ impl Archive {
     /// # Errors
     /// When the store fails.
     pub async fn remove(&self, cluster: ClusterId, expired: &[Expired]) -> Result<(), Error> {
-        for object in expired {
-            let path = match object {
-                Expired::Base(timeline, name) => self.path(cluster, *timeline, "base", name),
-                Expired::Log(timeline, name) => self.path(cluster, *timeline, "log", name),
-            };
-            match self.store.delete(&path).await {
-                Ok(()) | Err(object_store::Error::NotFound { .. }) => {}
+        let path = |object: &Expired| match object {
+            Expired::Base(timeline, name) => self.path(cluster, *timeline, "base", name),
+            Expired::Log(timeline, name) => self.path(cluster, *timeline, "log", name),
+        };
+        // All images are gone before the first batch goes.
+        for kind in expired.chunk_by(|a, b| std::mem::discriminant(a) == std::mem::discriminant(b))
+        {
+            self.delete(kind.iter().map(path).collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Removes the last objects of a timeline.
+    pub(crate) async fn remove_head(&self, cluster: ClusterId, id: u64) -> Result<(), Error> {
+        self.delete([REQUEST, HEAD].map(|name| self.note_path(cluster, id, name)).into()).await
+    }
+
+    async fn delete(&self, paths: Vec<Path>) -> Result<(), Error> {
+        let mut deleted = self.store.delete_stream(futures::stream::iter(paths).map(Ok).boxed());
+        while let Some(outcome) = deleted.next().await {
+            match outcome {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
                 Err(error) => return Err(error.into()),
             }
         }

@@ -101,7 +101,7 @@ async fn objects_open_with_the_key_that_wrote_them_only() {
     let read = read_base(&open(dir.path(), None), base(3)).await;
     assert!(matches!(read, Err(Error::NoKey { .. })), "{read:?}");
     let read = read_base(&open(dir.path(), Some(key(keys.path(), "b"))), base(3)).await;
-    assert!(matches!(read, Err(Error::Damaged { .. })), "{read:?}");
+    assert!(matches!(read, Err(Error::OtherKey { .. })), "{read:?}");
     put_base(&open(dir.path(), None), base(4), b"content").await;
     let read = read_base(&sealed, base(4)).await;
     assert!(matches!(read, Err(Error::NotEncrypted { .. })), "{read:?}");

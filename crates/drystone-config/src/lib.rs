@@ -78,7 +78,7 @@ pub use members::{MembersError, check_members, check_unique_urls, format_members
 pub use note::{Note, NoteLevel};
 pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};
 pub use parse::parse;
-pub use report::{check_config, report};
+pub use report::{check_config, check_config_with, report};
 pub use secrets::{is_secret, without_secrets};
 pub use spans::Tracing;
 pub use tls::TlsConfig;

@@ -9,7 +9,7 @@ use super::parse::{build, gather};
 use super::secrets::{is_secret, masked, masked_message};
 use super::usage::UsageError;
 use super::values::{Source, Values};
-use super::{check_members, variables, write_text};
+use super::{Config, check_members, variables, write_text};
 use std::collections::BTreeMap;
 use std::process::ExitCode;
 
@@ -19,6 +19,14 @@ use std::process::ExitCode;
 pub fn report(
     args: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
+) -> (String, u8) {
+    report_with(args, environment, |_| Ok(()))
+}
+
+fn report_with(
+    args: impl IntoIterator<Item = String>,
+    environment: impl IntoIterator<Item = (String, String)>,
+    check: impl FnOnce(&Config) -> Result<(), String>,
 ) -> (String, u8) {
     let environment: BTreeMap<String, String> = environment.into_iter().collect();
     let mut notes = Vec::new();
@@ -32,6 +40,10 @@ pub fn report(
         Err(error) => Err(error),
     };
     text.push_str(&format_notes(&notes));
+    if let Ok(Err(fault)) = built.as_ref().map(check) {
+        let fault = masked_message(&fault);
+        return (text + &format!("\nThis configuration cannot be used:\n  {fault}\n"), 1);
+    }
     match built.map(|config| check_members(&config)) {
         Ok(Ok(())) => {
             text.push_str("\nThis configuration can be used.\n");
@@ -57,7 +69,15 @@ pub fn report(
 /// Runs `config check` as a program: prints the [`report()`] of these arguments and the environment
 /// of the process.
 pub fn check_config(args: impl IntoIterator<Item = String>) -> ExitCode {
-    let (text, code) = report(args, variables());
+    check_config_with(args, |_| Ok(()))
+}
+
+/// [`check_config`] with a further check, which returns what is wrong.
+pub fn check_config_with(
+    args: impl IntoIterator<Item = String>,
+    check: impl FnOnce(&Config) -> Result<(), String>,
+) -> ExitCode {
+    let (text, code) = report_with(args, variables(), check);
     write_text(std::io::stdout(), &text);
     ExitCode::from(code)
 }

@@ -70,7 +70,7 @@ pub use drystone_config::{
 pub use limits::connection::{Accept, Connection, PeerIdentity};
 pub use observability::logging::{OpenError, flush as flush_log, start as start_logging};
 pub use observe::{Load, Observer};
-pub use offline::{DataDir, certificates, storage_version};
+pub use offline::{DataDir, certificates, check_files, storage_version};
 pub use process::run;
 pub use serve::Server;
 pub use storage::Storage;

@@ -336,6 +336,9 @@ impl Server {
         let removed = *self.shared.left.borrow();
         let limit = if removed { GRACE_MAX } else { self.shared.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
+        if let Some(backup) = self.shared.backup.as_ref().filter(|_| self.is_leader()) {
+            backup.flush().await;
+        }
         self.shared.stopping.store(true, Ordering::Release);
         self.hand_over().await;
         let _ = self.stop.send(true);

@@ -30,6 +30,42 @@ const fn mutant(
 /// Every mutant, by name.
 pub const MUTANTS: &[Mutant] = &[
     mutant(
+        "archive.batch_hides_a_hole",
+        None,
+        "A batch joins the entries before and after a snapshot that the member installed.",
+        "backup: the lag is low, and the newest state cannot be restored",
+    ),
+    mutant(
+        "archive.continued_by_index_and_term",
+        None,
+        "A leader continues any timeline that ends at an index and term of its log.",
+        "backup: a restore mixes two clusters, or is refused while the lag is low",
+    ),
+    mutant(
+        "archive.lag_ignores_images",
+        None,
+        "The lag is low whenever the batches are written, also without a base image.",
+        "backup: the lag is low, and the newest state cannot be restored",
+    ),
+    mutant(
+        "archive.late_times_taken_as_exact",
+        None,
+        "Entries count as applied at the time at which they were read back from the log.",
+        "backup: a restore of a time gives an older state",
+    ),
+    mutant(
+        "archive.retention_trusts_the_clock",
+        None,
+        "A clock that jumps ahead makes all images look old.",
+        "backup: a state within the retention is gone",
+    ),
+    mutant(
+        "archive.timeline_continued_with_another_key",
+        None,
+        "A leader with a new key continues a timeline whose image has the old one.",
+        "backup: the lag is low, and the new key restores nothing",
+    ),
+    mutant(
         "backend.flush_reports_unflushed",
         None,
         "A flush of the store reports what is visible and makes nothing durable.",

@@ -2,6 +2,7 @@
 //! network, and checkers of everything they do.
 
 mod attempt;
+mod backup;
 mod checkers;
 mod clock;
 pub mod faults;

@@ -5,6 +5,19 @@
 
 /// Every mark, by name: the crate, then what happens there.
 pub const MARKS: &[&str] = &[
+    "archive.all_objects_verified",
+    "archive.copy_found",
+    "archive.damage_found",
+    "archive.entries_gone",
+    "archive.entries_read_back",
+    "archive.follower_found_it_behind",
+    "archive.former_leader_wrote",
+    "archive.key_changed",
+    "archive.log_differs",
+    "archive.snapshot_skipped_entries",
+    "archive.time_refused",
+    "archive.timeline_continued",
+    "archive.timeline_expired",
     "backend.batches_lost",
     "backend.flushed_by_itself",
     "lease.checkpoint_applied",

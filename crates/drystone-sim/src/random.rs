@@ -21,6 +21,8 @@ pub(crate) enum Purpose {
     Rights,
     Birth,
     Incidents,
+    Backup,
+    Bucket,
 }
 
 /// The stream of one purpose.

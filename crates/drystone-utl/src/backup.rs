@@ -1,6 +1,7 @@
 //! `backup`: what a server archives with `--backup-url`.
 
 mod export;
+mod image;
 mod list;
 mod moment;
 mod replay;
@@ -10,21 +11,24 @@ mod verify;
 use crate::print::Format;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
-use drystone_archive::{Archive, Key, Plan, Target};
+use drystone_archive::{Archive, Choice, Key, Listing, Target};
 use drystone_types::ClusterId;
 use std::path::PathBuf;
+use std::time::UNIX_EPOCH;
 use tokio::runtime::Runtime;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Backup {
     /// Print what can be restored, and what is missing.
-    List(Source),
+    List(list::List),
     /// Restore the newest state into a temporary directory and compare it with the base images.
     Verify(verify::Verify),
     /// Create the data directory of a member of a new cluster as of a revision or a moment.
     Restore(restore::BackupRestore),
     /// Write the state of a revision or a moment as a snapshot that etcd restores.
     Export(export::BackupExport),
+    /// Make the running cluster archive a base image now, and wait for it.
+    Image(image::Image),
 }
 
 /// Where the backups are.
@@ -33,12 +37,15 @@ pub(crate) struct Source {
     /// The server's --backup-url: file:///dir or s3://bucket/prefix (or gs://, az://).
     #[arg(value_name = "URL")]
     url: String,
-    /// The server's --backup-key-file.
+    /// The server's --backup-key-file. Repeat it if the key was changed.
     #[arg(long, value_name = "FILE")]
-    key_file: Option<PathBuf>,
+    key_file: Vec<PathBuf>,
     /// The id of the cluster in hexadecimal digits, if there are several.
     #[arg(long, value_name = "ID")]
     cluster: Option<String>,
+    /// Look only at this timeline, as `backup list` shows it.
+    #[arg(long, value_name = "ID")]
+    timeline: Option<String>,
 }
 
 /// The backups of one cluster.
@@ -49,17 +56,41 @@ struct Opened {
 }
 
 impl Opened {
-    /// The objects that lead to a target.
-    fn plan(&self, target: Target) -> anyhow::Result<Plan> {
-        let timelines = self.runtime.block_on(self.archive.timelines(self.cluster))?;
-        Ok(drystone_archive::plan(&timelines, target)?)
+    fn listings(&self) -> anyhow::Result<Vec<Listing>> {
+        Ok(self.runtime.block_on(self.archive.listings(self.cluster))?)
+    }
+
+    fn choose<'a>(&self, listings: &'a [Listing], target: Target) -> anyhow::Result<Choice<'a>> {
+        Ok(self.runtime.block_on(self.archive.choose(self.cluster, listings, target, now_ms()))?)
     }
 }
 
+fn hex(id: u64) -> String {
+    format!("{id:016x}")
+}
+
+pub(crate) fn now_ms() -> u64 {
+    u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or_default()
+}
+
 impl Source {
+    /// All timelines, or that of `--timeline`.
+    fn chosen<'a>(&self, all: &'a [Listing]) -> anyhow::Result<&'a [Listing]> {
+        let Some(name) = &self.timeline else { return Ok(all) };
+        let id = u64::from_str_radix(name, 16).ok();
+        let found = all.iter().find(|listing| Some(listing.timeline.id) == id);
+        found.map(std::slice::from_ref).with_context(|| {
+            let names: Vec<String> = all.iter().map(Listing::name).collect();
+            format!("there is no timeline {name}; the archive has: {}", names.join(" "))
+        })
+    }
+
     fn open(&self) -> anyhow::Result<Opened> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-        let key = self.key_file.as_deref().map(Key::read).transpose()?;
+        let runtime =
+            tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        let keys: Vec<Key> =
+            self.key_file.iter().map(|file| Key::read(file)).collect::<Result<_, _>>()?;
+        let key = keys.into_iter().reduce(Key::and);
         let archive = Archive::open(&self.url, key, Archive::environment())?;
         let cluster = match &self.cluster {
             Some(id) => ClusterId(
@@ -72,8 +103,7 @@ impl Source {
                     drystone_types::url::without_passwords(&self.url)
                 ),
                 several => {
-                    let ids: Vec<String> =
-                        several.iter().map(|cluster| format!("{:016x}", cluster.0)).collect();
+                    let ids: Vec<String> = several.iter().map(|cluster| hex(cluster.0)).collect();
                     bail!(
                         "there are several clusters; choose one with --cluster: {}",
                         ids.join(" ")
@@ -87,7 +117,8 @@ impl Source {
 
 pub(crate) fn run(command: Backup, format: Format) -> anyhow::Result<()> {
     match command {
-        Backup::List(source) => list::run(&source, format),
+        Backup::List(args) => list::run(&args, format),
+        Backup::Image(args) => image::run(&args),
         Backup::Verify(args) => verify::run(&args),
         Backup::Restore(args) => restore::run(&args),
         Backup::Export(args) => export::run(&args),

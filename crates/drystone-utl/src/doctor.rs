@@ -1,5 +1,6 @@
 //! `doctor`: what would go wrong once the server runs.
 
+mod backup;
 mod machine;
 
 use crate::offline::workspace;
@@ -46,7 +47,7 @@ impl Finding {
 }
 
 pub(crate) fn run(args: Doctor, format: Format) -> anyhow::Result<()> {
-    let (config, notes) = match parse(args.flags, std::env::vars()) {
+    let (config, notes) = match parse(args.flags, drystone_archive::Archive::environment()) {
         Ok(Parsed::Run { config, notes }) => (config, notes),
         Ok(Parsed::Print(_)) => return Err(Failure::arguments("give the flags of a server")),
         Err(error) => return Err(Failure::arguments(&error.message)),
@@ -60,6 +61,7 @@ pub(crate) fn run(args: Doctor, format: Format) -> anyhow::Result<()> {
     findings.push(data(&config));
     findings.extend(machine::check(&config)?);
     findings.extend(certificates(&config, SystemTime::now()));
+    findings.extend(backup::check(&config));
     lines(&findings.iter().map(|finding| finding.render(format)).collect::<String>())?;
     let problems = findings.iter().filter(|finding| finding.state == State::Problem).count();
     if problems > 0 {

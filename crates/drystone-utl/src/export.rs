@@ -10,7 +10,7 @@ use clap::Args;
 use drystone_backend::{Backend, Table};
 use drystone_server::DataDir;
 use drystone_snapshot::Export as Plan;
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::ops::{Bound, ControlFlow};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
@@ -121,17 +121,24 @@ pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
     check_space(folder, plan.database_bytes())?;
     let mut part = path.as_os_str().to_owned();
     part.push(".part");
+    // Only the owner may read the keys.
+    let file = File::options().write(true).create(true).truncate(false).mode(0o600).open(&part);
+    let file = file.with_context(|| format!("cannot create {}", part.display()))?;
+    if let Err(TryLockError::WouldBlock) = file.try_lock() {
+        bail!("another export is writing {}", part.display());
+    }
+    // Another export may have ended meanwhile, and this would be its file.
+    check_target(path)?;
     let write = || -> anyhow::Result<()> {
         remove_if_cancelled(part.clone().into())?;
-        // Only the owner may read the keys.
-        let file =
-            File::options().write(true).create(true).truncate(true).mode(0o600).open(&part)?;
+        file.set_len(0)?;
         let bar = progress("writing the snapshot", plan.database_bytes())?;
         plan.write(&*view, bar.wrap_write(&file))?;
         bar.finish_and_clear();
         file.sync_all()?;
         fs::rename(&part, path)?;
-        Ok(File::open(folder)?.sync_all()?)
+        // A folder that may not be read cannot be synced. A journal has the name with the file's sync.
+        Ok(File::open(folder).map_or_else(|_| file.sync_all(), |folder| folder.sync_all())?)
     };
     let written = write().with_context(|| format!("cannot write {}", path.display()));
     if written.is_err() {

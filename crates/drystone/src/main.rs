@@ -55,7 +55,11 @@ fn report(outcome: anyhow::Result<()>) -> ExitCode {
 /// `drystone config check` is the only command of its group.
 fn config(mut args: Vec<OsString>) -> ExitCode {
     if args.first().is_some_and(|arg| arg == "check") {
-        return with_text(args.split_off(1), drystone_config::check_config);
+        return with_text(args.split_off(1), |args| {
+            drystone_config::check_config_with(args, |config| {
+                drystone_server::check_files(config).map_err(|error| format!("{error:#}"))
+            })
+        });
     }
     eprintln!("usage: drystone config check [flags]");
     ExitCode::from(2)

@@ -7,6 +7,7 @@ mod flags;
 mod monitoring;
 mod programs;
 mod public_items;
+mod released_archive;
 mod released_data;
 mod released_examples;
 mod server;

@@ -12,7 +12,7 @@ fn data(name: &str) -> std::path::PathBuf {
 }
 
 /// Puts a copy of a data directory into a folder.
-fn unpack(name: &str, folder: &Path) {
+pub(crate) fn unpack(name: &str, folder: &Path) {
     let file = File::open(data(name)).unwrap();
     tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(folder).unwrap();
 }

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 46] = of(
+pub(super) const FAMILIES: [Family; 47] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -54,10 +54,11 @@ pub(super) const FAMILIES: [Family; 46] = of(
         gauge(
             "drystone_backup_lag_seconds",
             NONE,
-            "How long ago the archive had everything that was applied; 0 unless this member archives.",
+            "Age of the newest state that is known to be restorable. On a follower 0, unless it finds the archive behind.",
         ),
         counter("drystone_backup_bytes_total", NONE, "Bytes that were written to the archive."),
-        counter("drystone_backup_failures_total", NONE, "Failed writes and reads of the archive."),
+        counter("drystone_backup_failures_total", NONE, "Failed writes, checks and removals in the archive."),
+        gauge("drystone_backup_base_overdue_seconds", NONE, "For how long the next base image has been due; 0 unless this member archives."),
         gauge(
             "drystone_backup_base_seconds",
             NONE,

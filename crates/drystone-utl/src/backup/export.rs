@@ -7,6 +7,7 @@ use crate::export::{check_target, save};
 use crate::space::check_space;
 use crate::workspace::Workspace;
 use clap::Args;
+use drystone_archive::format_time;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -21,14 +22,16 @@ pub(crate) struct BackupExport {
 }
 
 pub(super) fn run(args: &BackupExport) -> anyhow::Result<()> {
-    let target = args.moment.target()?;
+    args.moment.target()?;
     let folder = check_target(&args.file)?;
     let opened = args.source.open()?;
-    let plan = opened.plan(target)?;
-    check_space(folder, needed_bytes(&plan))?;
+    let all = opened.listings()?;
+    let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
+    check_space(folder, needed_bytes(&args.moment.first_plan(&choice)?))?;
     let workspace = Workspace::create(folder)?;
-    let (store, reached) = replay(&opened, &plan, target, workspace.dir())?;
+    let (store, reached) =
+        replay(&opened, args.moment.plans(&choice), choice.target, workspace.dir())?;
     save(&*store, &args.file)?;
-    eprintln!("exported revision {} of {}", reached.revision, super::list::moment(reached.time_ms));
+    eprintln!("exported revision {} of {}", reached.revision, format_time(reached.time_ms));
     Ok(())
 }

@@ -1,98 +1,110 @@
 //! `backup list`.
 
-use super::Source;
+use super::{Source, hex};
 use crate::print::{Format, lines};
-use drystone_archive::Timeline;
-use serde_json::json;
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use clap::Args;
+use drystone_archive::{Listing, Target, format_time};
+use serde_json::{Value, json};
 
-/// A time in milliseconds since 1970 as text.
-pub(super) fn moment(time_ms: u64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(time_ms) * 1_000_000);
-    time.ok().and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+#[derive(Debug, Args)]
+pub(crate) struct List {
+    #[command(flatten)]
+    source: Source,
+    /// Also print the base images.
+    #[arg(long)]
+    images: bool,
 }
 
-pub(super) fn run(source: &Source, format: Format) -> anyhow::Result<()> {
-    let opened = source.open()?;
-    let timelines = opened.runtime.block_on(opened.archive.timelines(opened.cluster))?;
-    let rows: Vec<Row> = timelines.iter().map(Row::of).collect();
-    lines(&match format {
-        Format::Json => format!("{}\n", json!(rows.iter().map(Row::json).collect::<Vec<_>>())),
-        _ => {
-            let titles = ["FROM", "TO", "FIRST REVISION", "LAST REVISION", "IMAGES", "BYTES"];
-            let titles: Vec<String> = titles.map(str::to_owned).into();
-            let cells: Vec<_> = rows.iter().map(Row::cells).collect();
-            let table = drystone_ctl::format::table(&titles, &cells);
-            table + &rows.iter().map(Row::notes).collect::<String>() + &breaks(&rows)
-        }
-    })?;
-    Ok(())
+pub(super) fn run(args: &List, format: Format) -> anyhow::Result<()> {
+    let opened = args.source.open()?;
+    let all = opened.listings()?;
+    let listings = args.source.chosen(&all)?;
+    let rows: Vec<Value> = listings.iter().map(row).collect();
+    if let Format::Json = format {
+        return Ok(lines(&format!("{}\n", json!(rows)))?);
+    }
+    let columns = [
+        ("FROM", "from"),
+        ("TO", "to"),
+        ("FIRST REVISION", "firstRevision"),
+        ("LAST REVISION", "lastRevision"),
+        ("IMAGES", "images"),
+        ("BYTES", "bytes"),
+        ("TIMELINE", "timeline"),
+        ("HISTORY", "history"),
+        ("KEY", "key"),
+    ];
+    let cell = |value: &Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+    let cells = rows.iter().map(|row| columns.iter().map(|(_, name)| cell(&row[name])).collect());
+    let titles = columns.map(|(title, _)| title.to_owned());
+    let mut notes: Vec<String> = listings.iter().flat_map(gaps).chain(breaks(listings)).collect();
+    if listings.iter().any(|listing| listing.timeline.bases.is_empty()) {
+        notes.push("a timeline has no base image yet: nothing in it can be restored".to_owned());
+    }
+    if let Err(error) = opened.choose(listings, Target::Newest) {
+        notes.push(format!("the newest state cannot be restored: {error}"));
+    }
+    if args.images {
+        notes.extend(listings.iter().flat_map(images));
+    }
+    let notes: String = notes.into_iter().map(|note| note + "\n").collect();
+    Ok(lines(&(drystone_ctl::format::table(&titles, &cells.collect::<Vec<_>>()) + &notes))?)
 }
 
 /// What can be restored from a timeline.
-struct Row {
-    from_ms: u64,
-    to_ms: u64,
-    revisions: (i64, i64),
-    images: usize,
-    bytes: u64,
-    gaps: Vec<(u64, u64)>,
+fn row(listing: &Listing) -> Value {
+    let timeline = &listing.timeline;
+    let sizes = timeline.bases.iter().map(|base| base.bytes);
+    let id = |id: u64| if id == 0 { String::new() } else { hex(id) };
+    let gaps: Vec<_> = listing.gaps().iter().map(|gap| (gap.first.0, gap.last.0)).collect();
+    json!({
+        "from": format_time(first_ms(listing)),
+        "to": format_time(listing.last().time_ms),
+        "firstRevision": timeline.bases.first().map_or(0, |base| base.name.revision),
+        "lastRevision": timeline.revision(),
+        "images": timeline.bases.len(),
+        "bytes": sizes.chain(timeline.logs.iter().map(|log| log.bytes)).sum::<u64>(),
+        "missingEntries": gaps,
+        "timeline": listing.name(),
+        "history": id(listing.history().0),
+        "key": id(listing.head.map_or(0, |head| head.key)),
+        "imageNames": timeline.bases.iter().map(|base| base.name.to_string()).collect::<Vec<_>>(),
+    })
 }
 
-impl Row {
-    fn of(timeline: &Timeline) -> Self {
-        let bases = || timeline.bases.iter().map(|base| base.name);
-        let logs = timeline.logs.iter().map(|log| log.name.time_ms);
-        let first = bases().map(|base| base.revision).min();
-        let sizes = timeline.bases.iter().map(|base| base.bytes);
-        Self {
-            from_ms: bases().map(|base| base.time_ms).min().unwrap_or_default(),
-            to_ms: logs.chain(bases().map(|base| base.time_ms)).max().unwrap_or_default(),
-            revisions: (first.unwrap_or_default(), timeline.revision()),
-            images: timeline.bases.len(),
-            bytes: sizes.chain(timeline.logs.iter().map(|log| log.bytes)).sum(),
-            gaps: timeline.gaps().iter().map(|gap| (gap.first.0, gap.last.0)).collect(),
-        }
-    }
+fn first_ms(listing: &Listing) -> u64 {
+    listing.timeline.bases.first().map_or_else(|| listing.first().time_ms, |base| base.name.time_ms)
+}
 
-    fn cells(&self) -> Vec<String> {
-        let (from, to) = (moment(self.from_ms), moment(self.to_ms));
-        let (first, last) = self.revisions;
-        let numbers = [self.images.to_string(), self.bytes.to_string()];
-        [from, to, first.to_string(), last.to_string()].into_iter().chain(numbers).collect()
-    }
+pub(super) fn gaps(listing: &Listing) -> impl Iterator<Item = String> {
+    listing.gaps().into_iter().map(|gap| {
+        let (from, first, last) = (format_time(first_ms(listing)), gap.first, gap.last);
+        let revision = listing.restorable(first).unwrap_or_default().revision;
+        format!("missing in the timeline from {from}: entries {first} to {last}, after revision {revision}")
+    })
+}
 
-    fn notes(&self) -> String {
-        let from = moment(self.from_ms);
-        if self.images == 0 {
-            return "a timeline has no base image yet: nothing in it can be restored\n".to_owned();
-        }
-        let gap = |(first, last): &(u64, u64)| {
-            format!("missing in the timeline from {from}: entries {first} to {last}\n")
-        };
-        self.gaps.iter().map(gap).collect()
-    }
-
-    fn json(&self) -> serde_json::Value {
-        json!({
-            "from": moment(self.from_ms),
-            "to": moment(self.to_ms),
-            "firstRevision": self.revisions.0,
-            "lastRevision": self.revisions.1,
-            "images": self.images,
-            "bytes": self.bytes,
-            "missingEntries": self.gaps,
-        })
-    }
+fn images(listing: &Listing) -> impl Iterator<Item = String> {
+    listing.timeline.bases.iter().map(|base| {
+        let (name, time, timeline) = (base.name, format_time(base.name.time_ms), listing.name());
+        format!("image {name}: revision {} of {time}, in timeline {timeline}", name.revision)
+    })
 }
 
 /// The times between timelines, which cannot be restored.
-fn breaks(rows: &[Row]) -> String {
-    let text = |pair: &[Row]| {
-        let (to, from) = (moment(pair[0].to_ms), moment(pair[1].from_ms));
-        format!("not archived: what was written between {to} and {from}\n")
+fn breaks(listings: &[Listing]) -> Vec<String> {
+    let usable: Vec<_> = listings.iter().filter(|it| !it.timeline.bases.is_empty()).collect();
+    let ends = usable.iter().scan(0, |end_ms, listing| {
+        *end_ms = listing.last().time_ms.max(*end_ms);
+        Some(*end_ms)
+    });
+    let times = ends.zip(usable.iter().skip(1).map(|listing| first_ms(listing)));
+    let text = |(to, from)| {
+        format!(
+            "not archived: what was written between {} and {}",
+            format_time(to),
+            format_time(from)
+        )
     };
-    let usable = |pair: &&[Row]| pair.iter().all(|row| row.images > 0);
-    rows.windows(2).filter(usable).map(text).collect()
+    times.filter(|(to, from)| to < from).map(text).collect()
 }

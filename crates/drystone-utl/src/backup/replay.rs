@@ -2,8 +2,9 @@
 
 use super::Opened;
 use crate::print::{copying, progress, reading};
+use crate::resume::check_remaining_space;
 use anyhow::{Context, bail};
-use drystone_archive::{BaseName, Plan, Reached, Replay, Target};
+use drystone_archive::{BaseName, Error, ImageHeader, Object, Plan, Reached, Replay, Target};
 use drystone_backend::Backend;
 use drystone_rocks::RocksBackend;
 use drystone_snapshot::{SnapshotFile, Trailer};
@@ -12,7 +13,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-/// The bytes on disk that [`replay`] needs at once.
+/// The least that [`replay`] needs on disk. The size of a compressed image is checked when it is read.
 pub(super) fn needed_bytes(plan: &Plan) -> u64 {
     2 * plan.base.bytes + plan.logs.iter().map(|log| log.bytes).sum::<u64>()
 }
@@ -21,94 +22,104 @@ pub(super) fn needed_bytes(plan: &Plan) -> u64 {
 pub(super) fn download(
     opened: &Opened,
     timeline: u64,
-    (name, bytes): (BaseName, u64),
+    Object { name, bytes }: Object<BaseName>,
     path: &Path,
-) -> anyhow::Result<SnapshotFile> {
+) -> anyhow::Result<(SnapshotFile, ImageHeader)> {
     let bar = progress("reading the base image", bytes)?;
-    let part = path.with_extension("part");
+    let part = path.with_file_name("image.part");
     let mut file = BufWriter::new(File::create(&part)?);
-    let mut failed = None;
-    let out = |piece: &[u8]| {
+    let mut write = |header: &ImageHeader, piece: &[u8]| {
+        if bar.position() == 0 && header.snapshot_bytes > 0 {
+            bar.set_length(header.snapshot_bytes);
+            let dir = path.parent().unwrap_or(path);
+            check_remaining_space(dir, header.snapshot_bytes.saturating_mul(2))?;
+        }
         bar.inc(piece.len() as u64);
-        file.write_all(piece).map_err(|error| {
-            failed = Some(error);
-            drystone_archive::Error::Cancelled
-        })
+        file.write_all(piece).with_context(|| format!("cannot write {}", path.display()))
     };
-    let read = opened.runtime.block_on(opened.archive.base(opened.cluster, timeline, name, out));
-    if let Some(error) = failed {
-        return Err(error).with_context(|| format!("cannot write {}", path.display()));
-    }
-    read?;
-    file.into_inner()?.sync_all()?;
+    let mut failed = None;
+    let out = |header: &ImageHeader, piece: &[u8]| {
+        failed = write(header, piece).err();
+        if failed.is_some() { Err(Error::Cancelled) } else { Ok(()) }
+    };
+    let read = opened.runtime.block_on(opened.archive.image(opened.cluster, timeline, name, out));
     bar.finish_and_clear();
-    if reading("checking the SHA-256", bytes, || SnapshotFile::verify_trailer(&part))?
-        != Trailer::Valid
-    {
-        bail!("the SHA-256 of the base image {name} is wrong: it was damaged or cut");
+    if let Some(error) = failed {
+        return Err(error);
+    }
+    let header = read?;
+    file.into_inner()?.sync_all()?;
+    let checked =
+        reading("checking the SHA-256", bar.position(), || SnapshotFile::verify_trailer(&part));
+    if checked? != Trailer::Valid {
+        let object = format!("the base image {name}");
+        bail!(Error::Damaged { object, reason: "its SHA-256 is wrong" });
     }
     fs::rename(part, path)?;
-    Ok(SnapshotFile::open(path)?)
+    Ok((SnapshotFile::open(path)?, header))
 }
 
-/// Copies the image of `plan` into a store in `dir`, as far as an earlier attempt has not.
-fn load_image(opened: &Opened, plan: &Plan, dir: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-    let store = RocksBackend::open(&dir.join("store"), drystone_rocks::Config::default())?;
-    let (path, image) = (dir.join("base.db"), plan.base);
+/// Copies the image of `plan` into `store`, as far as an earlier attempt in `dir` has not. Returns its
+/// header if it was downloaded.
+fn load_image(
+    opened: &Opened,
+    plan: &Plan,
+    store: &dyn Backend,
+    dir: &Path,
+) -> anyhow::Result<ImageHeader> {
+    let path = dir.join(format!("{}.db", plan.base.name));
     // The file is removed when its copy has been compared with it.
-    let base = if path.exists() {
-        SnapshotFile::open(&path)?
-    } else if store.applied().index >= image.name.index {
-        return Ok(Arc::new(store));
+    let (base, header) = if path.exists() {
+        (SnapshotFile::open(&path)?, ImageHeader::default())
+    } else if store.applied().index >= plan.base.name.index {
+        return Ok(ImageHeader::default());
     } else {
-        download(opened, plan.timeline, (image.name, image.bytes), &path)?
+        download(opened, plan.timeline, plan.base, &path)?
     };
     copying("copying the base image", &base, |progress| {
-        drystone_snapshot::copy(&base, base.applied(), &store, progress)
+        drystone_snapshot::copy(&base, base.applied(), store, progress)
     })?;
     fs::remove_file(path)?;
     File::open(dir)?.sync_all()?;
-    Ok(Arc::new(store))
+    Ok(header)
 }
 
-/// Restores what `plan` describes into a store in `dir`. It continues what an earlier attempt with the
-/// same plan and target has left there.
+/// Restores `target` into a store in `dir`, by the first of `plans` whose image is sound. It continues
+/// what an earlier attempt with the same plans and target has left there.
 pub(super) fn replay(
     opened: &Opened,
-    plan: &Plan,
+    plans: impl IntoIterator<Item = Plan>,
     target: Target,
     dir: &Path,
 ) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
-    let store = load_image(opened, plan, dir)?;
-    let applied = store.applied().index;
-    let logs: Vec<_> = plan.logs.iter().filter(|log| log.name.last >= applied).collect();
-    let read =
-        |name| opened.runtime.block_on(opened.archive.log(opened.cluster, plan.timeline, name));
-    let mut first = logs.first().map(|log| read(log.name)).transpose()?;
-    let settings = first.as_ref().map(|batch| batch.settings).unwrap_or_default();
-    let load = || Replay::with_settings(store.clone(), target, settings);
-    let mut replay = reading("loading the keys", store.size().allocated_bytes, load)?;
-
-    let applying = progress("applying entries", logs.iter().map(|log| log.bytes).sum())?;
-    for log in logs {
-        let batch = first.take().map_or_else(|| read(log.name), Ok)?;
-        replay.apply(&log.name.to_string(), &batch)?;
-        applying.inc(log.bytes);
-        if replay.is_done() {
-            break;
-        }
-    }
+    let store = RocksBackend::open(&dir.join("store"), drystone_rocks::Config::default())?;
+    let store: Arc<dyn Backend> = Arc::new(store);
+    let mut plans = plans.into_iter();
+    let mut plan = plans.next().context("no base image leads to that state")?;
+    let header = loop {
+        let error = match load_image(opened, &plan, &*store, dir) {
+            Ok(header) => break header,
+            Err(error) => error,
+        };
+        let is_damaged = matches!(error.downcast_ref(), Some(Error::Damaged { .. }));
+        let Some(older) = plans.next().filter(|_| is_damaged) else { return Err(error) };
+        eprintln!("warning: {error}; trying the image before it");
+        plan = older;
+    };
+    let applying = progress("applying entries", plan.logs.iter().map(|log| log.bytes).sum())?;
+    let open = |settings| {
+        let load = || anyhow::Ok(Replay::with_settings(store.clone(), target, settings));
+        let loaded = reading("loading the keys", store.size().allocated_bytes, load);
+        Ok(loaded.map_err(|error| Error::Member(error.into()))??.after_image(&header))
+    };
+    let (archive, applied) = (&opened.archive, store.applied().index);
+    let replay = archive.replay(opened.cluster, (&plan, target), applied, open, |bytes| {
+        applying.inc(bytes);
+    });
+    let reached = opened.runtime.block_on(replay);
     applying.finish_and_clear();
+    let reached = reached?;
     // A later attempt must find the state that this one goes on to copy.
     store.flush()?;
-    let mut reached = replay.reached();
-    if let Target::Revision(revision) = target
-        && reached.revision != revision
-    {
-        bail!("the archive has no revision {revision}: it goes from there to {}", reached.revision);
-    }
-    if reached.time_ms == 0 {
-        reached.time_ms = plan.base.name.time_ms;
-    }
     Ok((store, reached))
 }

@@ -1,12 +1,12 @@
 //! `backup restore`.
 
-use super::Source;
-use super::list::moment;
 use super::moment::Moment;
 use super::replay::{needed_bytes, replay};
+use super::{Source, hex};
 use crate::new_member::NewMember;
 use crate::resume::check_remaining_space;
 use clap::Args;
+use drystone_archive::{Target, format_time};
 
 #[derive(Debug, Args)]
 pub(crate) struct BackupRestore {
@@ -19,20 +19,45 @@ pub(crate) struct BackupRestore {
 }
 
 pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
-    let options = args.member.options()?;
-    let target = args.moment.target()?;
+    let mut options = args.member.options()?;
+    let is_exact = matches!(args.moment.target()?, Target::Index(_));
     let mut config = args.member.config()?;
     drystone_server::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
     let opened = args.source.open()?;
-    let plan = opened.plan(target)?;
+    let all = opened.listings()?;
+    let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
+    let plan = args.moment.first_plan(&choice)?;
     check_remaining_space(&config.data_dir, needed_bytes(&plan))?;
 
-    let last = plan.logs.last().map_or(plan.base.name.index, |log| log.name.last);
-    let (cluster, image) = (opened.cluster, plan.base.name);
-    let source = format!("cluster {cluster}, image {image}, entries up to {last}, {target:?}");
+    let highest = all.iter().map(|listing| listing.last().revision).max().unwrap_or_default();
+    let (cluster, timeline, target) = (opened.cluster, hex(plan.timeline), choice.target);
+    let image = plan.base.name;
+    let mut source = format!("cluster {cluster}, timeline {timeline}, image {image}, {target:?}");
+    if options.bump_revision > 0 && !is_exact {
+        source += &format!(", above revision {highest}");
+    }
     let dir = crate::restore::begin(&mut config, &source, &options)?;
-    let (store, reached) = replay(&opened, &plan, target, &dir.scratch())?;
+    let (store, reached) = replay(&opened, args.moment.plans(&choice), target, &dir.scratch())?;
+    // Clients may have seen any revision of the archive, also one that an earlier restore has raised.
+    let behind = u64::try_from(highest - reached.revision).unwrap_or_default();
+    if (1..=behind).contains(&options.bump_revision) {
+        eprintln!("note: the archive has revisions up to {highest}, which clients may have seen");
+        if !is_exact {
+            options.bump_revision += behind;
+            eprintln!("note: so the revision is raised by {}", options.bump_revision);
+        }
+    }
     crate::restore::finish(dir, &config, store, &options)?;
-    eprintln!("restored revision {} of {}", reached.revision, moment(reached.time_ms));
+    eprintln!("restored revision {} of {}", reached.revision, format_time(reached.time_ms));
+    if config.initial_cluster.len() > 1 {
+        let bump = match options.bump_revision {
+            0 => String::new(),
+            bump => format!(" --bump-revision {bump} --mark-compacted"),
+        };
+        let index = reached.index;
+        eprintln!(
+            "the other members need this state: --timeline {timeline} --to-index {index}{bump}"
+        );
+    }
     Ok(())
 }

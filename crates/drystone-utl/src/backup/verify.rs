@@ -3,14 +3,16 @@
 use super::replay::{download, needed_bytes, replay};
 use super::{Opened, Source};
 use crate::hashkv::hash;
-use crate::print::lines;
+use crate::print::{lines, progress};
 use crate::space::check_space;
 use crate::workspace::Workspace;
 use anyhow::{Context, bail};
 use clap::Args;
-use drystone_archive::{Target, Timeline, checksum, plan};
+use drystone_archive::{Listing, Target, Timeline, checksum, format_time, plan};
+use futures::StreamExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct Verify {
@@ -19,23 +21,59 @@ pub(crate) struct Verify {
     /// The folder for temporary files. Default: the system's.
     #[arg(long, value_name = "DIR")]
     temp_dir: Option<PathBuf>,
+    /// Fail if the newest state is older than this, such as 10m.
+    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    max_age: Option<Duration>,
+    /// Also read every object of every timeline, and fail if one is damaged or missing.
+    #[arg(long)]
+    all: bool,
 }
 
 pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
     let opened = args.source.open()?;
-    let timelines = opened.runtime.block_on(opened.archive.timelines(opened.cluster))?;
-    let mut usable = timelines.into_iter().filter(|timeline| !timeline.bases.is_empty());
-    let newest = usable.next_back().context("there is no base image yet")?;
+    let all = opened.listings()?;
+    let listings = args.source.chosen(&all)?;
+    let choice = opened.choose(listings, Target::Newest)?;
     let temp_dir = args.temp_dir.clone().unwrap_or_else(std::env::temp_dir);
-    if newest.bases.len() > 1 {
-        compare_images(&opened, &newest, &temp_dir)?;
-    }
-    let plan = plan(std::slice::from_ref(&newest), Target::Newest)?;
+    let plan = choice.plans().next().context("there is no base image yet")?;
     check_space(&temp_dir, needed_bytes(&plan))?;
-    let workspace = Workspace::create(&temp_dir)?;
-    let (store, reached) = replay(&opened, &plan, Target::Newest, workspace.dir())?;
-    let hash = hash(store, 0)?.hash;
-    lines(&format!("the newest state is complete: revision {}, hash {hash}\n", reached.revision))?;
+    let newest = {
+        let workspace = Workspace::create(&temp_dir)?;
+        hash(replay(&opened, [plan], choice.target, workspace.dir())?.0, 0)?
+    };
+    if choice.listing.timeline.bases.len() > 1 {
+        let compared = compare_images(&opened, &choice.listing.timeline, &temp_dir);
+        compared.context("the newest state is complete, but not those before its base image")?;
+    }
+    let (time_ms, revision) = (choice.listing.last().time_ms, newest.revision);
+    lines(&format!("the newest state is complete: revision {revision}, hash {}\n", newest.hash))?;
+    let age = Duration::from_millis(super::now_ms().abs_diff(time_ms));
+    let side = if time_ms > super::now_ms() { "from now" } else { "ago" };
+    let shown = humantime::format_duration(Duration::from_secs(age.as_secs()));
+    lines(&format!("it was current at {}, {shown} {side}\n", format_time(time_ms)))?;
+    let mut faults = Vec::new();
+    if args.all {
+        for listing in listings {
+            faults.extend(read_all(&opened, listing)?);
+        }
+    }
+    // The leader may be removing old objects, so only what two listings agree on is missing.
+    let gaps =
+        |all: &[Listing]| -> Vec<String> { all.iter().flat_map(super::list::gaps).collect() };
+    let mut missing = gaps(listings);
+    if !missing.is_empty() {
+        let again = gaps(&opened.listings()?);
+        missing.retain(|gap| again.contains(gap));
+    }
+    faults.extend(missing);
+    choice.notes.iter().for_each(|note| eprintln!("note: {note}"));
+    faults.iter().for_each(|fault| eprintln!("warning: {fault}"));
+    if args.max_age.is_some_and(|max| age > max) {
+        bail!("that is older than --max-age, or a clock is wrong: look at the leader's log");
+    }
+    if args.all && !faults.is_empty() {
+        bail!("some earlier states cannot be restored");
+    }
     Ok(())
 }
 
@@ -46,19 +84,15 @@ fn compare_images(opened: &Opened, timeline: &Timeline, temp_dir: &Path) -> anyh
     let target = Target::Index(image.name.index);
     let plan = plan(&[before], target)?;
     check_space(temp_dir, needed_bytes(&plan) + image.bytes)?;
-    let workspace = Workspace::create(temp_dir)?;
-    let (store, reached) = replay(opened, &plan, target, workspace.dir())?;
-    if reached.index != image.name.index {
-        bail!("the entries {} to {} are missing", reached.index.next(), image.name.index);
-    }
-    let path = workspace.path("image.db");
-    let found = download(opened, timeline.id, (image.name, image.bytes), &path)?;
+    let (workspace, older) = (Workspace::create(temp_dir)?, plan.base.name);
+    let (store, _) = replay(opened, [plan], target, workspace.dir())?;
+    let (found, _) = download(opened, timeline.id, image, &workspace.path("image.db"))?;
     let others = (checksum(&*store.view()?)?, checksum(&found)?);
     let keys = (hash(store, 0)?, hash(Arc::new(found), 0)?);
     if keys.0 != keys.1 || others.0 != others.1 {
         bail!(
-            "the entries up to {} give another state than the base image has: restore from another \
-             image, and report this",
+            "the entries up to {} give another state than the base image has: compare with a restore \
+             from --image {older}, and report this",
             image.name.index
         );
     }
@@ -67,4 +101,38 @@ fn compare_images(opened: &Opened, timeline: &Timeline, temp_dir: &Path) -> anyh
         keys.0.revision, keys.0.hash
     ))?;
     Ok(())
+}
+
+/// Reads all objects of a timeline, and returns what is wrong with them.
+fn read_all(opened: &Opened, listing: &Listing) -> anyhow::Result<Vec<String>> {
+    let (Opened { runtime, archive, cluster }, Timeline { id, bases, logs }) =
+        (opened, &listing.timeline);
+    let bar = progress(
+        &format!("reading timeline {}", listing.name()),
+        (bases.len() + logs.len()) as u64,
+    )?;
+    let mut faults = Vec::new();
+    let mut note = |read: Result<(), drystone_archive::Error>| {
+        bar.inc(1);
+        match read {
+            // It has expired since it was listed.
+            Err(error) if error.is_not_found() => {}
+            Err(error) if error.is_damage() => faults.push(error.to_string()),
+            read => read?,
+        }
+        anyhow::Ok(())
+    };
+    runtime.block_on(async {
+        for base in bases {
+            note(archive.base(*cluster, *id, base.name, |_| Ok(())).await)?;
+        }
+        let logs: Vec<_> = logs.iter().collect();
+        let mut batches = std::pin::pin!(archive.fetch_ahead(*cluster, *id, &logs));
+        while let Some(batch) = batches.next().await {
+            note(batch.map(drop))?;
+        }
+        anyhow::Ok(())
+    })?;
+    bar.finish_and_clear();
+    Ok(faults)
 }

@@ -1,6 +1,7 @@
 //! Sequences of operator actions on real processes: each way in which a cluster begins, followed by
 //! each way in which a member comes or goes.
 
+mod backup;
 mod site;
 
 use site::{Site, run};

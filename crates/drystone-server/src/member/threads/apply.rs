@@ -141,8 +141,8 @@ impl ApplyThread {
                 ApplyStep::Applied(batch) => {
                     self.count(&batch, began.elapsed());
                     if let Some(backup) = &self.shared.backup {
-                        let revision = self.apply.machine().reader().snapshot().revision();
-                        backup.recent.push(&batch.entries, batch.before, revision);
+                        let old = batch.entries.partition_point(|it| it.index <= batch.before);
+                        backup.applied(&self.shared, &batch.entries[old..], self.apply.machine());
                     }
                     crate::wakeups::batch(|| batch.carry_out(self));
                 }

@@ -85,10 +85,19 @@ impl Site {
     }
 
     pub(super) fn terminate(&mut self, n: usize) {
-        let mut child = self.running[n].take().unwrap();
-        let kill = format!("kill {}", child.id());
+        self.terminate_all(&[n]);
+    }
+
+    /// Sends SIGTERM to these members at once.
+    pub(super) fn terminate_all(&mut self, members: &[usize]) {
+        let mut children: Vec<Child> =
+            members.iter().map(|n| self.running[*n].take().unwrap()).collect();
+        let ids: Vec<String> = children.iter().map(|child| child.id().to_string()).collect();
+        let kill = format!("kill {}", ids.join(" "));
         assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-        child.wait().unwrap();
+        for child in &mut children {
+            child.wait().unwrap();
+        }
     }
 
     /// The log of a member's last start.

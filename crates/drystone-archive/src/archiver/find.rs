@@ -1,0 +1,172 @@
+//! Which timeline a member's log continues.
+
+use super::position::Position;
+use super::{Source, round::Archiver};
+use crate::chain::Chain;
+use crate::{Archive, Batch, Error, Head, Invalid, Listing, LogName};
+use drystone_machine::HistoryId;
+use drystone_probe::{mark, mutant};
+use drystone_types::{ClusterId, Entry, EntryKind, LogIndex};
+use std::collections::VecDeque;
+
+/// The newest timelines, among which a member looks for its own.
+const TIMELINES_MAX: usize = 64;
+/// The newest entries of a timeline, and their batches, that are compared with the log.
+const COMPARED_MAX: usize = 16;
+
+/// Whether the head of a timeline of `history` has reached the entry `index`.
+pub(super) async fn has_entry(
+    archive: &Archive,
+    cluster: ClusterId,
+    history: HistoryId,
+    index: LogIndex,
+) -> Result<bool, Error> {
+    for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
+        let head = archive.head(cluster, id).await?;
+        if head.is_some_and(|head| head.history == history && head.index >= index) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// The newest timeline that is not known to be of another history than `history`, and its head.
+async fn own_timeline(
+    archive: &Archive,
+    cluster: ClusterId,
+    history: HistoryId,
+) -> Result<Option<(u64, Option<Head>)>, Error> {
+    for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
+        let head = archive.head(cluster, id).await?;
+        if head.is_none_or(|head| [HistoryId::NONE, history].contains(&head.history))
+            || mutant!("archive.continued_by_index_and_term")
+        {
+            return Ok(Some((id, head)));
+        }
+    }
+    Ok(None)
+}
+
+/// The end of a batch.
+struct Tail {
+    entries: VecDeque<Entry>,
+    chain: Chain,
+}
+
+impl Tail {
+    fn of(batch: &Batch) -> Result<Self, Invalid> {
+        let (mut entries, mut chain) = (VecDeque::new(), batch.header.map(|it| it.link.chain));
+        for logged in batch.entries() {
+            let entry = logged?.entry;
+            chain = chain.map(|chain| chain.after(&entry));
+            if entries.len() == COMPARED_MAX {
+                entries.pop_front();
+            }
+            entries.push_back(entry);
+        }
+        Ok(Self { entries, chain: chain.unwrap_or(Chain::UNKNOWN) })
+    }
+}
+
+impl<S: Source> Archiver<S> {
+    /// The end of the timeline that this member's log continues, if there is one.
+    pub(super) async fn find(&self) -> Result<Option<Position>, Error> {
+        match self.find_or_fail().await {
+            // Who may write but not read can still begin a timeline.
+            Err(error) if error.is_damage() || error.is_denied_read() => {
+                tracing::warn!(%error, "the end of the archive cannot be read");
+                Ok(None)
+            }
+            found => found,
+        }
+    }
+
+    async fn find_or_fail(&self) -> Result<Option<Position>, Error> {
+        let (archive, cluster) = (&self.archive, self.config.cluster);
+        let history = self.source.history();
+        let Some((id, head)) = own_timeline(archive, cluster, history).await? else {
+            return Ok(None);
+        };
+        let has_other_key = head.is_some_and(|head| head.key != archive.key_id());
+        if has_other_key && !mutant!("archive.timeline_continued_with_another_key") {
+            mark!("archive.key_changed");
+            return Ok(None);
+        }
+        let mut timeline = archive.timeline(cluster, id, true).await?;
+        if timeline.logs.is_empty() || head.is_none() {
+            timeline = archive.timeline(cluster, id, false).await?;
+        }
+        let mut logs: Vec<LogName> = timeline.logs.iter().map(|log| log.name).collect();
+        logs.sort_by_key(|log| std::cmp::Reverse(log.last));
+        let Some(last) = logs.first().filter(|it| Some((it.last, it.term)) == timeline.end())
+        else {
+            return Ok(None);
+        };
+        let is_own = history != HistoryId::NONE && head.is_some_and(|head| head.history == history);
+        let chain = if has_other_key {
+            Some(Chain(u64::MAX))
+        } else {
+            self.compare(id, &logs, is_own).await?
+        };
+        let Some(chain) = chain else { return Ok(None) };
+        mark!("archive.timeline_continued");
+        let (index, revision) = (last.last, timeline.revision());
+        let listing = Listing { timeline, head };
+        // Nothing shows that objects of format 1 belong together, so those are followed by an image.
+        let is_whole = chain != Chain::UNKNOWN
+            && listing.restorable(index).is_some_and(|it| it.index == index);
+        let image = listing.timeline.bases.last().map(|base| base.name).filter(|_| is_whole);
+        let idle =
+            head.filter(|head| head.index == index).map(|head| head.idle).unwrap_or_default();
+        let (seen, is_broken) = (None, false);
+        Ok(Some(Position { timeline: id, index, revision, chain, idle, seen, image, is_broken }))
+    }
+
+    /// The chain at the end of `logs`, which are newest first, if the log has the same entries.
+    ///
+    /// The history id is not enough: copies of a data directory have the same one. Nor are index and
+    /// term: every restored cluster begins with the same ones. But a request has an id of its own.
+    async fn compare(
+        &self,
+        id: u64,
+        logs: &[LogName],
+        is_own: bool,
+    ) -> Result<Option<Chain>, Error> {
+        let mut newest = None;
+        for name in logs.iter().take(COMPARED_MAX) {
+            let batch = self.archive.log(self.config.cluster, id, *name).await?;
+            let tail =
+                self.source.compute(move || Tail::of(&batch)).await.ok_or(Error::Cancelled)?;
+            let tail = tail.map_err(|Invalid(reason)| Error::damaged(name.to_string(), reason))?;
+            let found = *newest.get_or_insert(tail.chain);
+            for entry in tail.entries.iter().rev() {
+                let Some(own) = self.own_entry(entry).await else {
+                    return Ok((is_own && entry.index < logs[0].last).then_some(found));
+                };
+                if mutant!("archive.continued_by_index_and_term") {
+                    return Ok((own.term == entry.term).then_some(found));
+                }
+                if own != *entry {
+                    mark!("archive.log_differs");
+                    return Ok(None);
+                }
+                if entry.kind == EntryKind::Normal && !entry.data.is_empty() {
+                    return Ok(Some(found));
+                }
+            }
+        }
+        Ok(newest.filter(|_| is_own))
+    }
+
+    /// The applied entry at the place of `other`.
+    async fn own_entry(&self, other: &Entry) -> Option<Entry> {
+        let index = other.index;
+        if index > self.source.applied() {
+            return None;
+        }
+        match self.source.recent().next(index, index) {
+            Some(mut next) => next.entries.pop().map(|logged| logged.entry),
+            None => self.source.committed(index, index).await.pop(),
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The newest applied entries, kept until they are archived.
+
+use crate::batch::State;
+use crate::{LoggedEntry, Now};
+use drystone_mvcc::DigestMark;
+use drystone_probe::{mark, mutant};
+use drystone_types::{Entry, LogIndex, Term};
+use parking_lot::Mutex;
+use std::collections::VecDeque;
+use tokio::sync::Notify;
+
+/// Bytes of entries that are kept. Older ones are read back from the log.
+const KEPT_BYTES_MAX: usize = 64 << 20;
+/// Bytes of entries in one batch. So many are archived before the interval is over.
+const BATCH_BYTES: usize = 8 << 20;
+/// What an entry takes besides its data.
+const ENTRY_BYTES: usize = 64;
+
+/// The circumstances under which entries were applied.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Applied {
+    /// When.
+    pub at: Now,
+    /// The member's term, if it led.
+    pub leader_term: Option<Term>,
+    /// The store's revision and digest after them.
+    pub mark: DigestMark,
+}
+
+impl Applied {
+    /// These circumstances.
+    #[must_use]
+    pub fn new(at: Now, leader_term: Option<Term>, mark: DigestMark) -> Self {
+        Self { at, leader_term, mark }
+    }
+}
+
+/// Entries that were applied together.
+#[derive(Debug)]
+struct Piece {
+    entries: Vec<Entry>,
+    at: Now,
+    /// Whether the cluster applied them at that time. A follower, or a member that has restarted, may
+    /// apply an entry any time later.
+    is_exact: bool,
+    /// The store before them, if that is known, and after them.
+    marks: (Option<DigestMark>, DigestMark),
+    bytes: usize,
+}
+
+impl Piece {
+    fn first(&self) -> LogIndex {
+        self.entries[0].index
+    }
+
+    fn last(&self) -> LogIndex {
+        self.entries[self.entries.len() - 1].index
+    }
+}
+
+#[derive(Debug, Default)]
+struct Kept {
+    pieces: VecDeque<Piece>,
+    bytes: usize,
+    /// The last entry that was added, and the store after it.
+    end: Option<(LogIndex, DigestMark)>,
+}
+
+impl Kept {
+    fn drop_while(&mut self, is_dropped: impl Fn(&Self, &Piece) -> bool) {
+        while self.pieces.front().is_some_and(|piece| is_dropped(self, piece)) {
+            self.bytes -= self.pieces.pop_front().map_or(0, |piece| piece.bytes);
+        }
+    }
+}
+
+/// A queue with a limit between the apply thread, which never waits, and the archive.
+#[derive(Debug, Default)]
+pub struct Recent {
+    kept: Mutex<Kept>,
+    pub(super) is_full: Notify,
+}
+
+/// The entries for one batch.
+#[derive(Debug)]
+pub(super) struct Next {
+    pub(super) entries: Vec<LoggedEntry>,
+    /// When the first and the last were applied.
+    pub(super) times: (Now, Now),
+    pub(super) is_exact: bool,
+    pub(super) state: State,
+}
+
+impl Recent {
+    /// Adds consecutive entries that were applied together.
+    pub fn push(&self, entries: &[Entry], Applied { at, leader_term, mark }: Applied) {
+        let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
+        let is_own = |entry: &Entry| Some(entry.term) == leader_term;
+        let is_exact = is_own(last) && entries.iter().all(|it| is_own(it) || it.data.is_empty());
+        let bytes = entries.iter().map(|entry| entry.data.len() + ENTRY_BYTES).sum();
+        let mut kept = self.kept.lock();
+        let before = kept.end.replace((last.index, mark));
+        let before = before.filter(|(end, _)| end.next() == first.index).map(|(_, mark)| mark);
+        if before.is_none() && !kept.pieces.is_empty() && !mutant!("archive.batch_hides_a_hole") {
+            mark!("archive.snapshot_skipped_entries");
+            kept.drop_while(|_, _| true);
+        }
+        kept.bytes += bytes;
+        let (entries, marks) = (entries.to_vec(), (before, mark));
+        kept.pieces.push_back(Piece { entries, at, is_exact, marks, bytes });
+        kept.drop_while(|kept, _| kept.bytes > KEPT_BYTES_MAX);
+        if kept.bytes >= BATCH_BYTES && is_exact {
+            self.is_full.notify_one();
+        }
+    }
+
+    /// The first entry that is kept, and when it was applied.
+    pub(super) fn first(&self) -> Option<(LogIndex, Now)> {
+        self.kept.lock().pieces.front().map(|piece| (piece.first(), piece.at))
+    }
+
+    /// The last kept entry that this member applied as the leader.
+    pub(super) fn last_exact(&self) -> Option<LogIndex> {
+        self.kept.lock().pieces.iter().rev().find(|piece| piece.is_exact).map(Piece::last)
+    }
+
+    /// The first of the entries from `first` to `last`; `None` unless `first` is kept. They end where
+    /// the clock jumped, or where what is known of their times changes.
+    pub(super) fn next(&self, first: LogIndex, last: LogIndex) -> Option<Next> {
+        let kept = self.kept.lock();
+        let at = kept.pieces.partition_point(|piece| piece.last() < first);
+        let head = kept.pieces.get(at).filter(|piece| piece.first() <= first)?;
+        let (mut entries, mut end, mut bytes, mut time_ms) = (Vec::new(), head, 0, 0);
+        for piece in kept.pieces.range(at..) {
+            let belongs = piece.is_exact == head.is_exact && !piece.at.has_jumped(head.at);
+            if !belongs || piece.first() > last || bytes >= BATCH_BYTES {
+                break;
+            }
+            time_ms = piece.at.wall_ms.max(time_ms);
+            let wanted = piece.entries.iter().filter(|it| (first..=last).contains(&it.index));
+            entries.extend(wanted.map(|entry| LoggedEntry { entry: entry.clone(), time_ms }));
+            (end, bytes) = (piece, bytes + piece.bytes);
+        }
+        if !head.is_exact {
+            // One upper bound for all, so that no time seems to lie between two of them.
+            entries.iter_mut().for_each(|logged| logged.time_ms = time_ms);
+        }
+        let before = head.marks.0.filter(|_| head.first() == first);
+        let state = State::between(before, Some(end.marks.1).filter(|_| end.last() <= last));
+        Some(Next { entries, times: (head.at, end.at), is_exact: head.is_exact, state })
+    }
+
+    /// Drops the entries up to `index`.
+    pub(super) fn archived(&self, index: LogIndex) {
+        self.kept.lock().drop_while(|_, piece| piece.last() <= index);
+    }
+
+    /// Drops what was applied before a time of the steady clock.
+    pub(super) fn forget(&self, before_ms: u64) {
+        self.kept.lock().drop_while(|_, piece| piece.at.steady_ms < before_ms);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn push(recent: &Recent, index: u64, bytes: usize, at: Now, leader_term: u64) {
+        let (index, term, data) = (LogIndex(index), Term(1), vec![0; bytes].into());
+        let applied = Applied::new(at, Some(Term(leader_term)), DigestMark::default());
+        recent.push(&[Entry { index, term, data, ..Entry::default() }], applied);
+    }
+
+    fn indexes(recent: &Recent, first: u64) -> Vec<u64> {
+        let next = recent.next(LogIndex(first), LogIndex(1_000));
+        next.into_iter().flat_map(|next| next.entries).map(|it| it.entry.index.0).collect()
+    }
+
+    #[test]
+    fn the_oldest_entries_go_when_there_are_too_many() {
+        let recent = Recent::default();
+        (1..=100).for_each(|index| push(&recent, index, 1 << 20, Now::default(), 1));
+        assert_eq!(recent.first().unwrap().0, LogIndex(38));
+        assert_eq!((indexes(&recent, 37).len(), indexes(&recent, 50).len()), (0, 8));
+        recent.archived(LogIndex(99));
+        assert_eq!(recent.first().unwrap().0, LogIndex(100));
+        recent.archived(LogIndex(100));
+        assert_eq!((recent.first(), recent.kept.lock().bytes), (None, 0));
+    }
+
+    #[test]
+    fn a_batch_ends_at_a_snapshot_a_jump_of_the_clock_and_a_change_of_role() {
+        let recent = Recent::default();
+        for (index, wall_ms, term) in
+            [(1, 0, 1), (5, 0, 1), (6, 900, 1), (7, 5_000, 1), (8, 5_000, 2), (9, 5_000, 2)]
+        {
+            push(&recent, index, 1, Now::new(wall_ms, 0), term);
+        }
+        let batches = [1, 5, 7, 8].map(|first| indexes(&recent, first));
+        assert_eq!(batches, [vec![], vec![5, 6], vec![7], vec![8, 9]]);
+        assert_eq!(recent.last_exact(), Some(LogIndex(7)));
+    }
+}

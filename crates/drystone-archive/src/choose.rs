@@ -1,0 +1,199 @@
+//! Which state a restore gets: the one that was asked for, or none.
+
+use crate::{Error, Listing, Object, Plan, Point, Target, Timeline, format_time, plan};
+use drystone_types::LogIndex;
+
+/// Of two clusters that archived at the same time, the one that went on for so much longer is meant.
+const OUTLIVED_MS: u64 = 10 * 60_000;
+/// How far the clocks of two machines may differ.
+const SKEW_MS: u64 = 60_000;
+
+/// A state of one timeline.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Choice<'a> {
+    /// The timeline.
+    pub listing: &'a Listing,
+    /// [`Target::Index`] or [`Target::Revision`].
+    pub target: Target,
+    /// What else the operator may have meant.
+    pub notes: Vec<String>,
+}
+
+impl<'a> Choice<'a> {
+    /// The state after an entry, if it can be reached.
+    pub(crate) fn at(listing: &'a Listing, index: LogIndex) -> Result<Self, Error> {
+        let name = listing.name();
+        match listing.restorable(index) {
+            Some(end) if end.index >= index => {
+                Ok(Self { listing, target: Target::Index(index), notes: Vec::new() })
+            }
+            Some(end) => Err(Error::Refused(format!(
+                "entry {} is missing in timeline {name}. {}",
+                end.index.next(),
+                last_good(listing.timeline.id, end)
+            ))),
+            None => Err(Error::Refused(format!(
+                "timeline {name} has no base image from before entry {}",
+                index.next()
+            ))),
+        }
+    }
+
+    /// The ways to the state, beginning with the newest image. The others serve if that is damaged.
+    pub fn plans(&self) -> impl Iterator<Item = Plan> {
+        let Timeline { id, bases, logs } = &self.listing.timeline;
+        bases.iter().rev().filter_map(|base| {
+            let timeline = Timeline { id: *id, bases: vec![*base], logs: logs.clone() };
+            plan(&[timeline], self.target).ok()
+        })
+    }
+}
+
+/// The advice for a state that cannot be restored.
+pub(crate) fn last_good(timeline: u64, state: Point) -> String {
+    format!("The last good state is {}", describe(timeline, state))
+}
+
+/// A state, and the flags that restore it.
+pub(crate) fn describe(timeline: u64, Point { index, time_ms, revision }: Point) -> String {
+    let time = format_time(time_ms);
+    format!("revision {revision} of {time} (--timeline {timeline:016x} --to-index {index})")
+}
+
+/// The newest state of a timeline that can be restored, for the operator to choose.
+fn offer(listing: &Listing) -> String {
+    match listing.restorable(listing.last().index) {
+        Some(end) => describe(listing.timeline.id, end),
+        None => format!("timeline {} without a base image", listing.name()),
+    }
+}
+
+/// The newest state of all. `now_ms` is the time of the caller.
+pub(crate) fn newest(listings: &[Listing], now_ms: u64) -> Result<Choice<'_>, Error> {
+    let (listing, rival) = current(listings, now_ms)?;
+    let last = listing.last();
+    let mut earlier = listings.iter().rev().filter(|other| {
+        other.timeline.id != listing.timeline.id && !other.timeline.bases.is_empty()
+    });
+    let earlier = earlier.next();
+    if listing.timeline.bases.is_empty() {
+        let advice = earlier.map(|other| format!(". The last good state is {}", offer(other)));
+        return Err(Error::Refused(format!(
+            "the newest timeline, {}, has no base image yet, so its revision {} cannot be restored{}",
+            listing.name(),
+            last.revision,
+            advice.unwrap_or_default()
+        )));
+    }
+    let mut choice = Choice::at(listing, last.index)?;
+    if let Some(other) = earlier.filter(|other| other.last().revision > last.revision) {
+        if last.revision <= 1 {
+            return Err(Error::Refused(format!(
+                "the newest timeline is that of an empty cluster. Choose between {} and {}",
+                offer(listing),
+                offer(other)
+            )));
+        }
+        choice.notes.push(format!("an earlier history went further, to {}", offer(other)));
+    } else if let Some(rival) = rival {
+        choice.notes.push(format!("another cluster wrote here too, up to {}", offer(rival)));
+    }
+    Ok(choice)
+}
+
+/// The timeline that was written last, and the one that ran beside it last, if any.
+fn current(listings: &[Listing], now_ms: u64) -> Result<(&Listing, Option<&Listing>), Error> {
+    let (newest, earlier) =
+        listings.split_last().ok_or_else(|| Error::Refused("the archive is empty".into()))?;
+    let began_ms = newest.first().time_ms;
+    let rivals = earlier.iter().map(|other| (other.last().time_ms, other));
+    let rivals = rivals.filter(|(time_ms, other)| *time_ms > began_ms && !newest.follows(other));
+    let Some((rival_ms, rival)) = rivals.max_by_key(|(time_ms, _)| *time_ms) else {
+        return Ok((newest, None));
+    };
+    // Any of these times may come from a wrong clock, so the earlier timeline counts only while it is
+    // being written.
+    let newest_ms = newest.last().time_ms;
+    let is_written = |time_ms: u64| time_ms.abs_diff(now_ms) <= OUTLIVED_MS;
+    if newest_ms.abs_diff(rival_ms) > OUTLIVED_MS {
+        if is_written(rival_ms) && rival_ms <= now_ms + SKEW_MS && !is_written(newest_ms) {
+            return Ok((rival, Some(newest)));
+        }
+        if newest_ms > rival_ms || is_written(newest_ms) && !is_written(rival_ms) {
+            return Ok((newest, Some(rival)));
+        }
+    }
+    Err(Error::Refused(format!(
+        "two clusters wrote to this archive at the same time, or a clock was wrong. Choose between \
+         {} and {}",
+        offer(newest),
+        offer(rival)
+    )))
+}
+
+/// A revision or an entry, from the timeline that was written last, or else the newest that has it.
+pub(crate) fn numbered(
+    listings: &[Listing],
+    target: Target,
+    now_ms: u64,
+) -> Result<Choice<'_>, Error> {
+    let has = |listing: &&Listing| {
+        let (mut bases, last) = (listing.timeline.bases.iter(), listing.last());
+        bases.any(|Object { name, .. }| match target {
+            Target::Revision(revision) => (name.revision..=last.revision).contains(&revision),
+            Target::Index(index) => (name.index..=last.index).contains(&index),
+            Target::Newest | Target::Time(_) => false,
+        })
+    };
+    let found = listings.iter().rev().filter(has);
+    let current = current(listings, now_ms).ok().map(|(listing, _)| listing).filter(has);
+    let listing = current.or(found.clone().next()).ok_or_else(|| not_archived(listings, target))?;
+    let mut choice = match target {
+        Target::Index(index) => Choice::at(listing, index)?,
+        Target::Revision(revision) => revision_of(listing, revision)?,
+        Target::Newest | Target::Time(_) => return Err(not_archived(listings, target)),
+    };
+    let is_other =
+        |other: &&Listing| other.timeline.id != listing.timeline.id && !listing.follows(other);
+    choice.notes.extend(found.filter(is_other).map(|other| {
+        format!(
+            "this is from timeline {}. Timeline {}, of another history until {}, has that number too: \
+             choose it with --timeline",
+            listing.name(),
+            other.name(),
+            format_time(other.last().time_ms)
+        )
+    }));
+    Ok(choice)
+}
+
+fn revision_of(listing: &Listing, revision: i64) -> Result<Choice<'_>, Error> {
+    let bases = listing.timeline.bases.iter().map(|base| base.name);
+    let later = bases.filter(|base| base.revision > revision).map(|base| base.index).min();
+    let index = later.map_or(listing.last().index, |later| LogIndex(later.0.saturating_sub(1)));
+    match listing.restorable(index) {
+        Some(end) if end.revision < revision && end.index < index => Choice::at(listing, index),
+        _ => Ok(Choice { listing, target: Target::Revision(revision), notes: Vec::new() }),
+    }
+}
+
+fn not_archived(listings: &[Listing], target: Target) -> Error {
+    let what = match target {
+        Target::Revision(revision) => format!("revision {revision}"),
+        Target::Index(index) => format!("entry {index}"),
+        Target::Newest | Target::Time(_) => "such state".to_owned(),
+    };
+    let range = |listing: &Listing| {
+        let first = listing.timeline.bases.first()?.name.revision;
+        Some(format!("{first} to {}", listing.last().revision))
+    };
+    let ranges: Vec<String> = listings.iter().filter_map(range).collect();
+    Error::Refused(match ranges.is_empty() {
+        true => format!("the archive has no {what}: it has no base image"),
+        false => format!("the archive has no {what}: it has the revisions {}", ranges.join(", ")),
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,44 @@
+//! The one object of a timeline that is rewritten: whose it is, and how far it was complete when.
+
+use crate::clock::Idle;
+use crate::{Invalid, record};
+use drystone_machine::HistoryId;
+use drystone_types::LogIndex;
+
+const MAGIC: [u8; 8] = *b"DRYHEAD\x02";
+
+/// What the leader last noted about a timeline. It is not encrypted.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Head {
+    /// The history that the timeline belongs to.
+    pub history: HistoryId,
+    /// The [id](crate::Key::id) of its key; 0 if it is not encrypted.
+    pub key: u64,
+    /// The last archived entry. Later batches may exist.
+    pub index: LogIndex,
+    /// The revision after that entry.
+    pub revision: i64,
+    /// When that state was last known to be current, in milliseconds since 1970.
+    pub time_ms: u64,
+    pub(crate) idle: Idle,
+}
+
+impl Head {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let Self { history, key, index, revision, time_ms, idle } = *self;
+        let numbers = [history.0, key, index.0, revision.cast_unsigned(), time_ms];
+        record::encode(MAGIC, &[&numbers[..], &idle.numbers()].concat())
+    }
+
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Invalid> {
+        let [history, key, index, revision, time_ms, idle @ ..] =
+            record::decode::<8>(MAGIC, bytes)?;
+        if index == u64::MAX {
+            return Err(Invalid("its index is too large"));
+        }
+        let (history, index) = (HistoryId(history), LogIndex(index));
+        let (revision, idle) = (revision.cast_signed(), Idle::from_numbers(idle));
+        Ok(Self { history, key, index, revision, time_ms, idle })
+    }
+}

@@ -1,0 +1,107 @@
+//! A timeline with its head: what is known about it without reading its entries.
+
+use crate::{Gap, Head, Timeline};
+use drystone_machine::HistoryId;
+use drystone_types::LogIndex;
+
+/// The objects of a timeline.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Listing {
+    /// Its images and batches.
+    pub timeline: Timeline,
+    /// Its head; `None` in format 1, or if that is damaged.
+    pub head: Option<Head>,
+}
+
+/// A state that the names of objects show.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub struct Point {
+    /// The last entry in it.
+    pub index: LogIndex,
+    /// About when it was current, in milliseconds since 1970.
+    pub time_ms: u64,
+    /// Its revision.
+    pub revision: i64,
+}
+
+impl Listing {
+    /// The name of its folder, and the value of `--timeline`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        format!("{:016x}", self.timeline.id)
+    }
+
+    /// The history that it belongs to.
+    #[must_use]
+    pub fn history(&self) -> HistoryId {
+        self.head.map_or(HistoryId::NONE, |head| head.history)
+    }
+
+    /// Whether it is known to go on where `earlier` has ended, or later in the same log.
+    pub(crate) fn follows(&self, earlier: &Self) -> bool {
+        let is_same = self.history() != HistoryId::NONE && self.history() == earlier.history();
+        // A copy of a data directory has the same history id, and other entries at the same places.
+        is_same && earlier.last().index <= self.first().index
+    }
+
+    /// The states at the ends of its images and batches.
+    pub(crate) fn points(&self) -> impl Iterator<Item = Point> {
+        let Timeline { bases, logs, .. } = &self.timeline;
+        let bases = bases.iter().map(|base| base.name).map(|name| Point {
+            index: name.index,
+            time_ms: name.time_ms,
+            revision: name.revision,
+        });
+        bases.chain(logs.iter().map(|log| log.name).map(|name| Point {
+            index: name.last,
+            time_ms: name.time_ms,
+            revision: name.revision,
+        }))
+    }
+
+    /// The oldest state that it knows of.
+    #[must_use]
+    pub fn first(&self) -> Point {
+        self.points().min().unwrap_or_else(|| self.last())
+    }
+
+    /// The newest state that it knows of, whether that can be restored or not.
+    #[must_use]
+    pub fn last(&self) -> Point {
+        let last = self.points().max().unwrap_or_default();
+        // The head is the later one, whatever the clock showed before.
+        let head = self.head.filter(|head| head.index >= last.index);
+        head.map_or(last, |Head { index, time_ms, revision, .. }| Point {
+            index,
+            time_ms,
+            revision,
+        })
+    }
+
+    /// The entries that are missing after its oldest image, also at its end.
+    #[must_use]
+    pub fn gaps(&self) -> Vec<Gap> {
+        let mut gaps = self.timeline.gaps();
+        let (Some((end, _)), Some(head)) = (self.timeline.end(), self.head) else { return gaps };
+        if head.index > end && !self.timeline.bases.is_empty() {
+            gaps.push(Gap { first: end.next(), last: head.index });
+        }
+        gaps
+    }
+
+    /// The newest state up to the entry `index` that has an image and all entries after that.
+    #[must_use]
+    pub fn restorable(&self, index: LogIndex) -> Option<Point> {
+        let bases = self.timeline.bases.iter().map(|base| base.name);
+        let base = bases.filter(|base| base.index <= index).max()?;
+        let mut end = Point { index: base.index, time_ms: base.time_ms, revision: base.revision };
+        for log in self.timeline.logs.iter().map(|log| log.name) {
+            if end.index < index && log.first <= end.index.next() && log.last > end.index {
+                end = Point { index: log.last, time_ms: log.time_ms, revision: log.revision };
+            }
+        }
+        Some(end)
+    }
+}

@@ -1,0 +1,55 @@
+//! The continuous backup that d6815dc wrote. `tests/data/README.md` says what it holds.
+
+use crate::released_data::unpack;
+use crate::server::{Addresses, Server, command};
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+/// Runs a command of `utl backup` on the archive; what it prints.
+fn backup(folder: &Path, words: &str) -> Result<String, String> {
+    let (verb, rest) = words.split_once(' ').unwrap_or((words, ""));
+    let url = format!("file://{}/archive", folder.display());
+    let mut command = command(&["utl", "backup", verb, &url, "--key-file=key"]);
+    let output = command.args(rest.split_whitespace()).current_dir(folder).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+#[test]
+fn the_first_archive_restores_and_is_continued_without_a_gap() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    unpack("d6815dc/data.tar.gz", folder);
+    let verified = backup(folder, "verify --all").unwrap();
+    assert!(verified.contains("complete: revision 137, hash 1525650127\n"), "{verified}");
+    let between = backup(folder, "export a.db --to-time=@1798314037.675").unwrap();
+    assert!(between.starts_with("exported revision 103 "), "{between}");
+
+    let addresses = Addresses::free();
+    let flags = [
+        "--name=m1".to_owned(),
+        format!("--initial-cluster=m1=http://{}", addresses.peer),
+        format!("--backup-url=file://{}/archive", folder.display()),
+        format!("--backup-key-file={}/key", folder.display()),
+        "--backup-interval=100ms".to_owned(),
+    ];
+    let mut server = Server::spawn(folder, addresses, &flags.each_ref().map(String::as_str));
+    server.wait_until_ready();
+    for value in ["1", "2"] {
+        server.ask(&["put", "new", value, "--user=root:pw"]);
+    }
+    let (began, list) = (Instant::now(), || backup(folder, "list -w json").unwrap());
+    while !list().contains("\"images\":2") {
+        assert!(began.elapsed() < Duration::from_secs(120), "{}", list());
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    server.stop();
+    let timelines: Vec<serde_json::Value> = serde_json::from_str(&list()).unwrap();
+    let [timeline] = &timelines[..] else { panic!("{timelines:?}") };
+    assert_eq!((&timeline["firstRevision"], &timeline["lastRevision"]), (&1.into(), &139.into()));
+    let verified = backup(folder, "verify --all").unwrap();
+    assert!(verified.contains("the last two base images and the entries"), "{verified}");
+    for revision in [100, 137, 138] {
+        backup(folder, &format!("export {revision}.db --to-revision={revision}")).unwrap();
+    }
+}

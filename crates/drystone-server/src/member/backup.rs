@@ -1,0 +1,186 @@
+//! Continuous backup (`--backup-url`): gives [`drystone_archive::archive`] this member's clocks, log and
+//! store.
+
+use crate::config::Config;
+use crate::member::access::Authority;
+use crate::member::paced::PacedView;
+use crate::member::shared::Shared;
+use drystone_archive::{
+    Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Now, Recent, Report, Settings,
+    Source,
+};
+use drystone_backend::applied_of;
+use drystone_machine::{HistoryId, Machine};
+use drystone_member::LogReader;
+use drystone_types::{Entry, LogIndex, Term};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::sync::{mpsc, oneshot, watch};
+
+/// For how long a leader that stops waits for the archive.
+const FLUSH_MAX: Duration = Duration::from_secs(5);
+/// The SHA-256 at the end of a snapshot.
+const TRAILER_BYTES: u64 = 32;
+
+/// What the archiver, the apply thread and the log share.
+#[derive(Debug)]
+pub(crate) struct BackupState {
+    archive: Archive,
+    recent: Arc<Recent>,
+    log: Arc<Mutex<Option<LogReader>>>,
+    /// Set while the archiver runs.
+    flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
+}
+
+impl BackupState {
+    /// `None` if backup is off.
+    pub(crate) fn open(config: &Config) -> anyhow::Result<Option<Self>> {
+        let Some(backup) = &config.backup else { return Ok(None) };
+        let key = backup.key_file.as_deref().map(Key::read).transpose()?;
+        let archive = Archive::create(&backup.url, key, Archive::environment())?;
+        let (recent, log) = Default::default();
+        Ok(Some(Self { archive, recent, log, flushes: Mutex::default() }))
+    }
+
+    /// Sets the log from which older entries are read.
+    pub(crate) fn read_from(&self, log: LogReader) {
+        *self.log.lock() = Some(log);
+    }
+
+    /// Takes entries that `machine` has just applied.
+    pub(crate) fn applied(&self, shared: &Shared, entries: &[Entry], machine: &Machine) {
+        let reader = machine.reader();
+        let mark = reader.digests_at(&[reader.revision()]).pop().unwrap_or_default();
+        self.recent.push(entries, Applied::new(now(shared), leader_term(shared), mark));
+    }
+
+    /// Archives what is applied, before the leader hands over: the others may be stopping too.
+    pub(crate) async fn flush(&self) {
+        let (done, flushed) = oneshot::channel();
+        let is_asked = self.flushes.lock().as_ref().is_some_and(|to| to.try_send(done).is_ok());
+        if is_asked && tokio::time::timeout(FLUSH_MAX, flushed).await.is_err() {
+            tracing::warn!("stopping although the backup is not complete");
+        }
+    }
+}
+
+/// Archives until `stop` is set, and then once more.
+pub(crate) async fn archive(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+    // All metrics are there from the start, also without an archive.
+    publish(&shared, &Report::default());
+    let (Some(backup), Some(flags)) = (&shared.backup, &shared.config.backup) else { return };
+    let mut config = drystone_archive::Config::new(shared.cluster, flags.interval);
+    (config.base_interval, config.retention) = (flags.base_interval, flags.retention);
+    config.seed = rand::random();
+    config.settings = Settings {
+        lease_ttl_seconds_min: shared.config.lease_ttl_seconds_min(),
+        learners_max: shared.config.learners_max as u64,
+    };
+    let (flush, flushes) = mpsc::channel(1);
+    *backup.flushes.lock() = Some(flush);
+    let (recent, log) = (backup.recent.clone(), backup.log.clone());
+    let member = Arc::new(Member { shared: shared.clone(), recent, log });
+    let end = async {
+        let _ = stop.changed().await;
+        backup.flushes.lock().take();
+    };
+    tokio::join!(drystone_archive::archive(backup.archive.clone(), member, config, flushes), end);
+}
+
+fn now(shared: &Shared) -> Now {
+    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or_default();
+    Now::new(ms(UNIX_EPOCH.elapsed().unwrap_or_default()), ms(shared.now()))
+}
+
+fn leader_term(shared: &Shared) -> Option<Term> {
+    let term = Term(shared.status.term.load(Ordering::Acquire));
+    shared.status.is_leader.load(Ordering::Acquire).then_some(term)
+}
+
+fn publish(shared: &Shared, report: &Report) {
+    let registry = &shared.metrics.registry;
+    for (name, time) in [
+        ("drystone_backup_lag_seconds", report.lag),
+        ("drystone_backup_base_seconds", Duration::from_millis(report.base_ms)),
+        ("drystone_backup_base_overdue_seconds", report.base_overdue),
+    ] {
+        registry.gauge(name, &[]).set(time.as_secs_f64());
+    }
+    registry.counter("drystone_backup_bytes_total", &[]).absolute(report.bytes);
+    registry.counter("drystone_backup_failures_total", &[]).absolute(report.failures);
+}
+
+struct Member {
+    shared: Arc<Shared>,
+    recent: Arc<Recent>,
+    log: Arc<Mutex<Option<LogReader>>>,
+}
+
+impl Source for Member {
+    fn now(&self) -> Now {
+        now(&self.shared)
+    }
+
+    fn applied(&self) -> LogIndex {
+        LogIndex(self.shared.status.applied.load(Ordering::Acquire))
+    }
+
+    fn leader_term(&self) -> Option<Term> {
+        leader_term(&self.shared)
+    }
+
+    fn history(&self) -> HistoryId {
+        self.shared.membership().history()
+    }
+
+    fn recent(&self) -> &Recent {
+        &self.recent
+    }
+
+    async fn confirm(&self) -> bool {
+        self.shared.confirm_read().await.is_ok()
+    }
+
+    async fn committed(&self, first: LogIndex, last: LogIndex) -> Vec<Entry> {
+        let log = self.log.clone();
+        let read = move || log.lock().as_mut().map(|log| log.committed(first, last));
+        self.compute(read).await.flatten().unwrap_or_default()
+    }
+
+    async fn view(&self) -> Result<(BaseName, Export), Cause> {
+        let shared = self.shared.clone();
+        let (view, version) = {
+            let member = shared.view.read();
+            let version = crate::version::storage(&member.membership);
+            (member.backend(&Authority::of_this_member()).view()?, version)
+        };
+        let applied = applied_of(&*view)?;
+        // The name must not have an older revision than the image. Revisions are published shortly
+        // after they are written.
+        while self.applied() < applied.index {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        let (revision, time_ms) = (shared.revision(), self.now().wall_ms);
+        let name = BaseName { index: applied.index, revision, time_ms, term: applied.term };
+        let export = move |writer: ImageWriter| {
+            let view = PacedView::new(&*view, &shared);
+            let export = drystone_snapshot::Export::plan(&view, version.as_deref())?;
+            writer
+                .write(export.database_bytes() + TRAILER_BYTES, |out| Ok(export.write(&view, out)?))
+        };
+        Ok((name, Box::new(export)))
+    }
+
+    async fn compute<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Option<T> {
+        tokio::task::spawn_blocking(work).await.ok()
+    }
+
+    fn report(&self, report: &Report) {
+        publish(&self.shared, report);
+    }
+}

@@ -1,0 +1,171 @@
+//! A bucket in memory that is slow, fails, stalls, denies and loses.
+
+use crate::random::Draw;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
+};
+use parking_lot::Mutex;
+use rand::Rng;
+use rand::rngs::StdRng;
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mode {
+    Sound,
+    Down,
+    /// Some requests fail, writes also after they were done.
+    Flaky,
+    /// Some requests take long.
+    Stalling,
+    DeniesWrites,
+    DeniesImages,
+    DeniesDeletes,
+}
+
+impl Mode {
+    pub(super) const ALL: [Self; 9] = [
+        Self::Sound,
+        Self::Sound,
+        Self::Sound,
+        Self::Down,
+        Self::DeniesWrites,
+        Self::Flaky,
+        Self::Stalling,
+        Self::DeniesImages,
+        Self::DeniesDeletes,
+    ];
+}
+
+/// Clones share the objects.
+#[derive(Clone)]
+pub(super) struct Bucket {
+    pub(super) objects: Arc<InMemory>,
+    state: Arc<Mutex<(Mode, StdRng)>>,
+}
+
+impl fmt::Debug for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "bucket {:?}", self.state.lock().0)
+    }
+}
+
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(self, f)
+    }
+}
+
+impl Bucket {
+    pub(super) fn new(random: StdRng) -> Self {
+        Self { objects: Arc::default(), state: Arc::new(Mutex::new((Mode::Sound, random))) }
+    }
+
+    pub(super) fn set(&self, mode: Mode) {
+        self.state.lock().0 = mode;
+    }
+
+    /// Loses one object or all, or changes a byte. Returns their paths.
+    pub(super) async fn damage(&self) -> Vec<Path> {
+        let all = self.objects.list(None).map_ok(|object| object.location);
+        let mut paths: Vec<Path> = all.try_collect().await.unwrap_or_default();
+        let (kind, at) = {
+            let random = &mut self.state.lock().1;
+            (random.random_range(0..5), random.random_range(0..10_000))
+        };
+        if kind > 0 && !paths.is_empty() {
+            paths = vec![paths.swap_remove(at % paths.len())];
+        }
+        for path in &paths {
+            let read = async { self.objects.get(path).await?.bytes().await };
+            let mut bytes = read.await.unwrap_or_default().to_vec();
+            let _ = self.objects.delete(path).await;
+            if kind > 2 && !bytes.is_empty() {
+                let at = at % bytes.len();
+                bytes[at] ^= 0x10;
+                let _ = self.objects.put(path, bytes.into()).await;
+            }
+        }
+        paths
+    }
+
+    /// The way of a request or of its answer. `denied` is the mode in which it fails.
+    async fn pass(&self, denied: Mode) -> Result<()> {
+        let (pause_ms, fails) = {
+            let (mode, random) = &mut *self.state.lock();
+            let is_hit = random.percent(25);
+            let pause_ms =
+                if *mode == Mode::Stalling && is_hit { 9_000 } else { random.pick(&[0, 0, 20]) };
+            (pause_ms, [denied, Mode::Down].contains(mode) || *mode == Mode::Flaky && is_hit)
+        };
+        if pause_ms > 0 {
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+        }
+        if fails {
+            Err(Error::Generic { store: "bucket", source: "it fails".into() })
+        } else {
+            Ok(())
+        }
+    }
+}
+
+#[async_trait::async_trait]
+impl ObjectStore for Bucket {
+    async fn put_opts(&self, path: &Path, bytes: PutPayload, how: PutOptions) -> Result<PutResult> {
+        self.pass(Mode::DeniesWrites).await?;
+        let done = self.objects.put_opts(path, bytes, how).await;
+        self.pass(Mode::Down).await.and(done)
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        path: &Path,
+        how: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        self.pass(Mode::DeniesImages).await?;
+        self.objects.put_multipart_opts(path, how).await
+    }
+
+    async fn get_opts(&self, path: &Path, how: GetOptions) -> Result<GetResult> {
+        self.pass(Mode::Down).await?;
+        self.objects.get_opts(path, how).await
+    }
+
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let bucket = self.clone();
+        let delete = move |path: Path| {
+            let bucket = bucket.clone();
+            async move {
+                bucket.pass(Mode::DeniesDeletes).await?;
+                bucket.objects.delete(&path).await.map(|()| path)
+            }
+        };
+        paths.and_then(delete).boxed()
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        let (bucket, prefix) = (self.clone(), prefix.cloned());
+        let list = async move {
+            bucket.pass(Mode::Down).await.map(|()| bucket.objects.list(prefix.as_ref()))
+        };
+        stream::once(list).try_flatten().boxed()
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.pass(Mode::Down).await?;
+        self.objects.list_with_delimiter(prefix).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, how: CopyOptions) -> Result<()> {
+        self.objects.copy_opts(from, to, how).await
+    }
+}

@@ -1,0 +1,261 @@
+//! The checker of the backup: every restore equals the reference model or is refused, and whenever the
+//! lag is low, the newest state restores.
+
+use super::bucket::Bucket;
+use super::cluster::{Claim, Cluster, Model, Sim, records, store_of};
+use super::{CLUSTER, INTERVAL, key};
+use crate::random::Draw;
+use drystone_api::mvccpb::KeyValue;
+use drystone_archive::{Archive, Config, Error, Key, Listing, Reached, Replay, Target};
+use drystone_backend::MemBackend;
+use drystone_types::{Applied, Revision};
+use object_store::path::Path;
+use prost::Message as _;
+use rand::Rng;
+use rand::rngs::StdRng;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// Intervals in which a leader verifies all objects that a run can have written.
+const VERIFIED_WITHIN: u32 = 80;
+/// Intervals after which an archive without faults must be whole.
+const REPAIRED_WITHIN: u32 = 800;
+
+/// The rule, and what was seen.
+pub(super) type Broken = (&'static str, String);
+
+struct Restored {
+    store: MemBackend,
+    reached: Reached,
+    model: Model,
+}
+
+pub(super) struct Checker {
+    bucket: Bucket,
+    config: Config,
+    claims: Vec<Claim>,
+    /// Timelines in which the bucket has lost or changed something.
+    damaged: BTreeSet<u64>,
+    /// False once members' clocks have disagreed.
+    trusts_times: bool,
+    /// Whether two clusters may have written one timeline, which a leader finds only at its next check.
+    is_mixed: bool,
+}
+
+impl Checker {
+    pub(super) fn new(bucket: Bucket, config: Config) -> Self {
+        Self {
+            bucket,
+            config,
+            claims: Vec::new(),
+            damaged: BTreeSet::new(),
+            trusts_times: true,
+            is_mixed: false,
+        }
+    }
+
+    pub(super) fn distrust_times(&mut self) {
+        self.trusts_times = false;
+    }
+
+    pub(super) fn copy_runs_beside(&mut self) {
+        (self.is_mixed, self.trusts_times) = (true, false);
+    }
+
+    pub(super) fn damaged(&mut self, paths: Vec<Path>) {
+        let timeline = |path: Path| u64::from_str_radix(path.parts().nth(1)?.as_ref(), 16).ok();
+        self.damaged.extend(paths.into_iter().filter_map(timeline));
+    }
+
+    /// The last claim of each leader.
+    fn current_claims(sim: &Sim) -> Vec<Claim> {
+        let sim = sim.lock();
+        let running = sim.clusters.iter().filter(|cluster| cluster.is_running);
+        running.filter_map(|cluster| cluster.members[cluster.leader].claim).collect()
+    }
+
+    /// Restores what was reported as restorable since the last call, and some other states.
+    pub(super) async fn try_restores(
+        &mut self,
+        sim: &Sim,
+        random: &mut StdRng,
+    ) -> Result<(), Broken> {
+        let (now, jumps, clusters, mut claims) = {
+            let mut sim = sim.lock();
+            (sim.now(), sim.jumps, sim.clusters.len(), std::mem::take(&mut sim.claims))
+        };
+        // A jump of a clock may cost the time between two images, and a clock that stays wrong the
+        // timelines of clusters that ran beside.
+        let lost = (self.config.base_interval + 2 * INTERVAL).as_millis() as u64 * jumps;
+        let kept_ms = self.config.retention.as_millis() as u64;
+        let is_kept = |claim: &Claim| {
+            let is_spared = self.trusts_times || claim.cluster + 1 == clusters;
+            let is_young = now.wall_ms - claim.time_ms + lost < kept_ms;
+            !self.damaged.contains(&claim.timeline) && (kept_ms == 0 || is_young && is_spared)
+        };
+        claims.retain(|claim| is_kept(claim) && !self.is_mixed);
+        self.claims.retain(|claim| is_kept(claim) && !self.is_mixed);
+        if let Some(claim) = self.claims.first() {
+            self.check_claim(sim, claim, "a state within the retention restores").await?;
+        }
+        for claim in &claims {
+            self.check_claim(sim, claim, "a low lag means that the newest state restores").await?;
+        }
+        self.claims.extend(claims);
+        self.restore_any(sim, random).await?;
+        for _ in 0..6 {
+            let target =
+                Target::Time(now.wall_ms - random.random_range(0..=now.steady_ms.min(20_000)));
+            self.restore_and_compare(sim, target).await?;
+        }
+        Ok(())
+    }
+
+    async fn check_claim(
+        &self,
+        sim: &Sim,
+        claim: &Claim,
+        rule: &'static str,
+    ) -> Result<(), Broken> {
+        let restored =
+            self.restore(Target::Index(claim.index), Some(claim.timeline), key(claim.key));
+        let found = restored.await.map_err(|error| (rule, format!("{claim:x?}: {error}")))?.model;
+        let states = &sim.lock().clusters[claim.cluster].states[claim.index.0 as usize..];
+        if states.get(1).is_some_and(|(_, next_ms)| *next_ms < claim.time_ms) {
+            return Err(("the lag is the age of the state", format!("{claim:x?} was outdated")));
+        }
+        let expected = &states[0].0;
+        if found != *expected {
+            return Err((rule, format!("{claim:x?} gives {found:?}, not {expected:?}")));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn await_repair(&mut self, sim: &Sim) -> Result<(), Broken> {
+        const RULE: &str = "the leader finds damage and makes the archive whole";
+        if !self.damaged.is_empty() || self.is_mixed {
+            tokio::time::sleep(VERIFIED_WITHIN * INTERVAL).await;
+        }
+        for _ in 0..REPAIRED_WITHIN {
+            tokio::time::sleep(INTERVAL).await;
+            let now_ms = sim.lock().now().wall_ms;
+            if let Some(claim) =
+                Self::current_claims(sim).pop().filter(|it| now_ms - it.time_ms < 1_000)
+            {
+                return self.check_claim(sim, &claim, RULE).await;
+            }
+        }
+        Err((RULE, format!("the lag stays high: {}", sim.lock())))
+    }
+
+    /// A new cluster from the newest state or some revision, unless that is refused.
+    pub(super) async fn restore_any(
+        &self,
+        sim: &Sim,
+        random: &mut StdRng,
+    ) -> Result<Option<Cluster>, Broken> {
+        let revision = Target::Revision(random.random_range(1..30));
+        let target = random.pick(&[Target::Newest, revision]);
+        let Some(restored) = self.restore_and_compare(sim, target).await? else {
+            return Ok(None);
+        };
+        let records =
+            records(&restored.store).map_err(|error| ("a store is read", error.to_string()))?;
+        Ok(Some(Cluster::restored(store_of(records, Applied::default()), restored.model)))
+    }
+
+    async fn restore_and_compare(
+        &self,
+        sim: &Sim,
+        target: Target,
+    ) -> Result<Option<Restored>, Broken> {
+        let keys = key(1).zip(key(2)).map(|(one, two)| one.and(two));
+        let current = Self::current_claims(sim);
+        let restored = match self.restore(target, None, keys).await {
+            Err(_) => self.restore(target, None, None).await,
+            restored => restored,
+        };
+        let Ok(restored) = restored else { return Ok(None) };
+        let (sim, Restored { reached, model, .. }) = (sim.lock(), &restored);
+        let is_right = |(number, cluster): (usize, &Cluster)| {
+            let is_at = |index: usize| cluster.states.get(index).is_some_and(|(it, _)| it == model);
+            let is_wanted = match (target, &current[..]) {
+                (Target::Revision(revision), _) => model.revision == revision,
+                (Target::Time(time_ms), _) if self.trusts_times => is_at(
+                    cluster
+                        .states
+                        .partition_point(|(_, began)| *began <= time_ms)
+                        .saturating_sub(1),
+                ),
+                (Target::Newest, [claim]) if self.damaged.is_empty() && sim.clusters.len() == 1 => {
+                    claim.cluster == number && reached.index >= claim.index
+                }
+                _ => true,
+            };
+            is_wanted && is_at(reached.index.0 as usize)
+        };
+        if !sim.clusters.iter().enumerate().any(is_right) {
+            let text = format!("{target:?} gives {reached:?}: {model:?}");
+            return Err(("a restore gives the state that was asked for", text));
+        }
+        Ok(Some(restored))
+    }
+
+    /// Restores as `drystone utl` does, from a copy of the bucket.
+    async fn restore(
+        &self,
+        target: Target,
+        timeline: Option<u64>,
+        key: Option<Key>,
+    ) -> Result<Restored, Error> {
+        let archive = Archive::in_store(Arc::new(self.bucket.objects.fork()), key);
+        let mut listings: Vec<Listing> = archive.listings(CLUSTER).await?;
+        listings.retain(|listing| timeline.is_none_or(|id| listing.timeline.id == id));
+        let choice = archive.choose(CLUSTER, &listings, target, super::cluster::BEGIN_MS).await?;
+        let mut failed = Error::Cancelled;
+        for plan in choice.plans() {
+            let (name, mut bytes) = (plan.base.name, Vec::new());
+            let out = |_: &_, piece: &[u8]| {
+                bytes.extend_from_slice(piece);
+                Ok(())
+            };
+            let read = archive.image(CLUSTER, plan.timeline, name, out).await;
+            let (header, records) = match (read, serde_json::from_slice(&bytes)) {
+                (Ok(header), Ok(records)) => (header, records),
+                (read, _) => {
+                    failed = read.err().unwrap_or(failed);
+                    continue;
+                }
+            };
+            let store = store_of(records, Applied { index: name.index, term: name.term });
+            let open = |settings| {
+                let replay =
+                    Replay::with_settings(Arc::new(store.clone()), choice.target, settings);
+                Ok(replay?.after_image(&header))
+            };
+            let reached = archive.replay(CLUSTER, (&plan, choice.target), name.index, open, |_| {});
+            let reached = reached.await?;
+            return Ok(Restored {
+                model: model_of(&store).map_err(Error::Member)?,
+                store,
+                reached,
+            });
+        }
+        Err(failed)
+    }
+}
+
+/// What the records of a store say.
+fn model_of(store: &MemBackend) -> Result<Model, drystone_archive::Cause> {
+    let mut model = Model { revision: 1, keys: BTreeMap::new() };
+    for (key, value) in records(store)? {
+        let (revision, is_tombstone) = Revision::from_key(&key).ok_or("a key is no revision")?;
+        let record = KeyValue::decode(&value[..])?;
+        model.revision = revision.main;
+        match is_tombstone {
+            true => model.keys.remove(&record.key),
+            false => model.keys.insert(record.key, record.value),
+        };
+    }
+    Ok(model)
+}

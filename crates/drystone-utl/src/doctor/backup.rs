@@ -1,0 +1,51 @@
+//! Whether the continuous backup can be reached and restored.
+
+use super::{Finding, State};
+use drystone_archive::{Archive, Key, Target, format_time};
+use drystone_server::Config;
+use std::path::Path;
+use std::time::Duration;
+
+/// How long the archive may take to answer.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+pub(super) fn check(config: &Config) -> Option<Finding> {
+    let backup = config.backup.as_ref()?;
+    let found = look(&backup.url, backup.key_file.as_deref());
+    let (state, text) = found.unwrap_or_else(|error| (State::Problem, format!("{error:#}")));
+    Some(Finding::new("backup", state, text))
+}
+
+fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
+    let key = key_file.map(Key::read).transpose()?;
+    let key_id = key.as_ref().map_or(0, Key::id);
+    if url.strip_prefix("file://").is_some_and(|dir| !Path::new(dir).exists()) {
+        return Ok((State::Good, "the directory is new".into()));
+    }
+    let archive = Archive::open(url, key, Archive::environment())?;
+    let newest = async {
+        let (mut state, mut texts) = (State::Good, Vec::new());
+        for cluster in archive.clusters().await? {
+            let listings = archive.listings(cluster).await?;
+            if listings.is_empty() {
+                continue;
+            }
+            let now_ms = crate::backup::now_ms();
+            let listing = archive.choose(cluster, &listings, Target::Newest, now_ms).await?.listing;
+            let (revision, time) = (listing.last().revision, format_time(listing.last().time_ms));
+            texts
+                .push(format!("cluster {cluster} is archived up to revision {revision} of {time}"));
+            if listing.head.is_some_and(|head| head.key != key_id) {
+                state = State::Warning;
+                texts.push("with another key: keep that one for the earlier states".into());
+            }
+        }
+        anyhow::Ok((
+            state,
+            if texts.is_empty() { "the archive is empty".into() } else { texts.join("; ") },
+        ))
+    };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let found = runtime.block_on(async { tokio::time::timeout(TIMEOUT, newest).await });
+    found.map_err(|_| anyhow::anyhow!("the archive does not answer"))?
+}

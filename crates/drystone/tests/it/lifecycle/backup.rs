@@ -1,0 +1,255 @@
+//! The continuous backup of real processes, used more than once and with things going wrong.
+
+use super::site::Site;
+use super::{ALL, run};
+use crate::drystone;
+use serde_json::Value;
+use std::fs;
+use std::path::PathBuf;
+use std::time::UNIX_EPOCH;
+
+const OFTEN: &str = "--backup-interval=100ms";
+
+impl Site {
+    fn url(&self) -> String {
+        format!("file://{}", self.text("archive"))
+    }
+
+    fn start_archiving(&mut self, n: usize, cluster: &[usize], flags: &[&str]) {
+        let url = format!("--backup-url={}", self.url());
+        self.start(n, cluster, &[&[url.as_str(), OFTEN], flags].concat());
+    }
+
+    /// Runs a command of `utl backup` on the archive; what it prints.
+    fn backup(&self, verb: &str, flags: &[&str]) -> Result<String, String> {
+        let output = drystone(&[&["utl", "backup", verb, &self.url()], flags].concat());
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        if output.status.success() { Ok(text) } else { Err(text) }
+    }
+
+    /// Creates member `n` anew from the archive.
+    fn restore(&self, n: usize, cluster: &[usize], flags: &[&str]) -> Result<String, String> {
+        let _ = fs::remove_dir_all(self.path(&format!("m{n}")));
+        let member = self.member_flags(n, cluster);
+        let member: Vec<&str> = member.iter().map(String::as_str).collect();
+        self.backup("restore", &[&member, flags].concat())
+    }
+
+    /// The revision that `flags` choose.
+    fn revision_at(&self, flags: &[&str]) -> Result<i64, String> {
+        let text = self.restore(3, &[3], flags)?;
+        let line = text.lines().find_map(|line| line.strip_prefix("restored revision ")).unwrap();
+        Ok(line.split(' ').next().unwrap().parse().unwrap())
+    }
+
+    /// Waits until the newest of `count` timelines has an image and a revision, and returns them all.
+    fn archived(&self, count: usize, revision: i64) -> Vec<Value> {
+        self.awaited(|| {
+            let text = self.backup("list", &["-w", "json"])?;
+            let timelines: Vec<Value> = serde_json::from_str(&text).unwrap();
+            let has_it = |it: &Value| it["images"] != 0 && it["lastRevision"] == revision;
+            let is_there = timelines.len() == count && timelines.last().is_some_and(has_it);
+            if is_there { Ok(timelines) } else { Err(text) }
+        })
+    }
+
+    /// The objects of one kind in a timeline, in order.
+    fn objects(&self, timeline: &Value, kind: &str) -> Vec<PathBuf> {
+        let cluster = fs::read_dir(self.path("archive")).unwrap().next().unwrap().unwrap().path();
+        let folder = cluster.join(timeline["timeline"].as_str().unwrap()).join(kind);
+        let mut all: Vec<_> = fs::read_dir(folder).unwrap().map(|it| it.unwrap().path()).collect();
+        all.sort();
+        all
+    }
+
+    /// Puts a key exactly once.
+    fn put(&self, n: usize, key: &str) {
+        self.ask(n, "get ready");
+        self.ctl(n, &format!("put {key} v --command-timeout=60s")).unwrap();
+    }
+
+    fn keys(&self, n: usize) -> String {
+        self.ask(n, "get a --from-key --keys-only").split_whitespace().collect()
+    }
+}
+
+/// A running member whose archive has the keys `a` to `c`, each in a batch of its own.
+fn with_three_keys(flags: &[&str]) -> Site {
+    let mut site = Site::new();
+    site.start_archiving(0, &[0], flags);
+    site.archived(1, 1);
+    for (key, revision) in [("a", 2), ("b", 3), ("c", 4)] {
+        site.put(0, key);
+        site.archived(1, revision);
+    }
+    site
+}
+
+fn has(text: &str, part: &str) {
+    assert!(text.contains(part), "{part:?} is not in {text}");
+}
+
+#[test]
+fn each_restored_or_forced_cluster_has_a_history_and_a_timeline_of_its_own() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    for (count, revision) in [(2, 2), (3, 4)] {
+        site.restore(0, &[0], &[&format!("--to-revision={revision}")]).unwrap();
+        site.start_archiving(0, &[0], &[]);
+        site.put(0, &format!("x{count}"));
+        site.archived(count, revision + 1);
+        site.terminate(0);
+    }
+    site.start_archiving(0, &[0], &["--force-new-cluster"]);
+    let timelines = site.archived(4, 5);
+    site.terminate(0);
+    assert_ne!(timelines[3]["history"], "");
+    assert_ne!(timelines[3]["history"], timelines[2]["history"]);
+
+    has(&site.restore(0, &[0], &["--to-revision=3"]).unwrap(), "of another history");
+    let first = format!("--timeline={}", timelines[0]["timeline"].as_str().unwrap());
+    for (flags, keys) in [(&[][..], "abcx3"), (&["--to-revision=3"], "ax2"), (&[&*first], "abc")] {
+        site.restore(0, &[0], flags).unwrap();
+        site.start(0, &[0], &[]);
+        assert_eq!(site.keys(0), keys, "{flags:?}");
+        site.kill(0);
+    }
+
+    // A member that has lost its volume founds an empty cluster.
+    site.remove("m0");
+    site.start_archiving(0, &[0], &[]);
+    site.archived(5, 1);
+    has(&site.revision_at(&[]).unwrap_err(), "that of an empty cluster");
+}
+
+#[test]
+fn members_form_a_cluster_only_from_one_state_whose_revision_is_above_the_archive() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    let bump = ["--bump-revision=1", "--mark-compacted"];
+    let said = site.restore(0, &[0, 1], &[&["--to-revision=2"], &bump[..]].concat()).unwrap();
+    site.restore(1, &[0, 1], &bump).unwrap();
+    (0..2).for_each(|n| site.start(n, &[0, 1], &["--feature-gates=InitialCorruptCheck=false"]));
+    let refusal = "restored from other data";
+    site.awaited(|| site.log(0).contains(refusal).then_some(()).ok_or("no refusal".to_owned()));
+    assert!(!site.log(0).contains("ready to serve"));
+    site.kill(1);
+
+    let flags = said.split("the other members need this state: ").nth(1).unwrap();
+    site.restore(1, &[0, 1], &flags.split_whitespace().collect::<Vec<_>>()).unwrap();
+    site.start(1, &[0, 1], &[]);
+    assert_eq!(site.keys(1), "a");
+    has(&site.ask(1, "get a -w fields"), "\"Revision\" : 5\n");
+}
+
+#[test]
+fn a_new_key_begins_a_timeline_and_each_key_restores_its_own() {
+    let keys = tempfile::tempdir().unwrap();
+    let [old, new] = [1, 2].map(|number| {
+        let file = keys.path().join(number.to_string());
+        fs::write(&file, format!("{number:064}")).unwrap();
+        file.display().to_string()
+    });
+    let mut site = with_three_keys(&["--backup-key-file", &old]);
+    site.terminate(0);
+    site.start_archiving(0, &[0], &["--backup-key-file", &new]);
+    site.put(0, "d");
+    site.archived(2, 5);
+    assert_eq!(site.revision_at(&["--key-file", &new]), Ok(5));
+    has(&site.revision_at(&["--key-file", &old]).unwrap_err(), "encrypted with another key");
+    let both = ["--key-file", &new, "--key-file", &old, "--to-revision=3"];
+    assert_eq!(site.revision_at(&both), Ok(3));
+
+    fs::write(&new, "junk").unwrap();
+    let check = ["config", "check", "--backup-url=file:///b", "--backup-key-file", &new];
+    assert!(run(&check).is_err());
+}
+
+#[test]
+fn what_is_damaged_or_missing_is_passed_over_or_refused_with_the_last_good_state() {
+    let mut site = with_three_keys(&[]);
+    has(&site.backup("image", &[]).unwrap(), "of revision 4");
+    site.put(0, "d");
+    let time = format!("--to-time=@{:.3}", UNIX_EPOCH.elapsed().unwrap().as_secs_f64() + 0.001);
+    site.awaited(|| site.revision_at(&[&time]));
+    site.put(0, "e");
+    site.terminate(0);
+    let timeline = &site.archived(1, 6)[0];
+    site.backup("verify", &["--all", "--max-age=1h"]).unwrap();
+    has(&site.backup("verify", &["--max-age=1ms"]).unwrap_err(), "older than --max-age");
+    assert_eq!(site.revision_at(&[&time]), Ok(5));
+    let later = site.revision_at(&["--to-time=2100-01-01 00:00 UTC"]).unwrap_err();
+    has(&later, "The last state before it is revision 6 ");
+
+    let image = site.objects(timeline, "base").pop().unwrap();
+    let mut bytes = fs::read(&image).unwrap();
+    bytes[100] ^= 1;
+    fs::write(&image, bytes).unwrap();
+    has(&site.restore(3, &[3], &[]).unwrap(), "trying the image before it\nrestored revision 6 ");
+    has(&site.backup("verify", &[]).unwrap_err(), "is damaged");
+
+    // The name of a batch has its revision in the fourth place.
+    let ends_at_5 = |log: &PathBuf| {
+        log.file_name().unwrap().to_str().unwrap().split('-').nth(3) == Some("0000000000000005")
+    };
+    fs::remove_file(site.objects(timeline, "log").into_iter().find(ends_at_5).unwrap()).unwrap();
+    for flags in [&[][..], &["--to-revision=5"], &[&*time]] {
+        has(&site.revision_at(flags).unwrap_err(), " is revision 4 of ");
+    }
+    assert_eq!(site.revision_at(&["--to-revision=4"]), Ok(4));
+    has(&site.backup("list", &[]).unwrap(), "after revision 4");
+    let (url, data) = (format!("--backup-url={}", site.url()), site.text("m0"));
+    let doctor = drystone(&["utl", "doctor", &url, "--data-dir", &data]);
+    has(&String::from_utf8(doctor.stdout).unwrap(), "problem  backup: entry ");
+    assert!(!doctor.status.success());
+}
+
+#[test]
+fn the_leader_notices_an_emptied_archive_and_fills_it_again() {
+    let site = with_three_keys(&[]);
+    fs::rename(site.path("archive"), site.path("gone")).unwrap();
+    site.put(0, "d");
+    assert_eq!(site.awaited(|| site.revision_at(&[])), 5);
+    has(&site.log(0), "the backup cannot be restored");
+}
+
+#[test]
+fn a_stop_of_all_members_archives_the_last_writes() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start_archiving(*n, ALL, &["--backup-interval=2s"]));
+    site.archived(1, 1);
+    ["a", "b", "c"].into_iter().zip(ALL).for_each(|(key, n)| site.put(*n, key));
+    site.terminate_all(ALL);
+    assert_eq!(site.revision_at(&[]), Ok(4));
+}
+
+#[test]
+fn a_follower_notices_that_the_directory_is_not_shared() {
+    let mut site = Site::new();
+    for n in 0..2 {
+        let url = format!("--backup-url=file://{}", site.text(&format!("archive{n}")));
+        site.start(n, &[0, 1], &[&url, "--backup-interval=20ms"]);
+    }
+    let is_noticed = || (0..2).any(|n| site.log(n).contains("a directory must be shared"));
+    site.awaited(|| is_noticed().then_some(()).ok_or("no warning".to_owned()));
+}
+
+#[test]
+fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    let copy =
+        std::process::Command::new("cp").args(["-a", &site.text("m0"), &site.text("m1")]).status();
+    assert!(copy.unwrap().success());
+    site.start_archiving(0, &[0], &[]);
+    site.ask(0, "get a");
+    // The copy gets a later term, and has all that is archived, once it has been restarted.
+    site.start(1, &[1], &[]);
+    site.ask(1, "get a");
+    site.terminate(1);
+    site.start_archiving(1, &[1], &[]);
+    site.put(1, "drill");
+    site.terminate(1);
+    site.awaited(|| site.log(0).contains("mixes two clusters").then_some(()).ok_or(String::new()));
+    assert_eq!(site.awaited(|| site.revision_at(&[])), 4);
+}
