@@ -270,6 +270,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
         &[
             "drystone-tls",
             "drystone-archive",
+            "drystone-sim",
             "drystone-peer",
             "drystone-gateway",
             "drystone-server",
