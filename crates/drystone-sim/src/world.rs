@@ -42,7 +42,7 @@ use drystone_types::{LogIndex, MemberId};
 use rand::Rng;
 use rand::rngs::StdRng;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use watch::Stream;
@@ -159,6 +159,8 @@ pub(crate) struct World {
     relays: BTreeMap<u64, crate::host::PendingRequest>,
     streams: Vec<Stream>,
     next_id: u64,
+    /// The renewals that have proposed a checkpoint.
+    checkpointed: BTreeSet<u64>,
     next_client: u64,
     /// Stores that are on their way as snapshots, by sender and index.
     offered: BTreeMap<(usize, LogIndex), MemBackend>,
@@ -199,6 +201,7 @@ impl World {
             relays: BTreeMap::new(),
             streams: Vec::new(),
             next_id: 1,
+            checkpointed: BTreeSet::new(),
             next_client: 1_000,
             offered: BTreeMap::new(),
             history: History {

@@ -277,6 +277,10 @@ impl World {
             Err(_) => self.not_primary(m, id),
             Ok(None) => self.renewal_done(m, id, None),
             Ok(Some(renewed)) if renewed.checkpoint_zero => {
+                // A server gives a second proposal another id. Here a request has only one.
+                if !self.checkpointed.insert(id) {
+                    return self.turn_away(m, id, EtcdError::NotPrimaryLessor);
+                }
                 let Request::LeaseKeepAlive(request) = &pending.request else { return };
                 let checkpoints = vec![LeaseCheckpoint { id: request.id, remaining_ttl: 0 }];
                 pending.stage = Stage::Checkpoint(LeaseId(request.id));
