@@ -203,7 +203,7 @@ mod tests {
     fn no_password_of_a_url_is_shown_whether_it_is_valid_or_not() {
         for (arg, shown) in [
             ("--backup-url=s3://key:s3cret@b/p", "backup-url = s3://key:...@b/p"),
-            ("--backup-url=gs://key:s3cret@b/p", "--backup-url=gs://key:...@b/p is invalid"),
+            ("--backup-url=ftp://key:s3cret@b/p", "--backup-url=ftp://key:...@b/p is invalid"),
             ("--listen-peer-urls=http://u:s3cret@a:1", "http://u:...@a:1"),
             ("--initial-cluster=a=http://u:s3cret@a:1", "a=http://u:...@a:1"),
             ("--discovery-endpoints=http://u:s3cret@a:1", "http://u:...@a:1"),
