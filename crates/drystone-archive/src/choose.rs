@@ -156,6 +156,18 @@ pub(crate) fn numbered(
     };
     let is_other =
         |other: &&Listing| other.timeline.id != listing.timeline.id && !listing.follows(other);
+    let ran_beside = |other: &&Listing| {
+        other.first().time_ms < listing.last().time_ms
+            && listing.first().time_ms < other.last().time_ms
+    };
+    if let (None, Some(other)) = (current, found.clone().filter(is_other).find(ran_beside)) {
+        return Err(Error::Refused(format!(
+            "two clusters that ran at the same time have that number. Choose between --timeline {} \
+             and --timeline {}",
+            listing.name(),
+            other.name()
+        )));
+    }
     choice.notes.extend(found.filter(is_other).map(|other| {
         format!(
             "this is from timeline {}. Timeline {}, of another history until {}, has that number too: \

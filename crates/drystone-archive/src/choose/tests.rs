@@ -68,11 +68,11 @@ fn the_newest_state_is_that_of_the_cluster_that_wrote_last() {
 }
 
 #[test]
-fn a_revision_that_a_copy_of_the_disks_has_too_comes_with_a_note() {
+fn a_revision_that_a_copy_of_the_disks_has_too_is_not_taken_silently() {
     let listings = [listing(1, 1, 0, &[2, 3, 4, 5, 6]), listing(2, 1, 1, &[3, 4])];
     let revision = Target::Revision(4);
     assert_eq!(chosen_at(&listings, revision, 4), Ok((1, revision, 1)));
-    assert_eq!(chosen_at(&listings, revision, 100), Ok((2, revision, 1)));
+    assert!(chosen_at(&listings, revision, 100).unwrap_err().contains("Choose between"));
 }
 
 #[test]
