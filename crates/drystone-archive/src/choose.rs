@@ -6,7 +6,7 @@ use drystone_types::LogIndex;
 /// Of two clusters that archived at the same time, the one that went on for so much longer is meant.
 const OUTLIVED_MS: u64 = 10 * 60_000;
 /// How far the clocks of two machines may differ.
-const SKEW_MS: u64 = 60_000;
+pub(crate) const SKEW_MS: u64 = 60_000;
 
 /// A state of one timeline.
 #[derive(Clone, Debug)]

@@ -3,7 +3,7 @@
 //! The times in an archive are those of the leaders' clocks. They need not rise, and some are only upper
 //! bounds, so the answer comes from the batches around each place where the names pass that time.
 
-use crate::choose::{Choice, describe};
+use crate::choose::{Choice, SKEW_MS, describe};
 use crate::clock::Idle;
 use crate::{Archive, Error, Invalid, Listing, LogName, format_time};
 use drystone_probe::{mark, mutant};
@@ -45,26 +45,35 @@ struct Found {
 }
 
 impl Archive {
-    /// The state at `time_ms`.
+    /// The state at `time_ms`. `now_ms` is the time of the caller.
     pub(crate) async fn moment<'a>(
         &self,
         cluster: ClusterId,
         listings: &'a [Listing],
-        time_ms: u64,
+        (time_ms, now_ms): (u64, u64),
     ) -> Result<Choice<'a>, Error> {
         let (mut found, mut unread) = (Vec::new(), None);
+        // The earliest time of all that was written later.
+        let mut limit_ms = now_ms.saturating_add(SKEW_MS);
         for listing in listings.iter().rev() {
             let nodes = nodes(listing);
-            for (at, earlier) in nodes.iter().enumerate() {
+            for (at, earlier) in nodes.iter().enumerate().rev() {
                 let later = nodes.get(at + 1);
+                // A clock that was ahead says nothing about how long the state before was current.
+                let is_ahead = later.is_some_and(|later| later.time_ms > limit_ms);
+                limit_ms = later.map_or(limit_ms, |later| later.time_ms.min(limit_ms));
                 if !may_contain(earlier, later, time_ms) {
                     continue;
                 }
                 match self.look(cluster, listing, (earlier, later), time_ms).await {
-                    Ok(states) => found.extend(states.into_iter().map(|state| (listing, state))),
+                    Ok(states) => {
+                        let states = states.into_iter().filter(|state| state.is_seen || !is_ahead);
+                        found.extend(states.map(|state| (listing, state)));
+                    }
                     Err(error) => unread = unread.or(Some(error)),
                 }
             }
+            limit_ms = limit_ms.min(listing.first().time_ms);
         }
         if found.iter().any(|(_, state)| state.is_seen) {
             found.retain(|(_, state)| state.is_seen);

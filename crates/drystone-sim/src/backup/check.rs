@@ -2,7 +2,7 @@
 //! lag is low, the newest state restores.
 
 use super::bucket::Bucket;
-use super::cluster::{Claim, Cluster, Model, Sim, records, store_of};
+use super::cluster::{BEGIN_MS, Claim, Cluster, Model, Sim, records, store_of};
 use super::{CLUSTER, INTERVAL, key};
 use crate::random::Draw;
 use drystone_api::mvccpb::KeyValue;
@@ -15,6 +15,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// Intervals in which a leader verifies all objects that a run can have written.
 const VERIFIED_WITHIN: u32 = 80;
@@ -33,6 +34,7 @@ struct Restored {
 pub(super) struct Checker {
     bucket: Bucket,
     config: Config,
+    began: Instant,
     claims: Vec<Claim>,
     /// Timelines in which the bucket has lost or changed something.
     damaged: BTreeSet<u64>,
@@ -47,6 +49,7 @@ impl Checker {
         Self {
             bucket,
             config,
+            began: Instant::now(),
             claims: Vec::new(),
             damaged: BTreeSet::new(),
             trusts_times: true,
@@ -211,7 +214,9 @@ impl Checker {
         let archive = Archive::in_store(Arc::new(self.bucket.objects.fork()), key);
         let mut listings: Vec<Listing> = archive.listings(CLUSTER).await?;
         listings.retain(|listing| timeline.is_none_or(|id| listing.timeline.id == id));
-        let choice = archive.choose(CLUSTER, &listings, target, super::cluster::BEGIN_MS).await?;
+        let choice = archive
+            .choose(CLUSTER, &listings, target, BEGIN_MS + self.began.elapsed().as_millis() as u64)
+            .await?;
         let mut failed = Error::Cancelled;
         for plan in choice.plans() {
             let (name, mut bytes) = (plan.base.name, Vec::new());

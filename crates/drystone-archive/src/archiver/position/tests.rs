@@ -76,7 +76,11 @@ impl Leader {
     async fn entries_at<const N: usize>(&self, seconds: [u64; N]) -> [Option<u64>; N] {
         let (listings, mut found) = (self.archive.listings(CLUSTER).await.unwrap(), [None; N]);
         for (second, found) in seconds.iter().zip(&mut found) {
-            match self.archive.choose(CLUSTER, &listings, Target::Time(second * 1_000), 0).await {
+            match self
+                .archive
+                .choose(CLUSTER, &listings, Target::Time(second * 1_000), 200_000)
+                .await
+            {
                 Ok(crate::Choice { target: Target::Index(index), .. }) => *found = Some(index.0),
                 other => assert!(matches!(other, Err(Error::Refused(_))), "{other:?}"),
             }
@@ -121,6 +125,12 @@ async fn times_at_which_no_leader_saw_the_state_are_refused() {
     leader.position.seen = None;
     leader.put(at(150, 0)).await;
     assert_eq!(leader.entries_at([115, 125, 135, 145]).await, [Some(1), None, Some(2), Some(3)]);
+    // And the clock of the last one is ahead, at first unnoticed.
+    leader.position.seen = None;
+    leader.put(at(160, AHEAD)).await;
+    assert_eq!(leader.entries_at([165]).await, [None]);
+    leader.put(at(170, 0)).await;
+    assert_eq!(leader.entries_at([165, 175]).await, [None, None]);
 }
 
 #[tokio::test]
