@@ -112,16 +112,15 @@ fn current(listings: &[Listing], now_ms: u64) -> Result<(&Listing, Option<&Listi
     let Some((rival_ms, rival)) = rivals.max_by_key(|(time_ms, _)| *time_ms) else {
         return Ok((newest, None));
     };
-    // Any of these times may come from a wrong clock, so the earlier timeline counts only while it is
-    // being written.
+    // Any of these times may come from a wrong clock. So none counts that is in the future, and the
+    // earlier timeline only while it is being written.
     let newest_ms = newest.last().time_ms;
-    let is_written = |time_ms: u64| time_ms.abs_diff(now_ms) <= OUTLIVED_MS;
-    if newest_ms.abs_diff(rival_ms) > OUTLIVED_MS {
-        if is_written(rival_ms) && rival_ms <= now_ms + SKEW_MS && !is_written(newest_ms) {
-            return Ok((rival, Some(newest)));
-        }
-        if newest_ms > rival_ms || is_written(newest_ms) && !is_written(rival_ms) {
+    if newest_ms.abs_diff(rival_ms) > OUTLIVED_MS && newest_ms.max(rival_ms) <= now_ms + SKEW_MS {
+        if newest_ms > rival_ms {
             return Ok((newest, Some(rival)));
+        }
+        if now_ms <= rival_ms + OUTLIVED_MS {
+            return Ok((rival, Some(newest)));
         }
     }
     Err(Error::Refused(format!(

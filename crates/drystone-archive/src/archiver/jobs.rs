@@ -1,10 +1,11 @@
 //! What takes long, and therefore runs beside the batches: images, verification and retention.
 
+use super::position::Position;
 use super::{Export, Source};
 use crate::chain::{Chain, Link};
 use crate::image::Piece;
 use crate::retention::{Retention, before, outdated};
-use crate::{Archive, BaseName, BaseUpload, Error, ImageWriter, Invalid, Listing, LogName, Object};
+use crate::{Archive, BaseName, BaseUpload, Error, ImageWriter, Invalid, Listing};
 use drystone_probe::{mark, mutant};
 use drystone_types::{ClusterId, LogIndex, Term};
 use std::sync::Arc;
@@ -98,30 +99,34 @@ impl<S: Source> Job<S> {
         filled.map(|_| None)
     }
 
-    /// Verifies that an image and the batches from it to `index` exist, and reads some of them.
-    /// This member leads in `term`.
+    /// Verifies that an image and the batches from it to `position` exist, and reads some of them. This
+    /// member leads in `term`.
     pub(super) async fn check(
         &self,
         term: Term,
-        index: LogIndex,
+        position: Position,
         cursor: Cursor,
     ) -> Result<Checked, Error> {
-        let Self { archive, cluster, timeline, .. } = self;
+        let Self { archive, cluster, timeline, source } = self;
         let timeline = archive.timeline(*cluster, *timeline, true).await?;
         // Entries that this member does not have, while it still leads: a copy of its cluster writes here.
-        let is_later =
-            |log: &&Object<LogName>| log.name.term > term || log.name.last > self.source.applied();
-        if timeline.logs.iter().any(|log| is_later(&log))
-            && self.source.confirm().await
-            && self.source.leader_term() == Some(term)
-            && let Some(log) = timeline.logs.iter().find(is_later)
+        let foreign = || {
+            let logs = timeline.logs.iter().map(|log| (log.name.last, log.name.term));
+            let mut ends =
+                logs.chain(timeline.bases.iter().map(|it| (it.name.index, it.name.term)));
+            ends.find(|end| end.0 > source.applied() || end.1 > term)
+        };
+        if foreign().is_some()
+            && source.confirm().await
+            && source.leader_term() == Some(term)
+            && let Some((index, _)) = foreign()
         {
             mark!("archive.copy_found");
-            return Err(Error::Disagree { index: log.name.first });
+            return Err(Error::Disagree { index });
         }
         let image = timeline.bases.last().map(|base| base.name);
         let image = image.ok_or(Error::damaged("the timeline", "its base image is gone"))?;
-        let (listing, index) = (Listing { timeline, head: None }, index.max(image.index));
+        let (listing, index) = (Listing { timeline, head: None }, position.index.max(image.index));
         let end = listing.restorable(index).map_or(image.index, |end| end.index);
         if end < index {
             return Err(Error::Missing { expected: end.next(), found: index });
@@ -129,14 +134,19 @@ impl<S: Source> Job<S> {
         let mut cursor = if cursor.image == Some(image) { cursor } else { Cursor::default() };
         cursor.image = Some(image);
         if !mutant!("archive.timeline_continued_with_another_key") {
-            self.read(&listing, &mut cursor).await?;
+            self.read(&listing, position, &mut cursor).await?;
         }
         let is_image_requested =
             archive.image_request(*cluster, self.timeline).await? == Some(image);
         Ok(Checked { cursor, is_image_requested })
     }
 
-    async fn read(&self, listing: &Listing, cursor: &mut Cursor) -> Result<(), Error> {
+    async fn read(
+        &self,
+        listing: &Listing,
+        own: Position,
+        cursor: &mut Cursor,
+    ) -> Result<(), Error> {
         let Self { archive, cluster, timeline, .. } = self;
         cursor.ahead_bytes = cursor.ahead_bytes.saturating_sub(CHECK_BYTES);
         let Some(image) = listing.timeline.bases.last() else { return Ok(()) };
@@ -154,6 +164,9 @@ impl<S: Source> Job<S> {
                 cursor.ahead_bytes += image.bytes;
                 continue;
             };
+            if index == own.index {
+                link.check(Link { chain: own.chain, ..link }, index)?;
+            }
             let Some(log) = logs.find(|log| log.name.last > index) else {
                 mark!("archive.all_objects_verified");
                 cursor.at = None;

@@ -311,7 +311,7 @@ impl<S: Source> Archiver<S> {
             let (job, cursor) = (self.job(timeline), self.cursor);
             self.is_checking = true;
             self.started.get_mut().push(Box::pin(async move {
-                Done::Check(timeline, job.check(term, position.index, cursor).await)
+                Done::Check(timeline, job.check(term, position, cursor).await)
             }));
         }
         if !self.is_retaining

@@ -54,7 +54,7 @@ fn the_newest_state_is_that_of_the_cluster_that_wrote_last() {
         (listing(2, 1, 1, &[3, 4]), 4, Ok((1, at(6), 1))),
         // Or was it restored after a time with a clock that was ahead?
         (listing(2, 2, 1, &[3, 4]), 100, Err("or a clock was wrong")),
-        (listing(2, 2, 1, &[3, 4]), 2, Ok((2, at(4), 1))),
+        (listing(2, 2, 1, &[3, 4]), 2, Err("or a clock was wrong")),
         // A new key, on a member whose clock is behind.
         (listing(2, 1, 3, &[6, 7]), 100, Ok((2, at(7), 0))),
         (listing(2, 2, 3, &[3, 4]), 4, Err("two clusters wrote")),

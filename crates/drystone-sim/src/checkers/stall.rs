@@ -38,6 +38,8 @@ impl Side {
 struct Sides {
     log: Side,
     apply: Side,
+    /// Whether its last request was a pre-vote.
+    has_pre_voted: bool,
 }
 
 impl Sides {
@@ -107,16 +109,25 @@ impl Stall {
             );
         }
         let later = effects.append.iter().flat_map(|append| &append.then_send);
-        let asks =
-            |message: &Message| matches!(message.kind, MessageKind::PreVote | MessageKind::Vote);
-        if ticks_without_progress > self.election_ticks
-            && effects.send.iter().chain(later).any(asks)
-        {
+        let is_stalled = ticks_without_progress > self.election_ticks;
+        let asks = |message: &Message| match message.kind {
+            MessageKind::PreVote => is_stalled,
+            // The answers to a pre-vote from before the stall may come after it.
+            MessageKind::Vote => is_stalled && !self.members[m].has_pre_voted,
+            _ => false,
+        };
+        let mut sent = effects.send.iter().chain(later);
+        if sent.clone().any(asks) {
             self.verdict.add(
                 CHECKER,
                 "a stalled member does not stand for election",
                 format_args!("at {now} us m{m} requests votes: {:?}", self.members[m]),
             );
+        }
+        if let Some(last) =
+            sent.rfind(|it| matches!(it.kind, MessageKind::PreVote | MessageKind::Vote))
+        {
+            self.members[m].has_pre_voted = last.kind == MessageKind::PreVote;
         }
     }
 }
