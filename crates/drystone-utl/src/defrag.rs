@@ -5,10 +5,15 @@ use crate::print::{log, reading};
 use crate::space::{bytes_below, check_space};
 use anyhow::anyhow;
 use clap::Args;
+use drystone_backend::BackendError;
 use drystone_rocks::{Config, RocksBackend};
 use serde_json::json;
-use std::path::PathBuf;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+/// For how long a server that stops may hold its store after it has closed its log.
+const CLOSE_MAX: Duration = Duration::from_secs(30);
+const CLOSE_POLL: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Args)]
 pub(crate) struct Defrag {
@@ -34,12 +39,22 @@ pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()
         check_space(&path, bytes)?;
         let shown = path.to_string_lossy();
         log("defragmenting", &json!({"path": shown, "current-db-size-bytes": bytes}));
-        reading("rewriting the store", bytes, || {
-            RocksBackend::open(&path, Config::default())?.rewrite()
-        })?;
+        reading("rewriting the store", bytes, || open_store(&path)?.rewrite())?;
         let fields = json!({"path": shown, "current-db-size-bytes": bytes_below(&path)});
         log("finished defragmenting directory", &fields);
         anyhow::Ok(())
     };
     defragment().map_err(failed)
+}
+
+fn open_store(path: &Path) -> Result<RocksBackend, BackendError> {
+    let began = Instant::now();
+    loop {
+        match RocksBackend::open(path, Config::default()) {
+            Err(BackendError::InUse { .. }) if began.elapsed() < CLOSE_MAX => {
+                std::thread::sleep(CLOSE_POLL);
+            }
+            opened => return opened,
+        }
+    }
 }
