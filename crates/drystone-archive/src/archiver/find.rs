@@ -135,6 +135,13 @@ impl<S: Source> Archiver<S> {
         let mut newest = None;
         for name in logs.iter().take(COMPARED_MAX) {
             let batch = self.archive.log(self.config.cluster, id, *name).await?;
+            // The head, which would have said so, may be missing.
+            let histories = [HistoryId::NONE, self.source.history()];
+            if batch.header.is_some_and(|header| !histories.contains(&header.link.history))
+                && !mutant!("archive.continued_by_index_and_term")
+            {
+                return Ok(None);
+            }
             let tail =
                 self.source.compute(move || Tail::of(&batch)).await.ok_or(Error::Cancelled)?;
             let tail = tail.map_err(|Invalid(reason)| Error::damaged(name.to_string(), reason))?;
