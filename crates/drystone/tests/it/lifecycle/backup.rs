@@ -241,8 +241,14 @@ fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
     let copy =
         std::process::Command::new("cp").args(["-a", &site.text("m0"), &site.text("m1")]).status();
     assert!(copy.unwrap().success());
+    let timeline = &site.archived(1, 4)[0];
+    let batches = site.objects(timeline, "log").len();
     site.start_archiving(0, &[0], &[]);
-    site.ask(0, "get a");
+    site.awaited(|| {
+        (site.objects(timeline, "log").len() > batches).then_some(()).ok_or(site.log(0))
+    });
+    // The leader has continued the timeline. Its next check comes after the copy's writes.
+    site.signal("STOP", &[0]);
     // The copy gets a later term, and has all that is archived, once it has been restarted.
     site.start(1, &[1], &[]);
     site.ask(1, "get a");
@@ -250,6 +256,9 @@ fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
     site.start_archiving(1, &[1], &[]);
     site.put(1, "drill");
     site.terminate(1);
-    site.awaited(|| site.log(0).contains("mixes two clusters").then_some(()).ok_or(String::new()));
-    assert_eq!(site.awaited(|| site.revision_at(&[])), 4);
+    site.archived(1, 5);
+    site.signal("CONT", &[0]);
+    site.archived(2, 4);
+    has(&site.log(0), "mixes two clusters");
+    assert_eq!(site.revision_at(&[]), Ok(4));
 }

@@ -90,14 +90,16 @@ impl Site {
 
     /// Sends SIGTERM to these members at once.
     pub(super) fn terminate_all(&mut self, members: &[usize]) {
-        let mut children: Vec<Child> =
-            members.iter().map(|n| self.running[*n].take().unwrap()).collect();
-        let ids: Vec<String> = children.iter().map(|child| child.id().to_string()).collect();
-        let kill = format!("kill {}", ids.join(" "));
-        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
-        for child in &mut children {
-            child.wait().unwrap();
+        self.signal("TERM", members);
+        for n in members {
+            self.running[*n].take().unwrap().wait().unwrap();
         }
+    }
+
+    pub(super) fn signal(&self, name: &str, members: &[usize]) {
+        let id = |n: &usize| self.running[*n].as_ref().unwrap().id().to_string();
+        let kill = format!("kill -{name} {}", members.iter().map(id).collect::<Vec<_>>().join(" "));
+        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
     }
 
     /// The log of a member's last start.
