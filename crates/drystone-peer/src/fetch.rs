@@ -9,7 +9,7 @@ use crate::info::{
 };
 use crate::{
     CallError, ClusterInfo, Dial, ForwardedClient, HashKv, HashKvRefused, LeaseRefused, MemberInfo,
-    PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
+    PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers, renewals,
 };
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{
@@ -17,6 +17,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use drystone_types::{ClusterId, MemberId};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use hyper::body::Incoming;
@@ -28,6 +29,8 @@ use tokio_util::task::TaskTracker;
 
 /// Maximum length of a list of members.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
+/// Leases of one batch that are renewed at the same time on a leader that takes no batches.
+const SINGLE_RENEWALS_MAX: usize = 16;
 
 /// Calls single members, each time over a new connection. Every call ends within its timeout,
 /// except [`Fetch::hash_kv`].
@@ -212,6 +215,39 @@ impl Fetch {
         let body = self.send_lease_request(url, "/leases", request.encode_to_vec()).await?;
         let answer = LeaseKeepAliveResponse::decode(body);
         Ok(answer.map_err(|_| CallError::Malformed("a renewed lease"))?)
+    }
+
+    /// `POST /drystone/leases`: renews up to [`RENEWALS_MAX`](crate::RENEWALS_MAX) leases on the
+    /// leader. Returns the TTL of each, or 0 if it does not exist. etcd and earlier releases get a
+    /// request for each lease, and each of those has the timeout.
+    ///
+    /// # Errors
+    /// When a call failed, or the leader refused. Some of the leases may have been renewed.
+    pub async fn renew_leases(
+        &self,
+        url: &PeerUrl,
+        ids: &[i64],
+    ) -> Result<Vec<i64>, FetchError<LeaseRefused>> {
+        // For one lease, the request that every leader knows is as good.
+        if ids.len() > 1 {
+            match self.send_lease_request(url, "/drystone/leases", renewals::encode(ids)).await {
+                Ok(body) => {
+                    let ttls = renewals::decode(&body).filter(|ttls| ttls.len() == ids.len());
+                    return Ok(ttls.ok_or(CallError::Malformed("a TTL for each lease"))?);
+                }
+                // Here it is the path that was not found.
+                Err(FetchError::Refused(LeaseRefused::NotFound)) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        let renew = |id| async move {
+            match self.lease_keep_alive(url, LeaseKeepAliveRequest { id }).await {
+                Ok(response) => Ok(response.ttl.max(0)),
+                Err(FetchError::Refused(LeaseRefused::NotFound)) => Ok(0),
+                Err(error) => Err(error),
+            }
+        };
+        stream::iter(ids.to_vec()).map(renew).buffered(SINGLE_RENEWALS_MAX).try_collect().await
     }
 
     /// `POST /leases/internal`: reads a lease on the leader.

@@ -157,6 +157,15 @@ pub trait Answers: Send + Sync + 'static {
         request: LeaseKeepAliveRequest,
     ) -> BoxFuture<'static, Result<LeaseKeepAliveResponse, LeaseRefused>>;
 
+    /// Renews up to [`RENEWALS_MAX`](crate::RENEWALS_MAX) leases at once. Returns the TTL of each, or
+    /// 0 if it does not exist. With `None` the peer renews them one by one.
+    fn renew_leases(
+        &self,
+        _ids: Vec<i64>,
+    ) -> Option<BoxFuture<'static, Result<Vec<i64>, LeaseRefused>>> {
+        None
+    }
+
     /// Reads a lease on this member, which the caller assumes to be the leader.
     fn lease_time_to_live(
         &self,

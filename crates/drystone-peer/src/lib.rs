@@ -65,6 +65,7 @@ mod outbox;
 mod peer;
 mod pipeline;
 mod prober;
+mod renewals;
 mod server;
 mod snapshot;
 mod status;
@@ -92,6 +93,7 @@ pub use io::{AcceptedStream, Dial, Listen, PendingStream, Stream, TcpDialer};
 // Former names, kept for existing users.
 pub use handler::ForwardedClient as PassedOn;
 pub use io::{AcceptedStream as Opened, PendingStream as Opening};
+pub use renewals::RENEWALS_MAX;
 pub use server::serve_as_new;
 pub use status::PeerStatus;
 pub use transport::Transport;

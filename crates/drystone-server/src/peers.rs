@@ -165,16 +165,27 @@ impl Answers for PeerHandler {
         let shared = self.shared();
         Box::pin(async move {
             let shared = shared.map_err(|error| LeaseRefused::Other(error.to_string()))?;
-            match renew_here(&shared, drystone_types::LeaseId(request.id)).await {
-                Ok(Some(ttl)) => Ok(LeaseKeepAliveResponse {
+            match renew_here(&shared, &[request.id]).await.map(|ttls| ttls[0]) {
+                Ok(0) => Err(LeaseRefused::NotFound),
+                Ok(ttl) => Ok(LeaseKeepAliveResponse {
                     header: shared.header(shared.revision()),
                     id: request.id,
                     ttl,
                 }),
-                Ok(None) => Err(LeaseRefused::NotFound),
                 Err(error) => Err(refused(error)),
             }
         })
+    }
+
+    fn renew_leases(
+        &self,
+        ids: Vec<i64>,
+    ) -> Option<BoxFuture<'static, Result<Vec<i64>, LeaseRefused>>> {
+        let shared = self.shared();
+        Some(Box::pin(async move {
+            let shared = shared.map_err(|error| LeaseRefused::Other(error.to_string()))?;
+            renew_here(&shared, &ids).await.map_err(refused)
+        }))
     }
 
     fn lease_time_to_live(

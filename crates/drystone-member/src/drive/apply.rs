@@ -299,6 +299,14 @@ impl<C: Replies> ApplyLoop<C> {
         None
     }
 
+    /// [`ApplyInput::Renew`] without a reply, for callers that renew many leases at once.
+    ///
+    /// # Errors
+    /// [`EtcdError::NotPrimaryLessor`] when this member does not time leases.
+    pub fn renew(&mut self, id: LeaseId, now: Duration) -> Result<Option<Renewed>, EtcdError> {
+        self.applier.renew(id, now).map_err(|_| EtcdError::NotPrimaryLessor)
+    }
+
     /// Queues entries in batches of at most `batch_entries_max`: joins small pieces, divides large
     /// ones.
     fn add_entries(&mut self, mut entries: Vec<Entry>) {

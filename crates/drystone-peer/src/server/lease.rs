@@ -3,7 +3,7 @@
 use super::{Answer, reply};
 use crate::call::collect;
 use crate::transport::Inner;
-use crate::{CallError, LeaseRefused};
+use crate::{CallError, LeaseRefused, renewals};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
@@ -26,6 +26,24 @@ pub(crate) async fn keep_alive(transport: &Arc<Inner>, request: Request<Incoming
     };
     match transport.shared.handler.lease_keep_alive(request).await {
         Ok(answer) => reply::body("application/protobuf", answer.encode_to_vec()),
+        Err(error) => refuse(&error, StatusCode::BAD_REQUEST),
+    }
+}
+
+/// `POST /drystone/leases`
+pub(crate) async fn renew(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
+    let body = match read(transport, request).await {
+        Ok(body) => body,
+        Err(refused) => return refused,
+    };
+    let Some(ids) = renewals::decode(&body) else {
+        return reply::text(StatusCode::BAD_REQUEST, "error unmarshalling request");
+    };
+    let Some(renewing) = transport.shared.handler.renew_leases(ids) else {
+        return reply::not_found();
+    };
+    match renewing.await {
+        Ok(ttls) => reply::body("application/octet-stream", renewals::encode(&ttls)),
         Err(error) => refuse(&error, StatusCode::BAD_REQUEST),
     }
 }

@@ -38,6 +38,7 @@ pub(crate) async fn answer(
         "/version" => cluster::version(&transport, &request),
         "/downgrade/enabled" => cluster::downgrade_enabled(&transport, &request).await,
         "/drystone/members/replace" => rejoin::replace(&transport, request).await,
+        "/drystone/leases" => lease::renew(&transport, request).await,
         "/leases" => lease::keep_alive(&transport, request).await,
         "/leases/internal" => lease::time_to_live(&transport, request).await,
         path => {

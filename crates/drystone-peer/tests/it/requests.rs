@@ -83,6 +83,10 @@ async fn leases() {
     let other = LeaseRefused::Other("not a primary lessor".into());
     assert_eq!(refused(keep(9).await.unwrap_err()), other);
 
+    // This handler takes no batches, like etcd.
+    assert_eq!(fetch().renew_leases(&a.url(), &[7, 1, 7]).await.unwrap(), [60, 0, 60]);
+    assert_eq!(refused(fetch().renew_leases(&a.url(), &[7, 9]).await.unwrap_err()), other);
+
     let read = |id| {
         let url = a.url();
         let request = LeaseTimeToLiveRequest { id, keys: true };
@@ -101,6 +105,7 @@ async fn leases() {
     for (path, body, status, text) in [
         ("/leases", vec![8, 1], 404, "lease not found\n"),
         ("/leases", vec![8, 9], 400, "not a primary lessor\n"),
+        ("/drystone/leases", vec![0; 9], 400, "error unmarshalling request\n"),
         ("/leases", vec![0xff], 400, "error unmarshalling request\n"),
         ("/leases", vec![0; (64 << 10) + 1], 413, "request body too large\n"),
         ("/leases/internal", vec![10, 2, 8, 1], 404, "lease not found\n"),

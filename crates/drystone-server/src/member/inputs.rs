@@ -1,7 +1,7 @@
 //! Messages to the member's thread and to the apply thread.
 
 use drystone_api::errors::EtcdError;
-use drystone_machine::Answer;
+use drystone_machine::{Answer, Identity, Renewed};
 use drystone_member::drive::{self, Replies};
 use std::fmt::Debug;
 use tokio::sync::oneshot;
@@ -22,3 +22,12 @@ pub(crate) type ReadToken = oneshot::Sender<Result<(), EtcdError>>;
 pub(crate) type Input = drive::Input<Oneshot>;
 /// Inputs of the apply thread.
 pub(crate) type ApplyInput = drive::ApplyInput<Oneshot>;
+
+/// Work on many leases, by their ids, that the apply thread does in one step.
+#[derive(Debug)]
+pub(crate) enum LeaseBatch {
+    /// Resets their clocks; `None` for an unknown lease.
+    Renew(Vec<i64>, oneshot::Sender<Result<Vec<Option<Renewed>>, EtcdError>>),
+    /// Finds the position of the first lease that this user may not renew, and why.
+    MayRenew(Vec<i64>, Identity, oneshot::Sender<Option<(usize, EtcdError)>>),
+}

@@ -8,7 +8,7 @@ use crate::member::alarm::AlarmGuard;
 use crate::member::backup::BackupState;
 use crate::member::hub::HubHandle;
 use crate::member::ids::Ids;
-use crate::member::inputs::{ApplyInput, Input, Reply};
+use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Reply};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
 use crate::member::quarantine::QuarantineState;
@@ -80,6 +80,8 @@ pub(crate) struct Shared {
     /// The consensus loop, while the member's thread runs.
     pub(crate) rounds: Mutex<Option<Rounds>>,
     pub(crate) apply: Sender<ApplyInput>,
+    /// Taken by the apply thread after each of its inputs.
+    pub(crate) lease_batches: Mutex<Vec<LeaseBatch>>,
     pub(crate) hub: HubHandle,
     pub(crate) layout: Layout,
     /// Continuous backup, if it is on.

@@ -130,6 +130,7 @@ fn shared_state(
         inbox,
         rounds: Mutex::new(None),
         apply,
+        lease_batches: Mutex::default(),
         hub,
         layout,
         received: Mutex::new(BTreeMap::new()),

@@ -1,17 +1,20 @@
 //! The Lease service. Grants and revokes are proposed to the log; the leader keeps the clocks.
 
-use crate::member::access::{Authority, Caller, split};
+mod renewals;
+
+pub(crate) use renewals::{renew, renew_here};
+
+use crate::member::access::{Authority, split};
 use crate::member::handles::ClusterView;
-use crate::member::inbox::Class;
 use crate::member::inputs::ApplyInput;
 use crate::member::shared::Shared;
 use crate::services::checks::{needs_leader, while_led};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
-    InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseGrantRequest,
-    LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseLeasesRequest,
-    LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
-    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_server::Lease,
+    InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
+    LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
+    LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
+    lease_server::Lease,
 };
 use drystone_machine::Answer;
 use drystone_peer::{FetchError, LeaseRefused, PeerUrl};
@@ -21,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_stream::Stream;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Request, Response, Status, Streaming};
 
 /// How long a follower waits before it asks the leader again (etcd: 50 ms).
 const FORWARD_PAUSE: Duration = Duration::from_millis(50);
@@ -35,34 +38,6 @@ pub(crate) struct LeaseService {
 impl LeaseService {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         Self { shared }
-    }
-}
-
-/// Renews a lease on this member, which must lead. `None` for an unknown lease.
-pub(crate) async fn renew_here(shared: &Shared, id: LeaseId) -> Result<Option<i64>, EtcdError> {
-    let own = Authority::of_this_member();
-    // Confirm leadership after the request arrived: a deposed leader must not renew leases.
-    shared.confirm_read_as(Class::Lease).await?;
-    loop {
-        let Some(renewed) = shared.ask(&own, |reply| ApplyInput::Renew(id, reply)).await?? else {
-            return Ok(None);
-        };
-        if !renewed.checkpoint_zero {
-            shared.metrics.leases_renewed.increment(1);
-            return Ok(Some(renewed.ttl_seconds));
-        }
-        // The log has a shorter remaining time, which the next leader would use. So the renewal is
-        // acknowledged only when the log has the full time again. It is repeated then: a leader
-        // that was elected meanwhile has started the lease with the shorter time.
-        let checkpoints = vec![LeaseCheckpoint { id: id.0, remaining_ttl: 0 }];
-        let request = LeaseCheckpointRequest { checkpoints };
-        let proposal =
-            InternalRaftRequest { lease_checkpoint: Some(request), ..Default::default() };
-        match shared.propose(&own, proposal).await {
-            Ok(_) => {}
-            Err(EtcdError::LeaseNotFound) => return Ok(None),
-            Err(error) => return Err(error),
-        }
     }
 }
 
@@ -88,20 +63,6 @@ pub(crate) async fn time_to_live_here(
     })
 }
 
-/// Checks that the caller may renew a lease: it must be allowed to write all keys attached to it.
-async fn may_renew(
-    shared: &Shared,
-    caller: &Caller,
-    request: LeaseKeepAliveRequest,
-) -> Result<(), EtcdError> {
-    let (request, authority) = shared.authorize(caller, request).await?.into_parts();
-    if authority.who().is_none() {
-        return Ok(());
-    }
-    let who = authority.who().cloned();
-    shared.ask(&authority, |reply| ApplyInput::MayRenew(request, who, reply)).await?
-}
-
 fn leads(shared: &Shared) -> bool {
     shared.status.is_leader.load(std::sync::atomic::Ordering::Acquire)
 }
@@ -109,27 +70,6 @@ fn leads(shared: &Shared) -> bool {
 /// True for errors after which a retry, maybe with another leader, can succeed.
 fn may_pass(error: EtcdError) -> bool {
     matches!(error, EtcdError::NotPrimaryLessor | EtcdError::LeaderChanged)
-}
-
-/// Renews a lease on the leader, which may be another member.
-pub(crate) async fn renew(shared: &Shared, id: LeaseId) -> Result<Option<i64>, EtcdError> {
-    let deadline = Instant::now() + shared.config.request_timeout();
-    loop {
-        if leads(shared) {
-            match renew_here(shared, id).await {
-                Err(error) if may_pass(error) => {}
-                other => return other,
-            }
-        } else if let Some(url) = leader_url(shared) {
-            let request = LeaseKeepAliveRequest { id: id.0 };
-            match shared.fetch.lease_keep_alive(&url, request).await {
-                Ok(response) => return Ok(Some(response.ttl).filter(|ttl| *ttl > 0)),
-                Err(FetchError::Refused(LeaseRefused::NotFound)) => return Ok(None),
-                Err(error) => tracing::debug!(%error, "failed to renew a lease; retrying"),
-            }
-        }
-        pause(shared, deadline).await?;
-    }
 }
 
 async fn time_to_live(
@@ -248,41 +188,9 @@ impl Lease for LeaseService {
         &self,
         request: Request<Streaming<LeaseKeepAliveRequest>>,
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
-        let shared = self.shared.clone();
         let needs_leader = needs_leader(request.metadata().as_ref());
-        let (caller, mut requests) = split(request);
-        let stream = async_stream::stream! {
-            loop {
-                let request = match requests.message().await {
-                    Ok(Some(request)) => request,
-                    Ok(None) => return,
-                    Err(broken) => {
-                        if broken.code() != Code::Cancelled {
-                            shared.metrics.stream_broke("lease-keepalive");
-                        }
-                        return;
-                    }
-                };
-                // The header has the revision of the contacted member before the renewal, as in
-                // etcd.
-                let header = shared.header(shared.revision());
-                let renewed = match may_renew(&shared, &caller, request).await {
-                    Ok(()) => renew(&shared, LeaseId(request.id)).await,
-                    Err(denied) => Err(denied),
-                };
-                match renewed {
-                    Ok(ttl) => yield Ok(LeaseKeepAliveResponse {
-                        header,
-                        id: request.id,
-                        ttl: ttl.unwrap_or(0),
-                    }),
-                    Err(error) => {
-                        yield Err(error.into());
-                        return;
-                    }
-                }
-            }
-        };
+        let (caller, requests) = split(request);
+        let stream = renewals::serve(self.shared.clone(), caller, requests);
         Ok(Response::new(Box::pin(while_led(ClusterView::new(&self.shared), needs_leader, stream))))
     }
 

@@ -475,3 +475,25 @@ async fn a_restart_does_not_look_at_the_initial_cluster() {
     }
     stop_all(vec![member]).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_member_answers_many_renewals_of_one_stream_in_order() {
+    let members = three().await;
+    let mut leases = pb::lease_client::LeaseClient::new(members[0].channel().await);
+    for id in [1, 2] {
+        leases.lease_grant(pb::LeaseGrantRequest { id, ttl: 600 * id }).await.unwrap();
+    }
+    // More than one batch, and every third lease does not exist.
+    let ids = || (0..10_000).map(|n| n % 3);
+    for member in &members {
+        let mut leases = pb::lease_client::LeaseClient::new(member.channel().await);
+        let requests = tokio_stream::iter(ids().map(|id| pb::LeaseKeepAliveRequest { id }));
+        let mut responses = leases.lease_keep_alive(requests).await.unwrap().into_inner();
+        for id in ids() {
+            let response = responses.message().await.unwrap().unwrap();
+            assert_eq!((response.id, response.ttl), (id, 600 * id));
+        }
+        assert_eq!(responses.message().await.unwrap(), None);
+    }
+    join_all(members.into_iter().filter_map(|member| member.server).map(Server::stop)).await;
+}

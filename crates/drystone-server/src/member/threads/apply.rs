@@ -4,24 +4,25 @@
 use super::load::Load;
 use super::{fatal, release, send};
 use crate::member::hub::HubHandle;
-use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
+use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
 use crate::member::shared::Shared;
 use crate::member::view::View;
 use crate::observability::metrics::Batch;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
 use drystone_machine::FeatureLevel;
 use drystone_machine::quota::QuotaMonitor;
-use drystone_machine::{Alarm, Answer, MachineError, TokenChange};
+use drystone_machine::{Alarm, Answer, Call, MachineError, TokenChange};
 use drystone_member::Applier;
 use drystone_member::Decision;
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
 use drystone_raft::{ConfChange, SnapshotMeta};
-use drystone_types::{Applied, LogIndex, RevisionEvents};
+use drystone_types::{Applied, LeaseId, LogIndex, RevisionEvents};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -112,6 +113,27 @@ impl ApplyThread {
                 Err(RecvTimeoutError::Timeout) => {}
             }
             self.apply_all().unwrap_or_else(|e| fatal("failed to apply committed entries", &e));
+            self.answer_lease_batches();
+        }
+    }
+
+    fn answer_lease_batches(&mut self) {
+        let batches = std::mem::take(&mut *self.shared.lease_batches.lock());
+        for batch in batches {
+            match batch {
+                LeaseBatch::Renew(ids, reply) => {
+                    let now = self.shared.now();
+                    let renew = |id| self.apply.renew(LeaseId(id), now);
+                    send(reply, ids.into_iter().map(renew).collect());
+                }
+                LeaseBatch::MayRenew(ids, who, reply) => {
+                    let denial = |(at, id)| {
+                        let call = Call::LeaseKeepAlive(&LeaseKeepAliveRequest { id });
+                        Some((at, self.apply.machine().permit(Some(&who), &call).err()?))
+                    };
+                    send(reply, ids.into_iter().enumerate().find_map(denial));
+                }
+            }
         }
     }
 
@@ -367,7 +389,6 @@ fn is_proposed(decision: &Decision, level: FeatureLevel) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_types::LeaseId;
 
     #[test]
     fn leases_are_checkpointed_only_when_no_member_is_etcd() {

@@ -1,0 +1,211 @@
+//! Renewals of leases. Those that have arrived on a stream form a batch, which takes one check of
+//! permissions, one forward to the leader and one confirmation of its leadership.
+
+use super::{leader_url, leads, may_pass, pause};
+use crate::member::access::{Authority, Caller};
+use crate::member::inbox::Class;
+use crate::member::inputs::{ApplyInput, LeaseBatch};
+use crate::member::shared::Shared;
+use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::{
+    InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest,
+    LeaseKeepAliveResponse,
+};
+use drystone_machine::Renewed;
+use drystone_peer::RENEWALS_MAX;
+use drystone_types::LeaseId;
+use futures::stream::{Stream, StreamExt as _};
+use std::future::ready;
+use std::sync::Arc;
+use tokio::sync::oneshot;
+use tokio::time::Instant;
+use tonic::{Code, Status, Streaming};
+
+/// Batches of one stream that are in progress at the same time.
+const BATCHES_MAX: usize = 4;
+/// The most bytes of a log entry that the checkpoint of one lease takes, with a margin.
+const CHECKPOINT_BYTES: usize = 32;
+
+/// Answers the requests of a stream in their order. The first error ends it.
+pub(super) fn serve(
+    shared: Arc<Shared>,
+    caller: Caller,
+    requests: Streaming<LeaseKeepAliveRequest>,
+) -> impl Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send {
+    let metrics = shared.metrics.clone();
+    let ids = requests.scan((), move |(), request| {
+        if request.as_ref().is_err_and(|broken| broken.code() != Code::Cancelled) {
+            metrics.stream_broke("lease-keepalive");
+        }
+        ready(request.ok().map(|request| request.id))
+    });
+    let answer = move |mut ids: Vec<i64>| {
+        let (shared, caller) = (shared.clone(), caller.clone());
+        async move {
+            // The header has the revision of the contacted member before the renewal, as in etcd.
+            let header = shared.header(shared.revision());
+            let denied = keep_permitted(&shared, &caller, &mut ids).await.err();
+            let (ttls, error) = match renew_all(&shared, &ids).await {
+                Ok(ttls) => (ttls, denied),
+                Err(error) => (Vec::new(), Some(error)),
+            };
+            let response = move |(id, ttl)| LeaseKeepAliveResponse { header, id, ttl };
+            (ids.into_iter().zip(ttls).map(response), error)
+        }
+    };
+    let mut batches = ids.ready_chunks(RENEWALS_MAX).map(answer).buffered(BATCHES_MAX).boxed();
+    async_stream::stream! {
+        while let Some((responses, error)) = batches.next().await {
+            for response in responses {
+                yield Ok(response);
+            }
+            if let Some(error) = error {
+                yield Err(error.into());
+                return;
+            }
+        }
+    }
+}
+
+/// Cuts `ids` off at the first lease that the caller may not renew, and says why. It must be allowed
+/// to write all keys that are attached to a lease.
+async fn keep_permitted(
+    shared: &Shared,
+    caller: &Caller,
+    ids: &mut Vec<i64>,
+) -> Result<(), EtcdError> {
+    let denial = async {
+        // This check does not depend on the lease.
+        let authorized = shared.authorize(caller, LeaseKeepAliveRequest::default()).await?;
+        let (_, authority) = authorized.into_parts();
+        let Some(who) = authority.who().cloned() else { return Ok(None) };
+        ask(shared, &authority, |reply| LeaseBatch::MayRenew(ids.clone(), who, reply)).await
+    };
+    let Some((at, error)) = denial.await.unwrap_or_else(|error| Some((0, error))) else {
+        return Ok(());
+    };
+    ids.truncate(at);
+    Err(error)
+}
+
+/// Renews a lease on the leader, which may be another member. `None` for an unknown lease.
+pub(crate) async fn renew(shared: &Shared, id: LeaseId) -> Result<Option<i64>, EtcdError> {
+    Ok(renew_all(shared, &[id.0]).await?.pop().filter(|ttl| *ttl > 0))
+}
+
+/// [`renew_here`] on the leader, which may be another member.
+async fn renew_all(shared: &Shared, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let deadline = Instant::now() + shared.config.request_timeout();
+    loop {
+        if leads(shared) {
+            match renew_here(shared, ids).await {
+                Err(error) if may_pass(error) => {}
+                other => return other,
+            }
+        } else if let Some(url) = leader_url(shared) {
+            match shared.fetch.renew_leases(&url, ids).await {
+                Ok(ttls) => return Ok(ttls),
+                Err(error) => tracing::debug!(%error, "failed to renew leases; retrying"),
+            }
+        }
+        pause(shared, deadline).await?;
+    }
+}
+
+/// Renews leases on this member, which must lead. Returns the TTL of each, or 0 for an unknown one.
+pub(crate) async fn renew_here(shared: &Shared, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
+    let own = &Authority::of_this_member();
+    // Confirm leadership after the requests arrived: a deposed leader must not renew leases.
+    shared.confirm_read_as(Class::Lease).await?;
+    let reset_clocks =
+        || async { ask(shared, own, |reply| LeaseBatch::Renew(ids.to_vec(), reply)).await? };
+    let log = |mut checkpoints: Vec<LeaseCheckpoint>| async move {
+        // The next round finds the others again.
+        checkpoints.truncate((shared.config.max_request_bytes / CHECKPOINT_BYTES).max(1));
+        let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
+        let proposal = InternalRaftRequest { lease_checkpoint, ..Default::default() };
+        shared.propose(own, proposal).await.map(drop)
+    };
+    let ttls = renew_and_log(ids, reset_clocks, log).await?;
+    shared.metrics.leases_renewed.increment(ttls.iter().filter(|ttl| **ttl > 0).count() as u64);
+    Ok(ttls)
+}
+
+/// The log may have a shorter remaining time for a lease, which the next leader would use. So its
+/// renewal is acknowledged only when the log has the full time again. It is repeated then: a leader
+/// that was elected meanwhile has started the lease with the shorter time.
+async fn renew_and_log<R, L>(
+    ids: &[i64],
+    mut reset_clocks: impl FnMut() -> R,
+    mut log: impl FnMut(Vec<LeaseCheckpoint>) -> L,
+) -> Result<Vec<i64>, EtcdError>
+where
+    R: Future<Output = Result<Vec<Option<Renewed>>, EtcdError>>,
+    L: Future<Output = Result<(), EtcdError>>,
+{
+    loop {
+        let renewed = reset_clocks().await?;
+        let checkpoints: Vec<_> = std::iter::zip(ids, &renewed)
+            .filter(|(_, lease)| lease.is_some_and(|lease| lease.checkpoint_zero))
+            .map(|(&id, _)| LeaseCheckpoint { id, remaining_ttl: 0 })
+            .collect();
+        if checkpoints.is_empty() {
+            return Ok(renewed.iter().map(|lease| lease.map_or(0, |it| it.ttl_seconds)).collect());
+        }
+        match log(checkpoints).await {
+            // A lease that was revoked meanwhile is not in the next round.
+            Ok(()) | Err(EtcdError::LeaseNotFound) => {}
+            Err(error) => return Err(error),
+        }
+    }
+}
+
+/// Passes a batch to the apply thread and waits for its reply.
+async fn ask<T>(
+    shared: &Shared,
+    authority: &Authority,
+    batch: impl FnOnce(oneshot::Sender<T>) -> LeaseBatch,
+) -> Result<T, EtcdError> {
+    let wake = |reply| {
+        shared.lease_batches.lock().push(batch(reply));
+        ApplyInput::Work(Vec::new())
+    };
+    shared.ask(authority, wake).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lease(checkpoint_zero: bool) -> Option<Renewed> {
+        Some(Renewed { ttl_seconds: 60, checkpoint_zero })
+    }
+
+    #[tokio::test]
+    async fn a_renewal_fails_if_the_leader_changed_while_its_checkpoint_was_logged() {
+        let mut rounds = [Ok(vec![lease(true)]), Err(EtcdError::NotPrimaryLessor)].into_iter();
+        let renewed = renew_and_log(&[1], || ready(rounds.next().unwrap()), |_| ready(Ok(())));
+        assert_eq!(renewed.await, Err(EtcdError::NotPrimaryLessor));
+    }
+
+    #[tokio::test]
+    async fn a_lease_that_is_revoked_meanwhile_does_not_fail_its_batch() {
+        let mut rounds = [
+            vec![lease(true), lease(false), lease(true)],
+            vec![None, lease(false), lease(true)],
+            vec![None, lease(false), lease(false)],
+        ]
+        .into_iter();
+        let mut logged = Vec::new();
+        let log = |checkpoints: Vec<LeaseCheckpoint>| {
+            logged.push(checkpoints.iter().map(|checkpoint| checkpoint.id).collect::<Vec<_>>());
+            ready(if logged.len() == 1 { Err(EtcdError::LeaseNotFound) } else { Ok(()) })
+        };
+        let ttls = renew_and_log(&[1, 2, 3], || ready(Ok(rounds.next().unwrap())), log).await;
+        assert_eq!(ttls, Ok(vec![0, 60, 60]));
+        assert_eq!(logged, [vec![1, 3], vec![3]]);
+    }
+}
