@@ -12,6 +12,7 @@ use drystone_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest,
     PutResponse, RangeRequest, RangeResponse, RangeStreamResponse, TxnRequest, TxnResponse,
 };
+use drystone_client::Transport;
 use futures::stream::BoxStream;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -46,8 +47,12 @@ impl Drop for Written<'_> {
 }
 
 impl KvService {
-    fn client(&self) -> KvClient<drystone_client::Transport> {
-        KvClient::new(self.upstream.transport())
+    fn client(&self) -> KvClient<Transport> {
+        self.client_over(self.upstream.transport())
+    }
+
+    fn client_over(&self, transport: Transport) -> KvClient<Transport> {
+        KvClient::new(transport)
             .max_decoding_message_size(self.upstream.config().response_bytes_max)
             .max_encoding_message_size(usize::MAX)
     }
@@ -138,7 +143,8 @@ impl Kv for KvService {
         let mut range = request.into_inner();
         self.namespace.range(&mut range.key, &mut range.range_end);
         let request = self.request(metadata, range)?;
-        let answer = self.client().range_stream(request).await;
+        let answer =
+            self.client_over(self.upstream.own_transport().await?).range_stream(request).await;
         let parts = answer.map_err(|status| relayed(&status))?.into_inner();
         let namespace = self.namespace.clone();
         let parts = parts.map(move |part| {

@@ -1,4 +1,4 @@
-//! Leases: keep-alives of one lease at the same time are sent once.
+//! Leases: the renewals that have arrived on a stream are sent together.
 
 use super::cache::{Cache, Span};
 use super::identity::{Identity, forwarded, relayed};
@@ -8,23 +8,20 @@ use super::upstream::Upstream;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::lease_server::Lease;
-use futures::future::{FutureExt as _, Shared};
 use futures::stream::{BoxStream, StreamExt as _, TryStreamExt as _};
-use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::oneshot;
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
-/// Timeout for renewing a lease.
+/// Timeout for the answer to a renewal.
 const RENEW_MAX: Duration = Duration::from_secs(10);
-/// Renewals of one client that are in progress at the same time.
-const RENEWALS_MAX: usize = 64;
+/// Renewals that are sent together, and such batches of one stream at the same time.
+const RENEWALS_MAX: usize = 4_096;
+const BATCHES_MAX: usize = 4;
 /// Leases of one list that are looked up at the same time.
 const LOOKUPS_MAX: usize = 16;
 
 type Answer = Result<pb::LeaseKeepAliveResponse, Status>;
-type Renewals = HashMap<(Identity, i64), Shared<oneshot::Receiver<Answer>>>;
 
 /// The service.
 #[derive(Clone, Debug)]
@@ -33,8 +30,6 @@ pub(crate) struct LeaseService {
     namespace: Namespace,
     owners: Arc<LeaseOwners>,
     cache: Arc<Cache>,
-    /// The renewals in progress.
-    renewals: Arc<Mutex<Renewals>>,
 }
 
 impl LeaseService {
@@ -44,50 +39,47 @@ impl LeaseService {
         owners: Arc<LeaseOwners>,
         cache: Arc<Cache>,
     ) -> Self {
-        Self { upstream, namespace, owners, cache, renewals: Arc::default() }
+        Self { upstream, namespace, owners, cache }
     }
 
-    /// Renews a lease, or waits for a renewal that is in progress.
-    async fn renew(self, identity: Identity, id: i64) -> Answer {
-        let key = (identity, id);
-        let renewal = {
-            let mut renewals = self.renewals.lock().unwrap_or_else(PoisonError::into_inner);
-            renewals.entry(key.clone()).or_insert_with(|| self.start(key)).clone()
-        };
-        let lost = |_| Err(Status::unavailable("a lease could not be renewed"));
-        renewal.await.unwrap_or_else(lost)
-    }
-
-    /// The task goes on when the client that began it has gone.
-    fn start(&self, key: (Identity, i64)) -> Shared<oneshot::Receiver<Answer>> {
-        let (sender, renewal) = oneshot::channel();
-        let service = self.clone();
-        tokio::spawn(async move {
-            let late = |_| Err(Status::unavailable("no server renewed the lease in time"));
-            let renewed = tokio::time::timeout(RENEW_MAX, service.renew_once(&key)).await;
-            let answer = renewed.unwrap_or_else(late);
-            service.renewals.lock().unwrap_or_else(PoisonError::into_inner).remove(&key);
-            let _ = sender.send(answer);
-        });
-        renewal.shared()
-    }
-
-    async fn renew_once(&self, (identity, id): &(Identity, i64)) -> Answer {
-        let metadata = identity.request(()).into_parts().0;
-        if self.owners.is_hidden(&metadata, *id).await? {
-            return Ok(pb::LeaseKeepAliveResponse {
-                header: Some(Default::default()),
-                id: *id,
-                ttl: 0,
-            });
+    /// Adds an answer for each lease to `answers`, in their order, up to the first error.
+    async fn renew(
+        &self,
+        identity: &Identity,
+        ids: Vec<i64>,
+        answers: &mut Vec<Answer>,
+    ) -> Result<(), Status> {
+        let metadata = &identity.request(()).into_parts().0;
+        let look_up = |id| async move { (id, in_time(self.owners.is_hidden(metadata, id)).await) };
+        let mut lookups = futures::stream::iter(ids).map(look_up).buffered(LOOKUPS_MAX);
+        let (mut leases, mut outcome) = (Vec::new(), Ok(()));
+        while outcome.is_ok()
+            && let Some((id, is_hidden)) = lookups.next().await
+        {
+            outcome = is_hidden.map(|is_hidden| leases.push((id, is_hidden)));
         }
-        let request = pb::LeaseKeepAliveRequest { id: *id };
-        let request = identity.request(tokio_stream::once(request));
-        let answers = LeaseClient::new(self.upstream.transport()).lease_keep_alive(request).await;
-        let answer = answers.map_err(|status| relayed(&status))?.into_inner().message().await;
+        let visible = leases.iter().filter(|(_, is_hidden)| !is_hidden);
+        let requests: Vec<_> = visible.map(|&(id, _)| pb::LeaseKeepAliveRequest { id }).collect();
+        let mut client = LeaseClient::new(self.upstream.transport());
+        let call = client.lease_keep_alive(identity.request(tokio_stream::iter(requests)));
+        let mut renewed = in_time(call).await?.into_inner();
         let ended = || Status::unavailable("the server ended the stream");
-        answer.map_err(|status| relayed(&status))?.ok_or_else(ended)
+        for (id, is_hidden) in leases {
+            answers.push(Ok(match is_hidden {
+                true => pb::LeaseKeepAliveResponse { header: Some(Default::default()), id, ttl: 0 },
+                false => in_time(renewed.message()).await?.ok_or_else(ended)?,
+            }));
+        }
+        // A stream that is dropped before its end is reset, and servers limit resets.
+        let _ = in_time(renewed.message()).await;
+        outcome
     }
+}
+
+/// One step of a renewal, with its timeout.
+async fn in_time<T>(step: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    let late = |_| Status::unavailable("no server renewed the lease in time");
+    tokio::time::timeout(RENEW_MAX, step).await.map_err(late)?.map_err(|status| relayed(&status))
 }
 
 macro_rules! passed {
@@ -131,11 +123,18 @@ impl Lease for LeaseService {
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         let identity = Identity::of(request.metadata());
         let service = self.clone();
-        let renew = move |request: Result<pb::LeaseKeepAliveRequest, Status>| {
+        let renew = move |requests: Vec<Result<pb::LeaseKeepAliveRequest, Status>>| {
             let (service, identity) = (service.clone(), identity.clone());
-            async move { service.renew(identity, request?.id).await }
+            async move {
+                let ids = requests.iter().map_while(|it| Some(it.as_ref().ok()?.id)).collect();
+                let mut answers = Vec::new();
+                let failed = service.renew(&identity, ids, &mut answers).await.err();
+                answers.extend(failed.or(requests.into_iter().find_map(Result::err)).map(Err));
+                futures::stream::iter(answers)
+            }
         };
-        Ok(Response::new(request.into_inner().map(renew).buffered(RENEWALS_MAX).boxed()))
+        let batches = request.into_inner().ready_chunks(RENEWALS_MAX);
+        Ok(Response::new(batches.map(renew).buffered(BATCHES_MAX).flatten().boxed()))
     }
 
     async fn lease_time_to_live(

@@ -27,6 +27,9 @@ const STOP_MAX: Duration = Duration::from_secs(2);
 /// HTTP/2's windows. They limit what a client can make the proxy hold.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
+/// Calls that a client has cancelled before the proxy looked at them. More close the connection. With
+/// h2's default of 20, so do the calls of one cancelled context.
+const EARLY_RESETS_MAX: usize = 32_768;
 
 /// Settings of HTTP/2.
 #[derive(Clone, Copy, Debug)]
@@ -111,6 +114,7 @@ impl Service {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .max_concurrent_streams(self.http2.streams_max)
+            .max_pending_accept_reset_streams(EARLY_RESETS_MAX)
             .keep_alive_interval((!keepalive.is_zero()).then_some(keepalive))
             .keep_alive_timeout(self.http2.keepalive_timeout);
         let service = hyper::service::service_fn(move |request| self.clone().answer(request));

@@ -135,7 +135,14 @@ where
 
 /// Sends a call to a server without decoding its messages.
 async fn forward(upstream: &Upstream, request: Request<Body>) -> Response<Body> {
-    match upstream.transport().oneshot(rebuilt(request)).await {
+    let answer = async {
+        let transport = match request.uri().path() {
+            "/etcdserverpb.Maintenance/Snapshot" => upstream.own_transport().await?,
+            _ => upstream.transport(),
+        };
+        transport.oneshot(rebuilt(request)).await
+    };
+    match answer.await {
         Ok(answer) => answer.map(Body::new),
         Err(status) => Status::new(status.code(), status.message()).into_http(),
     }

@@ -5,4 +5,5 @@
 mod certificate;
 mod namespace;
 mod proxy;
+mod streams;
 mod watches;

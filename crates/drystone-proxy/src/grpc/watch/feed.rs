@@ -87,7 +87,7 @@ impl Feed {
         let _ = requests.try_send(create);
         let opening = async {
             let request = subject.identity.request(ReceiverStream::new(sent));
-            let mut client = WatchClient::new(upstream.transport())
+            let mut client = WatchClient::new(upstream.watch_transport())
                 .max_decoding_message_size(upstream.config().response_bytes_max);
             let responses = client.watch(request).await?.into_inner();
             let mut feed = Self { requests, responses };
