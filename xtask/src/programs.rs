@@ -16,10 +16,11 @@ pub(crate) struct Arguments {
 
 /// Subcommands of `drystone-stress` that inject faults into disks and networks.
 const NEED_ROOT: [&str; 2] = ["chaos", "frozen-leader"];
-/// Options of `drystone-conformance` that leave tables out, or name the page to write.
-const PARTIAL: [&str; 3] = ["--table", "--only", "--write"];
+/// Options of `drystone-conformance` that leave out or change tables, or name the page to write.
+const PARTIAL: [&str; 7] =
+    ["--table", "--only", "--write", "--delay", "--path", "--quick", "--size"];
 /// Subcommands of `drystone-conformance`, which write no page.
-const WITHOUT_PAGE: [&str; 4] = ["random", "scrapes", "monitoring", "help"];
+const WITHOUT_PAGE: [&str; 5] = ["random", "scrapes", "monitoring", "floors", "help"];
 
 /// Runs `cargo xtask cluster`.
 pub(crate) fn cluster(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
@@ -55,14 +56,15 @@ pub(crate) fn conform(arguments: &Arguments, root: &Path) -> anyhow::Result<()> 
         all.remove(place);
         all.insert(0, "random".to_owned());
     }
-    let arguments = Arguments { all };
+    let mut arguments = Arguments { all };
     let is_help = arguments.is_help();
     let release = random.is_some() && !is_help && !arguments.has("--debug");
-    let mut step = arguments.step("--package drystone-conformance", release, root);
+    let step = arguments.step("--package drystone-conformance", release, root);
     let subcommand = arguments.all.first().is_some_and(|it| WITHOUT_PAGE.contains(&it.as_str()));
     if !is_help && !subcommand && !PARTIAL.iter().any(|option| arguments.has(option)) {
         let page = root.join("docs/compatibility.md");
-        step = step.arg("--write").arg(page.to_string_lossy());
+        // Last, since `habits` has the option too, and must come before it.
+        arguments.all.extend(["--write".to_owned(), page.to_string_lossy().into_owned()]);
     }
     arguments.run(step, is_help, root)
 }

@@ -4,7 +4,8 @@
 //! [`Cluster`] starts members of any binary that takes etcd's flags, on free loopback ports, with
 //! data and logs in a temporary directory. It waits until they answer, stops, restarts and
 //! signals them, and shows their logs. [`SecureCluster`] does so with TLS on every connection.
-//! [`Program`] finds the binaries: Drystone's, and an etcd to compare with.
+//! [`Program`] finds the binaries: Drystone's, and an etcd to compare with. A [`Relay`] delays
+//! the connections between members, and those of clients.
 //!
 //! # What it is not
 //! It knows nothing of Drystone's internals: it sees a binary, its ports and its exit status. It
@@ -31,12 +32,14 @@ mod member;
 mod ports;
 pub mod process;
 mod program;
+mod relay;
 mod secure;
 mod signals;
 
 pub use cluster::{Cluster, HarnessError, Launch, Limits};
 pub use member::{Member, Place, Stop, describe};
 pub use ports::free_ports;
-pub use program::{Program, ProgramError, Proxy, built, etcdctl, load};
+pub use program::{Program, ProgramError, Proxy, built, etcdctl, habits, load};
+pub use relay::{Relay, parse_delay};
 pub use secure::SecureCluster;
 pub use signals::until_signalled;

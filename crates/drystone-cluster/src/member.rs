@@ -2,7 +2,8 @@
 
 use crate::cluster::{HarnessError, Launch, Limits, client_of};
 use crate::free_ports;
-use crate::program::{Program, Proxy};
+use crate::program::{Delays, Program, Proxy};
+use crate::relay::Relays;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_client::Client;
 use rustix::process::{Pid, Signal, kill_process};
@@ -62,6 +63,8 @@ pub struct Member {
     proxy_child: Option<Child>,
     /// The server's own address if there is a proxy.
     behind: Option<String>,
+    delays: Delays,
+    relays: Relays,
     client: Client,
 }
 
@@ -80,6 +83,8 @@ impl Member {
             proxy: program.proxy(),
             proxy_child: None,
             behind: None,
+            delays: program.delays(),
+            relays: Relays::default(),
         }
     }
 
@@ -111,9 +116,14 @@ impl Member {
     /// Starts the process on this member's directory and ports; does not wait for an answer.
     pub fn spawn(&mut self) -> Result<(), HarnessError> {
         let client_url = format!("http://{}", self.client_address());
+        let mut behind = |address, delay| {
+            self.relays.behind(address, delay).map_err(HarnessError::io("cannot start a relay"))
+        };
+        let for_clients = behind(&self.place.client_address, self.delays.clients)?;
+        let for_peers = behind(&self.place.peer_address, self.delays.members)?;
         let listen_url = match self.proxy {
-            Some(proxy) => format!("http://{}", self.spawn_proxy(proxy)?),
-            None => client_url.clone(),
+            Some(proxy) => format!("http://{}", self.spawn_proxy(proxy, &for_clients)?),
+            None => format!("http://{for_clients}"),
         };
         let log = || -> std::io::Result<File> {
             OpenOptions::new().create(true).append(true).open(&self.place.log_path)
@@ -135,7 +145,7 @@ impl Member {
             .arg(self.data_dir())
             .args(["--listen-client-urls", &listen_url])
             .args(["--advertise-client-urls", &client_url])
-            .args(["--listen-peer-urls", &peer_url])
+            .args(["--listen-peer-urls", &format!("http://{for_peers}")])
             .args(["--initial-advertise-peer-urls", &peer_url])
             .args(["--initial-cluster", &self.initial_cluster])
             .args(&self.flags)
@@ -148,8 +158,8 @@ impl Member {
         Ok(())
     }
 
-    /// Starts a proxy on the address for clients; the address behind it.
-    fn spawn_proxy(&mut self, proxy: Proxy) -> Result<String, HarnessError> {
+    /// Starts a proxy on `address`; the address behind it.
+    fn spawn_proxy(&mut self, proxy: Proxy, address: &str) -> Result<String, HarnessError> {
         end(&mut self.proxy_child);
         let ports = free_ports(1).map_err(HarnessError::io("cannot find free loopback ports"))?;
         let behind = format!("127.0.0.1:{}", ports[0]);
@@ -163,7 +173,7 @@ impl Member {
                 self.client_address(),
             ]),
         };
-        command.args(["--listen-addr", self.client_address(), "--endpoints", &behind]);
+        command.args(["--listen-addr", address, "--endpoints", &behind]);
         let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
         self.behind = Some(behind.clone());
         self.proxy_child = Some(child.spawn().map_err(HarnessError::io("cannot start a proxy"))?);

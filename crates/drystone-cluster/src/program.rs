@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
+use std::time::Duration;
 
 /// A server binary that takes etcd's flags.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -11,9 +12,17 @@ pub struct Program {
     kind: String,
     version: String,
     proxy: Option<Proxy>,
+    delays: Delays,
 }
 
-/// One of Drystone's proxies, which clients of a member go through.
+/// How long bytes take in each direction.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Delays {
+    pub(crate) members: Duration,
+    pub(crate) clients: Duration,
+}
+
+/// One of the program's own proxies, which clients of a member go through.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proxy {
     /// `drystone gateway`, for TCP connections.
@@ -59,8 +68,8 @@ impl Program {
         });
         match version {
             Some(version) => {
-                let version = version.to_owned();
-                Ok(Program { path, kind: kind.to_owned(), version, proxy: None })
+                let (kind, version) = (kind.to_owned(), version.to_owned());
+                Ok(Program { path, kind, version, proxy: None, delays: Delays::default() })
             }
             None => Err(mute(format!("{}: {}", output.status, text.trim()))),
         }
@@ -123,6 +132,23 @@ impl Program {
         Program { proxy: Some(proxy), ..self }
     }
 
+    /// The same program, with this delay in each direction between its members, and between
+    /// clients and members. A proxy is on the member's side of the delay.
+    #[must_use]
+    pub fn delayed(self, delay: Duration) -> Program {
+        Program { delays: Delays { members: delay, clients: delay }, ..self }
+    }
+
+    /// The same program, with this delay in each direction between its members only.
+    #[must_use]
+    pub fn members_apart(self, delay: Duration) -> Program {
+        Program { delays: Delays { members: delay, clients: Duration::ZERO }, ..self }
+    }
+
+    pub(crate) fn delays(&self) -> Delays {
+        self.delays
+    }
+
     pub(crate) fn proxy(&self) -> Option<Proxy> {
         self.proxy
     }
@@ -155,13 +181,24 @@ pub fn etcdctl() -> Result<PathBuf, ProgramError> {
 
 /// The load with etcd's own Go client: `$DRYSTONE_LOAD_BIN`, else built with Go once a machine.
 pub fn load() -> Result<PathBuf, ProgramError> {
-    if let Some(path) = std::env::var_os("DRYSTONE_LOAD_BIN") {
+    go_program("load", "DRYSTONE_LOAD_BIN")
+}
+
+/// The habits of clients, with etcd's own Go client: `$DRYSTONE_HABITS_BIN`, else built with Go
+/// once a machine.
+pub fn habits() -> Result<PathBuf, ProgramError> {
+    go_program("habits", "DRYSTONE_HABITS_BIN")
+}
+
+fn go_program(name: &'static str, variable: &str) -> Result<PathBuf, ProgramError> {
+    if let Some(path) = std::env::var_os(variable) {
         return Ok(path.into());
     }
-    let remedy = "it is built with Go; run crates/drystone-cluster/go/build to see what is \
-                  missing, or name one in DRYSTONE_LOAD_BIN";
-    let missing = || ProgramError::Missing { name: "load", remedy: remedy.into() };
-    built().map(|folder| folder.join("load")).ok_or_else(missing)
+    let remedy = format!(
+        "it is built with Go; run crates/drystone-cluster/go/build to see what is missing, or \
+         name one in {variable}"
+    );
+    built().map(|folder| folder.join(name)).ok_or(ProgramError::Missing { name, remedy })
 }
 
 /// The folder of what `go/build` makes: etcd and its tools, and a load. It is made when it is not

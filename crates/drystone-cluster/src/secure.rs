@@ -1,5 +1,7 @@
 //! Clusters with TLS on every connection, and their certificates.
 
+use crate::program::Delays;
+use crate::relay::Relays;
 use crate::{Program, free_ports};
 use anyhow::{Context as _, bail};
 use drystone_api::etcdserverpb::RangeRequest;
@@ -24,7 +26,9 @@ pub struct SecureCluster {
     program: PathBuf,
     folder: TempDir,
     flags: Vec<String>,
-    peer_urls: Vec<String>,
+    delays: Delays,
+    relays: Relays,
+    peer_addresses: Vec<String>,
     client_addresses: Vec<String>,
     children: Vec<Option<Child>>,
 }
@@ -47,7 +51,9 @@ impl SecureCluster {
             program: program.path().to_owned(),
             folder: tempfile::tempdir()?,
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
-            peer_urls: peers.iter().map(|port| format!("https://127.0.0.1:{port}")).collect(),
+            delays: program.delays(),
+            relays: Relays::default(),
+            peer_addresses: peers.iter().map(|port| format!("127.0.0.1:{port}")).collect(),
             client_addresses: clients.iter().map(|port| format!("127.0.0.1:{port}")).collect(),
             children: (0..members).map(|_| None).collect(),
         };
@@ -106,18 +112,20 @@ impl SecureCluster {
     /// # Errors
     /// The process could not be started.
     pub fn spawn(&mut self, n: usize) -> anyhow::Result<()> {
-        let entries: Vec<String> =
-            self.peer_urls.iter().enumerate().map(|(n, url)| format!("m{n}={url}")).collect();
+        let for_clients = self.relays.behind(&self.client_addresses[n], self.delays.clients)?;
+        let for_peers = self.relays.behind(&self.peer_addresses[n], self.delays.members)?;
+        let peers = self.peer_addresses.iter().enumerate();
+        let entries: Vec<String> = peers.map(|(n, peer)| format!("m{n}=https://{peer}")).collect();
         let log = File::options().create(true).append(true).open(self.log(n))?;
         let client_url = format!("https://{}", self.client_addresses[n]);
         let file_flag = |flag: &str, file: &str| format!("--{flag}={}", self.path(file).display());
         let child = Command::new(&self.program)
             .arg(format!("--name=m{n}"))
             .arg(format!("--data-dir={}", self.path(&format!("m{n}")).display()))
-            .arg(format!("--listen-client-urls={client_url}"))
+            .arg(format!("--listen-client-urls=https://{for_clients}"))
             .arg(format!("--advertise-client-urls={client_url}"))
-            .arg(format!("--listen-peer-urls={}", self.peer_urls[n]))
-            .arg(format!("--initial-advertise-peer-urls={}", self.peer_urls[n]))
+            .arg(format!("--listen-peer-urls=https://{for_peers}"))
+            .arg(format!("--initial-advertise-peer-urls=https://{}", self.peer_addresses[n]))
             .arg(format!("--initial-cluster={}", entries.join(",")))
             .args([
                 file_flag("cert-file", "member.crt"),

@@ -8,7 +8,8 @@
 //! and hashes. Beside them [`gateway`]: requests as JSON whose answers are known from etcd 3.7.
 //! [`tools`] compares `drystone ctl` and `drystone utl` with etcd's `etcdctl` and `etcdutl`.
 //! [`Comparison`] runs them, and [`Report`] writes `docs/compatibility.md`. [`scrapes`] compares
-//! the metrics of both, and [`monitoring`] runs Prometheus on them.
+//! the metrics of both, and [`monitoring`] runs Prometheus on them. [`habits`] counts the errors
+//! that etcd's Go client sees on both, over a network with a delay.
 //!
 //! # What it is not
 //! It knows nothing of Drystone's internals: it sees a binary, its ports and its exit status.
@@ -35,12 +36,14 @@
 //!
 //! # Invariants
 //! * Every wait has a limit.
-//! * The page is the same for the same answers: nothing in it changes from run to run.
+//! * The page is the same for the same answers: only the counts of [`habits`] change from run to
+//!   run.
 
 pub mod commands;
 mod comparison;
 pub mod fields;
 pub mod gateway;
+pub mod habits;
 pub mod monitoring;
 pub mod proxied;
 pub mod random;

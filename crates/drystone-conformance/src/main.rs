@@ -4,12 +4,13 @@ mod subcommands;
 
 use anyhow::Context as _;
 use clap::Parser;
-use drystone_cluster::{Program, Proxy};
+use drystone_cluster::{Program, Proxy, parse_delay};
 use drystone_conformance::commands::Runner;
 use drystone_conformance::tools::Tools;
-use drystone_conformance::{Comparison, Report, gateway, proxied, random};
+use drystone_conformance::{Comparison, Report, gateway, habits, proxied, random};
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 /// Compares Drystone with etcd, row by row.
 #[derive(Debug, Parser)]
@@ -33,6 +34,9 @@ struct Args {
     /// Reach Drystone's members through one of its proxies: gateway or grpc-proxy.
     #[arg(long, value_parser = proxy)]
     behind: Option<Proxy>,
+    /// Delay in each direction between members, and between clients and members, such as 2ms.
+    #[arg(long, value_parser = parse_delay, default_value = "0ms")]
+    delay: Duration,
     /// Run these tables only: commands, tools, rows, gateway, sequences, random, rpcs.
     #[arg(long, value_delimiter = ',')]
     table: Vec<String>,
@@ -69,7 +73,9 @@ async fn main() -> anyhow::Result<ExitCode> {
         proxied::explain(&mut report);
     }
     if let Some(path) = &args.write {
-        std::fs::write(path, report.page())
+        // The habits have a command of their own.
+        let old = std::fs::read_to_string(path).unwrap_or_default();
+        std::fs::write(path, report.page() + habits::section_of(&old))
             .with_context(|| format!("cannot write {}", path.display()))?;
     }
     let faults = report.faults();
@@ -98,7 +104,8 @@ async fn run(args: &Args) -> anyhow::Result<Report> {
     if let Some(proxy) = args.behind {
         drystone = drystone.behind(proxy);
     }
-    let comparison = Comparison::new(drystone, etcd.unwrap_or_else(Program::etcd)?);
+    let etcd = etcd.unwrap_or_else(Program::etcd)?;
+    let comparison = Comparison::new(drystone.delayed(args.delay), etcd.delayed(args.delay));
     let wanted = |table: &str| args.table.is_empty() || args.table.iter().any(|t| t == table);
     let mut report = Report {
         drystone: comparison.drystone.title(),

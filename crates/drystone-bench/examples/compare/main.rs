@@ -18,9 +18,10 @@ mod workloads;
 use anyhow::{Context as _, ensure};
 use clap::Parser;
 use driver::{Driver, Measure};
-use drystone_cluster::{Launch, Program, until_signalled};
+use drystone_cluster::{Launch, Program, parse_delay, until_signalled};
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use table::Table;
 
 /// Measures Drystone and etcd under the same loads, and prints a table with ratios.
@@ -40,6 +41,9 @@ struct Args {
     /// Instead, run Kubernetes' mix on three members with compactions, a restart and a snapshot.
     #[arg(long, conflicts_with_all = ["against", "against_rev"], value_parser = clap::value_parser!(u32).range(1..=10_000))]
     soak_minutes: Option<u32>,
+    /// Delay in each direction between members, and between clients and members, such as 2ms.
+    #[arg(long, value_parser = parse_delay, default_value = "0ms", conflicts_with = "against_rev")]
+    delay: Duration,
     /// Use fewer keys and shorter runs: a smoke test, not a measurement.
     #[arg(long)]
     quick: bool,
@@ -71,7 +75,7 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn run(args: Args) -> anyhow::Result<String> {
-    let ours = Program::named(args.bin.as_deref())?;
+    let ours = Program::named(args.bin.as_deref())?.delayed(args.delay);
     let driver = Driver(match &args.driver {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
         None => vec![ours.path().display().to_string(), "bench".to_owned()],
@@ -86,6 +90,7 @@ async fn run(args: Args) -> anyhow::Result<String> {
         "etcd" => Program::newest_etcd()?,
         path => Program::named(Some(Path::new(path)))?,
     };
+    let theirs = theirs.delayed(args.delay);
     let mut table = Table::new(ours.title(), theirs.title(), args.quick);
     let mut selected = workloads::all(args.quick);
     selected.retain(|workload| workload.targets.iter().any(|it| it.name.contains(&args.only)));
@@ -106,7 +111,10 @@ async fn run(args: Args) -> anyhow::Result<String> {
             table.add(*target, median(0), median(1));
         }
     }
-    Ok(table.to_string())
+    Ok(match args.delay.as_millis() {
+        0 => table.to_string(),
+        millis => format!("With a delay of {millis} ms; floors and goals are for none.\n{table}"),
+    })
 }
 
 #[cfg(test)]

@@ -59,7 +59,7 @@ fn expected() -> String {
     let rpcs =
         crate::rpcs::names().into_iter().map(|name| (name, Presence::There, Presence::There));
     let tools = crate::tools::stories().unwrap();
-    Report {
+    let report = Report {
         commands: vec![(1, stories.iter().flat_map(cases).collect())],
         tools: tools.iter().flat_map(cases).collect(),
         rows: rows.collect(),
@@ -67,8 +67,8 @@ fn expected() -> String {
         sequences: sequences.collect(),
         rpcs: rpcs.collect(),
         ..Report::default()
-    }
-    .page()
+    };
+    report.page() + &crate::habits::section(crate::habits::NETWORKS, &[])
 }
 
 /// Headings and what the lines of tables are about, without what was found.
@@ -99,6 +99,7 @@ fn the_page_in_the_docs_has_the_lines_of_the_tables() {
     let excess: Vec<_> = written.difference(&expected).collect();
     assert!(
         missing.is_empty() && excess.is_empty(),
-        "docs/compatibility.md is stale: run `cargo xtask conform`\n{missing:#?}\n{excess:#?}"
+        "docs/compatibility.md is stale: run `cargo xtask conform`, or `conform habits`\n\
+         {missing:#?}\n{excess:#?}"
     );
 }

@@ -4,6 +4,7 @@ mod alone;
 mod clients;
 mod gateway;
 mod h2spec;
+mod habits;
 mod metrics;
 mod rust_client;
 mod secure;
