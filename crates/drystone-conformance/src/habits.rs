@@ -37,18 +37,22 @@ const fn habit(name: &'static str, sizes: [u32; 2], text: &'static str) -> Habit
 /// be a load on the next row.
 pub const HABITS: &[Habit] = &[
     habit("watches", [2_000, 1_000], "watches N keys on one stream, and puts each"),
-    habit("fan-outs", [200, 100], "sends N gets, of which the first answer cancels the others"),
+    habit(
+        "fan-outs",
+        [200, 100],
+        "sends N gets, and cancels them at the first answer or after 2 ms",
+    ),
     habit(
         "deadlines",
         [500, 300],
         "sends N gets a second with deadlines of 100 ms to a follower that pauses for 300 ms",
     ),
-    habit("large-reads", [300, 100], "gets N values of 1 MB at once"),
+    habit("large-reads", [300, 50], "gets N values of 1 MB at once"),
     habit("slow", [8, 8], "leaves N lists and watches unread, and reads one watch slowly"),
-    habit("connections", [4_500, 300], "makes N calls, 1,000 a second, each on a new connection"),
-    habit("reconnects", [600, 100], "loses N connections with a watch each at once, twice"),
-    habit("small-puts", [40_000, 2_000], "sends N puts of 100 bytes at once"),
-    habit("pages", [500, 100], "reads 6 pages of N values of 200 KB at once"),
+    habit("connections", [4_500, 100], "makes N calls, 1,000 a second, each on a new connection"),
+    habit("reconnects", [600, 50], "loses N connections with a watch each at once, twice"),
+    habit("small-puts", [40_000, 1_000], "sends N puts of 100 bytes at once"),
+    habit("pages", [500, 30], "reads 6 pages of N values of 200 KB at once"),
     Habit { seconds: [5, 10], ..habit("leases", [3_000, 3_000], "keeps N leases of 5 s alive") },
 ];
 

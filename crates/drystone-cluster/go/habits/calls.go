@@ -10,12 +10,16 @@ import (
 )
 
 // cancelFanOuts sends gets of which the first answer cancels the others, beside puts on the same
-// connection.
+// connection. The caller of every second fan-out gives up after 2 ms, so that even a slow server
+// gets calls together with their cancellations.
 func cancelFanOuts(t *trial) {
 	c := t.connect(t.leader)
 	defer t.startLight(c)()
-	for begun := time.Now(); time.Since(begun) < t.duration; time.Sleep(10 * time.Millisecond) {
+	for round, begun := 0, time.Now(); time.Since(begun) < t.duration; round++ {
 		ctx, cancel := context.WithTimeout(context.WithValue(t.ctx, abandoned{}, true), t.timeout)
+		if round%2 == 1 {
+			time.AfterFunc(2*time.Millisecond, cancel)
+		}
 		each(t.size, t.size, func(n int) {
 			if _, err := c.Get(ctx, key(t.prefix, n)); err == nil {
 				cancel()

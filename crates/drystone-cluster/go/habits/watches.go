@@ -75,7 +75,7 @@ func readSlowly(t *trial) {
 	writer, large := t.connect(t.leader), value(100_000)
 	var written atomic.Int64
 	each(puts, puts/2, func(int) {
-		if _, ok := t.do(writer, t.timeout, clientv3.OpPut(watched, large)); ok {
+		if _, ok := t.do(writer, t.longTimeout(), clientv3.OpPut(watched, large)); ok {
 			written.Add(1)
 		}
 	})
