@@ -612,7 +612,7 @@ const OWN: &[Flag] = &[
     used(
         "drystone-connections-per-second-per-address",
         Kind::Uint32,
-        "100",
+        "0",
         "client connections per second and IP address (burst: 30 seconds' worth); 0 is unlimited",
     ),
     used("drystone-grpc-web", Kind::Bool, "false", "serve gRPC-web on listeners that serve HTTP"),

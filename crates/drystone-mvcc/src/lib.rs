@@ -87,8 +87,8 @@ pub use config::Config;
 pub use digest::DigestMark;
 pub use error::{Error, OpError};
 pub use outcome::{
-    Changes, DeleteOutcome, HashKv, LeaseChange, OpOutcome, Page, PutOutcome, RangeResult,
-    TxnOutcome,
+    Changes, DeleteOutcome, Estimate, HashKv, LeaseChange, OpOutcome, Page, PutOutcome,
+    RangeResult, TxnOutcome,
 };
 pub use request::{
     Compare, CompareResult, CompareTarget, DeleteRange, Op, Put, RangeQuery, SortOrder, SortTarget,

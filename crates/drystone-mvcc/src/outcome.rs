@@ -127,3 +127,13 @@ pub struct Changes {
     /// `revisions`.
     pub next: i64,
 }
+
+/// What a read will cost: see [`Snapshot::estimate`](crate::Snapshot::estimate).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Estimate {
+    /// Keys that it examines.
+    pub keys: usize,
+    /// Memory of the pairs that it fetches.
+    pub bytes: usize,
+}

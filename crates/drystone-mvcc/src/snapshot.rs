@@ -141,6 +141,14 @@ impl Snapshot {
         self.view().range(query)
     }
 
+    /// What [`Snapshot::range`] will cost, from at most 1,024 keys of the index and without reading a
+    /// value. Further keys of the range are taken to be like those, and a pair that has been replaced
+    /// since the query's revision counts as 64 KiB.
+    #[must_use]
+    pub fn estimate(&self, query: &RangeQuery) -> crate::Estimate {
+        self.view().estimate(query)
+    }
+
     /// Reads the first pairs of a range in key order, ignoring the query's order, limit and
     /// filters: no more than `pairs_max`, and none after the one that brings their bytes to
     /// `bytes_max`. There is always at least one, if the range is not empty.

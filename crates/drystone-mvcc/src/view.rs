@@ -15,6 +15,7 @@ use gather::{Bounds, Seen};
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
+mod estimate;
 mod gather;
 mod page;
 #[cfg(test)]

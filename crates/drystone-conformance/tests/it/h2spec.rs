@@ -17,7 +17,6 @@ async fn h2spec_passes_with_and_without_tls() {
         // Without a limit h2spec skips its test of it.
         "--max-concurrent-streams=100",
         // Its invalid connections would delay the following ones.
-        "--drystone-connections-per-second-per-address=0",
     ]);
     member.restart(drystone_cluster::Stop::Terminate).await.unwrap();
     for (address, is_secure) in [(plain, false), (secure, true)] {

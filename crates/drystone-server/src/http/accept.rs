@@ -4,22 +4,14 @@ use super::session::{Endpoint, serve_connection};
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use futures::StreamExt as _;
-use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 /// Pause after a connection could not be accepted, as when descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
-
-/// Each processor accepts at most 500 connections a second, so that the handshakes of many new ones
-/// do not delay existing ones.
-const STEP: Duration = Duration::from_millis(2);
-/// Connections may be accepted this much earlier, since timers have a resolution of a millisecond.
-const EARLY_MAX: Duration = Duration::from_millis(2);
 
 /// Serves connections until `stop` is set, then closes each one when its open calls have ended.
 /// Dropping the future closes them at once.
@@ -45,14 +37,8 @@ async fn accept_all<C: Connection>(
     let mut incoming = pin!(incoming);
     let for_sessions = stop.clone();
     let mut failing = false;
-    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-    let step = STEP / u32::try_from(processors).unwrap_or(u32::MAX);
-    let mut due = Instant::now();
     loop {
         let accepted = async {
-            if due > Instant::now() + EARLY_MAX {
-                tokio::time::sleep_until(due).await;
-            }
             let room = admission.room().await;
             (room, incoming.next().await)
         };
@@ -74,7 +60,6 @@ async fn accept_all<C: Connection>(
             }
         };
         failing = false;
-        due = due.max(Instant::now()) + step;
         let address = connection.address();
         let Some(slot) = admission.slot(room, address) else {
             tracing::debug!(
@@ -96,7 +81,6 @@ async fn accept_all<C: Connection>(
         sessions.spawn(async move {
             if let Err(reason) = serve_connection(endpoint.clone(), connection, begin, stop).await {
                 endpoint.ended(reason);
-                slot.penalize();
             }
             drop(slot);
         });

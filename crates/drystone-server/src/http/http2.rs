@@ -14,7 +14,7 @@ pub(super) use route::Router;
 use crate::config::Config;
 use crate::limits::connection::{CLOSE_MAX, close};
 use call::Call;
-use drystone_http2::{ErrorCode, Event, StreamId};
+use drystone_http2::{Event, StreamId};
 use futures::FutureExt as _;
 use route::Route;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,9 +44,6 @@ const TURN_WRITES: usize = 8;
 const TURN_STEPS: usize = 256;
 /// So many bytes count as one more frame: long headers take long to decode.
 const STEP_BYTES: usize = 256;
-/// Calls that a client may reset in the turn that read their headers. A client with more is
-/// disconnected.
-const EARLY_RESETS_MAX: usize = 20;
 /// Limits for calls that wait for the end of their request. They are not counted as memory of calls
 /// yet, and their deadlines do not run. Beyond a limit they start, and read the rest as a stream.
 const COLLECT_MAX: Duration = Duration::from_millis(250);
@@ -112,7 +109,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         let mut limits = drystone_http2::Config::default();
         limits.connection_window_bytes = CONNECTION_WINDOW_BYTES;
         limits.output_bytes_max = OUTPUT_BYTES;
-        limits.streams_max = config.max_concurrent_streams;
+        // 0 is no limit, as in etcd.
+        limits.streams_max = match config.max_concurrent_streams {
+            0 => u32::MAX,
+            streams => streams,
+        };
         Self {
             socket,
             protocol: Protocol::new(limits),
@@ -153,8 +154,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     /// Handles frames until the socket has no more. Continues if it stops earlier, and breaks at the
     /// end of the input.
     fn poll_frames(&mut self, cx: &mut Context<'_>) -> Poll<Result<ControlFlow<()>, Error>> {
-        let (mut steps, mut early_resets) = (0, 0);
-        let mut first_new = None;
+        let mut steps = 0;
         loop {
             let mut input = std::mem::take(&mut self.input);
             let mut rest = input.as_slice();
@@ -166,16 +166,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 })?;
                 let Some(event) = event else { break };
                 steps += 1 + (before - rest.len()) / STEP_BYTES;
-                match event {
-                    Event::Request { stream, .. } => first_new = first_new.or(Some(stream)),
-                    Event::Reset(stream) if first_new.is_some_and(|first| stream >= first) => {
-                        early_resets += 1
-                    }
-                    _ => {}
-                }
-                if early_resets > EARLY_RESETS_MAX {
-                    Err(ErrorCode::EnhanceYourCalm.because("too many calls were reset at once"))?;
-                }
                 self.handle(event);
             }
             input.drain(..input.len() - rest.len());
@@ -304,6 +294,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     }
 }
 
+/// The interval and the timeout of pings. As in etcd there are none if either is 0.
+pub(super) fn keepalive(config: &Config) -> Option<(Duration, Duration)> {
+    let (interval, timeout) = (config.grpc_keepalive_interval, config.grpc_keepalive_timeout);
+    (!interval.is_zero() && !timeout.is_zero()).then_some((interval, timeout))
+}
+
 /// Pings a client that has sent nothing for a while.
 struct Keepalive {
     interval: Duration,
@@ -315,10 +311,9 @@ struct Keepalive {
 
 impl Keepalive {
     fn new(config: &Config) -> Option<Self> {
-        let interval = config.grpc_keepalive_interval;
-        (!interval.is_zero()).then(|| Self {
+        keepalive(config).map(|(interval, timeout)| Self {
             interval,
-            timeout: config.grpc_keepalive_timeout,
+            timeout,
             last_read: Instant::now(),
             is_waiting: false,
             timer: Box::pin(sleep(interval)),

@@ -160,8 +160,7 @@ impl Endpoint {
     /// How long a write may be blocked without any data from the client: by then it has not
     /// answered a ping.
     fn silence_max(&self) -> Option<Duration> {
-        let keepalive = self.shared.config.grpc_keepalive_interval;
-        (!keepalive.is_zero()).then_some(keepalive + self.shared.config.grpc_keepalive_timeout)
+        http2::keepalive(&self.shared.config).map(|(interval, timeout)| interval + timeout)
     }
 }
 

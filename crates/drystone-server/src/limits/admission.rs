@@ -22,8 +22,6 @@ const STORE_SHARE: u64 = 8;
 const STORES: u64 = 2;
 /// Connections for health checks and metrics. They use the reserved descriptors.
 const PROBE_CONNECTIONS_MAX: usize = 64;
-/// New connections per second from one address for health checks and metrics.
-const PROBES_PER_SECOND: u32 = 100;
 /// An IPv6 network counts as one address, since one client can use all of its addresses.
 const NETWORK_BITS: u32 = 64;
 
@@ -95,7 +93,7 @@ impl Admission {
     /// Separate limits for health checks and metrics, which so work even if clients use up all
     /// connections.
     pub(crate) fn for_probes() -> Arc<Self> {
-        Self::of(PROBE_CONNECTIONS_MAX, PROBE_CONNECTIONS_MAX, Pace::new(PROBES_PER_SECOND))
+        Self::of(PROBE_CONNECTIONS_MAX, PROBE_CONNECTIONS_MAX, Pace::new(0))
     }
 
     fn of(all: usize, per_address_max: usize, pace: Pace) -> Arc<Self> {
@@ -134,15 +132,6 @@ impl Admission {
             *count += 1;
         }
         Some(ConnectionSlot { admission: self.clone(), address, _room: room })
-    }
-}
-
-impl ConnectionSlot {
-    /// The server had to end this connection, so new ones from its address are delayed.
-    pub(crate) fn penalize(&self) {
-        if let Some(address) = self.address {
-            self.admission.pace.lock().penalize(address, Instant::now());
-        }
     }
 }
 

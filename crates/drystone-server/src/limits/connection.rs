@@ -3,8 +3,8 @@
 //! HTTP/2's keep-alive starts only after the preface, and when it gives up it still waits for
 //! pending writes. So both have timeouts here, on the byte stream.
 
-use crate::limits::memory::Budget;
-use crate::limits::range_pool::range_slots;
+use crate::limits::fair::ClientId;
+use crate::limits::memory::ConnectionMemory;
 use drystone_http2::PREFACE;
 use futures::Stream;
 use std::io;
@@ -14,7 +14,6 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
-use tokio::sync::Semaphore;
 use tokio::time::{Sleep, sleep};
 
 /// How long a client may take to send its first bytes (gRPC's Go library: 120 s).
@@ -54,15 +53,16 @@ impl PeerIdentity {
 pub(crate) struct ConnectionInfo {
     pub(crate) peer: Arc<PeerIdentity>,
     /// The memory that calls of this connection take.
-    pub(crate) calls: Arc<Budget>,
-    /// Limits how many large range reads of this connection run or wait for a thread.
-    pub(crate) range_slots: Arc<Semaphore>,
+    pub(crate) memory: Arc<ConnectionMemory>,
+    /// The client of calls that have no user.
+    pub(crate) client: ClientId,
 }
 
 impl ConnectionInfo {
     pub(crate) fn new(peer: PeerIdentity) -> Self {
-        let range_slots = range_slots();
-        Self { peer: Arc::new(peer), calls: Budget::of_connection(), range_slots }
+        let name = peer.common_name.as_deref().filter(|name| !name.is_empty());
+        let client = name.map_or_else(ClientId::anonymous, ClientId::named);
+        Self { peer: Arc::new(peer), memory: Arc::default(), client }
     }
 }
 

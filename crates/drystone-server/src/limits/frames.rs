@@ -4,11 +4,13 @@
 //! nothing. HTTP/2 does not limit them. Good clients send them
 //! in response to data: to acknowledge settings, to extend a window, to measure the round trip. So
 //! a connection earns frames by the bytes that it receives, and some more with every second.
+//!
+//! Each call may be reset once for free: a cancelled call costs no more than one that is answered.
 
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Size of the burst. A client that cancels a thousand calls at once stays below it.
+/// Size of the burst.
 const AT_ONCE: i64 = 2_000;
 /// Frames earned every second. Libraries ping at most once for each round trip, and only while data
 /// flows.
@@ -25,8 +27,6 @@ const AHEAD: i64 = 50;
 const FLOOD_MAX: Duration = Duration::from_secs(10);
 /// A client that kept the limit for so long is no longer considered to flood.
 const QUIET: Duration = Duration::from_secs(5);
-/// Cost of a cancelled call: its work may be done already.
-const RESET: i64 = 2;
 /// Bytes of headers that are free. Normal calls have fewer, even with a token.
 const HEADERS_BYTES: usize = 2 << 10;
 /// Each so many bytes of headers beyond that cost one frame.
@@ -48,12 +48,14 @@ pub(crate) struct Frames {
     filled: usize,
     /// Bytes to skip before the next frame's header.
     skip: usize,
+    /// Calls that were opened, less the resets.
+    free_resets: u64,
 }
 
 impl Frames {
     /// Starts after `preface` bytes that are not frames.
     pub(crate) fn after(preface: usize) -> Self {
-        Self { head: [0; HEAD_BYTES], filled: 0, skip: preface }
+        Self { head: [0; HEAD_BYTES], filled: 0, skip: preface, free_resets: 0 }
     }
 
     /// Parses the next bytes of the connection. Returns the cost of the frames that begin in them.
@@ -77,22 +79,28 @@ impl Frames {
             let [a, b, c, kind, flags, ..] = self.head;
             let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
             self.skip = length;
-            received += cost(kind, flags, length);
+            received += self.cost(kind, flags, length);
         }
     }
-}
 
-/// The cost of a frame.
-fn cost(kind: u8, flags: u8, length: usize) -> i64 {
-    let more_headers = length.saturating_sub(HEADERS_BYTES) / MORE_HEADERS_BYTES;
-    let of_headers = || i64::try_from(more_headers).unwrap_or(i64::MAX);
-    match kind {
-        DATA => i64::from(length == 0 && flags & END_STREAM == 0),
-        HEADERS => of_headers(),
-        CONTINUATION => 1 + of_headers(),
-        RST_STREAM => RESET,
-        // SETTINGS, PING, WINDOW_UPDATE, PRIORITY and unknown frames.
-        _ => 1,
+    /// The cost of a frame.
+    fn cost(&mut self, kind: u8, flags: u8, length: usize) -> i64 {
+        let more_headers = length.saturating_sub(HEADERS_BYTES) / MORE_HEADERS_BYTES;
+        let of_headers = || i64::try_from(more_headers).unwrap_or(i64::MAX);
+        match kind {
+            DATA => i64::from(length == 0 && flags & END_STREAM == 0),
+            HEADERS => {
+                self.free_resets += 1;
+                of_headers()
+            }
+            CONTINUATION => 1 + of_headers(),
+            RST_STREAM if self.free_resets > 0 => {
+                self.free_resets -= 1;
+                0
+            }
+            // SETTINGS, PING, WINDOW_UPDATE, PRIORITY, further resets and unknown frames.
+            _ => 1,
+        }
     }
 }
 
@@ -198,7 +206,7 @@ mod tests {
             frame(200, 0, 0),
         ]
         .concat();
-        let expected = 1 + 1 + 28 + 2 + 1 + 1;
+        let expected = 1 + 1 + 28 + 1 + 1;
         for size in [1, 2, 7, 9, 10, 1_000, all.len()] {
             let mut frames = Frames::after(24);
             let mut received = 0;
@@ -243,11 +251,10 @@ mod tests {
     }
 
     #[test]
-    fn a_client_that_gives_up_a_thousand_calls_at_once_is_not_made_to_wait() {
-        let mut allowance = Allowance::new(Instant::now());
-        for _ in 0..1_000 {
-            assert_eq!(allowance.spend(RESET, || panic!("time does not count")), Verdict::Go);
-        }
+    fn each_call_is_reset_once_for_free() {
+        let mut frames = Frames::after(0);
+        assert_eq!(frames.read(&frame(HEADERS, 4, 70).repeat(50_000)), 0);
+        assert_eq!(frames.read(&frame(RST_STREAM, 0, 4).repeat(50_003)), 3);
     }
 
     /// Go's library answers each event with a window update and a ping while it measures the round

@@ -7,12 +7,13 @@
 //! the headers count: they are read one message at a time.
 //!
 //! A connection may use a quarter of the memory that is still free. So something is always left for
-//! new connections, however many take all they can. New calls may use only half of that share; the
-//! other half is for responses, so that work is not done for responses that are then refused.
+//! new connections, however many take all they can. Responses get only a part of that share, large
+//! ones less than small ones: a read waits for it before any work is done, while the connection goes
+//! on taking calls.
 //!
-//! etcd has no such limits. Calls that are refused before any work was done fail with
-//! [`EtcdError::Busy`], after which clients retry. A response that the client has begun to read is
-//! never cut off.
+//! A request has arrived already, so it cannot wait without its memory. Beyond the share it fails
+//! with [`EtcdError::Busy`], after which clients retry. A response that the client has begun to read
+//! is never cut off.
 
 use crate::limits::connection::ConnectionInfo;
 use bytes::Bytes;
@@ -25,22 +26,31 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
+use std::time::Duration;
+use tokio::sync::{Mutex, Notify};
 use tonic::Status;
 use tonic::body::Body;
 use tower::{Layer, Service};
 
-/// Memory that the calls of one connection may take.
-const CONNECTION_BYTES_MAX: usize = 128 << 20;
 /// Memory that all calls together may take.
 const ALL_BYTES_MAX: usize = 512 << 20;
-/// One connection may use the free memory divided by this.
-const SHARE: usize = 4;
+/// One connection may use the memory that it leaves free, divided by this.
+const SHARE: usize = 3;
+/// The same for its responses, when a small one or a large one is added.
+const SMALL_SHARE: usize = 6;
+const LARGE_SHARE: usize = 8;
+/// Responses above this are large.
+const SMALL_BYTES_MAX: usize = 128 << 10;
+/// Large responses leave all memory divided by this to requests and small responses.
+const SPARED: usize = 8;
+/// How often a read that waits looks for memory that other connections have released.
+const RECHECK: Duration = Duration::from_millis(50);
 /// Fixed cost of a call beside its headers: its future, its stream and their buffers.
 const CALL_BYTES: usize = 2 << 10;
 /// Cost of a header beside its name and value (RFC 9113, 6.5.2).
 const HEADER_OVERHEAD_BYTES: usize = 32;
-/// The error if a response is refused after the work was done. With this code etcd's Go client
-/// retries reads but not writes.
+/// The error for a response that is much larger than was expected, and has no room. With this code
+/// etcd's Go client retries reads but not writes.
 const UNREAD_RESPONSES: &str = "too many responses wait for clients to read them";
 /// Calls with streaming requests.
 const STREAMS: [&str; 4] = [
@@ -51,32 +61,18 @@ const STREAMS: [&str; 4] = [
     "/v3/lease/keepalive",
 ];
 
-/// An amount of memory that calls reserve and release.
+/// The memory of all calls.
 #[derive(Debug)]
-pub(crate) struct Budget {
+struct Budget {
     bytes_max: usize,
-    /// May exceed `bytes_max`, since responses that have begun are not cut off.
+    /// May exceed `bytes_max`, since responses that have begun are not cut off, and since threads
+    /// may find room at the same time.
     used: AtomicUsize,
 }
 
 impl Budget {
     fn of(bytes_max: usize) -> Arc<Self> {
         Arc::new(Self { bytes_max, used: AtomicUsize::new(0) })
-    }
-
-    /// The budget of a new connection.
-    pub(crate) fn of_connection() -> Arc<Self> {
-        Self::of(CONNECTION_BYTES_MAX)
-    }
-
-    /// Takes bytes if no more than `used_max` are in use afterwards.
-    fn take(&self, bytes: usize, used_max: usize) -> bool {
-        let reserve = |used: usize| used.checked_add(bytes).filter(|used| *used <= used_max);
-        self.used.fetch_update(Ordering::AcqRel, Ordering::Acquire, reserve).is_ok()
-    }
-
-    fn force_take(&self, bytes: usize) {
-        self.used.fetch_add(bytes, Ordering::AcqRel);
     }
 
     fn used(&self) -> usize {
@@ -86,108 +82,147 @@ impl Budget {
     fn left(&self) -> usize {
         self.bytes_max.saturating_sub(self.used())
     }
+}
 
-    /// The share of a connection: less the more all connections use.
-    fn share(&self, all: &Self) -> usize {
-        self.bytes_max.min(all.left() / SHARE)
-    }
-
-    fn release(&self, bytes: usize) {
-        self.used.fetch_sub(bytes, Ordering::AcqRel);
-    }
+/// The memory of the calls of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionMemory {
+    requests: AtomicUsize,
+    responses: AtomicUsize,
+    /// Reads wait here in order. Only the one that holds it looks for room.
+    queue: Mutex<()>,
+    /// Notified when `responses` has shrunk.
+    released: Notify,
 }
 
 /// The memory that one call has reserved. It is released on drop.
 #[derive(Debug)]
 pub(crate) struct Reservation {
-    bytes: AtomicUsize,
-    connection: Option<Arc<Budget>>,
+    request: AtomicUsize,
+    response: AtomicUsize,
+    /// What the response holds at least, until the call ends.
+    expected: AtomicUsize,
+    connection: Arc<ConnectionMemory>,
     all: Arc<Budget>,
 }
 
 impl Reservation {
-    /// Reserves the cost of a new call, from the first half of the connection's share.
-    fn begin(&self, bytes: usize) -> bool {
-        self.take(bytes, 2)
+    /// Reserves the cost of a new call; `None` if the connection has used up its share.
+    fn begin(
+        all: &Arc<Budget>,
+        connection: Arc<ConnectionMemory>,
+        bytes: usize,
+    ) -> Option<Arc<Self>> {
+        let [request, response, expected] = [0; 3].map(AtomicUsize::new);
+        let reservation = Self { request, response, expected, connection, all: all.clone() };
+        reservation.add_request(bytes).then(|| Arc::new(reservation))
     }
 
-    fn reserve(&self, bytes: usize) -> bool {
-        self.take(bytes, 1)
+    fn is_within_share(&self, bytes: usize) -> bool {
+        let ConnectionMemory { requests, responses, .. } = &*self.connection;
+        let used = requests.load(Ordering::Acquire) + responses.load(Ordering::Acquire);
+        used.saturating_add(bytes) <= self.all.left().saturating_sub(bytes) / SHARE
     }
 
-    /// Reserves bytes if the connection then uses no more than its share divided by `part`.
-    fn take(&self, bytes: usize, part: usize) -> bool {
-        if !self.all.take(bytes, self.all.bytes_max) {
-            return false;
+    /// Reserves a part of the request, if the connection's share allows it.
+    fn add_request(&self, bytes: usize) -> bool {
+        let has_room = self.is_within_share(bytes);
+        if has_room {
+            for counter in [&self.request, &self.connection.requests, &self.all.used] {
+                counter.fetch_add(bytes, Ordering::AcqRel);
+            }
         }
-        // The bytes are taken from `all` already, so the share has shrunk by them.
-        if let Some(connection) = &self.connection
-            && !connection.take(bytes, connection.share(&self.all) / part)
-        {
-            self.all.release(bytes);
-            return false;
-        }
-        self.bytes.fetch_add(bytes, Ordering::AcqRel);
-        true
+        has_room
     }
 
-    /// Reserves memory for a response whose work is done. A response larger than any share is
-    /// allowed too while half of all memory is free: otherwise no client could ever read it.
-    fn answer(&self, bytes: usize) -> bool {
-        if self.reserve(bytes) {
+    /// Whether the response may grow to `bytes`.
+    fn has_room(&self, bytes: usize) -> bool {
+        let own = self.response.load(Ordering::Acquire);
+        let more = bytes.saturating_sub(CALL_BYTES + own);
+        if more == 0 {
             return true;
         }
-        let connection = self.connection.as_deref();
-        let is_free = self.all.used() <= self.all.bytes_max / 2
-            && connection.is_none_or(|connection| !is_crowded(connection, &self.all));
-        if is_free {
-            self.force_reserve(bytes);
+        let (left, all) = (self.all.left(), self.all.bytes_max);
+        let (left, share) = match bytes <= SMALL_BYTES_MAX {
+            true => (left, SMALL_SHARE),
+            false => (left.saturating_sub(all / SPARED), LARGE_SHARE),
+        };
+        let responses = self.connection.responses.load(Ordering::Acquire);
+        if responses == own {
+            // A connection's only response may exceed its share, or no client could ever read it.
+            return more <= left / 2 || self.all.used() <= all / 2;
         }
-        is_free
+        responses.saturating_add(more) <= left / share && self.is_within_share(more)
     }
 
-    /// Reserves memory for a response that is one message.
-    ///
-    /// # Errors
-    /// With `may_refuse`, if there is none left.
-    pub(crate) fn hold_message(&self, bytes: usize, may_refuse: bool) -> Result<(), Status> {
-        match bytes.saturating_sub(CALL_BYTES) {
-            0 => {}
-            bytes if !may_refuse => self.force_reserve(bytes),
-            bytes if self.answer(bytes) => {}
-            _ => return Err(Status::unavailable(UNREAD_RESPONSES)),
-        }
-        Ok(())
+    /// Reserves memory for a response that is not made yet, if it need not wait.
+    pub(crate) fn try_expect(&self, bytes: usize) -> bool {
+        // Large responses take turns; small ones pass them.
+        let is_next = bytes <= SMALL_BYTES_MAX || self.connection.queue.try_lock().is_ok();
+        is_next && self.expect_if_room(bytes)
     }
 
-    fn force_reserve(&self, bytes: usize) {
-        self.all.force_take(bytes);
-        if let Some(connection) = &self.connection {
-            connection.force_take(bytes);
+    /// Reserves memory for a response that is not made yet. Waits until clients have read others.
+    pub(crate) async fn expect(&self, bytes: usize) {
+        if self.try_expect(bytes) {
+            return;
         }
-        self.bytes.fetch_add(bytes, Ordering::AcqRel);
+        let _first = self.connection.queue.lock().await;
+        while !self.expect_if_room(bytes) {
+            let _ = tokio::time::timeout(RECHECK, self.connection.released.notified()).await;
+        }
     }
 
-    fn release(&self, bytes: usize) {
-        self.bytes.fetch_sub(bytes, Ordering::AcqRel);
-        if let Some(connection) = &self.connection {
-            connection.release(bytes);
+    fn expect_if_room(&self, bytes: usize) -> bool {
+        if bytes <= CALL_BYTES {
+            return true;
         }
-        self.all.release(bytes);
+        // An estimate may be far too high, and must not take all memory from other clients.
+        let bytes = bytes.min(self.all.bytes_max / (SHARE + 1));
+        let has_room = self.has_room(bytes);
+        if has_room {
+            self.expected.fetch_max(bytes, Ordering::AcqRel);
+            self.hold(0);
+        }
+        has_room
+    }
+
+    /// Counts a response that is made, in place of what was expected. False if it has no room.
+    fn answer(&self, bytes: usize) -> bool {
+        let expected = self.expected.swap(0, Ordering::AcqRel);
+        let has_room = bytes / 2 <= expected || self.has_room(bytes) || self.is_within_share(bytes);
+        self.hold(if has_room { bytes } else { 0 });
+        has_room
+    }
+
+    /// Sets the bytes of the response that are in memory. The call's fixed cost covers a short one.
+    pub(crate) fn hold(&self, bytes: usize) {
+        let held = bytes.max(self.expected.load(Ordering::Acquire)).saturating_sub(CALL_BYTES);
+        if held == self.response.load(Ordering::Acquire) {
+            return;
+        }
+        let before = self.response.swap(held, Ordering::AcqRel);
+        for counter in [&self.connection.responses, &self.all.used] {
+            counter.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
+        }
+        if held < before {
+            self.connection.released.notify_one();
+        }
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let bytes = *self.bytes.get_mut();
-        if let Some(connection) = &self.connection {
-            connection.release(bytes);
+        *self.expected.get_mut() = 0;
+        self.hold(0);
+        let request = *self.request.get_mut();
+        for counter in [&self.connection.requests, &self.all.used] {
+            counter.fetch_sub(request, Ordering::AcqRel);
         }
-        self.all.release(bytes);
     }
 }
 
-/// Refuses requests and responses for which there is no memory left.
+/// Counts the memory of calls, and gives each its [`Reservation`] among its extensions.
 #[derive(Clone, Debug)]
 pub(crate) struct MemoryLimitLayer {
     all: Arc<Budget>,
@@ -205,21 +240,13 @@ impl MemoryLimitLayer {
     }
 
     /// Reserves the memory of a call whose request is complete; `None` if there is too little.
-    pub(crate) fn reserve(&self, connection: &ConnectionInfo, bytes: usize) -> Option<Reservation> {
-        let connection = Some(connection.calls.clone());
-        let reservation =
-            Reservation { bytes: AtomicUsize::new(0), connection, all: self.all.clone() };
-        reservation.begin(bytes).then_some(reservation)
+    pub(crate) fn reserve(
+        &self,
+        connection: &ConnectionInfo,
+        bytes: usize,
+    ) -> Option<Arc<Reservation>> {
+        Reservation::begin(&self.all, connection.memory.clone(), bytes)
     }
-
-    /// Whether new calls of a connection would be refused.
-    pub(crate) fn is_crowded(&self, connection: &Budget) -> bool {
-        is_crowded(connection, &self.all)
-    }
-}
-
-fn is_crowded(connection: &Budget, all: &Budget) -> bool {
-    connection.used() > connection.share(all) / 2
 }
 
 impl<S> Layer<S> for MemoryLimitLayer {
@@ -252,17 +279,15 @@ where
         self.inner.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Answer {
+    fn call(&mut self, mut request: Request<Body>) -> Answer {
         let connection = request.extensions().get::<ConnectionInfo>();
-        let reservation = Arc::new(Reservation {
-            bytes: AtomicUsize::new(0),
-            connection: connection.map(|connection| connection.calls.clone()),
-            all: self.all.clone(),
-        });
-        if !reservation.begin(head_bytes(&request)) {
+        let connection = connection.map(|known| known.memory.clone()).unwrap_or_default();
+        let Some(reservation) = Reservation::begin(&self.all, connection, head_bytes(&request))
+        else {
             let refusal = Status::from(EtcdError::Busy).into_http();
             return Box::pin(std::future::ready(Ok(refusal)));
-        }
+        };
+        request.extensions_mut().insert(reservation.clone());
         // A stream of requests may last for days: its messages are not added up.
         let request = if STREAMS.contains(&request.uri().path()) {
             request
@@ -287,11 +312,12 @@ pub(crate) fn counted_response(
         return answer;
     }
     let (parts, body) = answer.into_parts();
-    let held = buffered_bytes(&body).saturating_sub(CALL_BYTES);
-    if held > 0 && !reservation.answer(held) {
+    // A body that is made while it is sent keeps what was expected.
+    let buffered = buffered_bytes(&body);
+    if buffered > 0 && !reservation.answer(buffered) {
         return Status::unavailable(UNREAD_RESPONSES).into_http();
     }
-    Response::from_parts(parts, Body::new(CountedBody { body, reservation, held, last: 0 }))
+    Response::from_parts(parts, Body::new(CountedBody { body, reservation, last: 0 }))
 }
 
 /// Bytes of a response that are already in memory.
@@ -325,7 +351,7 @@ impl HttpBody for CountedRequest {
         let frame = std::task::ready!(Pin::new(&mut self.body).poll_frame(context));
         if let Some(Ok(frame)) = &frame
             && let Some(data) = frame.data_ref()
-            && !self.reservation.reserve(data.len())
+            && !self.reservation.add_request(data.len())
         {
             return Poll::Ready(Some(Err(EtcdError::Busy.into())));
         }
@@ -345,24 +371,9 @@ impl HttpBody for CountedRequest {
 struct CountedBody {
     body: Body,
     reservation: Arc<Reservation>,
-    /// Reserved bytes. A response of up to [`CALL_BYTES`] is covered by the call's fixed cost.
-    held: usize,
     /// Size of the previous frame. The transport requests the next frame before it has written the
     /// previous one, so both are in memory.
     last: usize,
-}
-
-impl CountedBody {
-    /// Sets the reserved bytes. They grow by two frames at most, so this cannot fail.
-    fn hold(&mut self, bytes: usize) {
-        let held = bytes.saturating_sub(CALL_BYTES);
-        if held > self.held {
-            self.reservation.force_reserve(held - self.held);
-        } else {
-            self.reservation.release(self.held - held);
-        }
-        self.held = held;
-    }
 }
 
 impl HttpBody for CountedBody {
@@ -380,7 +391,7 @@ impl HttpBody for CountedBody {
             let before = std::mem::replace(&mut self.last, data.len());
             let bytes = before + data.len();
             let bytes = bytes.saturating_add(buffered_bytes(&self.body));
-            self.hold(bytes);
+            self.reservation.hold(bytes);
         }
         Poll::Ready(frame)
     }

@@ -3,8 +3,9 @@
 pub(crate) mod admission;
 pub(crate) mod connection;
 pub(crate) mod deadline;
+pub(crate) mod fair;
 pub(crate) mod frames;
 pub(crate) mod memory;
 pub(crate) mod metered;
 pub(crate) mod pace;
-pub(crate) mod range_pool;
+pub(crate) mod pool;

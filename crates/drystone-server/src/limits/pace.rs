@@ -1,27 +1,17 @@
-//! Rate limit for new connections from one address.
+//! Rate limit for new connections from one address. It is off by default, since all clients behind a
+//! load balancer have one address.
 //!
-//! A short connection is cheap for the client, but costs the server a task, an HTTP/2 handshake,
-//! and a signature with TLS. So connections from one address start one after the other. Faster ones
-//! are delayed, and only refused when too many wait.
+//! Faster connections are delayed, and only refused when too many wait.
 
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// Size of the burst, as time at the configured rate: 3,000 connections by default, so that all
-/// clients behind one load balancer or NAT can reconnect together.
+/// Size of the burst, as time at the configured rate, so that many clients can reconnect together.
 const AHEAD_MAX: Duration = Duration::from_secs(30);
-/// The burst after the server had to end a connection from the address: 200 by default.
-const AHEAD_PENALIZED_MAX: Duration = Duration::from_secs(2);
-/// A connection that the server had to end counts as this many more.
-const PENALTY: u32 = 10;
-/// How long a connection may be delayed. This limits how many wait from one address: 1,000 by
-/// default.
+/// How long a connection may be delayed. This limits how many wait from one address.
 const WAIT_MAX: Duration = Duration::from_secs(10);
-/// How long ended connections may delay others from the same address: many can end at one moment,
-/// and the next client may be a good one.
-const PENALTY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Number of known addresses from which on outdated ones are removed.
 const LOOK_AT: usize = 1_024;
 
@@ -62,18 +52,6 @@ impl Pace {
         *due = next;
         Some(at)
     }
-
-    /// Delays new connections from an address because the server had to end one. This alone never
-    /// refuses a connection.
-    pub(crate) fn penalize(&mut self, address: IpAddr, now: Instant) {
-        if self.step.is_zero() {
-            return;
-        }
-        let due = self.due.entry(address).or_insert(now);
-        let most = (now + AHEAD_MAX + PENALTY_WAIT_MAX).max(*due);
-        let least = now + (AHEAD_MAX - AHEAD_PENALIZED_MAX);
-        *due = ((*due).max(least) + self.step * PENALTY).min(most);
-    }
 }
 
 #[cfg(test)]
@@ -108,34 +86,10 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_that_had_to_be_ended_leaves_its_address_two_hundred_at_once() {
-        let (mut pace, now) = pace();
-        pace.penalize(HERE, now);
-        for n in 0..200 - PENALTY {
-            assert_eq!(pace.begin(HERE, now), Some(now), "{n}");
-        }
-        assert_eq!(pace.begin(HERE, now), Some(now + STEP));
-        pace.penalize(HERE, now);
-        assert_eq!(pace.begin(HERE, now), Some(now + STEP * (PENALTY + 2)));
-        assert_eq!(pace.begin(THERE, now), Some(now));
-    }
-
-    /// Regression: thousands of connections ended at one moment blocked their address for minutes.
-    #[test]
-    fn closed_connections_never_block_their_address() {
-        let (mut pace, now) = pace();
-        for _ in 0..10_000 {
-            pace.penalize(HERE, now);
-        }
-        assert_eq!(pace.begin(HERE, now), Some(now + PENALTY_WAIT_MAX + STEP));
-    }
-
-    #[test]
     fn without_a_pace_all_begin_at_once() {
         let mut pace = Pace::new(0);
         let now = Instant::now();
         for _ in 0..10_000 {
-            pace.penalize(HERE, now);
             assert_eq!(pace.begin(HERE, now), Some(now));
         }
         assert!(pace.due.is_empty());

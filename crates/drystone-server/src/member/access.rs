@@ -8,6 +8,8 @@
 //! which never enter it. A proposal is checked again by the state machine when it is applied.
 
 use crate::limits::connection::ConnectionInfo;
+use crate::limits::fair::ClientId;
+use crate::limits::memory::Reservation;
 use crate::member::read_batch::ReadBatch;
 use crate::member::shared::Shared;
 use crate::member::tokens::TokenOwner;
@@ -44,6 +46,9 @@ pub(crate) struct Caller {
     record: Option<Arc<Record>>,
     /// The calls that arrived together with this one.
     reads: Option<Arc<ReadBatch>>,
+    /// The client of its connection.
+    client: ClientId,
+    memory: Option<Arc<Reservation>>,
 }
 
 /// Does not print the token.
@@ -78,12 +83,29 @@ impl Caller {
             common_name: common_name.filter(|_| !by_gateway),
             record: extensions.get::<Arc<Record>>().cloned(),
             reads: None,
+            client: connection.map(|known| known.client).unwrap_or_default(),
+            memory: extensions.get::<Arc<Reservation>>().cloned(),
         }
     }
 
     /// The same credentials for another call.
-    pub(crate) fn for_call(&self, record: Arc<Record>, reads: Arc<ReadBatch>) -> Self {
-        Self { record: Some(record), reads: Some(reads), ..self.clone() }
+    pub(crate) fn for_call(
+        &self,
+        record: Arc<Record>,
+        reads: Arc<ReadBatch>,
+        memory: Arc<Reservation>,
+    ) -> Self {
+        Self { record: Some(record), reads: Some(reads), memory: Some(memory), ..self.clone() }
+    }
+
+    /// The client as far as it is known before authentication.
+    pub(crate) fn client(&self) -> ClientId {
+        self.client
+    }
+
+    /// The call's memory, if it came from a client.
+    pub(crate) fn memory(&self) -> Option<&Reservation> {
+        self.memory.as_deref()
     }
 
     pub(crate) fn reads(&self) -> Option<&ReadBatch> {
@@ -191,6 +213,8 @@ pub(crate) struct Authority {
     auth_state: AuthState,
     /// The record of the call that it was granted for.
     record: Option<Arc<Record>>,
+    /// The client of the call's connection.
+    client: ClientId,
 }
 
 /// Does not print the hash.
@@ -215,7 +239,18 @@ impl Authority {
     /// automatic compaction, requests of other members. Never for a client's request.
     pub(crate) fn of_this_member() -> Self {
         let who = Some(Identity::server());
-        Self { who, password_hash: None, auth_state: AuthState::ThisMember, record: None }
+        Self {
+            who,
+            password_hash: None,
+            auth_state: AuthState::ThisMember,
+            record: None,
+            client: ClientId::default(),
+        }
+    }
+
+    /// The client that is charged for the work in fair queues.
+    pub(crate) fn client(&self) -> ClientId {
+        self.who.as_ref().map_or(self.client, |who| ClientId::named(&who.user))
     }
 
     /// The record of the call that it was granted for, if any.
@@ -424,7 +459,13 @@ impl Shared {
         } else {
             AuthState::AuthOff
         };
-        Ok(Authority { who, password_hash, auth_state, record: caller.record.clone() })
+        Ok(Authority {
+            who,
+            password_hash,
+            auth_state,
+            record: caller.record.clone(),
+            client: caller.client,
+        })
     }
 
     /// If the token is unknown because this member may not have applied its login yet, waits for

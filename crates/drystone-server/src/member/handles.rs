@@ -2,7 +2,7 @@
 //!
 //! A handle costs the same as an `Arc` of the shared state itself.
 
-use crate::limits::range_pool::RangePool;
+use crate::limits::pool::Pool;
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
 use drystone_api::errors::EtcdError;
@@ -66,8 +66,13 @@ impl RangeReader {
         self.0.header(revision)
     }
 
+    /// Records the time that a read spent in the store.
+    pub(crate) fn note_read(&self, success: bool, began: std::time::Instant) {
+        self.0.metrics.requests.range_read(success, began);
+    }
+
     /// The threads for large reads.
-    pub(crate) fn pool(&self) -> &RangePool {
+    pub(crate) fn pool(&self) -> &Pool {
         &self.0.range_pool
     }
 

@@ -1,22 +1,18 @@
 //! Hashing of passwords on blocking threads, a limited number at a time.
 
+use crate::limits::fair::ClientId;
+use crate::limits::pool::Pool;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{
     COMPARE_COST_MAX, PASSWORD_BYTES_MAX, PasswordError, encode_hash, hash_password,
     password_matches,
 };
-use std::sync::{Arc, LazyLock, OnceLock};
-use tokio::sync::Semaphore;
+use std::ops::RangeInclusive;
+use std::sync::{Arc, OnceLock};
 
-/// Passwords that are hashed at a time. Each one occupies a processor, so they get half of them.
-static RUNNING_MAX: LazyLock<usize> = LazyLock::new(|| {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
-    (processors / 2).clamp(2, 4)
-});
-/// Passwords that may wait or be hashed; more are refused with a retryable error. After a restart
-/// all clients of a member log in again at about the same time.
-const WAITING_MAX: usize = 4_096;
+/// Passwords that are hashed at a time.
+const THREADS: RangeInclusive<usize> = 2..=4;
 
 /// Shorter passwords are accepted as in etcd, but with a warning (CVE-2020-15115). Existing short
 /// passwords must keep working.
@@ -26,8 +22,7 @@ const ADVISED_CHARS_MIN: usize = 8;
 #[derive(Debug)]
 pub(crate) struct Passwords {
     cost: u32,
-    running: Arc<Semaphore>,
-    waiting: Arc<Semaphore>,
+    pool: Pool,
     /// A hash to compare with when the user does not exist, so that the response time does not
     /// reveal that.
     decoy: Arc<OnceLock<Vec<u8>>>,
@@ -36,25 +31,26 @@ pub(crate) struct Passwords {
 impl Passwords {
     /// `cost` is bcrypt's, from 4 to 31.
     pub(crate) fn new(cost: u32) -> Self {
-        Self {
-            cost,
-            running: Arc::new(Semaphore::new(*RUNNING_MAX)),
-            waiting: Arc::new(Semaphore::new(WAITING_MAX)),
-            decoy: Arc::default(),
-        }
+        Self { cost, pool: Pool::new(THREADS), decoy: Arc::default() }
     }
 
     /// Hashes a password for a proposal.
     ///
     /// # Errors
-    /// The password is too long; [`EtcdError::Busy`] when too many wait.
-    pub(crate) async fn hash(&self, password: String) -> Result<String, EtcdError> {
+    /// The password is too long.
+    pub(crate) async fn hash(
+        &self,
+        client: ClientId,
+        password: String,
+    ) -> Result<String, EtcdError> {
         if is_short(&password) {
             // The user is not named, since it would help an attacker who can read the log.
             tracing::warn!("a password of fewer than {ADVISED_CHARS_MIN} characters was set");
         }
         let cost = self.cost;
-        let hash = self.run(move || hash_password(password.as_bytes(), cost, rand::random()));
+        let hash = self
+            .pool
+            .run(client, 1, move || hash_password(password.as_bytes(), cost, rand::random()));
         match hash.await? {
             Ok(hash) => Ok(encode_hash(&hash)),
             Err(PasswordError::TooLong) => Err(EtcdError::PasswordTooLong),
@@ -68,44 +64,29 @@ impl Passwords {
     /// Whether `password` matches `hash`. Without a hash the result is false after the same time.
     ///
     /// # Errors
-    /// [`EtcdError::Busy`] when too many wait.
+    /// [`EtcdError::Stopped`].
     pub(crate) async fn matches(
         &self,
+        client: ClientId,
         password: String,
         hash: Option<Bytes>,
     ) -> Result<bool, EtcdError> {
         let cost = self.cost;
         let cost_max = cost.max(COMPARE_COST_MAX);
         let decoy = self.decoy.clone();
-        self.run(move || match hash {
-            Some(hash) => password_matches(password.as_bytes(), &hash, cost_max),
-            None => {
-                let decoy = decoy.get_or_init(|| {
-                    let unknown: [u8; 32] = rand::random();
-                    hash_password(&unknown, cost, rand::random()).unwrap_or_default()
-                });
-                let _ = password_matches(password.as_bytes(), decoy, cost_max);
-                false
-            }
-        })
-        .await
-    }
-
-    async fn run<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, EtcdError> {
-        let waiting = self.waiting.clone().try_acquire_owned();
-        let waiting = waiting.map_err(|_| EtcdError::Busy)?;
-        let running = self.running.clone().acquire_owned().await;
-        let running = running.map_err(|_| EtcdError::Stopped)?;
-        // The permits are held until the work ends, even if the caller is cancelled.
-        let done = tokio::task::spawn_blocking(move || {
-            let result = work();
-            drop((waiting, running));
-            result
-        });
-        done.await.map_err(|_| EtcdError::Stopped)
+        self.pool
+            .run(client, 1, move || match hash {
+                Some(hash) => password_matches(password.as_bytes(), &hash, cost_max),
+                None => {
+                    let decoy = decoy.get_or_init(|| {
+                        let unknown: [u8; 32] = rand::random();
+                        hash_password(&unknown, cost, rand::random()).unwrap_or_default()
+                    });
+                    let _ = password_matches(password.as_bytes(), decoy, cost_max);
+                    false
+                }
+            })
+            .await
     }
 }
 
@@ -131,12 +112,14 @@ mod tests {
     #[tokio::test]
     async fn a_password_matches_its_hash_and_an_unknown_user_matches_nothing() {
         let passwords = Passwords::new(4);
-        let hash = passwords.hash("p".into()).await.unwrap();
+        let hash = passwords.hash(ClientId::default(), "p".into()).await.unwrap();
         let hash = Bytes::from(decode_hash(&hash).unwrap());
-        assert!(passwords.matches("p".into(), Some(hash.clone())).await.unwrap());
-        assert!(!passwords.matches("q".into(), Some(hash)).await.unwrap());
-        assert!(!passwords.matches("p".into(), None).await.unwrap());
-        let long = passwords.hash("x".repeat(73)).await;
+        assert!(
+            passwords.matches(ClientId::default(), "p".into(), Some(hash.clone())).await.unwrap()
+        );
+        assert!(!passwords.matches(ClientId::default(), "q".into(), Some(hash)).await.unwrap());
+        assert!(!passwords.matches(ClientId::default(), "p".into(), None).await.unwrap());
+        let long = passwords.hash(ClientId::default(), "x".repeat(73)).await;
         assert_eq!(long, Err(EtcdError::PasswordTooLong));
     }
 
@@ -147,9 +130,12 @@ mod tests {
         for (password, short) in [("", true), ("x", true), ("päßwört", true), ("päßwörter", false)]
         {
             assert_eq!(is_short(password), short, "{password}");
-            let hash = passwords.hash(password.into()).await.unwrap();
+            let hash = passwords.hash(ClientId::default(), password.into()).await.unwrap();
             let hash = Bytes::from(decode_hash(&hash).unwrap());
-            assert!(passwords.matches(password.into(), Some(hash)).await.unwrap(), "{password}");
+            assert!(
+                passwords.matches(ClientId::default(), password.into(), Some(hash)).await.unwrap(),
+                "{password}"
+            );
         }
     }
 
@@ -159,21 +145,12 @@ mod tests {
         let passwords = Arc::new(Passwords::new(4));
         let logins = (0..300).map(|_| {
             let passwords = passwords.clone();
-            tokio::spawn(async move { passwords.matches("p".into(), None).await })
+            tokio::spawn(
+                async move { passwords.matches(ClientId::default(), "p".into(), None).await },
+            )
         });
         for login in logins.collect::<Vec<_>>() {
             assert_eq!(login.await.unwrap(), Ok(false));
         }
-    }
-
-    #[tokio::test]
-    async fn too_many_at_once_get_a_retryable_error() {
-        let passwords = Arc::new(Passwords::new(4));
-        let all = u32::try_from(WAITING_MAX).unwrap();
-        let held = passwords.waiting.clone().acquire_many_owned(all).await.unwrap();
-        let refused = passwords.matches("p".into(), None).await;
-        assert_eq!(refused, Err(EtcdError::Busy));
-        drop(held);
-        assert_eq!(passwords.matches("p".into(), None).await, Ok(false));
     }
 }

@@ -1,5 +1,6 @@
 //! Proposals and linearizable reads.
 
+use crate::limits::fair::ClientId;
 use crate::member::access::Authority;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::{ApplyInput, Input, Reply};
@@ -15,6 +16,12 @@ use prost::Message as _;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
+
+/// A proposal above this is large.
+const SMALL_WRITE_BYTES_MAX: usize = 32 << 10;
+/// Bytes of large proposals that may be under way. The log keeps their order, so a small write waits
+/// until this much is replicated and synced.
+pub(crate) const LARGE_WRITES_BYTES_MAX: usize = 4 << 20;
 
 /// Removes a waiter from the table when its request is dropped.
 pub(crate) struct WaiterGuard<'a> {
@@ -67,10 +74,12 @@ impl Shared {
             data
         });
         let kind = admitted.as_deref().map_or(Kind::UNKNOWN, kind_of);
+        let is_large = admitted.as_ref().is_ok_and(|data| data.len() > SMALL_WRITE_BYTES_MAX);
+        let large_of = is_large.then(|| authority.client());
         let began = std::time::Instant::now();
         let record = authority.record().cloned();
         async move {
-            let answer = self.propose_encoded(id, class, admitted).await;
+            let answer = self.propose_encoded(id, class, large_of, admitted).await;
             self.metrics.requests.proposed(kind, &answer, began);
             if let Some(record) = record {
                 record.proposed(began, std::time::Instant::now());
@@ -79,11 +88,13 @@ impl Shared {
         }
     }
 
-    /// Proposes an encoded command that was admitted, and waits for its result.
+    /// Proposes an encoded command that was admitted, and waits for its result. `large_of` is the
+    /// client of a large one.
     async fn propose_encoded(
         &self,
         id: u64,
         class: Class,
+        large_of: Option<ClientId>,
         admitted: Result<Vec<u8>, EtcdError>,
     ) -> Result<Answer, EtcdError> {
         let data = match admitted {
@@ -96,7 +107,39 @@ impl Shared {
         if data.len() > self.config.max_request_bytes {
             return Err(EtcdError::RequestTooLarge);
         }
-        let data = Bytes::from(data);
+        match large_of {
+            Some(client) => Box::pin(self.propose_large(id, class, client, data.into())).await,
+            None => self.propose_until_timeout(id, class, data.into()).await,
+        }
+    }
+
+    /// Proposes a large command when it is its client's turn.
+    async fn propose_large(
+        &self,
+        id: u64,
+        class: Class,
+        client: ClientId,
+        data: Bytes,
+    ) -> Result<Answer, EtcdError> {
+        let turn = self.large_writes.acquire(client, data.len(), data.len());
+        let turn = tokio::time::timeout(self.config.request_timeout(), turn).await;
+        let permit = turn.map_err(|_| EtcdError::Busy)?;
+        let mut answer = std::pin::pin!(self.propose_until_timeout(id, class, data));
+        // A proposal that was lost with its leader must not hold up others until it times out.
+        let early = tokio::time::timeout(self.config.heartbeat_interval, &mut answer).await;
+        drop(permit);
+        match early {
+            Ok(answer) => answer,
+            Err(_) => answer.await,
+        }
+    }
+
+    async fn propose_until_timeout(
+        &self,
+        id: u64,
+        class: Class,
+        data: Bytes,
+    ) -> Result<Answer, EtcdError> {
         let began = Instant::now();
         let deadline = began + self.config.request_timeout();
         loop {
@@ -109,7 +152,7 @@ impl Shared {
         }
     }
 
-    /// One try of [`Shared::propose_encoded`]. [`EtcdError::RequestTooManyRequests`] means that
+    /// One try of a proposal. [`EtcdError::RequestTooManyRequests`] means that
     /// nothing was proposed, because applying is too far behind or a queue is full.
     async fn propose_once(
         &self,

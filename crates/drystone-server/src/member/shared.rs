@@ -1,8 +1,9 @@
 //! The state that all parts of a running server share.
 
 use crate::config::Config;
+use crate::limits::fair::FairQueue;
 use crate::limits::memory::MemoryLimitLayer;
-use crate::limits::range_pool::RangePool;
+use crate::limits::pool::Pool;
 use crate::member::access::Authority;
 use crate::member::alarm::AlarmGuard;
 use crate::member::backup::BackupState;
@@ -118,7 +119,9 @@ pub(crate) struct Shared {
     pub(crate) observers: Arc<Observers>,
     pub(crate) metrics: Arc<Metrics>,
     /// Runs large range reads.
-    pub(crate) range_pool: RangePool,
+    pub(crate) range_pool: Pool,
+    /// The bytes of large proposals that are under way.
+    pub(crate) large_writes: Arc<FairQueue>,
     /// True once this member is known to have been removed from the cluster.
     pub(crate) left: watch::Sender<bool>,
     /// True once this member is published to the cluster and serves clients.

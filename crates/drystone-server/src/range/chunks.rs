@@ -7,13 +7,14 @@
 //! A range that is not sorted by key has to be read and sorted as a whole. It is held in memory
 //! until the client has received it.
 
-use crate::member::access::Authority;
+use crate::member::access::{Authority, Caller};
 use crate::member::handles::RangeReader;
+use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::raw::{RangeResponse, RangeStreamResponse};
-use drystone_mvcc::{RangeQuery, SortOrder, SortTarget};
+use drystone_mvcc::{RangeQuery, Snapshot, SortOrder, SortTarget};
 use tokio_stream::Stream;
 use tonic::Status;
 
@@ -47,12 +48,18 @@ pub(crate) fn check(query: &RangeQuery) -> Result<(), EtcdError> {
 /// such as a compacted revision, are returned here.
 pub(crate) async fn stream(
     reader: RangeReader,
-    authority: Authority,
+    (caller, authority): (&Caller, Authority),
     query: RangeQuery,
-) -> Result<impl Stream<Item = Result<RangeStreamResponse, Status>> + Send, Status> {
-    let pages = reader.clone();
-    let first = move || ChunkedRange::begin(reader, authority, query).and_then(ChunkedRange::next);
-    let (mut rest, mut chunk) = pages.pool().read(first).await??;
+) -> Result<impl Stream<Item = Result<RangeStreamResponse, Status>> + Send + use<>, Status> {
+    let (client, chunk_bytes) = (authority.client(), reader.chunk_bytes());
+    let cost = |snapshot: &Snapshot, query: &RangeQuery| {
+        let whole = Cost::of_range(snapshot, query);
+        let is_held = query.sort_target != SortTarget::Key;
+        if is_held { whole } else { Cost { bytes: whole.bytes.min(chunk_bytes), ..whole } }
+    };
+    let first = |read: Admitted<'_>, query| ChunkedRange::begin(read, query)?.next();
+    let (mut rest, mut chunk) =
+        admit::run(&reader, (caller, authority), query, cost, first).await?;
     Ok(async_stream::try_stream! {
         loop {
             yield RangeStreamResponse { range_response: Some(chunk) };
@@ -60,7 +67,7 @@ pub(crate) async fn stream(
             if range.reader.is_stopping() {
                 Err(EtcdError::Stopped)?;
             }
-            (rest, chunk) = pages.pool().read_on(move || range.next()).await??;
+            (rest, chunk) = reader.pool().run(client, chunk_bytes, move || range.next()).await??;
         }
     })
 }
@@ -85,12 +92,8 @@ struct ChunkedRange {
 
 impl ChunkedRange {
     /// Counts the range and sets the revision.
-    fn begin(
-        reader: RangeReader,
-        authority: Authority,
-        mut query: RangeQuery,
-    ) -> Result<Self, Status> {
-        let snapshot = reader.snapshot(&authority)?;
+    fn begin(read: Admitted<'_>, mut query: RangeQuery) -> Result<Self, Status> {
+        let Admitted { reader, authority, snapshot, .. } = read;
         let count = RangeQuery { count_only: true, ..query.clone() };
         let whole = snapshot.range(&count).map_err(read_error)?;
         if query.revision <= 0 {
@@ -110,7 +113,7 @@ impl ChunkedRange {
         } else {
             None
         };
-        Ok(Self { reader, authority, query, left, sorted, pairs: PAIRS_FIRST, end })
+        Ok(Self { reader: reader.clone(), authority, query, left, sorted, pairs: PAIRS_FIRST, end })
     }
 
     /// Reads a chunk. Returns no rest with the last one.

@@ -1,5 +1,6 @@
 //! Answers to range reads: as a whole, page by page, or in chunks.
 
+pub(crate) mod admit;
 pub(crate) mod chunks;
 pub(crate) mod pieces;
 pub(crate) mod streamed;

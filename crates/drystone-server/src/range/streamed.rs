@@ -4,10 +4,12 @@
 
 use crate::member::access::Authority;
 use crate::member::handles::RangeReader;
+use crate::range::admit::{Admitted, Cost};
 use crate::range::read_error;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::raw::RangeResponse;
+use drystone_machine::convert;
 use drystone_mvcc::{OpError, RangeQuery, Snapshot, SortOrder, SortTarget};
 use parking_lot::Mutex;
 use prost::encoding::encoded_len_varint;
@@ -73,8 +75,8 @@ pub(crate) struct RemainingPages {
     left: usize,
 }
 
-/// True if the response may be large and contains the pairs as stored, in key order.
-pub(crate) fn may_be_large(query: &RangeQuery) -> bool {
+/// True if the response may have many pairs, and contains the pairs as stored, in key order.
+fn is_pageable(query: &RangeQuery) -> bool {
     let in_key_order =
         query.sort_order != SortOrder::Descend && query.sort_target == SortTarget::Key;
     let whole = query.range.is_single() || query.count_only || query.keys_only;
@@ -86,27 +88,37 @@ pub(crate) fn framed_bytes(length: usize) -> usize {
     1 + encoded_len_varint(length as u64) + length
 }
 
-/// Reads the first page of a range that [`may_be_large`], and computes the size of the others.
-/// Blocks.
-pub(crate) fn begin(
-    reader: RangeReader,
-    authority: Authority,
-    query: RangeQuery,
-) -> Result<RangeReply, Status> {
-    let snapshot = reader.snapshot(&authority)?;
-    measured(reader, authority, snapshot, query).map_err(read_error)
+/// The cost of [`begin`].
+pub(crate) fn cost(snapshot: &Snapshot, query: &RangeQuery) -> Cost {
+    let whole = Cost::of_range(snapshot, query);
+    if whole.bytes > HELD_BYTES_MAX && is_pageable(query) {
+        // A page ends with the pair that fills it.
+        return Cost { bytes: 2 * PAGE_BYTES, ..whole };
+    }
+    whole
 }
 
-fn measured(
-    reader: RangeReader,
-    authority: Authority,
-    snapshot: Snapshot,
-    mut query: RangeQuery,
-) -> Result<RangeReply, OpError> {
+/// Reads a range. Of a large one it reads the first page, and computes the size of the others.
+pub(crate) fn begin(read: Admitted<'_>, query: RangeQuery) -> Result<RangeReply, Status> {
+    if read.cost.is_small() || !is_pageable(&query) {
+        return whole(read, query).map(RangeReply::Whole);
+    }
+    first_page(read, query).map_err(read_error)
+}
+
+/// Reads a whole range into memory.
+pub(crate) fn whole(read: Admitted<'_>, query: RangeQuery) -> Result<RangeResponse, Status> {
+    let result = read.snapshot.range(&query).map_err(read_error)?;
+    let header = read.reader.header(result.revision);
+    Ok(RangeResponse { header, ..convert::range_response(result) })
+}
+
+fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, OpError> {
+    let Admitted { reader, authority, snapshot, cost } = read;
     let limit = usize::try_from(query.limit).ok().filter(|limit| *limit > 0);
     let limit = limit.unwrap_or(usize::MAX);
     let pairs_max = limit.min(PAGE_PAIRS_MAX);
-    let page = snapshot.page(&query, pairs_max, HELD_BYTES_MAX)?;
+    let page = snapshot.page(&query, pairs_max, cost.bytes)?;
     let whole = snapshot.range(&RangeQuery { count_only: true, ..query.clone() })?;
     let count = usize::try_from(whole.count).unwrap_or(usize::MAX);
     let (more, header) = (count > limit, reader.header(whole.revision));
@@ -123,7 +135,7 @@ fn measured(
     let pairs_bytes = first.saturating_add(snapshot.measure(&query, left, framed_bytes)?);
     let rest = RemainingPages {
         held: ExpiringSnapshot::new(snapshot.detach()?),
-        reader,
+        reader: reader.clone(),
         authority,
         query,
         left,
@@ -145,8 +157,8 @@ impl RemainingPages {
     /// # Errors
     /// The revision was compacted, or the store failed.
     pub(crate) async fn next(self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
-        let reader = self.reader.clone();
-        let page = reader.pool().read_on(move || self.read()).await?;
+        let (reader, client) = (self.reader.clone(), self.authority.client());
+        let page = reader.pool().run(client, PAGE_BYTES, move || self.read()).await?;
         page.map_err(read_error)
     }
 

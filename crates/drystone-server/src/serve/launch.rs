@@ -3,8 +3,9 @@
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::bootstrap::restore::restored_state;
 use crate::config::Config;
+use crate::limits::fair::FairQueue;
 use crate::limits::memory::MemoryLimitLayer;
-use crate::limits::range_pool::RangePool;
+use crate::limits::pool::Pool;
 use crate::member::alarm::AlarmGuard;
 use crate::member::backup::BackupState;
 use crate::member::hub::{Command, HubHandle, HubThread};
@@ -14,6 +15,7 @@ use crate::member::inputs::{ApplyInput, Input, ReadToken};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
 use crate::member::quarantine::QuarantineState;
+use crate::member::requests::LARGE_WRITES_BYTES_MAX;
 use crate::member::shared::{Shared, Status};
 use crate::member::threads::{ApplyThread, Rounds, run_flusher, run_log, run_member};
 use crate::member::tokens::Tokens;
@@ -42,6 +44,8 @@ use tokio::sync::{Notify, Semaphore, watch};
 
 /// How long a request to another member may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Upper bound on concurrent large reads, for machines with many processors.
+const READING_THREADS_MAX: usize = 8;
 
 /// The threads of a member.
 #[derive(Debug)]
@@ -146,7 +150,8 @@ fn shared_state(
         replacing: tokio::sync::Mutex::new(()),
         memory_limit: MemoryLimitLayer::new(),
         metrics,
-        range_pool: RangePool::new(),
+        range_pool: Pool::new(1..=READING_THREADS_MAX),
+        large_writes: FairQueue::new(LARGE_WRITES_BYTES_MAX),
         left: watch::Sender::new(false),
         ready: watch::Sender::new(false),
     };

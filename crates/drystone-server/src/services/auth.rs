@@ -3,7 +3,7 @@
 //! Passwords are handled only in this file and in [`crate::member::passwords`]: proposals contain
 //! their hashes, and the server's log contains neither.
 
-use crate::member::access::{Authority, split};
+use crate::member::access::{Authority, Caller, split};
 use crate::member::passwords::check_length;
 use crate::member::shared::Shared;
 use crate::member::tokens::Tokens;
@@ -53,7 +53,12 @@ impl AuthService {
     ///
     /// # Errors
     /// Why the login failed; [`EtcdError::Busy`] when users or roles changed each time.
-    async fn login(&self, name: &str, password: String) -> Result<String, EtcdError> {
+    async fn login(
+        &self,
+        caller: &Caller,
+        name: &str,
+        password: String,
+    ) -> Result<String, EtcdError> {
         self.shared.confirm_read().await?;
         for _ in 0..LOGIN_TRIES_MAX {
             let auth = self.shared.auth();
@@ -64,7 +69,7 @@ impl AuthService {
                 Err(drystone_auth::Error::AuthFailed) => None,
                 Err(error) => return Err(convert::auth_refusal(error)),
             };
-            if !self.shared.passwords.matches(password.clone(), hash).await? {
+            if !self.shared.passwords.matches(caller.client(), password.clone(), hash).await? {
                 return Err(EtcdError::AuthFailed);
             }
             let token = self.token(name, auth.revision()).await?;
@@ -151,8 +156,8 @@ impl Auth for AuthService {
         request: Request<AuthenticateRequest>,
     ) -> Result<Response<AuthenticateResponse>, Status> {
         // Login needs no permission, and a token sent with it is ignored.
-        let AuthenticateRequest { name, password } = request.into_inner();
-        let token = self.login(&name, password).await?;
+        let (caller, AuthenticateRequest { name, password }) = split(request);
+        let token = self.login(&caller, &name, password).await?;
         Ok(Response::new(AuthenticateResponse { header: self.header(), token }))
     }
 
@@ -171,7 +176,7 @@ impl Auth for AuthService {
         // A hash sent by the client is ignored, as in etcd.
         request.hashed_password = match no_password {
             true => String::new(),
-            false => self.shared.passwords.hash(password).await?,
+            false => self.shared.passwords.hash(authority.client(), password).await?,
         };
         let change = InternalRaftRequest { auth_user_add: Some(request), ..Default::default() };
         let header = self.change(&authority, change).await?;
@@ -220,7 +225,8 @@ impl Auth for AuthService {
         let password = std::mem::take(&mut request.password);
         // Without a password, a hash sent by the client is used as it is, as in etcd.
         if !password.is_empty() {
-            request.hashed_password = self.shared.passwords.hash(password).await?;
+            request.hashed_password =
+                self.shared.passwords.hash(authority.client(), password).await?;
         }
         let change =
             InternalRaftRequest { auth_user_change_password: Some(request), ..Default::default() };

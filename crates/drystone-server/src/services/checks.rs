@@ -34,8 +34,45 @@ fn reports_member_state(path: &str) -> bool {
         && path != SNAPSHOT
 }
 
-/// Refuses calls that a learner or a quarantined member does not serve, calls with an invalid
-/// client version, and calls with `hasleader: true` if there is no leader for an election timeout.
+/// What a call's method and headers demand of the member. The layers and [`super::unary`] both ask
+/// here.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct CallRules {
+    is_for_learners: bool,
+    reports_member_state: bool,
+    has_valid_version: bool,
+    needs_leader: bool,
+}
+
+impl CallRules {
+    pub(crate) fn of(path: &str, headers: &HeaderMap) -> Self {
+        let version = headers.get("client-api-version");
+        Self {
+            is_for_learners: path == RANGE || FOR_LEARNERS.contains(&path),
+            reports_member_state: reports_member_state(path),
+            has_valid_version: version.is_none_or(|it| std::str::from_utf8(it.as_bytes()).is_ok()),
+            needs_leader: needs_leader(headers),
+        }
+    }
+
+    /// # Errors
+    /// Why the member does not serve the call now. With [`EtcdError::NoLeader`] the call may wait.
+    pub(crate) fn check(self, cluster: &ClusterView) -> Result<(), EtcdError> {
+        if !self.is_for_learners && cluster.is_learner() {
+            Err(EtcdError::NotSupportedForLearner)
+        } else if !self.reports_member_state && cluster.is_quarantined() {
+            Err(EtcdError::Corrupt)
+        } else if !self.has_valid_version {
+            Err(EtcdError::InvalidClientAPIVersion)
+        } else if self.needs_leader && !cluster.has_leader() {
+            Err(EtcdError::NoLeader)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+/// Refuses calls by their [`CallRules`]. One that needs a leader waits an election timeout for it.
 #[derive(Clone, Debug)]
 pub(crate) struct CallChecksLayer {
     cluster: ClusterView,
@@ -58,12 +95,6 @@ impl<S> Layer<S> for CallChecksLayer {
 /// Whether a call requires a leader.
 pub(crate) fn needs_leader(headers: &HeaderMap) -> bool {
     headers.get(REQUIRE_LEADER).is_some_and(|value| value == "true")
-}
-
-/// False if the client's version is not text.
-pub(crate) fn has_valid_version(headers: &HeaderMap) -> bool {
-    let version = headers.get("client-api-version");
-    version.is_none_or(|version| std::str::from_utf8(version.as_bytes()).is_ok())
 }
 
 /// Forwards the responses of a stream. With `needs_leader` it ends with [`EtcdError::NoLeader`]
@@ -139,27 +170,16 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let is_learner = self.cluster.is_learner();
-        let path = request.uri().path();
-        if is_learner && path != RANGE && !FOR_LEARNERS.contains(&path) {
-            let refusal = Status::from(EtcdError::NotSupportedForLearner).into_http();
-            return Either::Left(ready(Ok(refusal)));
+        match CallRules::of(request.uri().path(), request.headers()).check(&self.cluster) {
+            Ok(()) => Either::Right(Either::Left(self.inner.call(request))),
+            Err(EtcdError::NoLeader) => {
+                // The clone may not be ready yet; the service that was polled is.
+                let next = self.inner.clone();
+                let inner = std::mem::replace(&mut self.inner, next);
+                let waiting = call_with_leader(inner, self.cluster.clone(), request);
+                Either::Right(Either::Right(waiting.boxed()))
+            }
+            Err(refusal) => Either::Left(ready(Ok(Status::from(refusal).into_http()))),
         }
-        if self.cluster.is_quarantined() && !reports_member_state(path) {
-            let refusal = Status::from(EtcdError::Corrupt).into_http();
-            return Either::Left(ready(Ok(refusal)));
-        }
-        if !has_valid_version(request.headers()) {
-            let refusal = Status::from(EtcdError::InvalidClientAPIVersion).into_http();
-            return Either::Left(ready(Ok(refusal)));
-        }
-        if needs_leader(request.headers()) && !self.cluster.has_leader() {
-            // The clone may not be ready yet; the service that was polled is.
-            let next = self.inner.clone();
-            let inner = std::mem::replace(&mut self.inner, next);
-            let waiting = call_with_leader(inner, self.cluster.clone(), request);
-            return Either::Right(Either::Right(waiting.boxed()));
-        }
-        Either::Right(Either::Left(self.inner.call(request)))
     }
 }

@@ -4,6 +4,7 @@
 
 use crate::limits::memory::{MemoryLimit, MemoryLimitLayer};
 use crate::range::pieces::FRAME_HEADER_BYTES;
+use crate::services::framing::{length, too_large};
 use bytes::{BufMut, Bytes, BytesMut};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
@@ -124,12 +125,6 @@ fn accepts_gzip(headers: &HeaderMap) -> bool {
     accepted.as_bytes().split(|byte| *byte == b',').any(|item| item.trim_ascii() == b"gzip")
 }
 
-/// The length of the next message, once its header is complete.
-fn length(held: &[u8]) -> Option<usize> {
-    let head = held.first_chunk::<FRAME_HEADER_BYTES>()?;
-    Some(u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize)
-}
-
 /// Decompresses the body of a request, one message at a time.
 struct DecompressedBody {
     body: Body,
@@ -142,10 +137,7 @@ impl DecompressedBody {
     fn next(&mut self) -> Result<Option<Bytes>, Status> {
         let Some(length) = length(&self.held) else { return Ok(None) };
         if length > self.bytes_max {
-            return Err(Status::resource_exhausted(format!(
-                "grpc: received message larger than max ({length} vs. {})",
-                self.bytes_max
-            )));
+            return Err(too_large(length, self.bytes_max));
         }
         if self.held.len() < FRAME_HEADER_BYTES + length {
             return Ok(None);

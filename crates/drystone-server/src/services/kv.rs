@@ -4,15 +4,14 @@
 
 pub(crate) mod wire;
 
-use crate::limits::connection::ConnectionInfo;
 use crate::member::access::{Authority, Caller, split};
 use crate::member::handles::{ClusterView, RangeReader};
-use crate::member::inbox;
 use crate::member::inputs::ApplyInput;
 use crate::member::shared::Shared;
 use crate::observability::metrics::Kind;
+use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
-use crate::range::streamed::{RangeReply, may_be_large};
+use crate::range::streamed::{self, RangeReply};
 use crate::services::checks::{needs_leader, while_led};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -22,50 +21,25 @@ use drystone_api::etcdserverpb::{
 use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
 use drystone_machine::{Answer, convert};
-use drystone_mvcc::{OpError, RangeQuery, Snapshot, Txn, validate};
+use drystone_mvcc::{RangeQuery, Txn, validate};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
-use tokio::sync::{SemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
-
-/// Reads of at most so many pairs run on the async worker, larger ones on a blocking thread.
-const INLINE_PAIRS_MAX: i64 = 1_000;
 
 /// Serves `etcdserverpb.KV`.
 #[derive(Clone, Debug)]
 pub(crate) struct KvService {
     shared: Arc<Shared>,
+    reader: RangeReader,
 }
 
 impl KvService {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
-    }
-
-    /// Runs a small read here, and a large one on a blocking thread.
-    async fn read<T: Send + 'static>(
-        &self,
-        authority: Authority,
-        small: bool,
-        read: impl FnOnce(Snapshot) -> Result<T, OpError> + Send + 'static,
-    ) -> Result<T, Status> {
-        let read = move |shared: &Shared| {
-            let snapshot = shared.snapshot(&authority)?;
-            let began = Instant::now();
-            let result = read(snapshot);
-            shared.metrics.requests.range_read(result.is_ok(), began);
-            Ok::<_, EtcdError>(result)
-        };
-        let result = if small {
-            read(&self.shared)?
-        } else {
-            let shared = self.shared.clone();
-            Box::pin(self.shared.range_pool.read(move || read(&shared))).await??
-        };
-        result.map_err(read_error)
+        Self { reader: RangeReader::new(&shared), shared }
     }
 
     /// Waits until this member has applied everything that was acknowledged before.
@@ -99,28 +73,26 @@ impl KvService {
         Ok((query, authority))
     }
 
-    /// Reads a whole range into memory.
-    async fn answer(
-        &self,
-        query: RangeQuery,
-        authority: Authority,
-    ) -> Result<raw::RangeResponse, Status> {
-        let small = is_small(&query);
-        let result = self.read(authority, small, move |snapshot| snapshot.range(&query)).await?;
-        let mut response = convert::range_response(result);
-        self.shared.complete(&mut response.header);
-        Ok(response)
-    }
-
     /// Serves `Range` without holding a large response in memory.
     pub(crate) async fn list(
         &self,
         caller: &Caller,
-        connection: Option<&ConnectionInfo>,
         request: RangeRequest,
     ) -> Result<RangeReply, Status> {
         let began = Instant::now();
-        let listed = self.begin_list(caller, connection, request).await;
+        let listed = match self.admit_range(caller, request).await {
+            Ok((query, authority)) => {
+                admit::run(
+                    &self.reader,
+                    (caller, authority),
+                    query,
+                    streamed::cost,
+                    streamed::begin,
+                )
+                .await
+            }
+            Err(status) => Err(status),
+        };
         if let (Some(record), Ok(listed)) = (caller.record(), &listed) {
             record.counted(listed.count());
         }
@@ -134,49 +106,6 @@ impl KvService {
         if success && kind == Kind::RANGE {
             self.shared.metrics.apply.range();
         }
-    }
-
-    async fn begin_list(
-        &self,
-        caller: &Caller,
-        connection: Option<&ConnectionInfo>,
-        request: RangeRequest,
-    ) -> Result<RangeReply, Status> {
-        let (query, authority) = self.admit_range(caller, request).await?;
-        if is_small(&query) || !may_be_large(&query) {
-            return self.answer(query, authority).await.map(RangeReply::Whole);
-        }
-        Box::pin(self.begin_large_list(connection, query, authority)).await
-    }
-
-    async fn begin_large_list(
-        &self,
-        connection: Option<&ConnectionInfo>,
-        query: RangeQuery,
-        authority: Authority,
-    ) -> Result<RangeReply, Status> {
-        let reader = RangeReader::new(&self.shared);
-        // Large reads of one connection wait for each other first, so that no connection fills the
-        // queue of all. They also wait while the connection has no memory left for responses.
-        let _slot = match connection {
-            Some(connection) => Some(self.range_slot(connection).await?),
-            None => None,
-        };
-        let first = move || crate::range::streamed::begin(reader, authority, query);
-        self.shared.range_pool.read(first).await?
-    }
-
-    async fn range_slot<'a>(
-        &self,
-        connection: &'a ConnectionInfo,
-    ) -> Result<SemaphorePermit<'a>, EtcdError> {
-        let deadline = tokio::time::Instant::now() + self.shared.config.request_timeout();
-        let slot = connection.range_slots.acquire().await.map_err(|_| EtcdError::Stopped)?;
-        // The client reads its responses too slowly to start another read.
-        while self.shared.memory_limit.is_crowded(&connection.calls) {
-            inbox::wait_for_room(deadline).await?;
-        }
-        Ok(slot)
     }
 
     /// The error for an invalid write. As in etcd, NOSPACE comes first. It raises no alarm here,
@@ -282,24 +211,13 @@ impl KvService {
             self.confirm_read(caller).await?;
         }
         let (_, authority) = self.shared.authorize(caller, request).await?.into_parts();
-        let small = txn.success.iter().chain(&txn.failure).all(|op| match op {
-            drystone_mvcc::Op::Range(query) => is_small(query),
-            _ => false,
-        });
+        let read = |read: Admitted<'_>, txn| read.snapshot.txn_read_only(&txn).map_err(read_error);
         let outcome =
-            self.read(authority, small, move |snapshot| snapshot.txn_read_only(&txn)).await?;
+            admit::run(&self.reader, (caller, authority), txn, Cost::of_txn, read).await?;
         let mut response = convert::txn_response(outcome);
         self.shared.complete(&mut response.header);
         Ok(response)
     }
-}
-
-fn is_small(query: &RangeQuery) -> bool {
-    let sorted = query.sort_order != drystone_mvcc::SortOrder::None
-        || query.sort_target != drystone_mvcc::SortTarget::Key;
-    query.range.is_single()
-        || query.count_only
-        || (!sorted && (1..=INLINE_PAIRS_MAX).contains(&query.limit))
 }
 
 /// True when every range of both branches is serializable. A transaction without operations is
@@ -330,7 +248,10 @@ impl Kv for KvService {
         let answer = async {
             let (caller, request) = split(request);
             let (query, authority) = self.admit_range(&caller, request).await?;
-            self.answer(query, authority).await.map(Response::new)
+            let asker = (&caller, authority);
+            admit::run(&self.reader, asker, query, Cost::of_range, streamed::whole)
+                .await
+                .map(Response::new)
         };
         let answer = answer.await;
         self.note_read(Kind::RANGE, answer.is_ok(), began);
@@ -354,7 +275,7 @@ impl Kv for KvService {
         }
         let (_, authority) = self.shared.authorize(&caller, request).await?.into_parts();
         let chunks =
-            crate::range::chunks::stream(RangeReader::new(&self.shared), authority, query).await?;
+            crate::range::chunks::stream(self.reader.clone(), (&caller, authority), query).await?;
         Ok(Response::new(Box::pin(while_led(ClusterView::new(&self.shared), needs_leader, chunks))))
     }
 

@@ -1,4 +1,4 @@
-//! The gRPC services, and the layers that every call passes on its way to them.
+//! The gRPC services, and the layers around them.
 
 pub(crate) mod auth;
 pub(crate) mod checkpoint_archive;
@@ -6,6 +6,7 @@ pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod downgrade;
 pub(crate) mod election;
+pub(crate) mod framing;
 pub(crate) mod gzip;
 pub(crate) mod health;
 pub(crate) mod kv;

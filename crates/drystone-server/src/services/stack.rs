@@ -1,6 +1,7 @@
 //! The gRPC services with the layers around them.
 //!
-//! Most calls of KV take [`super::unary`] instead. A new rule for all calls belongs there too.
+//! Most calls of KV take [`super::unary`] instead. A new rule for all calls belongs in
+//! [`super::checks::CallRules`], which both use.
 
 use crate::limits::deadline::{Deadline, DeadlineLayer};
 use crate::limits::memory::MemoryLimit;

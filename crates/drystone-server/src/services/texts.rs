@@ -1,5 +1,6 @@
 //! Errors of Go's gRPC library, which etcd's clients know, instead of tonic's.
 
+use crate::services::framing::too_large;
 use http::{HeaderMap, HeaderValue, Response};
 
 /// The code of gRPC's OUT_OF_RANGE, with which tonic refuses a message that is too large.
@@ -27,12 +28,11 @@ fn translate(headers: &mut HeaderMap) {
     let plain = text.replace("%20", " ").replace("%2C", ",").replace("%3A", ":");
     let Some(rest) = plain.strip_prefix(TOO_LARGE) else { return };
     let mut numbers = rest.split(|c: char| !c.is_ascii_digit()).filter(|digits| !digits.is_empty());
-    if let (Some(found), Some(limit)) = (numbers.next(), numbers.next()) {
-        let text = format!("grpc: received message larger than max ({found} vs. {limit})");
-        if let Ok(text) = HeaderValue::from_str(&text) {
-            headers.insert("grpc-status", RESOURCE_EXHAUSTED);
-            headers.insert("grpc-message", text);
-        }
+    if let (Some(found), Some(limit)) = (numbers.next(), numbers.next())
+        && let Ok(text) = HeaderValue::from_str(too_large(found, limit).message())
+    {
+        headers.insert("grpc-status", RESOURCE_EXHAUSTED);
+        headers.insert("grpc-message", text);
     }
 }
 

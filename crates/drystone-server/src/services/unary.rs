@@ -15,7 +15,8 @@ use crate::observability::calls::CallEnd;
 use crate::observability::metrics::CallCounters;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::range::streamed::RangeReply;
-use crate::services::checks::{has_valid_version, needs_leader};
+use crate::services::checks::CallRules;
+use crate::services::framing;
 use crate::services::kv::{KvService, wire};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
@@ -36,7 +37,7 @@ const RANGE_BYTES_MAX: usize = 16 << 10;
 /// The result of a call.
 pub(crate) enum Reply {
     /// The message of a successful call with gRPC's prefix, and the memory to hold until it is sent.
-    Message(Bytes, Reservation),
+    Message(Bytes, Arc<Reservation>),
     Response(Response<Body>),
 }
 
@@ -58,9 +59,8 @@ enum Method {
 pub(crate) struct UnaryRoute {
     method: Method,
     kv: KvService,
-    connection: ConnectionInfo,
     caller: Caller,
-    needs_leader: bool,
+    rules: CallRules,
     counters: CallCounters,
     head_bytes: usize,
     request_headers: HeaderMap,
@@ -97,7 +97,7 @@ impl UnaryService {
         let (mut head, _) = request.into_parts();
         let is_compressed =
             head.headers.get("grpc-encoding").is_some_and(|name| name != "identity");
-        if is_compressed || !has_valid_version(&head.headers) {
+        if is_compressed {
             return None;
         }
         head.extensions.insert(self.connection.clone());
@@ -105,9 +105,8 @@ impl UnaryService {
         Some(Arc::new(UnaryRoute {
             method,
             kv: KvService::new(self.shared.clone()),
-            connection: self.connection.clone(),
             caller: Caller::of(&metadata, &head.extensions),
-            needs_leader: needs_leader(metadata.as_ref()),
+            rules: CallRules::of(head.uri.path(), metadata.as_ref()),
             counters: self.shared.observers.calls.counters(head.uri.path(), metadata.as_ref())?,
             head_bytes,
             request_headers: metadata.into_headers(),
@@ -122,15 +121,8 @@ impl UnaryService {
         timeout: Option<Duration>,
         body: &Bytes,
     ) -> Option<BoxFuture<'static, Reply>> {
-        let (&[0, length @ ..], message) = body.split_first_chunk::<FRAME_HEADER_BYTES>()? else {
-            return None;
-        };
-        if u32::from_be_bytes(length) as usize != message.len()
-            || message.len() > self.shared.config.max_request_bytes
-            || self.cluster.is_learner()
-            || self.cluster.is_quarantined()
-            || (route.needs_leader && !self.cluster.has_leader())
-        {
+        route.rules.check(&self.cluster).ok()?;
+        if FRAME_HEADER_BYTES + framing::length(body)? != body.len() {
             return None;
         }
         let memory =
@@ -138,8 +130,8 @@ impl UnaryService {
         // Each method has a future of its own, which is no larger than that method needs.
         macro_rules! start {
             ($method:ident) => {{
-                let request = Message::decode(body.slice(FRAME_HEADER_BYTES..)).ok()?;
-                let (route, (caller, end)) = (route.clone(), self.begin(route, body));
+                let request = framing::decode(body, self.shared.config.max_request_bytes).ok()?;
+                let (route, (caller, end)) = (route.clone(), self.begin(route, body, &memory));
                 Some(Box::pin(async move {
                     let output = std::pin::pin!(route.$method(&caller, request));
                     let output = match timeout {
@@ -160,17 +152,23 @@ impl UnaryService {
         }
     }
 
-    fn begin(&mut self, route: &UnaryRoute, body: &Bytes) -> (Caller, CallEnd) {
+    fn begin(
+        &mut self,
+        route: &UnaryRoute,
+        body: &Bytes,
+        memory: &Arc<Reservation>,
+    ) -> (Caller, CallEnd) {
         let peer = self.connection.peer.address;
         let end =
             self.shared.observers.begin(&route.counters, peer, &route.request_headers, Some(body));
-        (route.caller.for_call(end.record().clone(), ReadBatch::join(&mut self.reads)), end)
+        let reads = ReadBatch::join(&mut self.reads);
+        (route.caller.for_call(end.record().clone(), reads, memory.clone()), end)
     }
 }
 
 impl UnaryRoute {
     async fn range(&self, caller: &Caller, request: pb::RangeRequest) -> Result<Output, Status> {
-        match self.kv.list(caller, Some(&self.connection), request).await? {
+        match self.kv.list(caller, request).await? {
             RangeReply::Whole(range)
                 if range.kvs.iter().map(Bytes::len).sum::<usize>() <= RANGE_BYTES_MAX =>
             {
@@ -196,19 +194,19 @@ impl UnaryRoute {
         encode(&self.kv.serve_txn(caller, request).await?)
     }
 
-    fn reply(&self, output: Result<Output, Status>, memory: Reservation, end: CallEnd) -> Reply {
+    fn reply(
+        &self,
+        output: Result<Output, Status>,
+        memory: Arc<Reservation>,
+        end: CallEnd,
+    ) -> Reply {
         let mut response = match output {
             Ok(Output::Message(message)) => {
-                // A read can be repeated, so its response may be refused. That of a write may not.
-                match memory.hold_message(message.len(), matches!(self.method, Method::Range)) {
-                    Ok(()) => {
-                        end.succeeded(&message);
-                        return Reply::Message(message, memory);
-                    }
-                    Err(status) => status.into_http(),
-                }
+                memory.hold(message.len());
+                end.succeeded(&message);
+                return Reply::Message(message, memory);
             }
-            Ok(Output::Body(body)) => counted_response(Response::new(body), Arc::new(memory)),
+            Ok(Output::Body(body)) => counted_response(Response::new(body), memory),
             Err(status) => status.into_http(),
         };
         response.headers_mut().extend(self.response_headers.clone());

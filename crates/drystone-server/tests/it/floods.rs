@@ -112,25 +112,40 @@ async fn serves(channel: &Channel) {
     KvClient::new(channel.clone()).put(put("a", "1")).await.unwrap();
 }
 
-/// Rapid reset: a client cancels each call immediately, which costs the server much more than the
-/// client.
+/// Rapid reset: a client cancels each call immediately. So does an ordinary one whose deadlines pass
+/// while the member pauses, and its other calls must go on.
 #[tokio::test(flavor = "multi_thread")]
-async fn cve_2023_44487_calls_that_are_reset_at_once_end_their_connection() {
+async fn cve_2023_44487_calls_that_are_reset_at_once_do_not_run_and_leave_the_connection_open() {
+    const CALLS: u32 = 20_000;
     let folder = tempfile::tempdir().unwrap();
     let (server, channel) = start(folder.path()).await;
-    let block = call("/etcdserverpb.KV/Range");
-    let pieces = (0..1_000_u32).map(move |round| {
-        let mut piece = Vec::new();
-        for number in 0..100 {
-            let stream = 2 * (100 * round + number) + 1;
-            piece.extend(frame(HEADERS, END_HEADERS, stream, &block));
-            piece.extend(frame(RST_STREAM, 0, stream, &CANCEL.to_be_bytes()));
-        }
-        piece
-    });
-    let code = flood(connect(&server).await, pieces).await;
-    assert!(code.is_none_or(|code| code == ENHANCE_YOUR_CALM), "{code:?}");
-    serves(&channel).await;
+    let mut stream = connect(&server).await;
+    let (block, mut frames) = (call("/etcdserverpb.KV/Put"), Vec::new());
+    let message = b"\0\0\0\0\x03\x0a\x01k";
+    for number in (0..CALLS).map(|n| 2 * n + 1) {
+        frames.extend(frame(HEADERS, END_HEADERS, number, &block));
+        frames.extend(frame(DATA, END_STREAM, number, message));
+        frames.extend(frame(RST_STREAM, 0, number, &CANCEL.to_be_bytes()));
+    }
+    let last = 2 * CALLS + 1;
+    frames.extend(frame(HEADERS, END_HEADERS, last, &block));
+    frames.extend(frame(DATA, END_STREAM, last, message));
+    stream.write_all(&frames).await.unwrap();
+    assert!(!response(&mut stream, last).await.is_empty());
+    // A call runs only if a turn ends between its request and its reset.
+    let read = RangeRequest { key: "k".into(), ..Default::default() };
+    let version = KvClient::new(channel).range(read).await.unwrap().into_inner().kvs[0].version;
+    assert!(version < i64::from(CALLS) / 10, "{version}");
+    drop(stream);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_limit_of_zero_streams_is_no_limit() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) =
+        start_as(Config { max_concurrent_streams: 0, ..config(folder.path()) }).await;
+    tokio::time::timeout(PATIENCE, serves(&channel)).await.unwrap();
     server.stop().await;
 }
 
@@ -204,10 +219,12 @@ async fn floods_of_frames_without_calls_end_their_connections() {
     server.stop().await;
 }
 
-/// Unread responses are held by the server, whose memory for them is limited.
+/// Unread responses are held by the server, whose memory for them is limited. Further reads wait.
 #[tokio::test(flavor = "multi_thread")]
 async fn unread_responses_are_bounded_and_leave_memory_for_others() {
     const CALLS: u32 = 100;
+    /// Responses of 3 MiB that fit into the share of a connection.
+    const HELD: usize = 16;
     let folder = tempfile::tempdir().unwrap();
     let (server, channel) = start(folder.path()).await;
     let mut kv = KvClient::new(channel);
@@ -225,20 +242,33 @@ async fn unread_responses_are_bounded_and_leave_memory_for_others() {
         frames[at..at + 4].copy_from_slice(&number.to_be_bytes());
         stream.write_all(&frames).await.unwrap();
     }
-    let (mut held, mut refused) = (0, 0);
-    while held + refused < CALLS {
-        let (kind, flags, _, _) = read_frame(&mut stream).await.unwrap();
-        if kind == HEADERS {
-            // An error has no body, so that its headers end the stream.
-            let is_all = flags & END_STREAM != 0;
-            (held, refused) = (held + u32::from(!is_all), refused + u32::from(is_all));
-        }
+    let mut begun = 0;
+    while begun < HELD {
+        begun += usize::from(read_frame(&mut stream).await.unwrap().0 == HEADERS);
     }
-    // At most 128 MiB, with 3 MiB for each response.
-    assert!((1..=42).contains(&held), "{held} answers are held, {refused} refused");
     let everything =
         RangeRequest { key: "\0".into(), range_end: "\0".into(), ..Default::default() };
     assert_eq!(kv.range(everything).await.unwrap().into_inner().kvs.len(), 3);
+    // A short read of the same connection passes those that wait. Until then no other one begins.
+    let short = 2 * CALLS + 1;
+    let mut frames = frame(HEADERS, END_HEADERS, short, &call("/etcdserverpb.KV/Range"));
+    frames.extend(frame(DATA, END_STREAM, short, b"\0\0\0\0\x03\x0a\x01z"));
+    stream.write_all(&frames).await.unwrap();
+    assert!(
+        matches!(read_frame(&mut stream).await, Some((HEADERS, _, number, _)) if number == short)
+    );
+
+    let mut frames = frame(SETTINGS, 0, 0, &[0, 4, 0x10, 0, 0, 0]);
+    frames.extend(frame(WINDOW_UPDATE, 0, 0, &[0x40, 0, 0, 0]));
+    stream.write_all(&frames).await.unwrap();
+    let (mut ended, mut bytes) = (0, 0);
+    while ended <= CALLS {
+        let (kind, flags, _, payload) = read_frame(&mut stream).await.unwrap();
+        ended += u32::from(kind == HEADERS && flags & END_STREAM != 0);
+        bytes += if kind == DATA { payload.len() } else { 0 };
+    }
+    assert_eq!(bytes >> 20, 300, "all are answered");
+    drop(stream);
     server.stop().await;
 }
 

@@ -26,7 +26,7 @@ enum State {
     Running(BoxFuture<'static, Reply>),
     /// Sends a single message, which `grpc-status: 0` follows.
     SendingMessage {
-        _memory: Reservation,
+        _memory: Arc<Reservation>,
     },
     /// A body works when it is polled, which is useless while nothing of it can be sent.
     AwaitingWindow(Body),

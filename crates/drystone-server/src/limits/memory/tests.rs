@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::limits::connection::PeerIdentity;
+use futures::FutureExt as _;
 use http_body_util::{BodyExt as _, Full};
 use tokio::sync::Notify;
 
@@ -39,11 +40,8 @@ fn request(path: &str, bytes: usize, connection: &ConnectionInfo) -> Request<Bod
     request
 }
 
-fn connection(bytes_max: usize) -> ConnectionInfo {
-    ConnectionInfo {
-        calls: Budget::of(bytes_max),
-        ..ConnectionInfo::new(PeerIdentity::plaintext(None))
-    }
+fn connection() -> ConnectionInfo {
+    ConnectionInfo::new(PeerIdentity::plaintext(None))
 }
 
 fn refused(answer: &Response<Body>) -> bool {
@@ -60,15 +58,15 @@ const PUT: &str = "/etcdserverpb.KV/Put";
 async fn requests_are_refused_while_a_connection_is_full_and_not_after() {
     let answer = Arc::new(Notify::new());
     let mut service = MemoryLimitLayer { all: Budget::of(100_000) }.layer(Keeping(answer.clone()));
-    let (one, other) = (connection(10_000), connection(10_000));
-    let first = tokio::spawn(service.call(request(PUT, 6_000, &one)));
-    while one.calls.left() != 4_000 {
+    let (one, other) = (connection(), connection());
+    let first = tokio::spawn(service.call(request(PUT, 15_000, &one)));
+    while service.all.used() != 15_000 {
         tokio::task::yield_now().await;
     }
-    assert!(refused(&service.call(request(PUT, 4_001, &one)).await.unwrap()));
-    assert_eq!(one.calls.left(), 4_000, "what was refused is gone");
-    let beside = tokio::spawn(service.call(request(PUT, 9_000, &other)));
-    while other.calls.left() != 1_000 {
+    assert!(refused(&service.call(request(PUT, 10_001, &one)).await.unwrap()));
+    assert_eq!(service.all.used(), 15_000, "what was refused is gone");
+    let beside = tokio::spawn(service.call(request(PUT, 20_000, &other)));
+    while service.all.used() != 35_000 {
         tokio::task::yield_now().await;
     }
     answer.notify_waiters();
@@ -76,7 +74,7 @@ async fn requests_are_refused_while_a_connection_is_full_and_not_after() {
         assert!(!refused(&answered.await.unwrap().unwrap()));
     }
     answer.notify_one();
-    assert!(!refused(&service.call(request(PUT, 10_000, &one)).await.unwrap()));
+    assert!(!refused(&service.call(request(PUT, 25_000, &one)).await.unwrap()));
     assert_eq!(service.all.left(), 100_000);
 }
 
@@ -85,14 +83,14 @@ async fn all_connections_together_are_bounded_too() {
     let answer = Arc::new(Notify::new());
     let mut service = MemoryLimitLayer { all: Budget::of(100_000) }.layer(Keeping(answer.clone()));
     let mut held = Vec::new();
-    // Each connection takes all that it may: a fifth of what is free.
+    // Each connection takes all that it may: a quarter of what is free.
     let mut left = 100_000;
     for _ in 0..16 {
-        let greedy = connection(usize::MAX);
+        let greedy = connection();
         let most = left / (SHARE + 1);
         assert!(refused(&service.call(request(PUT, most + 1, &greedy)).await.unwrap()));
         assert_eq!(service.all.left(), left, "what was refused is gone");
-        if most < 6_000 {
+        if most < 4_000 {
             break;
         }
         held.push(tokio::spawn(service.call(request(PUT, most, &greedy))));
@@ -107,7 +105,7 @@ async fn all_connections_together_are_bounded_too() {
         greedy.abort();
         let _ = greedy.await;
     }
-    let last = service.call(request(PUT, 15_000, &connection(usize::MAX)));
+    let last = service.call(request(PUT, 15_000, &connection()));
     answer.notify_one();
     assert!(!refused(&last.await.unwrap()));
     assert_eq!(service.all.left(), 100_000);
@@ -116,12 +114,9 @@ async fn all_connections_together_are_bounded_too() {
 /// Regression: responses that clients did not read were not counted.
 #[tokio::test]
 async fn an_answer_counts_until_it_was_taken() {
-    let all = Budget::of(1 << 20);
-    let one = connection(100_000);
-    let reservation = || {
-        let (connection, all) = (Some(one.calls.clone()), all.clone());
-        Arc::new(Reservation { bytes: AtomicUsize::new(0), connection, all })
-    };
+    let all = Budget::of(400_000);
+    let one = connection();
+    let reservation = || Reservation::begin(&all, one.memory.clone(), 0).unwrap();
     let answer = |bytes: usize| Response::new(Body::new(Full::new(Bytes::from(vec![7; bytes]))));
     let first = counted_response(answer(80_000), reservation());
     assert!(!refused(&first));
@@ -134,7 +129,42 @@ async fn an_answer_counts_until_it_was_taken() {
     drop(body);
     assert!(!refused(&counted_response(answer(80_000), reservation())));
     drop(small);
-    assert_eq!(all.left(), 1 << 20);
+    assert_eq!(all.used(), 0);
+}
+
+#[tokio::test]
+async fn large_reads_wait_in_order_for_unread_responses_and_small_ones_pass_them() {
+    let all = Budget::of(ALL_BYTES_MAX);
+    let (one, other) = (connection(), connection());
+    let call = |on: &ConnectionInfo| Reservation::begin(&all, on.memory.clone(), 3_000).unwrap();
+    let unread = call(&one);
+    assert!(unread.try_expect(usize::MAX), "the only response may have any size");
+    let [first, second] = [call(&one), call(&one)];
+    let mut waiting = [&first, &second].map(|call| Box::pin(call.expect(40 << 20)));
+    let mut ready = |n: usize| waiting[n].as_mut().now_or_never().is_some();
+    assert!(!ready(0) && !ready(1));
+    assert!(call(&other).try_expect(40 << 20));
+    drop(unread);
+    assert!(!call(&one).try_expect(1 << 20), "it is not its turn");
+    assert!(!ready(1) && ready(0) && !ready(1));
+    assert!(call(&one).try_expect(100_000));
+    assert!(first.answer(1 << 20), "it was smaller than expected");
+    assert!(ready(1));
+    drop(waiting);
+    drop((first, second));
+    assert_eq!(all.used(), 0);
+}
+
+#[test]
+fn unread_responses_of_any_number_of_connections_leave_room_for_small_calls() {
+    let layer = MemoryLimitLayer::new();
+    let call = |bytes: usize| {
+        let call = layer.reserve(&connection(), 3_000).unwrap();
+        call.try_expect(bytes).then_some(call)
+    };
+    let unread: Vec<_> = (0..1_000).filter_map(|_| call(4 << 20)).collect();
+    assert_eq!(unread.len(), 110);
+    assert!(call(SMALL_BYTES_MAX).is_some());
 }
 
 #[tokio::test]
@@ -142,17 +172,19 @@ async fn of_streams_of_requests_only_heads_are_counted() {
     let answer = Arc::new(Notify::new());
     let mut service = MemoryLimitLayer { all: Budget::of(20_000) }.layer(Keeping(answer.clone()));
     answer.notify_one();
-    let watch = request(STREAMS[0], 100_000, &connection(5_000));
+    let watch = request(STREAMS[0], 100_000, &connection());
     assert!(!refused(&service.call(watch).await.unwrap()));
-    assert!(refused(&service.call(request(STREAMS[0], 3_000, &connection(1_000))).await.unwrap()));
+    let mut watch = request(STREAMS[0], 3_000, &connection());
+    watch.headers_mut().insert("a", "b".repeat(4_000).parse().unwrap());
+    assert!(refused(&service.call(watch).await.unwrap()));
 }
 
 /// Regression: a client could open any number of calls with large headers and send nothing on them.
 #[tokio::test]
 async fn calls_on_which_nothing_is_sent_count_with_their_heads() {
     let answer = Arc::new(Notify::new());
-    let mut service = MemoryLimitLayer { all: Budget::of(1 << 20) }.layer(Keeping(answer.clone()));
-    let one = connection(40_000);
+    let mut service = MemoryLimitLayer { all: Budget::of(80_000) }.layer(Keeping(answer.clone()));
+    let one = connection();
     let silent = || {
         let mut request = request(PUT, CALL_BYTES + PUT.len(), &one);
         request.headers_mut().insert("a", "b".repeat(4_000).parse().unwrap());
@@ -164,5 +196,5 @@ async fn calls_on_which_nothing_is_sent_count_with_their_heads() {
         call.abort();
         assert!(call.await.is_err());
     }
-    assert_eq!(one.calls.left(), 40_000);
+    assert_eq!(service.all.used(), 0);
 }

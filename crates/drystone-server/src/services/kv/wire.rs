@@ -5,18 +5,17 @@
 //! from pairs that are encoded in the store's cache already, or, for large ranges, from pages that
 //! are read one after the other. The bytes are the same as those of the generated service.
 
-use crate::limits::connection::ConnectionInfo;
 use crate::member::access::split;
 use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, of_streamed, ok_trailers};
 use crate::range::streamed::RangeReply;
+use crate::services::framing;
 use crate::services::kv::KvService;
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Bytes, BytesMut};
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::raw::kv_server::Kv;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use http_body_util::{BodyExt, StreamBody};
-use prost::Message;
 use std::convert::Infallible;
 use std::future::Future;
 use std::pin::Pin;
@@ -90,9 +89,8 @@ where
 }
 
 async fn at_once(kv: &KvService, request: tonic::Request<RangeRequest>) -> Result<Body, Status> {
-    let connection = request.extensions().get::<ConnectionInfo>().cloned();
     let (caller, request) = split(request);
-    body(kv.list(&caller, connection.as_ref(), request).await?)
+    body(kv.list(&caller, request).await?)
 }
 
 /// The body of a response to `Range`.
@@ -136,24 +134,7 @@ async fn read_request(mut body: Body, bytes_max: usize) -> Result<RangeRequest, 
             break;
         }
     }
-    if read.len() < FRAME_HEADER_BYTES {
-        return Err(Status::internal("Missing request message."));
-    }
-    let compressed = read.get_u8() != 0;
-    let length = read.get_u32() as usize;
-    if compressed {
-        return Err(Status::unimplemented("compressed requests are not served"));
-    }
-    if length > bytes_max {
-        return Err(Status::resource_exhausted(format!(
-            "grpc: received message larger than max ({length} vs. {bytes_max})"
-        )));
-    }
-    if read.len() < length {
-        return Err(Status::internal("Unexpected EOF decoding stream."));
-    }
-    RangeRequest::decode(read.split_to(length).freeze())
-        .map_err(|error| Status::internal(error.to_string()))
+    framing::decode(&read.freeze(), bytes_max)
 }
 
 /// A response message that is in memory.
@@ -196,6 +177,7 @@ impl HttpBody for BufferedResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use prost::Message as _;
     use tonic::Code;
 
     #[tokio::test]

@@ -1,0 +1,106 @@
+//! Admission of reads. The index tells their cost before any value is read. A read first waits for
+//! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
+
+use crate::member::access::{Authority, Caller};
+use crate::member::handles::RangeReader;
+use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
+use std::time::Instant;
+use tonic::Status;
+
+/// Limits of a small read. It delays the other calls of its worker by about a millisecond at most.
+const SMALL_KEYS_MAX: usize = 1_000;
+const SMALL_BYTES_MAX: usize = 1 << 20;
+/// Examining a key takes about as long as fetching so many bytes.
+const KEY_BYTES: usize = 256;
+
+/// What a read costs until its response, or the first part of that, is ready.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Cost {
+    /// Keys that it examines.
+    pub(crate) keys: usize,
+    /// Bytes that it fetches and holds.
+    pub(crate) bytes: usize,
+}
+
+impl Cost {
+    /// The cost of a range that is read at once.
+    pub(crate) fn of_range(snapshot: &Snapshot, query: &RangeQuery) -> Self {
+        let estimate = snapshot.estimate(query);
+        Self { keys: estimate.keys, bytes: estimate.bytes }
+    }
+
+    /// The cost of a read-only transaction, whichever branch it takes.
+    pub(crate) fn of_txn(snapshot: &Snapshot, txn: &Txn) -> Self {
+        let compared = txn.compare.iter().map(|compare| {
+            let keys_only = !matches!(compare.target, CompareTarget::Value(_));
+            let query = RangeQuery { keys_only, ..RangeQuery::new(compare.range.clone()) };
+            Self::of_range(snapshot, &query)
+        });
+        let read = txn.success.iter().chain(&txn.failure).filter_map(|op| match op {
+            Op::Range(query) => Some(Self::of_range(snapshot, query)),
+            _ => None,
+        });
+        compared.chain(read).fold(Self::default(), |sum, cost| Self {
+            keys: sum.keys.saturating_add(cost.keys),
+            bytes: sum.bytes.saturating_add(cost.bytes),
+        })
+    }
+
+    pub(crate) fn is_small(self) -> bool {
+        self.keys <= SMALL_KEYS_MAX && self.bytes <= SMALL_BYTES_MAX
+    }
+
+    /// What the client is charged in the pool.
+    fn work(self) -> usize {
+        self.keys.saturating_mul(KEY_BYTES).saturating_add(self.bytes)
+    }
+}
+
+/// A read that may run now.
+pub(crate) struct Admitted<'a> {
+    pub(crate) reader: &'a RangeReader,
+    pub(crate) authority: Authority,
+    pub(crate) snapshot: Snapshot,
+    pub(crate) cost: Cost,
+}
+
+impl Admitted<'_> {
+    fn run<Q, T>(self, query: Q, read: Read<Q, T>) -> Result<T, Status> {
+        let (reader, began) = (self.reader, Instant::now());
+        let result = read(self, query);
+        reader.note_read(result.is_ok(), began);
+        result
+    }
+}
+
+type Read<Q, T> = fn(Admitted<'_>, Q) -> Result<T, Status>;
+
+/// Runs `read` once there is room for it. Only the caller's deadline ends the wait.
+pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
+    reader: &RangeReader,
+    (caller, authority): (&Caller, Authority),
+    query: Q,
+    cost: impl FnOnce(&Snapshot, &Q) -> Cost,
+    read: Read<Q, T>,
+) -> Result<T, Status> {
+    let snapshot = reader.snapshot(&authority)?;
+    let cost = cost(&snapshot, &query);
+    if cost.is_small() && caller.memory().is_none_or(|memory| memory.try_expect(cost.bytes)) {
+        return Admitted { reader, authority, snapshot, cost }.run(query, read);
+    }
+    // A snapshot that is held while waiting would keep compacted records in the store.
+    drop(snapshot);
+    // Boxed, so that the future of each usual call is small.
+    Box::pin(async move {
+        if let Some(memory) = caller.memory() {
+            memory.expect(cost.bytes).await;
+        }
+        let (client, own) = (authority.client(), reader.clone());
+        let work = move || {
+            let snapshot = own.snapshot(&authority)?;
+            Admitted { reader: &own, authority, snapshot, cost }.run(query, read)
+        };
+        if cost.is_small() { work() } else { reader.pool().run(client, cost.work(), work).await? }
+    })
+    .await
+}
