@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::mvccpb::event::EventType;
 use drystone_api::mvccpb::{Event, KeyValue};
 use drystone_types::KeyRange;
 use futures::TryStreamExt as _;
 use parking_lot::RwLock;
+use tokio::sync::Notify;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::kv::{LastWrite, revision};
-use crate::{Error, ErrorKind, Keys, Kv, Update};
+use crate::{Error, ErrorKind, Keys, Kv, WatchOptions};
 
 /// Keys that are listed at a time.
 const PAGE_KEYS: u32 = 256;
@@ -44,6 +46,8 @@ struct Shared {
     bytes_max: usize,
     last_write: Arc<LastWrite>,
     content: RwLock<Option<Content>>,
+    /// A read found the copy older than an own write, which may have caused no event.
+    behind: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -66,6 +70,7 @@ impl Kv {
             bytes_max,
             last_write,
             content: RwLock::default(),
+            behind: Notify::new(),
         });
         let loaded = shared.load().await?;
         let task = AbortOnDropHandle::new(tokio::spawn(shared.clone().run(loaded)));
@@ -102,7 +107,10 @@ impl Cache {
                 return Ok(pairs.map(|(_, pair)| pair.clone()).collect());
             }
             // Not the current revision, or the next read from the copy could be older than this one.
-            Some(_) => written,
+            Some(_) => {
+                self.shared.behind.notify_one();
+                written
+            }
             None => 0,
         };
         metrics::counter!("drystone_client_cache_misses_total").increment(1);
@@ -149,12 +157,40 @@ impl Shared {
     }
 
     /// Applies changes until some were missed, or the keys no longer fit.
-    async fn follow(&self, revision: i64) -> Result<(), Error> {
-        let watch = self.kv.watch(self.keys.clone()).start_revision(revision + 1);
-        let mut watcher = self.kv.retry(|| watch.clone()).await?;
-        while let Some(Update::Events(events)) = watcher.try_next().await? {
+    async fn follow(&self, listed: i64) -> Result<(), Error> {
+        let (key, range_end) = self.kv.fields(self.keys.clone());
+        let request = WatchCreateRequest {
+            key,
+            range_end,
+            start_revision: listed + 1,
+            progress_notify: true,
+            fragment: true,
+            ..Default::default()
+        };
+        // A stream of its own: on a shared one, progress waits for the slowest watch.
+        let mut watch = self.kv.client.watch(request, WatchOptions::default());
+        loop {
+            let response = tokio::select! {
+                biased;
+                // Once is enough while the watch reconnects, which this would begin anew.
+                () = self.behind.notified(), if !watch.progress_wanted => {
+                    watch.request_progress();
+                    continue;
+                }
+                response = watch.next() => response?,
+            };
+            let Some(mut response) = response.filter(|it| it.compact_revision <= 0) else { break };
+            if response.canceled {
+                return Err(Error::from_cancel_reason(&response.cancel_reason));
+            }
             let Some(content) = &mut *self.content.write() else { break };
-            events.iter().for_each(|event| content.apply(event));
+            if response.events.is_empty() {
+                content.revision = content.revision.max(revision(response.header));
+            }
+            for event in &mut response.events {
+                self.kv.strip(&mut event.kv);
+                content.apply(event);
+            }
             if content.bytes > self.bytes_max {
                 break;
             }

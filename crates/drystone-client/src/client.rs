@@ -1,7 +1,8 @@
 //! The unary calls, and the rules for retrying them.
 
 use std::future::Future;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock, Weak};
 use std::time::Duration;
 
 use drystone_api::errors::EtcdError;
@@ -11,6 +12,7 @@ use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Code, Status};
@@ -18,7 +20,9 @@ use tracing::Instrument as _;
 
 use crate::dial::SecureDialer;
 use crate::kv::OwnWrites;
-use crate::{Config, Credentials, Dial, Error, Transport};
+use crate::lease::Renewals;
+use crate::watch::SharedWatches;
+use crate::{Config, Credentials, Dial, Endpoint, Error, Transport};
 
 /// A client of one cluster. Cloning is cheap and shares connections and token.
 #[derive(Clone, Debug)]
@@ -33,7 +37,14 @@ struct Inner {
     config: Config,
     transport: Transport,
     token: RwLock<Option<MetadataValue<Ascii>>>,
+    /// The number of finished logins, and the result of the last. Its lock is held during one.
+    logins: AtomicU64,
+    last_login: tokio::sync::Mutex<Result<(), Error>>,
     own_writes: OwnWrites,
+    watches: Mutex<Weak<SharedWatches>>,
+    /// One stream for the typed API, which requires a leader, and one for the rest.
+    renewals: [Mutex<Weak<Renewals>>; 2],
+    serial: AtomicU64,
 }
 
 /// Whether a call may be retried after an error or a lost connection.
@@ -45,7 +56,6 @@ pub(crate) enum Repeat {
     Unsent,
 }
 
-const TEXT_LEARNER: &str = "etcdserver: rpc not supported for learner";
 const TEXT_USER_EMPTY: &str = "etcdserver: user name is empty";
 const TEXT_TOKEN_INVALID: &str = "etcdserver: invalid auth token";
 const TEXT_AUTH_OLD: &str = "etcdserver: revision of auth store is old";
@@ -84,9 +94,10 @@ unary! {
     Unsent KvClient fn txn(TxnRequest) -> TxnResponse;
     /// Compacts the history before a revision.
     Unsent KvClient fn compact(CompactionRequest) -> CompactionResponse;
-    /// Grants a lease.
+    /// Grants a lease. It is repeated after a lost response, which may leave an unused lease to expire.
     Read LeaseClient fn lease_grant(LeaseGrantRequest) -> LeaseGrantResponse;
-    /// Revokes a lease and deletes its keys.
+    /// Revokes a lease and deletes its keys. It is repeated after a lost response, and may then report
+    /// that the lease is not found.
     Read LeaseClient fn lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse;
     /// The remaining time of a lease.
     Read LeaseClient fn lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
@@ -102,7 +113,7 @@ unary! {
     Unsent ClusterClient fn member_update(MemberUpdateRequest) -> MemberUpdateResponse;
     /// Promotes a learner to a voter.
     Unsent ClusterClient fn member_promote(MemberPromoteRequest) -> MemberPromoteResponse;
-    /// The status of the member that answers.
+    /// The status of the member that answers; [`Client::member`] chooses it.
     Read MaintenanceClient fn status(StatusRequest) -> StatusResponse;
     /// The hash of the answering member's key-value pairs at a revision.
     Read MaintenanceClient fn hash_kv(HashKvRequest) -> HashKvResponse;
@@ -165,6 +176,7 @@ impl Client {
     /// # Errors
     /// Those of [`Client::new`].
     pub fn over(config: Config, dial: Arc<dyn Dial>) -> Result<Client, Error> {
+        let config = config.clamped();
         let token = match &config.credentials {
             Credentials::Token(token) => Some(metadata(token)?),
             Credentials::None | Credentials::Password { .. } => None,
@@ -174,7 +186,12 @@ impl Client {
             config,
             transport,
             token: RwLock::new(token),
+            logins: AtomicU64::new(0),
+            last_login: tokio::sync::Mutex::new(Ok(())),
             own_writes: OwnWrites::default(),
+            watches: Mutex::default(),
+            renewals: Default::default(),
+            serial: AtomicU64::new(0),
         };
         Ok(Client { inner: Arc::new(inner), follows_leader: false })
     }
@@ -189,11 +206,26 @@ impl Client {
 
     /// The second step of [`Client::connect`], for a client from [`Client::new`] or [`Client::over`].
     pub async fn log_in(&self) -> Result<(), Error> {
-        match self.authenticate().await {
+        match self.authenticate(self.logins()).await {
             Err(error) if error.is_server("etcdserver: authentication is not enabled") => Ok(()),
             Err(error) => Err(error),
             Ok(()) => self.transport().connect().await,
         }
+    }
+
+    /// A client of one member, with these settings and a connection of its own: for `status`,
+    /// `hash_kv`, `defragment` and `move_leader`, which concern the member that answers.
+    ///
+    /// # Errors
+    /// If `endpoint` is invalid.
+    pub fn member(&self, endpoint: &str) -> Result<Client, Error> {
+        let config =
+            Config { endpoints: vec![Endpoint::parse(endpoint)?], ..self.config().clone() };
+        let member = Client::over(config, self.inner.transport.dial())?;
+        // A learner refuses logins.
+        let token = self.inner.token.read().unwrap_or_else(PoisonError::into_inner).clone();
+        *member.inner.token.write().unwrap_or_else(PoisonError::into_inner) = token;
+        Ok(member)
     }
 
     /// The settings of this client.
@@ -211,25 +243,60 @@ impl Client {
         &self.inner.own_writes
     }
 
+    pub(crate) fn watches(&self) -> &Mutex<Weak<SharedWatches>> {
+        &self.inner.watches
+    }
+
+    pub(crate) fn renewals(&self) -> &Mutex<Weak<Renewals>> {
+        &self.inner.renewals[usize::from(self.follows_leader)]
+    }
+
+    /// A number that this client has not returned before.
+    pub(crate) fn serial(&self) -> u64 {
+        self.inner.serial.fetch_add(1, Ordering::Relaxed)
+    }
+
+    pub(crate) fn logins(&self) -> u64 {
+        self.inner.logins.load(Ordering::Acquire)
+    }
+
     /// Returns this client for as long as another handle of it exists.
     pub(crate) fn downgrade(&self) -> impl Fn() -> Option<Client> + use<> {
         let (inner, follows_leader) = (Arc::downgrade(&self.inner), self.follows_leader);
         move || Some(Client { inner: inner.upgrade()?, follows_leader })
     }
 
-    /// Fetches a token with the configured password; does nothing without one.
-    pub(crate) async fn authenticate(&self) -> Result<(), Error> {
+    /// Fetches a token with the configured password; does nothing without one. Callers that saw the
+    /// same number of [`Client::logins`] before their refusal share one login.
+    pub(crate) async fn authenticate(&self, logins: u64) -> Result<(), Error> {
+        if !self.has_password() {
+            return Ok(());
+        }
+        let mut last = self.inner.last_login.lock().await;
+        if self.logins() == logins {
+            *last = self.fetch_token().await;
+            self.inner.logins.fetch_add(1, Ordering::AcqRel);
+        }
+        last.clone()
+    }
+
+    async fn fetch_token(&self) -> Result<(), Error> {
         let Credentials::Password { user, password } = &self.inner.config.credentials else {
             return Ok(());
         };
         let request = pb::AuthenticateRequest { name: user.clone(), password: password.clone() };
-        let response =
-            Box::pin(self.repeat(Repeat::Read, request, |transport, mut request| async move {
+        let sent = Arc::default();
+        let login = Box::pin(self.repeat(
+            Repeat::Read,
+            request,
+            &sent,
+            |transport, mut request| async move {
                 // Some versions of etcd refuse this call if it has an invalid token.
                 request.metadata_mut().remove("token");
                 AuthClient::new(transport).authenticate(request).await
-            }))
-            .await?;
+            },
+        ));
+        let response = self.with_send_deadline(&sent, login).await?;
         let token = metadata(&response.token)?;
         *self.inner.token.write().unwrap_or_else(PoisonError::into_inner) = Some(token);
         Ok(())
@@ -265,10 +332,12 @@ impl Client {
         if bytes > bytes_max {
             return Err(Error::RequestTooLarge { bytes, bytes_max });
         }
+        let sent = Arc::default();
         let whole = async {
             let mut refusals = 0;
             loop {
-                match self.repeat(repeat, request.clone(), &attempt).await {
+                let logins = self.logins();
+                match self.repeat(repeat, request.clone(), &sent, &attempt).await {
                     Err(error)
                         if self.wants_new_token(&error) && refusals < refusals_max(&error) =>
                     {
@@ -276,15 +345,17 @@ impl Client {
                             tokio::time::sleep(self.inner.config.retries.pause).await;
                         }
                         refusals += 1;
-                        self.authenticate().await?;
+                        self.authenticate(logins).await?;
                     }
                     done => return done,
                 }
             }
         };
         let began = Instant::now();
-        let result =
-            self.with_deadline(whole).instrument(tracing::debug_span!("etcd", method)).await;
+        let result = self
+            .with_send_deadline(&sent, whole)
+            .instrument(tracing::debug_span!("etcd", method))
+            .await;
         let outcome = result.as_ref().map_or_else(|error| error.kind().label(), |_| "ok");
         metrics::histogram!("drystone_client_call_seconds", "method" => method, "outcome" => outcome).record(began.elapsed());
         result
@@ -301,7 +372,27 @@ impl Client {
         }
     }
 
-    async fn repeat<Q, R, F, A>(&self, repeat: Repeat, request: Q, attempt: F) -> Result<R, Error>
+    /// [`Client::with_deadline`] for a call that records whether it was sent.
+    async fn with_send_deadline<T>(
+        &self,
+        sent: &AtomicBool,
+        call: impl Future<Output = Result<T, Error>>,
+    ) -> Result<T, Error> {
+        match self.with_deadline(call).await {
+            Err(Error::Deadline) if !sent.load(Ordering::Relaxed) => {
+                Err(Error::never_sent(self.inner.transport.connection_errors()))
+            }
+            done => done,
+        }
+    }
+
+    async fn repeat<Q, R, F, A>(
+        &self,
+        repeat: Repeat,
+        request: Q,
+        sent: &Arc<AtomicBool>,
+        attempt: F,
+    ) -> Result<R, Error>
     where
         Q: Clone,
         F: Fn(Transport, tonic::Request<Q>) -> A,
@@ -309,18 +400,24 @@ impl Client {
     {
         let limit = self.inner.config.timeouts.call.map(|limit| Instant::now() + limit);
         let mut backoff = Backoff::new(&self.inner.config);
+        let mut corrupt = 0;
         loop {
             let mut request = tonic::Request::new(request.clone());
             if let Some(limit) = limit {
                 request.set_timeout(limit.saturating_duration_since(Instant::now()));
             }
             self.describe(request.metadata_mut(), false);
-            let error = match attempt(self.transport(), request).await {
+            let error = match attempt(self.transport().recording(sent.clone()), request).await {
                 Ok(response) => return Ok(response.into_inner()),
                 Err(status) => Error::from_status(&status),
             };
-            if !self.may_repeat(repeat, &error) || !backoff.another(&error).await {
-                return Err(error);
+            // With the alarm CORRUPT every member gives this answer.
+            corrupt += usize::from(error.is(EtcdError::Corrupt));
+            if corrupt >= self.inner.transport.endpoints()
+                || !self.may_repeat(repeat, &error)
+                || !backoff.another(&error).await
+            {
+                return Err(if repeat == Repeat::Unsent { error.of_write() } else { error });
             }
         }
     }
@@ -333,10 +430,15 @@ impl Client {
         if self.follows_leader && (error.is(EtcdError::NoLeader) || error.is(EtcdError::Busy)) {
             return true;
         }
-        if error.is_server(TEXT_LEARNER) {
-            return self.inner.transport.endpoints() > 1;
+        if error.is_of_member() {
+            return self.may_ask_another(error);
         }
         repeat == Repeat::Read && error.code() == Code::Unavailable
+    }
+
+    /// Whether the member refused the call, and there is another one.
+    pub(crate) fn may_ask_another(&self, error: &Error) -> bool {
+        error.is_of_member() && self.inner.transport.endpoints() > 1
     }
 
     pub(crate) fn has_password(&self) -> bool {

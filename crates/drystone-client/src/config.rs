@@ -63,7 +63,7 @@ pub struct Retries {
 pub struct Windows {
     /// Per call.
     pub stream_bytes: u32,
-    /// Per connection.
+    /// Per connection. Watches and streamed lists do not count.
     pub connection_bytes: u32,
 }
 
@@ -98,6 +98,12 @@ impl std::fmt::Debug for Credentials {
 
 /// The shortest keep-alive interval that servers tolerate, with a margin.
 const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(10);
+
+/// Longer times would overflow the clock. This is 30 years.
+const DURATION_MAX: Duration = Duration::from_secs(30 * 365 * 86_400);
+/// HTTP/2's largest window, and the one that a connection begins with.
+pub(crate) const WINDOW_BYTES_MAX: u32 = (1 << 31) - 1;
+const CONNECTION_BYTES_MIN: u32 = 65_535;
 
 impl Timeouts {
     pub(crate) fn keepalive_interval_checked(&self) -> Duration {
@@ -146,6 +152,19 @@ impl Config {
             credentials: Credentials::None,
             tls: None,
         }
+    }
+
+    /// Limits times and windows to what the clock and HTTP/2 can hold.
+    pub(crate) fn clamped(mut self) -> Config {
+        let Config { timeouts, retries, windows, .. } = &mut self;
+        let Timeouts { connect, call, keepalive_interval, keepalive_answer } = timeouts;
+        let Retries { pause, pause_max, .. } = retries;
+        let times = [connect, keepalive_interval, keepalive_answer, pause, pause_max];
+        times.into_iter().chain(call).for_each(|time| *time = DURATION_MAX.min(*time));
+        windows.stream_bytes = windows.stream_bytes.clamp(1, WINDOW_BYTES_MAX);
+        windows.connection_bytes =
+            windows.connection_bytes.clamp(CONNECTION_BYTES_MIN, WINDOW_BYTES_MAX);
+        self
     }
 
     /// [`Config::new`] from texts such as `"127.0.0.1:2379"`.

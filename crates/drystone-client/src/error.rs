@@ -8,6 +8,9 @@ use tonic::{Code, Status};
 
 use crate::EndpointError;
 
+/// Ends the message of an [`Error::Unreachable`] whose call has used up its time.
+const UNTIL_DEADLINE: &str = " (until the deadline)";
+
 /// Why a call failed.
 #[derive(Clone, Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -68,6 +71,16 @@ pub enum Error {
     /// A [`DoubleBarrier`](crate::DoubleBarrier) has all its participants already.
     #[error("the barrier has all its participants already")]
     BarrierFull,
+    /// A write was executed, but its response is larger than
+    /// [`Config::response_bytes_max`](crate::Config).
+    #[error("{message}")]
+    ResponseTooLarge {
+        /// The size and the limit.
+        message: String,
+    },
+    /// A condition of [`Stm::require`](crate::Stm::require) does not hold. Nothing was written.
+    #[error("a required condition of the transaction does not hold")]
+    ConditionFailed,
 }
 
 /// What to do about an [`Error`].
@@ -106,8 +119,12 @@ impl Error {
     pub fn code(&self) -> Code {
         match self {
             Error::Server { code, .. } => *code,
-            Error::SessionLost | Error::LockLost | Error::BarrierFull => Code::FailedPrecondition,
+            Error::SessionLost | Error::LockLost | Error::BarrierFull | Error::ConditionFailed => {
+                Code::FailedPrecondition
+            }
             Error::Deadline => Code::DeadlineExceeded,
+            Error::Unreachable { .. } if self.is_deadline() => Code::DeadlineExceeded,
+            Error::ResponseTooLarge { .. } => Code::OutOfRange,
             Error::RequestTooLarge { .. } => Code::ResourceExhausted,
             Error::NoEndpoints | Error::Unreachable { .. } | Error::Lost { .. } => {
                 Code::Unavailable
@@ -131,13 +148,16 @@ impl Error {
         match self {
             Error::Server { code, message } => server_kind(*code, message),
             Error::Unreachable { .. } => ErrorKind::Unavailable,
-            Error::Deadline | Error::Lost { .. } => ErrorKind::Indeterminate,
+            Error::Deadline | Error::Lost { .. } | Error::ResponseTooLarge { .. } => {
+                ErrorKind::Indeterminate
+            }
             Error::SessionLost | Error::LockLost => ErrorKind::Expired,
             Error::Token => ErrorKind::Denied,
             Error::NoEndpoints
             | Error::Endpoint(_)
             | Error::Tls { .. }
             | Error::RequestTooLarge { .. }
+            | Error::ConditionFailed
             | Error::BarrierFull => ErrorKind::Rejected,
         }
     }
@@ -145,6 +165,36 @@ impl Error {
     /// Whether a read, or a write that is safe to repeat, may succeed later.
     pub fn is_transient(&self) -> bool {
         matches!(self.kind(), ErrorKind::Unavailable | ErrorKind::Indeterminate)
+            && !matches!(self, Error::ResponseTooLarge { .. })
+    }
+
+    /// Whether the call has used up [`Timeouts::call`](crate::Timeouts::call), sent or not.
+    pub fn is_deadline(&self) -> bool {
+        matches!(self, Error::Deadline)
+            || matches!(self, Error::Unreachable { message } if message.ends_with(UNTIL_DEADLINE))
+    }
+
+    /// The error of a call that found no connection in its time.
+    pub(crate) fn never_sent(causes: Option<Vec<String>>) -> Error {
+        let cause = causes.map_or_else(|| "still connecting".to_owned(), |all| all.join("; "));
+        Error::Unreachable { message: cause + UNTIL_DEADLINE }
+    }
+
+    /// Whether a learner or a quarantined member refused what another member may serve.
+    pub(crate) fn is_of_member(&self) -> bool {
+        self.is(EtcdError::NotSupportedForLearner) || self.is(EtcdError::Corrupt)
+    }
+
+    /// The same error for a write. tonic reports its limit on responses as if the server had.
+    pub(crate) fn of_write(self) -> Error {
+        match self {
+            Error::Server { code: Code::OutOfRange, message }
+                if message.starts_with("Error, decoded message length too large") =>
+            {
+                Error::ResponseTooLarge { message }
+            }
+            other => other,
+        }
     }
 
     /// The error of a cancelled watch. Its reason may be a whole status, as Go prints it.
@@ -164,7 +214,7 @@ impl Error {
             }
             source = cause.source();
         }
-        if local && matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Internal) {
+        if local {
             return Error::Lost { message: chain(status) };
         }
         Error::Server { code: status.code(), message: status.message().to_owned() }

@@ -76,7 +76,7 @@ impl Kv {
     }
 
     /// A transaction may have operations of another namespace. Their keys stay whole.
-    fn strip<'a>(&self, pairs: impl IntoIterator<Item = &'a mut KeyValue>) {
+    pub(crate) fn strip<'a>(&self, pairs: impl IntoIterator<Item = &'a mut KeyValue>) {
         for pair in pairs.into_iter().filter(|pair| pair.key.starts_with(&self.prefix)) {
             pair.key.advance(self.prefix.len());
         }

@@ -1,42 +1,39 @@
 //! Keeping a lease alive.
 
+mod shared;
+
+pub(crate) use shared::Renewals;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
-use drystone_api::etcdserverpb::lease_client::LeaseClient;
-use tokio::sync::mpsc;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tokio_stream::wrappers::ReceiverStream;
-use tonic::{Code, Streaming};
+use tonic::Code;
 
 use crate::client::Backoff;
-use crate::transport::Node;
 use crate::{Client, Error};
 
 /// Renews one lease for as long as [`KeepAlive::next`] is awaited.
 ///
 /// Renewals are sent when a third of the lease's TTL has passed (as in etcd's client/v3/lease.go).
-/// A lost connection is opened again as long as the lease can still exist.
+/// A lost connection is opened again as long as the lease can still exist. The leases of a client
+/// share a stream.
 #[derive(Debug)]
 pub struct KeepAlive {
     client: Client,
     id: i64,
-    stream: Option<Stream>,
+    stream: Option<Arc<Renewals>>,
+    /// Set after a refusal. It ends a stream for all its leases, and does not say which one it meant.
+    alone: bool,
     /// When the next renewal is due.
     due: Instant,
     /// When the lease expires on the server if it receives no further renewal.
     dead: Option<Instant>,
-    awaiting: bool,
+    awaiting: Option<oneshot::Receiver<Result<pb::LeaseKeepAliveResponse, Error>>>,
     ended: bool,
     backoff: Backoff,
-}
-
-#[derive(Debug)]
-struct Stream {
-    requests: mpsc::Sender<pb::LeaseKeepAliveRequest>,
-    responses: Streaming<pb::LeaseKeepAliveResponse>,
-    member: Option<Arc<Node>>,
 }
 
 impl Client {
@@ -48,7 +45,8 @@ impl Client {
             stream: None,
             due: Instant::now(),
             dead: None,
-            awaiting: false,
+            awaiting: None,
+            alone: false,
             ended: false,
             backoff: Backoff::new(self.config()),
         }
@@ -99,9 +97,12 @@ impl KeepAlive {
     /// One renewal, now. If it takes longer than `limit`, the next one goes to another member.
     pub(crate) async fn renew_within(&mut self, limit: Duration) -> Result<i64, Error> {
         (self.due, self.backoff) = (Instant::now(), Backoff::new(self.client.config()));
+        let sent = self.due;
+        // The answer to an earlier renewal says nothing about the time of this one.
+        self.awaiting = None;
         let Ok(answer) = tokio::time::timeout(limit, self.answer()).await else {
-            if let Some(member) = self.stream.take().and_then(|stream| stream.member) {
-                member.suspect();
+            if let Some(stream) = &self.stream {
+                stream.end_if_silent(sent);
             }
             return Err(Error::Deadline);
         };
@@ -113,9 +114,12 @@ impl KeepAlive {
         tokio::time::sleep_until(self.due).await;
         let mut has_new_token = false;
         loop {
+            let login = self.client.logins();
             match self.exchange().await {
                 Ok(response) => {
-                    self.awaiting = false;
+                    if std::mem::take(&mut self.alone) {
+                        self.stream = None;
+                    }
                     self.backoff = Backoff::new(self.client.config());
                     let ttl = Duration::from_secs(u64::try_from(response.ttl).unwrap_or(0));
                     let now = Instant::now();
@@ -125,14 +129,18 @@ impl KeepAlive {
                 }
                 Err(error) => {
                     self.stream = None;
-                    self.awaiting = false;
                     if self.client.wants_new_token(&error)
                         && !std::mem::replace(&mut has_new_token, true)
                     {
-                        self.client.authenticate().await?;
+                        self.client.authenticate(login).await?;
                         continue;
                     }
-                    let again = matches!(error.code(), Code::Unavailable | Code::Internal);
+                    let again = matches!(error.code(), Code::Unavailable | Code::Internal)
+                        || self.client.may_ask_another(&error);
+                    if !again && !std::mem::replace(&mut self.alone, true) {
+                        has_new_token = false;
+                        continue;
+                    }
                     if !again || !self.backoff.another(&error).await {
                         return Err(error);
                     }
@@ -142,39 +150,14 @@ impl KeepAlive {
     }
 
     async fn exchange(&mut self) -> Result<pb::LeaseKeepAliveResponse, Error> {
-        if self.stream.is_none() {
-            self.stream = Some(self.open().await?);
-            self.awaiting = true;
-        }
-        let lost = || Error::Lost { message: "the keep-alive stream ended".into() };
-        let stream = self.stream.as_mut().ok_or_else(lost)?;
-        if !self.awaiting {
-            let renewal = pb::LeaseKeepAliveRequest { id: self.id };
-            stream.requests.try_send(renewal).map_err(|_| lost())?;
-            self.awaiting = true;
-        }
-        match stream.responses.message().await {
-            Ok(Some(response)) => Ok(response),
-            Ok(None) => Err(lost()),
-            Err(status) => Err(Error::from_status(&status)),
-        }
-    }
-
-    /// Opens a stream together with the first renewal: servers may send nothing, not even headers,
-    /// before they have a request.
-    async fn open(&self) -> Result<Stream, Error> {
-        let (requests, queue) = mpsc::channel(1);
-        let _ = requests.try_send(pb::LeaseKeepAliveRequest { id: self.id });
-        let mut request = tonic::Request::new(ReceiverStream::new(queue));
-        self.client.describe(request.metadata_mut(), false);
-        let response = LeaseClient::new(self.client.transport())
-            .lease_keep_alive(request)
-            .await
-            .map_err(|status| Error::from_status(&status))?;
-        Ok(Stream {
-            member: response.extensions().get().cloned(),
-            requests,
-            responses: response.into_inner(),
-        })
+        let Self { client, id, stream, alone, awaiting, .. } = self;
+        let answer = awaiting.get_or_insert_with(|| {
+            stream.take_if(|stream| stream.has_ended());
+            let open = if *alone { Renewals::new } else { Renewals::shared };
+            stream.get_or_insert_with(|| open(client)).renew(*id)
+        });
+        let answer = answer.await;
+        *awaiting = None;
+        answer.unwrap_or_else(|_| Err(shared::lost()))
     }
 }

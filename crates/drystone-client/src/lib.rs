@@ -8,8 +8,12 @@
 //! one. Reads are retried on `UNAVAILABLE`; writes only if nothing was sent, which the transport
 //! always knows.
 //!
+//! Renewals share a stream, and so do the watchers of [`Kv`]; tasks read both. A [`Watch`] and a
+//! [`RangeStream`] are read by their callers, so they use further connections, 64 streams on each.
+//!
 //! # Invariants
-//! * A write is sent again only if it is known to have had no effect.
+//! * A write is sent again only if it is known to have had no effect. Grants and revocations of
+//!   leases, alarms and transfers of leadership are repeated like reads, as in etcd's client.
 //! * A watch returns each event once, in order, and complete revisions.
 //! * Every wait has a limit in [`Config`], except streams, waits for other clients (locks, barriers,
 //!   queues), and calls whose [`Timeouts::call`] is `None` and whose [`Retries::attempts_max`] allows it.

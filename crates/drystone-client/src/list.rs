@@ -6,6 +6,7 @@ use std::time::Duration;
 use tonic::Streaming;
 
 use crate::client::Repeat;
+use crate::transport::Slot;
 use crate::{Client, Error};
 
 /// The response to [`Client::range_stream`]. Dropping it ends the call.
@@ -13,6 +14,7 @@ use crate::{Client, Error};
 pub struct RangeStream {
     responses: Streaming<pb::RangeStreamResponse>,
     chunk_max: Option<Duration>,
+    _slot: Option<Slot>,
 }
 
 impl RangeStream {
@@ -59,15 +61,17 @@ impl Client {
     pub async fn range_stream(&self, request: pb::RangeRequest) -> Result<RangeStream, Error> {
         let config = self.config();
         let bytes_max = config.response_bytes_max;
-        let responses = self
+        let (responses, _slot) = self
             .call("range_stream", Repeat::Read, request, move |transport, request| async move {
-                KvClient::new(transport)
+                let response = KvClient::new(transport.for_streams())
                     .max_decoding_message_size(bytes_max)
                     .max_encoding_message_size(usize::MAX)
                     .range_stream(request)
-                    .await
+                    .await?;
+                let slot = response.extensions().get().cloned();
+                Ok(response.map(|responses| (responses, slot)))
             })
             .await?;
-        Ok(RangeStream { responses, chunk_max: config.timeouts.call })
+        Ok(RangeStream { responses, _slot, chunk_max: config.timeouts.call })
     }
 }

@@ -8,12 +8,12 @@ mod health;
 mod node;
 mod observed;
 
-pub(crate) use node::Node;
+pub(crate) use node::{Node, Slot};
 
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -44,6 +44,16 @@ const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 #[derive(Clone, Debug)]
 pub struct Transport {
     shared: Arc<Shared>,
+    purpose: Purpose,
+    /// Is set when a request is passed to a connection.
+    sent: Option<Arc<AtomicBool>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Purpose {
+    Calls,
+    Renewals,
+    Streams,
 }
 
 #[derive(Debug)]
@@ -69,12 +79,12 @@ impl Transport {
     /// [`Transport::new`] with connections created by `dial`, which is also responsible for TLS.
     pub fn over(config: &Config, dial: Arc<dyn Dial>) -> Result<Transport, Error> {
         let shared = Shared {
-            config: config.clone(),
+            config: config.clone().clamped(),
             dial,
             nodes: RwLock::default(),
             next: AtomicUsize::new(0),
         };
-        let transport = Transport { shared: Arc::new(shared) };
+        let transport = Transport { shared: Arc::new(shared), purpose: Purpose::Calls, sent: None };
         transport.set_endpoints(config.endpoints.clone())?;
         Ok(transport)
     }
@@ -141,6 +151,25 @@ impl Transport {
         self.shared.nodes.read().len()
     }
 
+    /// For responses that are read at the caller's pace. Unread ones would use up the window and the
+    /// streams of a connection, so they get other connections. Keep the response's [`Slot`].
+    pub(crate) fn for_streams(self) -> Transport {
+        Transport { purpose: Purpose::Streams, ..self }
+    }
+
+    /// For renewals: a connection that leaves them unanswered is replaced.
+    pub(crate) fn for_renewals(self) -> Transport {
+        Transport { purpose: Purpose::Renewals, ..self }
+    }
+
+    pub(crate) fn recording(self, sent: Arc<AtomicBool>) -> Transport {
+        Transport { sent: Some(sent), ..self }
+    }
+
+    pub(crate) fn dial(&self) -> Arc<dyn Dial> {
+        self.shared.dial.clone()
+    }
+
     /// A connection for a call, starting with endpoint number `turn`, or why there is none.
     async fn acquire(&self, turn: usize) -> Result<(Arc<Node>, Sender), String> {
         let nodes = self.shared.nodes.read().clone();
@@ -173,14 +202,25 @@ impl Transport {
         for attempt in 0..=self.endpoints() {
             let (node, mut sender) =
                 self.acquire(turn.wrapping_add(attempt)).await.map_err(NotSent::status)?;
+            let mut slot = None;
+            if self.purpose == Purpose::Streams {
+                let Some(free) = node.stream_slot().await else { continue };
+                (sender, slot) = (free.0, Some(free.1));
+            }
+            if let Some(sent) = &self.sent {
+                sent.store(true, Ordering::Relaxed);
+            }
             *request.uri_mut() = node.uri(request.uri());
-            let attempt = Attempt::begin(&node);
+            let attempt = Attempt::begin(&node, self.purpose == Purpose::Renewals);
             let answer = sender.try_send_request(request).await;
             attempt.end(answer.as_ref().ok().map(Response::headers));
             match answer {
                 Ok(mut response) => {
                     node.answered();
                     response.extensions_mut().insert(node);
+                    if let Some(slot) = slot {
+                        response.extensions_mut().insert(slot);
+                    }
                     return Ok(response);
                 }
                 Err(mut refused) => {

@@ -1,5 +1,9 @@
 //! Watches that continue over new connections.
 
+mod shared;
+
+pub(crate) use shared::SharedWatches;
+
 use std::sync::Arc;
 
 use drystone_api::etcdserverpb as pb;
@@ -10,8 +14,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Streaming};
 
 use crate::client::Backoff;
-use crate::transport::Node;
-use crate::{Client, Error};
+use crate::transport::{Node, Slot};
+use crate::{Client, Error, Transport};
+use shared::Subscription;
 
 /// Options of a watch in addition to its [`pb::WatchCreateRequest`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -29,33 +34,65 @@ pub struct WatchOptions {
 /// created again from the revision after the last returned one (as in etcd's client/v3/watch.go).
 /// Revisions are complete: fragments are joined.
 ///
-/// Holds at most one response in memory; a slow reader makes the server wait.
+/// Holds at most one response in memory; a slow reader makes the server wait. Such streams have
+/// connections apart from other calls. For thousands of watches use [`Kv::watch`](crate::Kv::watch).
 #[derive(Debug)]
 pub struct Watch {
     client: Client,
     request: pb::WatchCreateRequest,
     options: WatchOptions,
-    stream: Option<Stream>,
+    source: Option<Source>,
+    /// Whether the stream is shared. Progress cannot be requested then: it would concern all watches.
+    is_shared: bool,
+    /// The number of logins when the watch was last created.
+    login: u64,
     /// The revision to continue from after a lost connection; 0 before the first response.
     pub(crate) next_revision: i64,
     backoff: Backoff,
     announced: bool,
     fragments: Option<pb::WatchResponse>,
-    progress_wanted: bool,
+    pub(crate) progress_wanted: bool,
     ended: bool,
     /// The token was refused, so a new one is fetched before the watch is created again.
     needs_token: bool,
 }
 
 #[derive(Debug)]
+enum Source {
+    Own(mpsc::Sender<pb::WatchRequest>, Box<Stream>),
+    Shared(Subscription),
+}
+
+#[derive(Debug)]
 struct Stream {
-    requests: mpsc::Sender<pb::WatchRequest>,
+    _slot: Option<Slot>,
     responses: Streaming<pb::WatchResponse>,
     /// The member, if the watch moves on when it fails.
     member: Option<Arc<Node>>,
 }
 
 impl Stream {
+    async fn open(
+        client: &Client,
+        transport: Transport,
+        requests: impl futures::Stream<Item = pb::WatchRequest> + Send + 'static,
+        require_leader: bool,
+    ) -> Result<Stream, Error> {
+        let mut request = tonic::Request::new(requests);
+        client.describe(request.metadata_mut(), require_leader);
+        let mut watch = WatchClient::new(transport)
+            .max_decoding_message_size(client.config().response_bytes_max)
+            .max_encoding_message_size(usize::MAX);
+        let opening = async { watch.watch(request).await.map_err(|it| Error::from_status(&it)) };
+        let moves = client.follows_leader;
+        let response = if moves { client.with_deadline(opening).await } else { opening.await }?;
+        Ok(Stream {
+            _slot: response.extensions().get().cloned(),
+            member: response.extensions().get().filter(|_| moves).cloned(),
+            responses: response.into_inner(),
+        })
+    }
+
     async fn receive(&mut self) -> Result<pb::WatchResponse, Error> {
         let lost = |message: &str| Error::Lost { message: message.into() };
         let failed = futures::future::OptionFuture::from(self.member.as_deref().map(Node::failed));
@@ -83,7 +120,9 @@ impl Client {
             next_revision: request.start_revision,
             request,
             options,
-            stream: None,
+            source: None,
+            is_shared: false,
+            login: 0,
             backoff: Backoff::new(self.config()),
             announced: false,
             fragments: None,
@@ -95,6 +134,11 @@ impl Client {
 }
 
 impl Watch {
+    /// Puts the watch on the stream that the typed API shares.
+    pub(crate) fn shared(self) -> Watch {
+        Watch { is_shared: true, ..self }
+    }
+
     /// The next response: events, a progress notification (no events), or finally one with
     /// `canceled` set. `None` after that one.
     ///
@@ -104,11 +148,17 @@ impl Watch {
     /// Errors that a new connection cannot fix; the watch has then ended.
     pub async fn next(&mut self) -> Result<Option<pb::WatchResponse>, Error> {
         while !self.ended {
-            let Some(stream) = &mut self.stream else {
+            let received = match &mut self.source {
+                Some(Source::Own(_, stream)) => Some(stream.receive().await),
+                Some(Source::Shared(subscription)) => subscription.receive().await,
+                None => None,
+            };
+            let Some(received) = received else {
+                self.source = None;
                 self.open().await?;
                 continue;
             };
-            match stream.receive().await {
+            match received {
                 Ok(response) => {
                     if let Some(whole) = self.take_in(response) {
                         return Ok(Some(whole));
@@ -128,37 +178,39 @@ impl Watch {
     }
 
     fn flush_progress(&mut self) {
-        let Some(stream) = self.stream.as_ref().filter(|_| self.announced) else { return };
+        let Some(Source::Own(requests, _)) = self.source.as_ref().filter(|_| self.announced) else {
+            return;
+        };
         let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});
         // A full queue already contains a progress request that will be answered.
-        let _ = stream.requests.try_send(pb::WatchRequest { request_union: Some(progress) });
+        let _ = requests.try_send(pb::WatchRequest { request_union: Some(progress) });
         self.progress_wanted = false;
     }
 
     async fn open(&mut self) -> Result<(), Error> {
         self.fragments = None;
         if self.needs_token
-            && let Err(error) = self.client.with_deadline(self.client.authenticate()).await
+            && let Err(error) =
+                self.client.with_deadline(self.client.authenticate(self.login)).await
         {
             return self.mend(error).await;
         }
-        let (requests, queue) = mpsc::channel(REQUESTS_MAX);
+        self.login = self.client.logins();
         let mut create = self.request.clone();
         create.start_revision = self.next_revision;
+        if self.is_shared {
+            self.source = Some(Source::Shared(Subscription::new(&self.client, create)));
+            return Ok(());
+        }
+        let (requests, queue) = mpsc::channel(REQUESTS_MAX);
         let create = RequestUnion::CreateRequest(create);
         // The queue is new and empty, so this cannot fail because it is full.
         let _ = requests.try_send(pb::WatchRequest { request_union: Some(create) });
-        let mut request = tonic::Request::new(ReceiverStream::new(queue));
-        self.client.describe(request.metadata_mut(), self.options.require_leader);
-        let mut watch = WatchClient::new(self.client.transport())
-            .max_decoding_message_size(self.client.config().response_bytes_max)
-            .max_encoding_message_size(usize::MAX);
-        let opening = async { watch.watch(request).await.map_err(|it| Error::from_status(&it)) };
-        let moves = self.client.follows_leader;
-        match if moves { self.client.with_deadline(opening).await } else { opening.await } {
-            Ok(response) => {
-                let member = response.extensions().get().filter(|_| moves).cloned();
-                self.stream = Some(Stream { requests, responses: response.into_inner(), member });
+        let (transport, queue) =
+            (self.client.transport().for_streams(), ReceiverStream::new(queue));
+        match Stream::open(&self.client, transport, queue, self.options.require_leader).await {
+            Ok(stream) => {
+                self.source = Some(Source::Own(requests, Box::new(stream)));
                 Ok(())
             }
             Err(error) => self.mend(error).await,
@@ -167,14 +219,15 @@ impl Watch {
 
     /// Waits until the watch may be opened again, or ends it with `error`.
     async fn mend(&mut self, error: Error) -> Result<(), Error> {
-        self.stream = None;
-        if self.client.follows_leader && error.is_transient() {
+        self.source = None;
+        let elsewhere = self.client.may_ask_another(&error);
+        if self.client.follows_leader && (error.is_transient() || elsewhere) {
             self.backoff.wait(&error).await;
             return Ok(());
         }
         let again = matches!(error.code(), Code::Unavailable | Code::Internal)
             && !error.is_server(TEXT_NO_LEADER);
-        if again && self.backoff.another(&error).await {
+        if (again || elsewhere) && self.backoff.another(&error).await {
             return Ok(());
         }
         self.ended = true;
@@ -186,7 +239,7 @@ impl Watch {
         self.backoff = Backoff::new(self.client.config());
         let revision = response.header.as_ref().map_or(0, |header| header.revision);
         if response.canceled {
-            self.stream = None;
+            self.source = None;
             let reason = Error::from_cancel_reason(&response.cancel_reason);
             // etcd 3.4 and early versions of 3.5 report an invalid token as a missing permission.
             let is_token = self.client.wants_new_token(&reason)

@@ -85,6 +85,7 @@ pub(crate) fn call_message(error: &Error) -> String {
     match error {
         Error::Server { message, .. } if is_etcd_text(message) => message.clone(),
         Error::Server { code: Code::DeadlineExceeded, .. } => Error::Deadline.to_string(),
+        Error::Unreachable { .. } if error.is_deadline() => Error::Deadline.to_string(),
         Error::Server { code, message } => grpc_text(*code, message),
         Error::Deadline | Error::NoEndpoints | Error::Endpoint(_) | Error::Tls { .. } => {
             error.to_string()

@@ -5,7 +5,9 @@ use drystone_api::etcdserverpb::Compare;
 use super::claim::Claim;
 use crate::{Error, Session};
 
-/// A lock that is held. Dropping it unlocks in the background.
+/// A lock that is held. Dropping it unlocks in the background: a [`Session::try_lock`] right after
+/// that may still find it held, and a program that exits then keeps it until the session's TTL is over.
+/// [`LockGuard::unlock`] avoids both.
 ///
 /// A process can lose a lock at any time, for example while it is paused. So guard writes to the store
 /// with [`LockGuard::is_owner`], and give other systems [`LockGuard::fencing_token`].

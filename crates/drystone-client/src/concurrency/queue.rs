@@ -1,6 +1,6 @@
 //! A queue, with the keys of Go's `recipes.Queue`.
 
-use std::time::SystemTime;
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use bytes::Bytes;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
@@ -26,14 +26,19 @@ impl Queue {
     /// Adds an item.
     pub async fn push(&self, value: impl AsRef<[u8]>) -> Result<(), Error> {
         let kv = &self.0;
+        let mut seen = 0;
         loop {
-            // The time only makes the key unique. The order is that of the revisions.
-            let key = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos().to_string();
+            // The key only has to be free; the order is that of the revisions. It is made without a
+            // clock or randomness, so that a simulation repeats.
+            let seed = (value.as_ref(), kv.client.serial(), seen);
+            let key = BuildHasherDefault::<DefaultHasher>::default().hash_one(seed).to_string();
             let create =
                 kv.txn().when(kv.compare(&key).missing()).then(kv.put(&key, value.as_ref()));
-            if create.await?.succeeded {
+            let response = create.await?;
+            if response.succeeded {
                 return Ok(());
             }
+            seen = revision(response.header);
         }
     }
 

@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::kv::revision;
 use crate::{Error, ErrorKind, Kv};
 
 /// The pause after a renewal has failed.
@@ -31,6 +32,7 @@ pub(super) struct Lease {
     pub(super) id: i64,
     expires: Mutex<Instant>,
     ended: CancellationToken,
+    revoked: tokio::sync::OnceCell<()>,
     /// A session has one key for each name of a lock, so its own tasks take turns by these.
     turns: Mutex<BTreeMap<Vec<u8>, Weak<tokio::sync::Mutex<()>>>>,
 }
@@ -48,6 +50,7 @@ impl Kv {
             id: granted.id,
             expires: Mutex::new(sent + ttl),
             ended: CancellationToken::new(),
+            revoked: tokio::sync::OnceCell::new(),
             turns: Mutex::default(),
         });
         tokio::spawn(lease.clone().run(ttl));
@@ -128,17 +131,23 @@ impl Lease {
                 answer if !self.is_alive() => return answer.err().unwrap_or(Error::Deadline),
                 Ok(1..) => *self.expires.lock() = sent + ttl,
                 Ok(_) => return Error::SessionLost,
-                Err(error) if !error.is_transient() => return error,
                 Err(_) => sleep(RENEW_PAUSE.min(expires - Instant::now())).await,
             }
         }
     }
 
+    /// Revokes once, so that [`Session::close`] returns only when the caches know the revision.
     async fn revoke(&self) -> Result<(), Error> {
-        match self.kv.client.lease_revoke(LeaseRevokeRequest { id: self.id }).await {
-            Err(error) if error.kind() != ErrorKind::Expired => Err(error),
-            _ => Ok(()),
-        }
+        let client = &self.kv.client;
+        let revoke = async || {
+            match client.lease_revoke(LeaseRevokeRequest { id: self.id }).await {
+                Ok(revoked) => client.own_writes().record_anywhere(revision(revoked.header)),
+                Err(error) if error.kind() == ErrorKind::Expired => {}
+                Err(error) => return Err(error),
+            }
+            Ok(())
+        };
+        self.revoked.get_or_try_init(revoke).await.copied()
     }
 }
 

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use drystone_api::etcdserverpb::Compare;
+use drystone_api::etcdserverpb::response_op::Response;
 use drystone_api::mvccpb::KeyValue;
 
 use crate::kv::revision;
@@ -32,9 +34,12 @@ struct Run {
     kv: Kv,
     isolation: Isolation,
     reads: tokio::sync::Mutex<Reads>,
-    /// `None` for a delete.
-    writes: parking_lot::Mutex<BTreeMap<Vec<u8>, Option<Bytes>>>,
+    writes: parking_lot::Mutex<BTreeMap<Vec<u8>, Write>>,
+    required: parking_lot::Mutex<Vec<Compare>>,
 }
+
+/// A value and its lease; `None` for a delete.
+type Write = Option<(Bytes, i64)>;
 
 #[derive(Debug, Default)]
 struct Reads {
@@ -72,8 +77,8 @@ impl Kv {
         F: Future<Output = Result<T, E>>,
     {
         loop {
-            let (reads, writes) = Default::default();
-            let run = Arc::new(Run { kv: self.clone(), isolation, reads, writes });
+            let (reads, writes, required) = Default::default();
+            let run = Arc::new(Run { kv: self.clone(), isolation, reads, writes, required });
             let result = body(Stm(run.clone())).await;
             let reads = run.reads.lock().await;
             if !reads.is_compacted && (result.is_err() || run.commit(&reads).await?) {
@@ -86,9 +91,9 @@ impl Kv {
 impl Stm {
     /// The value of a key, with the writes of this run.
     pub async fn get(&self, key: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
-        let (Run { kv, isolation, reads, writes }, key) = (&*self.0, key.as_ref());
+        let (Run { kv, isolation, reads, writes, .. }, key) = (&*self.0, key.as_ref());
         if let Some(written) = writes.lock().get(key) {
-            return Ok(written.clone());
+            return Ok(written.clone().map(|(value, _)| value));
         }
         let mut reads = reads.lock().await;
         if !reads.pairs.contains_key(key) {
@@ -103,12 +108,21 @@ impl Stm {
         Ok(reads.pairs[key].as_ref().map(|pair| pair.value.clone()))
     }
 
-    /// Writes a key.
+    /// Writes a key without a lease, as [`Kv::put`] does.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) {
-        self.0
-            .writes
-            .lock()
-            .insert(key.as_ref().to_vec(), Some(Bytes::copy_from_slice(value.as_ref())));
+        self.put_with_lease(key, value, 0);
+    }
+
+    /// Writes a key and attaches it to a lease.
+    pub fn put_with_lease(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>, lease: i64) {
+        let value = Bytes::copy_from_slice(value.as_ref());
+        self.0.writes.lock().insert(key.as_ref().to_vec(), Some((value, lease)));
+    }
+
+    /// Commits only if a condition holds, such as [`LockGuard::is_owner`](crate::LockGuard::is_owner).
+    /// Otherwise the transaction ends with [`Error::ConditionFailed`].
+    pub fn require(&self, condition: Compare) {
+        self.0.required.lock().push(condition);
     }
 
     /// Deletes a key.
@@ -136,10 +150,18 @@ impl Run {
                 txn = txn.when(kv.compare(key).mod_revision().lt(snapshot + 1));
             }
             txn = match value {
-                Some(value) => txn.then(kv.put(key, value)),
+                Some((value, lease)) => txn.then(kv.put(key, value).lease(*lease)),
                 None => txn.then(kv.delete(key)),
             };
         }
-        Ok(txn.await?.succeeded)
+        let required = std::mem::take(&mut *self.required.lock());
+        if required.is_empty() {
+            return Ok(txn.await?.succeeded);
+        }
+        let mut response = kv.txn().with(|it| it.compare = required).then(txn).await?;
+        match response.responses.pop().and_then(|it| it.response) {
+            Some(Response::ResponseTxn(inner)) => Ok(inner.succeeded),
+            _ => Err(Error::ConditionFailed),
+        }
     }
 }

@@ -32,6 +32,13 @@ impl OwnWrites {
         last
     }
 
+    /// Records a write whose keys are unknown, such as the revocation of a lease.
+    pub(crate) fn record_anywhere(&self, revision: i64) {
+        for last in self.0.read().iter().filter_map(Weak::upgrade) {
+            last.revision.fetch_max(revision, Ordering::AcqRel);
+        }
+    }
+
     pub(super) fn record(&self, keys: &KeyRange, revision: i64) {
         for last in self.0.read().iter().filter_map(Weak::upgrade) {
             if last.keys.contains(&keys.start) || keys.contains(&last.keys.start) {

@@ -19,6 +19,9 @@ const WAIT_MAX: Duration = Duration::from_secs(60);
 ///
 /// It reconnects for as long as it is polled, and ends only with an error that another member would
 /// give too, such as a missing permission. Dropping it cancels the watch.
+///
+/// The watchers of a client share a stream. One that is not polled queues about
+/// [`Windows::stream_bytes`](crate::Windows), and later reads the rest from the server's history.
 pub type Watcher = BoxStream<'static, Result<Update, Error>>;
 
 /// What a [`Watcher`] returns.
@@ -72,7 +75,7 @@ impl Call<WatchCreateRequest> {
     async fn open(self) -> Result<Watcher, Error> {
         let Call { kv, mut request } = self;
         let options = WatchOptions { created_notify: true, ..Default::default() };
-        let mut watch = kv.client.watch(request.clone(), options);
+        let mut watch = kv.client.watch(request.clone(), options).shared();
         let mut next = kv.client.with_deadline(watch.next()).await?;
         if let Some(refusal) = next.as_ref().filter(|it| it.canceled && it.compact_revision <= 0) {
             return Err(Error::from_cancel_reason(&refusal.cancel_reason));
@@ -83,7 +86,7 @@ impl Call<WatchCreateRequest> {
                     // Older versions of etcd lose the deletes of the compacted revision itself.
                     let missed = watch.next_revision..=response.compact_revision;
                     request.start_revision = missed.end() + 1;
-                    watch = kv.client.watch(request.clone(), options);
+                    watch = kv.client.watch(request.clone(), options).shared();
                     yield Update::Missed(missed);
                 } else if response.canceled {
                     Err(Error::from_cancel_reason(&response.cancel_reason))?;

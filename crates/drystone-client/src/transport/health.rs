@@ -9,9 +9,9 @@ use http::HeaderMap;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
-use tonic::Code;
 use tonic::body::Body;
 use tonic::metadata::MetadataValue;
+use tonic::{Code, Status};
 
 use super::Node;
 use crate::Error;
@@ -82,7 +82,8 @@ impl Node {
         request.metadata_mut().insert("hasleader", MetadataValue::from_static("true"));
         let answer = ClusterClient::new(connection).member_list(request).await;
         // A member that asks for a token has a leader.
-        !answer.is_err_and(|status| Error::from_status(&status).is_transient())
+        let error = answer.err().map(|status| Error::from_status(&status));
+        !error.is_some_and(|error| error.is_transient() || error.is_of_member())
     }
 }
 
@@ -90,19 +91,23 @@ impl Node {
 pub(super) struct Attempt<'a> {
     node: &'a Node,
     waiting_since: Option<Instant>,
+    /// Whether silence also ends the use of the connection.
+    reconnects: bool,
 }
 
 impl<'a> Attempt<'a> {
-    pub(super) fn begin(node: &'a Node) -> Self {
-        Self { node, waiting_since: Some(Instant::now()) }
+    pub(super) fn begin(node: &'a Node, reconnects: bool) -> Self {
+        Self { node, reconnects, waiting_since: Some(Instant::now()) }
     }
 
     /// Takes the headers, or `None` if the connection failed.
     pub(super) fn end(mut self, headers: Option<&HeaderMap>) {
         self.waiting_since = None;
-        let code =
-            headers.map(|it| it.get("grpc-status").map(|code| Code::from_bytes(code.as_bytes())));
-        if matches!(code, None | Some(Some(Code::Unavailable | Code::DeadlineExceeded))) {
+        let is_failure = |status: Status| {
+            matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded)
+                || Error::from_status(&status).is_of_member()
+        };
+        if headers.is_none_or(|it| Status::from_header_map(it).is_some_and(is_failure)) {
             self.node.suspect();
         }
     }
@@ -112,6 +117,9 @@ impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         if self.waiting_since.is_some_and(|since| since.elapsed() >= SILENCE_MAX) {
             self.node.suspect();
+            if self.reconnects {
+                self.node.forget_connections();
+            }
         }
     }
 }

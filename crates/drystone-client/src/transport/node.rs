@@ -15,10 +15,25 @@ use tonic::body::Body;
 
 use super::health::Health;
 use super::observed::ObservedStream;
+use crate::config::WINDOW_BYTES_MAX;
 use crate::dial::with_sources;
 use crate::{Config, Dial, Endpoint, Timeouts, Windows};
 
 pub(super) type Sender = http2::SendRequest<Body>;
+
+/// The most streams on a connection for streams. Proxies often allow 100.
+const STREAMS_MAX: usize = 64;
+
+/// A stream's place on its connection, which is free again when this is dropped.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Slot(Arc<()>);
+
+impl Slot {
+    /// The streams of the connection, which holds a clone itself.
+    fn taken(&self) -> usize {
+        Arc::strong_count(&self.0) - 1
+    }
+}
 
 /// One endpoint and the connection to it, if there is one.
 #[derive(Debug)]
@@ -38,6 +53,9 @@ pub(crate) struct Node {
     silence: CancellationToken,
     /// Held while connecting, so that many concurrent calls open only one connection.
     connecting: tokio::sync::Mutex<()>,
+    /// The connections for streams, and the lock for adding one.
+    for_streams: Mutex<Vec<(Sender, Slot)>>,
+    adding: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +81,8 @@ impl Node {
             last_error: Arc::default(),
             silence: CancellationToken::new(),
             connecting: tokio::sync::Mutex::default(),
+            for_streams: Mutex::default(),
+            adding: tokio::sync::Mutex::default(),
             health: Health::default(),
         })
     }
@@ -84,6 +104,42 @@ impl Node {
 
     pub(super) fn forget_closed(&self) {
         self.live();
+    }
+
+    /// Makes later calls connect again. Running calls go on.
+    pub(crate) fn forget_connections(&self) {
+        self.state.lock().live = None;
+        self.for_streams.lock().clear();
+    }
+
+    /// A connection for streams that has room; `None` if none can be opened.
+    pub(super) async fn stream_slot(&self) -> Option<(Sender, Slot)> {
+        let find = async {
+            let _one_at_a_time = self.adding.lock().await;
+            if let Some(free) = self.free_slot() {
+                return Ok(free);
+            }
+            // The windows of the streams limit the memory. They must not fill that of the connection.
+            let stream_bytes = self.windows.stream_bytes.min(WINDOW_BYTES_MAX >> 9);
+            let windows = Windows { stream_bytes, connection_bytes: WINDOW_BYTES_MAX };
+            let new = (self.open(windows).await?, Slot::default());
+            self.for_streams.lock().push(new.clone());
+            Ok::<_, String>(new)
+        };
+        let found = tokio::time::timeout(self.timeouts.connect, find).await;
+        found.ok().and_then(Result::ok).or_else(|| {
+            self.suspect();
+            None
+        })
+    }
+
+    /// Also closes all unused connections but one.
+    fn free_slot(&self) -> Option<(Sender, Slot)> {
+        let (mut all, mut spare) = (self.for_streams.lock(), true);
+        all.retain(|(sender, slot)| {
+            !sender.is_closed() && (slot.taken() > 0 || std::mem::take(&mut spare))
+        });
+        all.iter().find(|(_, slot)| slot.taken() < STREAMS_MAX).cloned()
     }
 
     pub(super) fn is_down(&self) -> bool {
@@ -123,7 +179,7 @@ impl Node {
         if self.is_down() {
             return Err(());
         }
-        let opened = tokio::time::timeout(self.timeouts.connect, self.open()).await;
+        let opened = tokio::time::timeout(self.timeouts.connect, self.open(self.windows)).await;
         let mut state = self.state.lock();
         match opened.unwrap_or_else(|_| Err("connecting took too long".to_owned())) {
             Ok(sender) => {
@@ -147,18 +203,21 @@ impl Node {
             && tokio::time::timeout(self.timeouts.connect, self.silence.cancelled()).await.is_ok()
     }
 
-    async fn open(&self) -> Result<Sender, String> {
+    async fn open(&self, windows: Windows) -> Result<Sender, String> {
         let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
         let silence = Some(self.silence.clone().drop_guard());
-        self.handshake(ObservedStream { stream, last_error: self.last_error.clone(), silence })
-            .await
+        self.handshake(
+            ObservedStream { stream, last_error: self.last_error.clone(), silence },
+            windows,
+        )
+        .await
     }
 
-    async fn handshake(&self, stream: ObservedStream) -> Result<Sender, String> {
+    async fn handshake(&self, stream: ObservedStream, windows: Windows) -> Result<Sender, String> {
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
-            .initial_stream_window_size(self.windows.stream_bytes)
-            .initial_connection_window_size(self.windows.connection_bytes)
+            .initial_stream_window_size(windows.stream_bytes)
+            .initial_connection_window_size(windows.connection_bytes)
             .keep_alive_interval(self.timeouts.keepalive_interval_checked())
             .keep_alive_timeout(self.timeouts.keepalive_answer)
             .handshake::<_, Body>(TokioIo::new(stream))

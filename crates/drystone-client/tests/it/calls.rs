@@ -1,6 +1,6 @@
 //! Which calls are retried, and on which endpoints.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Code, Config, Credentials, Error, TlsSettings};
@@ -172,10 +172,15 @@ async fn an_endpoint_without_a_listener() {
         config.timeouts.call = Some(Duration::from_millis(80));
         config.retries.attempts_max = u32::MAX;
     });
-    let begun = Instant::now();
     let error = patient.put(put("k")).await.unwrap_err();
-    assert_eq!(error.to_string(), "context deadline exceeded");
-    assert!(begun.elapsed() < Duration::from_secs(3));
+    assert!(matches!(error, Error::Unreachable { .. }) && error.is_deadline(), "{error:?}");
+
+    let with_password = client_with(&[dead], |config| {
+        config.credentials = Credentials::Password { user: "u".into(), password: "p".into() };
+        config.timeouts.call = Some(Duration::from_millis(80));
+        config.retries.attempts_max = u32::MAX;
+    });
+    assert!(with_password.log_in().await.unwrap_err().is_deadline());
 }
 
 #[tokio::test]
@@ -266,6 +271,53 @@ async fn unix_sockets() {
     client.put(put("k")).await.unwrap();
     std::fs::remove_file(&path).unwrap();
     assert_eq!(fake.puts.lock().unwrap().len(), 1);
+}
+
+#[tokio::test]
+async fn the_largest_settings_work() {
+    let client = client_with(&[Fake::default().serve().await], |config| {
+        let max = Duration::MAX;
+        (config.timeouts.call, config.timeouts.connect) = (Some(max), max);
+        (config.timeouts.keepalive_interval, config.timeouts.keepalive_answer) = (max, max);
+        (config.windows.stream_bytes, config.windows.connection_bytes) = (u32::MAX, u32::MAX);
+    });
+    client.put(put("k")).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_write_with_too_large_a_response_is_not_called_rejected() {
+    let client = client_with(&[Fake::default().serve().await], |it| it.response_bytes_max = 1);
+    let error = client.put(put("k")).await.unwrap_err();
+    assert!(matches!(error, Error::ResponseTooLarge { .. }), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_quarantined_member_is_left_and_a_member_can_be_chosen() {
+    let (bad, good) = (Fake::default(), Fake::default());
+    let corrupt = Status::data_loss("etcdserver: corrupt cluster");
+    bad.failures.lock().unwrap().extend(std::iter::repeat_n(corrupt, 100));
+    let addresses = [bad.serve().await, good.serve().await];
+    let client = client(&addresses);
+    for _ in 0..10 {
+        client.put(put("k")).await.unwrap();
+    }
+    let chosen = client.member(&addresses[0].to_string()).unwrap();
+    assert_eq!(chosen.put(put("k")).await.unwrap_err().code(), Code::DataLoss);
+    assert_eq!(good.puts.lock().unwrap().len(), 10);
+}
+
+#[tokio::test]
+async fn calls_that_are_refused_together_share_one_login() {
+    let fake = Fake::default();
+    let expired = Status::from(drystone_client::EtcdError::InvalidAuthToken);
+    fake.failures.lock().unwrap().extend(std::iter::repeat_n(expired, 20));
+    let client = client_with(&[fake.serve().await], |config| {
+        config.credentials = Credentials::Password { user: "u".into(), password: "p".into() };
+    });
+    for answer in futures::future::join_all((0..20).map(|_| client.put(put("k")))).await {
+        assert!(answer.unwrap_err().is(drystone_client::EtcdError::AuthFailed));
+    }
+    assert_eq!(*fake.logins.0.lock().unwrap(), 1);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use drystone_api::etcdserverpb::kv_server::{Kv, KvServer};
@@ -30,7 +31,31 @@ pub(crate) struct Fake {
     pub(crate) progress: Arc<Mutex<usize>>,
     /// TTLs for the responses to renewals; `Err` breaks the stream.
     pub(crate) ttls: Arc<Mutex<VecDeque<Result<i64, Status>>>>,
+    pub(crate) logins: Logins,
     pub(crate) metadata: Arc<Mutex<Vec<String>>>,
+}
+
+/// Counts logins, and refuses them.
+#[derive(Clone, Default)]
+pub(crate) struct Logins(pub(crate) Arc<Mutex<usize>>);
+
+impl tonic::server::NamedService for Logins {
+    const NAME: &str = "etcdserverpb.Auth";
+}
+
+impl<R> tower::Service<R> for Logins {
+    type Response = http::Response<tonic::body::Body>;
+    type Error = std::convert::Infallible;
+    type Future = std::future::Ready<Result<Self::Response, Self::Error>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Self::Error>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, _: R) -> Self::Future {
+        *self.0.lock().unwrap() += 1;
+        std::future::ready(Ok(Status::from(drystone_client::EtcdError::AuthFailed).into_http()))
+    }
 }
 
 type Answer<T> = Result<Response<T>, Status>;
@@ -55,6 +80,7 @@ impl Fake {
         tonic::transport::Server::builder()
             .add_service(KvServer::new(self.clone()))
             .add_service(WatchServer::new(self.clone()))
+            .add_service(self.logins.clone())
             .add_service(LeaseServer::new(self.clone()))
     }
 

@@ -23,6 +23,16 @@ async fn renews_until_the_lease_is_gone() {
 }
 
 #[tokio::test]
+async fn a_renewal_passes_over_members_that_refuse_it() {
+    let fake = Fake::default();
+    let learner = Status::failed_precondition("etcdserver: rpc not supported for learner");
+    let corrupt = Status::data_loss("etcdserver: corrupt cluster");
+    fake.ttls.lock().unwrap().extend([Err(learner), Err(corrupt), Ok(5)]);
+    let client = client(&[fake.serve().await, fake.serve().await]);
+    assert_eq!(client.keep_alive_once(7).await.unwrap().ttl, 5);
+}
+
+#[tokio::test]
 async fn once() {
     let fake = Fake::default();
     fake.ttls.lock().unwrap().extend([Ok(0)]);

@@ -1,8 +1,11 @@
 //! `drystone-client` under single faults. Times are simulated.
 
 use drystone_testing::client::etcdserverpb::CompactionRequest;
-use drystone_testing::client::{Error, ErrorKind, Keys, Kv, TryStreamExt as _, Update};
-use drystone_testing::{Crash, Fault, Simulation};
+use drystone_testing::client::{
+    Client, Dial, Dialing, Endpoint, Error, ErrorKind, Keys, Kv, TryStreamExt as _, Update,
+};
+use drystone_testing::{Crash, Fault, Host, Simulation};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -116,4 +119,35 @@ fn a_cache_and_a_watch_recover_from_a_restart_and_a_compaction() {
         assert_eq!(keys, ["p/new"]);
         assert_eq!(began.elapsed(), Duration::ZERO, "the server answered");
     });
+}
+
+/// Opens each connection from a new host, so that one connection can be stalled.
+#[derive(Debug)]
+struct NewHosts(Simulation, Mutex<Vec<Host>>);
+
+impl Dial for NewHosts {
+    fn dial(&self, endpoint: &Endpoint) -> Dialing {
+        let host = self.0.host();
+        self.1.lock().unwrap().push(host.clone());
+        host.dial(endpoint)
+    }
+}
+
+#[test]
+fn sessions_leave_a_silent_connection_to_their_only_endpoint() {
+    for stall_at in [1, 5] {
+        Simulation::run(1, async |sim| {
+            connected(&sim).await;
+            let mut config = sim.host().client().config().clone();
+            config.endpoints.truncate(1);
+            let hosts = Arc::new(NewHosts(sim.clone(), Mutex::default()));
+            let kv = Client::over(config, hosts.clone()).unwrap().kv();
+            let first = kv.session(10 * SECOND).await.unwrap();
+            let second = kv.session(10 * SECOND).await.unwrap();
+            sleep(stall_at * SECOND).await;
+            hosts.1.lock().unwrap()[0].cut_off(600 * SECOND);
+            sleep(20 * SECOND).await;
+            assert!(first.is_alive() && second.is_alive(), "stalled after {stall_at} s");
+        });
+    }
 }

@@ -17,6 +17,7 @@ fn a_seed_repeats_its_run() {
                             continue;
                         };
                         let _lock = session.lock("lock").await;
+                        let _ = kv.queue("queue").push("item").await;
                         tokio::time::sleep(Duration::from_millis(300)).await;
                     }
                 });

@@ -170,3 +170,20 @@ pub(super) async fn each_isolation_level_has_its_conflicts(program: &Program) {
     });
     assert!(aborted.await.unwrap().is_err() && kv.get("c").await.unwrap().is_some());
 }
+
+pub(super) async fn a_transaction_takes_leases_and_conditions(program: &Program) {
+    let (_cluster, kv) = start(program).await;
+    let session = session(&kv).await;
+    let lock = session.lock("lock").await.unwrap();
+    let owner = lock.is_owner();
+    let write = async |stm: drystone_client::Stm| {
+        stm.require(owner.clone());
+        stm.put_with_lease("a", "", session.lease());
+        Ok::<_, Error>(())
+    };
+    kv.stm(Isolation::default(), write).await.unwrap();
+    lock.unlock().await.unwrap();
+    assert!(matches!(kv.stm(Isolation::default(), write).await, Err(Error::ConditionFailed)));
+    let pair = kv.get("a").await.unwrap().unwrap();
+    assert_eq!((pair.version, pair.lease), (1, session.lease()));
+}

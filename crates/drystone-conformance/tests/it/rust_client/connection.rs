@@ -3,9 +3,12 @@
 use super::keys::next_key;
 use super::{session, start};
 use drystone_client::etcdserverpb as pb;
-use drystone_client::{Client, Config, Credentials, ErrorKind};
+use drystone_client::{
+    Client, Config, Credentials, ErrorKind, Keys, TryStreamExt as _, Update, WatchOptions,
+};
 use drystone_cluster::{Cluster, Launch, Program, SecureCluster, Stop};
 use drystone_tls::testing::{Authority, Order};
+use futures::future::try_join_all;
 
 pub(super) async fn endpoints_follow_the_member_list(program: &Program) {
     let mut cluster = Cluster::start(program, &Launch::of(3)).await.unwrap();
@@ -62,4 +65,46 @@ pub(super) async fn a_new_certificate_is_used_without_a_new_client(program: &Pro
     assert!(kv.get("a").await.is_err());
     cluster.issue(&authority, "app", &Order::default());
     super::until(async || kv.get("a").await.is_ok()).await;
+}
+
+pub(super) async fn unread_streams_hold_up_nothing_and_lose_nothing(program: &Program) {
+    let launch = Launch { flags: vec!["--max-concurrent-streams=100".to_owned()], ..Launch::of(1) };
+    let cluster = Cluster::start(program, &launch).await.unwrap();
+    let mut config = cluster.client().config().clone();
+    (config.windows.stream_bytes, config.windows.connection_bytes) = (65_535, 65_535);
+    let client = Client::new(config).unwrap();
+    let kv = client.kv();
+    let keys = (0..300).map(|n| if n < 3 { "large".to_owned() } else { n.to_string() });
+    let opening = try_join_all(keys.map(|key| kv.watch(key).into_future()));
+    let (watchers, refused) =
+        tokio::join!(opening, kv.watch(Keys::between("b", "a")).into_future());
+    assert_eq!(refused.err().unwrap().kind(), ErrorKind::Rejected);
+    let (mut watchers, mut own_streams) = (watchers.unwrap(), Vec::new());
+    for n in 0..120 {
+        let key = if n < 3 { "large" } else { "idle" };
+        let create = pb::WatchCreateRequest { key: key.into(), ..Default::default() };
+        let options = WatchOptions { created_notify: true, ..Default::default() };
+        own_streams.push(client.watch(create, options));
+        assert!(own_streams[n].next().await.unwrap().unwrap().created);
+    }
+    for _ in 0..10 {
+        kv.put("large", vec![0; 50_000]).await.unwrap();
+    }
+    let large = pb::RangeRequest { key: "large".into(), ..Default::default() };
+    let _lists = try_join_all((0..3).map(|_| client.range_stream(large.clone()))).await;
+    let grant = pb::LeaseGrantRequest { ttl: 600, id: 0 };
+    let lease = client.lease_grant(grant).await.unwrap().id;
+    let mut keepers: Vec<_> = (0..120).map(|_| client.keep_alive(lease)).collect();
+    let renewed = try_join_all(keepers.iter_mut().map(|keeper| keeper.next())).await.unwrap();
+    assert!(renewed.iter().all(|answer| answer.as_ref().is_some_and(|it| it.ttl == 600)));
+    kv.put("299", "").await.unwrap();
+    assert_eq!(next_key(&mut watchers[299]).await, "299");
+    for watcher in &mut watchers[..3] {
+        let mut versions = Vec::new();
+        while versions.len() < 10 {
+            let Some(Update::Events(events)) = watcher.try_next().await.unwrap() else { panic!() };
+            versions.extend(events.into_iter().map(|event| event.kv.unwrap().version));
+        }
+        assert!(versions.into_iter().eq(1..=10));
+    }
 }

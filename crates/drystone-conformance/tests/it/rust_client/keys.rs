@@ -106,3 +106,15 @@ pub(super) async fn a_cache_sees_own_writes_at_once_and_keeps_its_limit(program:
     until(async || cache.bytes().is_none()).await;
     assert_eq!(cache.list().await.unwrap().len(), 2);
 }
+
+pub(super) async fn a_cache_catches_up_with_writes_that_cause_no_event(program: &Program) {
+    let (_cluster, kv) = start(program).await;
+    let (cache, session) = (kv.cache("p/", 1 << 20).await.unwrap(), super::session(&kv).await);
+    kv.put("p/own", "").lease(session.lease()).await.unwrap();
+    session.close().await.unwrap();
+    assert_eq!(cache.list().await.unwrap(), []);
+    kv.put("elsewhere", "").await.unwrap();
+    kv.delete("p/absent").await.unwrap();
+    // Only a read from memory is ready at once.
+    until(async || futures::FutureExt::now_or_never(cache.list()).is_some()).await;
+}
