@@ -333,7 +333,8 @@ impl Client {
             return Err(Error::RequestTooLarge { bytes, bytes_max });
         }
         let sent = Arc::default();
-        let whole = async {
+        // Boxed, or each caller's future would hold several copies of it.
+        let whole = Box::pin(async {
             let mut refusals = 0;
             loop {
                 let logins = self.logins();
@@ -350,7 +351,7 @@ impl Client {
                     done => return done,
                 }
             }
-        };
+        });
         let began = Instant::now();
         let result = self
             .with_send_deadline(&sent, whole)
