@@ -75,7 +75,7 @@ impl Shared {
         });
         let kind = admitted.as_deref().map_or(Kind::UNKNOWN, kind_of);
         let is_large = admitted.as_ref().is_ok_and(|data| data.len() > SMALL_WRITE_BYTES_MAX);
-        let large_of = is_large.then(|| authority.client());
+        let large_of = (is_large && class == Class::Client).then(|| authority.client());
         let began = std::time::Instant::now();
         let record = authority.record().cloned();
         async move {
