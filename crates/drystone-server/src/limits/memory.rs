@@ -118,15 +118,17 @@ impl Reservation {
         reservation.add_request(bytes).then(|| Arc::new(reservation))
     }
 
-    fn is_within_share(&self, bytes: usize) -> bool {
-        let ConnectionMemory { requests, responses, .. } = &*self.connection;
-        let used = requests.load(Ordering::Acquire) + responses.load(Ordering::Acquire);
+    /// Whether the connection may take `bytes` more. Its responses count up to `responses_max`.
+    fn is_within_share(&self, bytes: usize, responses_max: usize) -> bool {
+        let responses = self.connection.responses.load(Ordering::Acquire).min(responses_max);
+        let used = self.connection.requests.load(Ordering::Acquire) + responses;
         used.saturating_add(bytes) <= self.all.left().saturating_sub(bytes) / SHARE
     }
 
     /// Reserves a part of the request, if the connection's share allows it.
     fn add_request(&self, bytes: usize) -> bool {
-        let has_room = self.is_within_share(bytes);
+        // One response that exceeds the share must not make the other calls fail.
+        let has_room = self.is_within_share(bytes, self.all.left() / SMALL_SHARE);
         if has_room {
             for counter in [&self.request, &self.connection.requests, &self.all.used] {
                 counter.fetch_add(bytes, Ordering::AcqRel);
@@ -152,7 +154,7 @@ impl Reservation {
             // A connection's only response may exceed its share, or no client could ever read it.
             return more <= left / 2 || self.all.used() <= all / 2;
         }
-        responses.saturating_add(more) <= left / share && self.is_within_share(more)
+        responses.saturating_add(more) <= left / share && self.is_within_share(more, usize::MAX)
     }
 
     /// Reserves memory for a response that is not made yet, if it need not wait.
@@ -190,7 +192,9 @@ impl Reservation {
     /// Counts a response that is made, in place of what was expected. False if it has no room.
     fn answer(&self, bytes: usize) -> bool {
         let expected = self.expected.swap(0, Ordering::AcqRel);
-        let has_room = bytes / 2 <= expected || self.has_room(bytes) || self.is_within_share(bytes);
+        let has_room = bytes / 2 <= expected
+            || self.has_room(bytes)
+            || self.is_within_share(bytes, usize::MAX);
         self.hold(if has_room { bytes } else { 0 });
         has_room
     }
