@@ -13,8 +13,8 @@ fn an_estimate_counts_the_keys_that_a_read_examines_and_covers_its_answer() {
     let all = || RangeQuery::new(KeyRange::all());
     for (query, keys) in [
         (all(), 3_000),
-        (RangeQuery::new(KeyRange::prefix("k000")), 10),
-        (RangeQuery::new(KeyRange::prefix("x")), 0),
+        (RangeQuery::new(KeyRange::prefix(b"k000")), 10),
+        (RangeQuery::new(KeyRange::prefix(b"x")), 0),
         (RangeQuery { limit: 500, ..all() }, 500),
         (RangeQuery { limit: 2_000, ..all() }, 2_000),
         (RangeQuery { limit: 1, min_mod_revision: 9, ..all() }, 3_000),
