@@ -52,6 +52,7 @@ pub const HABITS: &[Habit] = &[
     habit("connections", [4_500, 100], "makes N calls, 1,000 a second, each on a new connection"),
     habit("reconnects", [600, 50], "loses N connections with a watch each at once, twice"),
     habit("small-puts", [40_000, 1_000], "sends N puts of 100 bytes at once"),
+    habit("big-puts", [200, 10], "sends N puts of 1 MB at once"),
     habit("pages", [500, 30], "reads 6 pages of N values of 200 KB at once"),
     Habit { seconds: [5, 10], ..habit("leases", [3_000, 3_000], "keeps N leases of 5 s alive") },
 ];

@@ -1,5 +1,8 @@
 //! Settings of a connection.
 
+/// The window of a stream after [`Connection::narrow_windows`](crate::Connection::narrow_windows).
+pub const NARROW_WINDOW_BYTES: u32 = 1 << 10;
+
 /// The limits of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]

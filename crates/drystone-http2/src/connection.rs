@@ -70,6 +70,7 @@ struct Stream {
     send_window: i64,
     receive_window: ReceiveWindow,
     is_receiving: bool,
+    is_widened: bool,
     /// Whether the caller has data that could not be sent.
     is_blocked: bool,
     /// What is left of `content-length`.

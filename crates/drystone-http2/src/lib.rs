@@ -52,7 +52,7 @@ mod head;
 mod hpack;
 mod timeout;
 
-pub use config::Config;
+pub use config::{Config, NARROW_WINDOW_BYTES};
 pub use connection::{Connection, Event};
 pub use error::{Error, ErrorCode};
 pub use frame::{PREFACE, StreamId};

@@ -10,8 +10,8 @@
 //! communicate by channels that carry batches.
 //!
 //! # What it is not
-//! It has no logic for consensus, keys, leases or watchers: that is in the crates below. It does no
-//! blocking work on a worker.
+//! It has no logic for consensus, keys, leases or watchers: that is in the crates below. A worker
+//! reads the store only for small requests; all other blocking work has other threads.
 //!
 //! # Example
 //! ```no_run

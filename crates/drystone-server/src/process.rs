@@ -12,10 +12,13 @@ use sd_notify::NotifyState;
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// How long work that cannot be interrupted may hold up the end of the process.
 const RUNTIME_END_MAX: Duration = Duration::from_secs(1);
+/// Upper bound on the threads for the traffic between members, which has few connections.
+const PEER_THREADS_MAX: usize = 4;
 
 /// Why a server stopped, if not by an error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,10 +83,8 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
         note.log();
     }
     limits::admission::raise_descriptors();
-    let runtime =
-        tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("worker").build();
-    match runtime {
-        Ok(runtime) => run_server(config, runtime),
+    match runtimes() {
+        Ok(runtimes) => run_server(config, runtimes),
         Err(error) => {
             eprintln!("cannot start the runtime: {error}");
             ExitCode::FAILURE
@@ -91,11 +92,27 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     }
 }
 
+/// The runtime for clients, and the one for the traffic between members. On a shared one, heartbeats
+/// would wait behind the turns of all busy connections.
+fn runtimes() -> std::io::Result<[Runtime; 2]> {
+    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let clients = Builder::new_multi_thread().enable_all().thread_name("worker").build()?;
+    let peers = Builder::new_multi_thread()
+        .worker_threads((processors / 4).clamp(1, PEER_THREADS_MAX))
+        .enable_all()
+        .thread_name("peer")
+        .build()?;
+    Ok([clients, peers])
+}
+
 /// Runs a server until its end. Does not return when a signal ended it.
-fn run_server(config: Config, runtime: tokio::runtime::Runtime) -> ExitCode {
-    let ended = runtime.block_on(run_until_stopped(config));
+fn run_server(config: Config, runtimes: [Runtime; 2]) -> ExitCode {
+    let [clients, peers] = &runtimes;
+    let ended = clients.block_on(run_until_stopped(config, peers.handle().clone()));
     // Opening or hashing a store cannot be interrupted, and nothing is lost when it is aborted.
-    runtime.shutdown_timeout(RUNTIME_END_MAX);
+    for runtime in runtimes {
+        runtime.shutdown_timeout(RUNTIME_END_MAX);
+    }
     if let Err(error) = &ended {
         tracing::error!(level = "fatal", error = format!("{error:#}"), "failed to start");
     }
@@ -107,14 +124,14 @@ fn run_server(config: Config, runtime: tokio::runtime::Runtime) -> ExitCode {
     }
 }
 
-async fn run_until_stopped(config: Config) -> anyhow::Result<StopReason> {
+async fn run_until_stopped(config: Config, peer_runtime: Handle) -> anyhow::Result<StopReason> {
     if config.lock_memory {
         bootstrap::memory_lock::lock()?;
     }
     let mut signals = Signals::new()?;
     // A start may wait for other members: a signal ends it at once.
     let server = tokio::select! {
-        server = Server::start(config) => server?,
+        server = Server::bind_and_start(config, None, peer_runtime) => server?,
         signal = signals.next() => return Ok(StopReason::Signal(signal)),
     };
     let ended = tokio::select! {

@@ -33,6 +33,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
 /// How long a stopping leader waits until another member leads.
@@ -81,7 +82,7 @@ impl Server {
     /// # Errors
     /// What could not be opened or bound, and why.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Self::bind_and_start(config, None).await
+        Self::bind_and_start(config, None, Handle::current()).await
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -89,18 +90,23 @@ impl Server {
     /// # Errors
     /// Those of [`Server::start`].
     pub async fn start_with(config: Config, storage: Arc<dyn Storage>) -> anyhow::Result<Self> {
-        Self::bind_and_start(config, Some(storage)).await
+        Self::bind_and_start(config, Some(storage), Handle::current()).await
     }
 
-    async fn bind_and_start(
+    /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
+    pub(crate) async fn bind_and_start(
         mut config: Config,
         storage: Option<Arc<dyn Storage>>,
+        peer_runtime: Handle,
     ) -> anyhow::Result<Self> {
         tls::prepare(&mut config)?;
         let listeners = tls::Listeners::open(&config)?;
         milestones::configuring_listeners(&config);
         let reuse_port = config.reuse_port;
-        let peers = tls::bind(&config.listen_peer_urls, "--listen-peer-urls", reuse_port)?;
+        let peers = {
+            let _context = peer_runtime.enter();
+            tls::bind(&config.listen_peer_urls, "--listen-peer-urls", reuse_port)?
+        };
         let clients = tls::bind(&config.listen_client_urls, "--listen-client-urls", reuse_port)?;
         let http_urls = &config.listen_client_http_urls;
         let http = tls::bind(http_urls, "--listen-client-http-urls", reuse_port)?;
@@ -111,7 +117,7 @@ impl Server {
             probes: addresses(&probes)?,
         };
         let peers = peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref()));
-        let peers = peers.collect();
+        let peers = (peers.collect(), peer_runtime);
         // If HTTP has ports of its own, the client ports serve gRPC alone.
         let shared_port = if http.is_empty() { Traffic::All } else { Traffic::Grpc };
         let client = |traffic, bound: BoundSocket| Listener {
@@ -147,17 +153,16 @@ impl Server {
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
         let metrics = Metrics::new(config.metrics_extensive);
-        Self::start_at(config, None, metrics, peers, clients).await
+        Self::start_at(config, None, metrics, (peers, Handle::current()), clients).await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
-        config: Config,
+        mut config: Config,
         storage: Option<Arc<dyn Storage>>,
         metrics: Arc<Metrics>,
-        peers: Vec<Box<dyn Listen>>,
+        (mut peers, peer_runtime): (Vec<Box<dyn Listen>>, Handle),
         clients: Vec<Listener<A>>,
     ) -> anyhow::Result<Self> {
-        let (mut config, mut peers) = (config, peers);
         let admission = Admission::open(&config)?;
         let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         layout.storage = storage;
@@ -166,7 +171,7 @@ impl Server {
             open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
         let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
-        let (shared, threads) = launch(config, layout, metrics, parts, seed)?;
+        let (shared, threads) = launch(config, layout, metrics, parts, seed, &peer_runtime)?;
         let mut server = Self::new(shared.clone(), threads);
         milestones::started(
             &Started {
@@ -185,7 +190,7 @@ impl Server {
         }
         for listener in peers {
             let (shared, transport) = (shared.clone(), transport.clone());
-            server.peer_tasks.push(tokio::spawn(async move {
+            server.peer_tasks.push(peer_runtime.spawn(async move {
                 if is_alone {
                     // Until raft has applied that this is the only voter, it would follow the leader
                     // of a cluster in which its id has run before (`StepError::UnknownLeader`).

@@ -69,6 +69,11 @@ func putAtOnce(t *trial) {
 	each(t.size, t.size, func(n int) { t.do(c, t.longTimeout(), clientv3.OpPut(key(t.prefix, n), small)) })
 }
 
+func putLargeAtOnce(t *trial) {
+	c, put := t.connect(t.leader), clientv3.OpPut(t.prefix, value(megabyte))
+	each(t.size, t.size, func(int) { t.do(c, t.longTimeout(), put) })
+}
+
 // readPages has two clients read three pages each at once.
 func readPages(t *trial) {
 	clients := []*client{t.connect(t.leader), t.connect(t.leader)}

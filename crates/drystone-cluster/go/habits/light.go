@@ -2,8 +2,14 @@ package main
 
 import (
 	"context"
+	"encoding/json"
+	"flag"
 	"fmt"
+	"io"
+	"maps"
 	"math/rand/v2"
+	"os"
+	"os/exec"
 	"slices"
 	"sync"
 	"time"
@@ -13,6 +19,43 @@ import (
 
 // lightPause is the time between two calls of a kind.
 const lightPause = 40 * time.Millisecond
+
+// lightHabit is the name with which the program starts itself as the light client.
+const lightHabit = "light"
+
+// spawnLight runs the light client in a process of its own: in this one it would wait for the
+// garbage collector and the goroutines of the habit. The returned function ends it, and takes over
+// what it saw.
+func (t *trial) spawnLight() (stop func()) {
+	flags := os.Args[1 : len(os.Args)-flag.NArg()]
+	child := exec.Command(must(os.Executable()), slices.Concat(flags, []string{lightHabit})...)
+	child.Stderr = os.Stderr
+	input, output := must(child.StdinPipe()), must(child.StdoutPipe())
+	check(child.Start())
+	must(io.ReadFull(output, make([]byte, 1)))
+	return func() {
+		check(input.Close())
+		var light trial
+		check(json.NewDecoder(output).Decode(&light))
+		check(child.Wait())
+		// This process counts elections itself.
+		delete(light.Errors, "election")
+		for kind, errors := range light.Errors {
+			t.count(kind, errors)
+		}
+		maps.Copy(t.Figures, light.Figures)
+	}
+}
+
+// runLight writes an empty line once the light client runs, and ends it when the input ends.
+func runLight(t *trial) {
+	stop := t.startLight(t.connect(t.leader))
+	fmt.Println()
+	must(io.Copy(io.Discard, os.Stdin))
+	for kind, p99 := range stop() {
+		t.Figures[kind] = p99.Seconds() * 1000
+	}
+}
 
 // startLight has a client get a key, get a prefix of two keys, put, and watch its puts. It does not
 // wait for answers, so that a slow server is not asked less often. The returned function ends it,

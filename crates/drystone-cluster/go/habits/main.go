@@ -37,17 +37,20 @@ var habits = map[string]habit{
 	"deadlines":   {run: missDeadlines},
 	"large-reads": {needs: largeValues, run: readLargeValues},
 	"small-puts":  {run: putAtOnce},
+	"big-puts":    {run: putLargeAtOnce},
 	"pages":       {needs: pageOfValues, run: readPages},
 	"slow":        {needs: largeValues, run: readSlowly},
 	"connections": {run: connectForEachCall},
 	"reconnects":  {run: reconnect},
 
+	lightHabit:       {run: runLight},
 	"renew-leader":   {run: func(t *trial) { renew(t, t.leader) }},
 	"renew-follower": {run: func(t *trial) { renew(t, t.follower) }},
 	"calm":           {run: func(t *trial) { time.Sleep(t.duration) }},
 	"lists":          {needs: manyPairs, run: loopLists},
 	"keys-only":      {needs: manyPairs, run: loopKeysOnly},
 	"large-pages":    {needs: largePage, run: loopLargePages},
+	"old-watches":    {needs: largePage, run: loopOldWatches},
 	"large-puts":     {run: loopLargePuts},
 	"unread-watches": {run: leaveWatchesUnread},
 }
@@ -109,11 +112,12 @@ func main() {
 	term := t.survey(members)
 	var end context.CancelFunc
 	t.ctx, end = context.WithCancel(t.ctx)
-	stop := t.startLight(t.connect(t.leader))
-	chosen.run(t)
-	for kind, p99 := range stop() {
-		t.Figures[kind] = p99.Seconds() * 1000
+	stop := func() {}
+	if flag.Arg(0) != lightHabit {
+		stop = t.spawnLight()
 	}
+	chosen.run(t)
+	stop()
 	t.mu.Lock()
 	t.ended = true
 	t.mu.Unlock()

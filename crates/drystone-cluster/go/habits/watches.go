@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -94,6 +95,19 @@ func leaveWatchesUnread(t *trial) {
 	writer, put := t.connect(t.leader), clientv3.OpPut(watched, value(4000))
 	for begun := time.Now(); time.Since(begun) < t.duration; time.Sleep(20 * time.Millisecond) {
 		go t.do(writer, t.longTimeout(), put)
+	}
+}
+
+// loopOldWatches puts a key, and then watches it from the first revision again and again. The
+// server has to read all history for that one event.
+func loopOldWatches(t *trial) {
+	c, watched := t.connect(t.leader), t.prefix+"watched"
+	t.do(c, t.timeout, clientv3.OpPut(watched, "v"))
+	for begun := time.Now(); time.Since(begun) < t.duration; {
+		t.call(t.longTimeout(), func(ctx context.Context) error {
+			answer := <-c.Watch(ctx, watched, clientv3.WithRev(1))
+			return errors.Join(answer.Err(), ctx.Err())
+		})
 	}
 }
 

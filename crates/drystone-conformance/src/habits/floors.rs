@@ -13,11 +13,12 @@ const RENEWALS: [(&str, &str, f64); 2] = [
     ("renew-leader", "renewals a second on one stream, to the leader", 1.0),
     ("renew-follower", "the same through a follower", 20.0),
 ];
-const GREEDY: [(&str, &str); 5] = [
+const GREEDY: [(&str, &str); 6] = [
     ("lists", "4 lists of 200,000 pairs in a loop"),
     ("keys-only", "32 `keys_only` lists in a loop"),
     ("unread-watches", "1,000 unread watch streams"),
     ("large-pages", "2 pages of 500 values of 1 MB in a loop"),
+    ("old-watches", "a watch through 600 MB of history in a loop"),
     ("large-puts", "16 writers of 1 MB"),
 ];
 /// The light client's calls, as the Go program names them.
@@ -38,7 +39,7 @@ fn loads(leases: u32) -> [Vec<Load>; 5] {
             load("unread-watches", 1_000, 8),
         ],
         vec![load("lists", 200_000, 8), load("keys-only", 200_000, 8)],
-        vec![load("large-pages", 600, 8)],
+        vec![load("large-pages", 600, 8), load("old-watches", 600, 8)],
         vec![load("large-puts", 16, 8)],
         vec![load("leases", leases, 10)],
     ]

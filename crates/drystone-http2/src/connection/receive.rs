@@ -2,9 +2,9 @@
 
 use super::window::ReceiveWindow;
 use super::{Connection, Event, Phase, Shutdown, Stream};
-use crate::frame::{self, CONNECTION, Frame, PREFACE, WRONG_LENGTH, flag, u31};
+use crate::frame::{self, CONNECTION, Frame, PREFACE, WRONG_LENGTH, flag, setting, u31};
 use crate::head::Decoded;
-use crate::{Error, ErrorCode, Head, HeaderBlock, StreamId};
+use crate::{Error, ErrorCode, Head, HeaderBlock, NARROW_WINDOW_BYTES, StreamId};
 use http::StatusCode;
 
 /// `CONTINUATION` frames of one block, beyond those that its size requires.
@@ -56,6 +56,25 @@ impl<H: Clone> Connection<H> {
             self.extend_window(id, increment);
         }
         self.release_connection(bytes);
+    }
+
+    /// Asks the client to send at most [`NARROW_WINDOW_BYTES`] on each open or new stream, or with
+    /// `false` lifts that. Data beyond it is no error, since it may have been under way.
+    pub fn narrow_windows(&mut self, narrow: bool) {
+        let bytes = if narrow { NARROW_WINDOW_BYTES } else { self.config.stream_window_bytes };
+        let payload = [&setting::INITIAL_WINDOW_SIZE.to_be_bytes()[..], &bytes.to_be_bytes()];
+        self.write(frame::SETTINGS, 0, CONNECTION, &payload.concat());
+    }
+
+    /// Exempts a stream from [`Connection::narrow_windows`], now and later. Between those times its
+    /// window is twice the usual one, so that must not exceed 1 GiB.
+    pub fn widen_window(&mut self, id: StreamId) {
+        let bytes = self.config.stream_window_bytes - NARROW_WINDOW_BYTES;
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        if stream.is_receiving && !std::mem::replace(&mut stream.is_widened, true) {
+            stream.receive_window.grow(bytes);
+            self.extend_window(id, bytes);
+        }
     }
 
     pub(super) fn release_connection(&mut self, bytes: usize) {
@@ -202,6 +221,7 @@ impl<H: Clone> Connection<H> {
             send_window: self.initial_send_window,
             receive_window: ReceiveWindow::new(self.config.stream_window_bytes),
             is_receiving: true,
+            is_widened: false,
             is_blocked: false,
             expected_bytes,
         };

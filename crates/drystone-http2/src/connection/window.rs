@@ -20,6 +20,10 @@ impl ReceiveWindow {
         self.held
     }
 
+    pub(super) fn grow(&mut self, bytes: u32) {
+        self.open += bytes as usize;
+    }
+
     /// Counts received bytes; false if they exceed the window.
     pub(super) fn take(&mut self, bytes: usize) -> bool {
         let Some(open) = self.open.checked_sub(bytes) else { return false };

@@ -80,6 +80,46 @@ proptest! {
     }
 }
 
+proptest! {
+    /// The client sends all that it may. Each step narrows the windows, or lifts that.
+    #[test]
+    fn only_widened_streams_go_on_while_windows_are_narrow(
+        steps in vec((any::<bool>(), 0_u32..4), 1..12),
+    ) {
+        const WIDE: i64 = 65_535;
+        let mut server = Server::new(|config| config.stream_window_bytes = 65_535);
+        let (mut initial, mut credit, mut widened) = (WIDE, [0_i64; 3], [false; 3]);
+        (0..3).for_each(|n| drop(server.open(2 * n + 1, POST).unwrap()));
+        for (narrow, widen) in steps {
+            server.connection.narrow_windows(narrow);
+            server.connection.widen_window(StreamId(2 * widen + 1));
+            widened.iter_mut().skip(widen as usize).take(1).for_each(|it| *it = true);
+            let mut sent = [0; 3];
+            for n in (0..3).cycle().take(60) {
+                for (kind, _, stream, payload) in server.sent() {
+                    match (kind, stream) {
+                        (SETTINGS, _) => initial = number(&payload[2..]).into(),
+                        (WINDOW_UPDATE, 0) => {}
+                        (WINDOW_UPDATE, _) => {
+                            credit[stream as usize / 2] += i64::from(number(&payload));
+                        }
+                        other => prop_assert!(false, "{other:?}"),
+                    }
+                }
+                let bytes = (initial + credit[n]).clamp(0, 16 << 10);
+                (credit[n], sent[n]) = (credit[n] - bytes, sent[n] + bytes);
+                let (stream, bytes) = ([1, 3, 5][n], usize::try_from(bytes).unwrap());
+                server.receive(&frame(DATA, 0, stream, &vec![0; bytes])).unwrap();
+                server.connection.release(StreamId(stream), bytes);
+            }
+            for (sent, widened) in sent.into_iter().zip(widened) {
+                let expected = if narrow && !widened { 0..=1_024 } else { 3 * WIDE..=i64::MAX };
+                prop_assert!(expected.contains(&sent), "{sent}");
+            }
+        }
+    }
+}
+
 #[test]
 fn data_beyond_a_window_is_refused() {
     let data = frame(DATA, 0, 1, &[0; 16 << 10]);

@@ -3,6 +3,7 @@
 //! A turn reads the frames that have arrived, polls the calls that are ready, and writes all their
 //! output at once. Calls have no tasks of their own, so they must not block.
 
+mod backpressure;
 mod body;
 mod buffers;
 mod call;
@@ -13,6 +14,9 @@ pub(super) use route::Router;
 
 use crate::config::Config;
 use crate::limits::connection::{CLOSE_MAX, close};
+use crate::limits::memory::MemoryLimitLayer;
+use crate::limits::turn;
+use backpressure::Backpressure;
 use call::Call;
 use drystone_http2::{Event, StreamId};
 use futures::FutureExt as _;
@@ -44,6 +48,8 @@ const TURN_WRITES: usize = 8;
 const TURN_STEPS: usize = 256;
 /// So many bytes count as one more frame: long headers take long to decode.
 const STEP_BYTES: usize = 256;
+/// The same for the keys that a read examines.
+const STEP_KEYS: usize = 4;
 /// Limits for calls that wait for the end of their request. They are not counted as memory of calls
 /// yet, and their deadlines do not run. Beyond a limit they start, and read the rest as a stream.
 const COLLECT_MAX: Duration = Duration::from_millis(250);
@@ -67,10 +73,10 @@ pub(super) enum Error {
 pub(super) async fn serve(
     socket: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
-    config: &Config,
+    (config, memory): (&Config, MemoryLimitLayer),
     stopped: impl Future<Output = ()>,
 ) -> Result<(), Error> {
-    let mut driver = Driver::new(socket, router, config);
+    let mut driver = Driver::new(socket, router, config, memory);
     let mut stopped = pin!(stopped.fuse());
     let outcome = loop {
         let turn = poll_fn(|cx| {
@@ -98,6 +104,7 @@ struct Driver<S> {
     input: Vec<u8>,
     calls: BTreeMap<StreamId, Box<Call>>,
     ready: ReadyCalls,
+    backpressure: Backpressure,
     /// Calls that wait for the end of their request, and when they start without it.
     collecting: BTreeSet<StreamId>,
     collect_timer: Option<Pin<Box<Sleep>>>,
@@ -105,7 +112,7 @@ struct Driver<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
-    fn new(socket: S, router: Router, config: &Config) -> Self {
+    fn new(socket: S, router: Router, config: &Config, memory: MemoryLimitLayer) -> Self {
         let mut limits = drystone_http2::Config::default();
         limits.connection_window_bytes = CONNECTION_WINDOW_BYTES;
         limits.output_bytes_max = OUTPUT_BYTES;
@@ -121,6 +128,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             input: Vec::new(),
             calls: BTreeMap::new(),
             ready: ReadyCalls::default(),
+            backpressure: Backpressure::new(memory, config.max_request_bytes),
             collecting: BTreeSet::new(),
             collect_timer: None,
             keepalive: Keepalive::new(config),
@@ -140,6 +148,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         }
         self.limit_collecting(cx);
         self.poll_calls(cx)?;
+        self.backpressure.adjust(&mut self.protocol);
         if self.poll_write(cx)?.is_ready() && self.protocol.is_finished() {
             return Poll::Ready(Ok(ControlFlow::Break(())));
         }
@@ -198,6 +207,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             }
             Event::Data { stream, data, end } => {
                 let Some(call) = self.calls.get_mut(&stream) else { return };
+                self.backpressure.receive(stream, call.upload(), data, end);
                 call.receive(data, end);
                 if end && self.collecting.remove(&stream) {
                     call.start(true, &mut self.router, &mut self.protocol);
@@ -205,7 +215,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
                 }
             }
             Event::Reset(stream) => {
-                self.calls.remove(&stream);
+                self.remove(stream);
                 self.collecting.remove(&stream);
             }
             Event::Pong => {
@@ -266,11 +276,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
     /// Returns the number of steps that this counts as.
     fn poll_call(&mut self, stream: StreamId) -> usize {
         let Some(call) = self.calls.get_mut(&stream) else { return 1 };
-        if call.poll(&mut self.protocol).is_pending() {
-            return 1 + call.work_bytes() / STEP_BYTES;
+        // What earlier tasks of this thread have examined is not this call's work.
+        turn::take_examined();
+        let is_pending = call.poll(&mut self.protocol).is_pending();
+        let steps = 1 + turn::take_examined() / STEP_KEYS;
+        if is_pending {
+            return steps + call.work_bytes() / STEP_BYTES;
         }
-        self.calls.remove(&stream);
-        1
+        self.remove(stream);
+        steps
+    }
+
+    fn remove(&mut self, stream: StreamId) {
+        if let Some(mut call) = self.calls.remove(&stream) {
+            self.backpressure.end(stream, call.upload().1);
+        }
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

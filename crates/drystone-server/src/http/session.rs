@@ -219,7 +219,8 @@ pub(crate) async fn serve_connection<C: Connection>(
     if first.is_http2() {
         let unary = UnaryService::new(endpoint.shared.clone(), service.info.clone());
         let (socket, router) = (Metered::new(guarded, first.count()), Router::new(service, unary));
-        return match http2::serve(socket, router, &endpoint.shared.config, stopped).await {
+        let limits = (&endpoint.shared.config, endpoint.shared.memory_limit.clone());
+        return match http2::serve(socket, router, limits, stopped).await {
             Ok(()) => Ok(()),
             Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),
             Err(error) => failed(address, &error, None),

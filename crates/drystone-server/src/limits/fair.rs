@@ -88,6 +88,15 @@ impl FairQueue {
         (state.used, state.waiters.len())
     }
 
+    /// Takes `size` of the resource if it is free and nobody waits.
+    pub(crate) fn try_acquire(self: &Arc<Self>, size: usize) -> Option<Permit> {
+        let mut state = self.state.lock();
+        (state.waiters.is_empty() && state.used + size <= self.capacity).then(|| {
+            state.used += size;
+            Permit { queue: self.clone(), size }
+        })
+    }
+
     /// Waits for `size` of the resource, or for all of it if that is less.
     pub(crate) async fn acquire(
         self: &Arc<Self>,
@@ -157,8 +166,12 @@ impl Drop for Waiting<'_> {
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        self.queue.state.lock().used -= self.size;
-        self.queue.grant();
+        let mut state = self.queue.state.lock();
+        state.used -= self.size;
+        if !state.waiters.is_empty() {
+            drop(state);
+            self.queue.grant();
+        }
     }
 }
 

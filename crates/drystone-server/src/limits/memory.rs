@@ -11,9 +11,9 @@
 //! ones less than small ones: a read waits for it before any work is done, while the connection goes
 //! on taking calls.
 //!
-//! A request has arrived already, so it cannot wait without its memory. Beyond the share it fails
-//! with [`EtcdError::Busy`], after which clients retry. A response that the client has begun to read
-//! is never cut off.
+//! Requests wait at the client: HTTP/2's flow control holds them back well below the share
+//! (`http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
+//! which clients retry. A response that the client has begun to read is never cut off.
 
 use crate::limits::connection::ConnectionInfo;
 use bytes::Bytes;
@@ -53,12 +53,14 @@ const HEADER_OVERHEAD_BYTES: usize = 32;
 /// etcd's Go client retries reads but not writes.
 const UNREAD_RESPONSES: &str = "too many responses wait for clients to read them";
 /// Calls with streaming requests.
-const STREAMS: [&str; 4] = [
+pub(crate) const REQUEST_STREAMS: [&str; 6] = [
     "/etcdserverpb.Watch/Watch",
     "/etcdserverpb.Lease/LeaseKeepAlive",
     // The same calls as JSON.
     "/v3/watch",
     "/v3/lease/keepalive",
+    "/v3beta/watch",
+    "/v3beta/lease/keepalive",
 ];
 
 /// The memory of all calls.
@@ -243,6 +245,10 @@ impl MemoryLimitLayer {
         (self.all.used(), self.all.bytes_max)
     }
 
+    pub(crate) fn free_bytes(&self) -> usize {
+        self.all.left()
+    }
+
     /// Reserves the memory of a call whose request is complete; `None` if there is too little.
     pub(crate) fn reserve(
         &self,
@@ -293,7 +299,7 @@ where
         };
         request.extensions_mut().insert(reservation.clone());
         // A stream of requests may last for days: its messages are not added up.
-        let request = if STREAMS.contains(&request.uri().path()) {
+        let request = if REQUEST_STREAMS.contains(&request.uri().path()) {
             request
         } else {
             let reservation = reservation.clone();

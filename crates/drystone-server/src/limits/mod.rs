@@ -9,3 +9,4 @@ pub(crate) mod memory;
 pub(crate) mod metered;
 pub(crate) mod pace;
 pub(crate) mod pool;
+pub(crate) mod turn;

@@ -37,8 +37,10 @@ const WAITING_BYTES_MAX: usize = 256 << 20;
 const SHORT_PIECE_BYTES: usize = 4 << 10;
 /// Pause before a command is offered again to a full queue.
 const FULL_PAUSE: Duration = Duration::from_millis(1);
-/// Revisions of history that are read before new commands and events are handled again.
-const CATCH_UP_REVISIONS: usize = 4_000;
+/// Revisions of history that are read before new commands and events are handled again. History is
+/// read in pieces of up to 1,000 revisions and a few MiB, and a piece is always completed. So this
+/// is one piece of small values, and a few of large ones.
+const CATCH_UP_REVISIONS: usize = 8;
 /// Bytes of events that may wait in the feed.
 const FEED_BYTES_MAX: usize = 64 << 20;
 

@@ -23,3 +23,4 @@ pub(crate) mod timeout;
 pub(crate) mod tokens;
 pub(crate) mod transport;
 pub(crate) mod view;
+pub(crate) mod writes;

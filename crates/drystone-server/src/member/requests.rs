@@ -1,6 +1,6 @@
 //! Proposals and linearizable reads.
 
-use crate::limits::fair::ClientId;
+use crate::limits::fair::{ClientId, Permit};
 use crate::member::access::Authority;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::{ApplyInput, Input, Reply};
@@ -16,12 +16,6 @@ use prost::Message as _;
 use std::sync::atomic::Ordering;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-
-/// A proposal above this is large.
-const SMALL_WRITE_BYTES_MAX: usize = 32 << 10;
-/// Bytes of large proposals that may be under way. The log keeps their order, so a small write waits
-/// until this much is replicated and synced.
-pub(crate) const LARGE_WRITES_BYTES_MAX: usize = 4 << 20;
 
 /// Removes a waiter from the table when its request is dropped.
 pub(crate) struct WaiterGuard<'a> {
@@ -74,12 +68,11 @@ impl Shared {
             data
         });
         let kind = admitted.as_deref().map_or(Kind::UNKNOWN, kind_of);
-        let is_large = admitted.as_ref().is_ok_and(|data| data.len() > SMALL_WRITE_BYTES_MAX);
-        let large_of = (is_large && class == Class::Client).then(|| authority.client());
+        let client = authority.client();
         let began = std::time::Instant::now();
         let record = authority.record().cloned();
         async move {
-            let answer = self.propose_encoded(id, class, large_of, admitted).await;
+            let answer = self.propose_encoded(id, class, client, admitted).await;
             self.metrics.requests.proposed(kind, &answer, began);
             if let Some(record) = record {
                 record.proposed(began, std::time::Instant::now());
@@ -88,13 +81,12 @@ impl Shared {
         }
     }
 
-    /// Proposes an encoded command that was admitted, and waits for its result. `large_of` is the
-    /// client of a large one.
+    /// Proposes an encoded command that was admitted, and waits for its result.
     async fn propose_encoded(
         &self,
         id: u64,
         class: Class,
-        large_of: Option<ClientId>,
+        client: ClientId,
         admitted: Result<Vec<u8>, EtcdError>,
     ) -> Result<Answer, EtcdError> {
         let data = match admitted {
@@ -107,43 +99,20 @@ impl Shared {
         if data.len() > self.config.max_request_bytes {
             return Err(EtcdError::RequestTooLarge);
         }
-        match large_of {
-            Some(client) => Box::pin(self.propose_large(id, class, client, data.into())).await,
-            None => self.propose_until_timeout(id, class, data.into()).await,
-        }
-    }
-
-    /// Proposes a large command when it is its client's turn.
-    async fn propose_large(
-        &self,
-        id: u64,
-        class: Class,
-        client: ClientId,
-        data: Bytes,
-    ) -> Result<Answer, EtcdError> {
-        let turn = self.large_writes.acquire(client, data.len(), data.len());
-        let turn = tokio::time::timeout(self.config.request_timeout(), turn).await;
-        let permit = turn.map_err(|_| EtcdError::Busy)?;
-        let mut answer = std::pin::pin!(self.propose_until_timeout(id, class, data));
-        // A proposal that was lost with its leader must not hold up others until it times out.
-        let early = tokio::time::timeout(self.config.heartbeat_interval, &mut answer).await;
-        drop(permit);
-        match early {
-            Ok(answer) => answer,
-            Err(_) => answer.await,
-        }
-    }
-
-    async fn propose_until_timeout(
-        &self,
-        id: u64,
-        class: Class,
-        data: Bytes,
-    ) -> Result<Answer, EtcdError> {
+        let timeout = self.config.request_timeout();
+        let mut permit = match class {
+            Class::Lease => None,
+            Class::Client => {
+                Some(self.writes.admit(client, data.len(), Instant::now() + timeout).await?)
+            }
+        };
+        // The timeout begins again. Otherwise a write that had waited long would be proposed, and then
+        // fail with an unknown outcome.
+        let data = Bytes::from(data);
         let began = Instant::now();
-        let deadline = began + self.config.request_timeout();
+        let deadline = began + timeout;
         loop {
-            match self.propose_once(id, class, data.clone(), deadline).await {
+            match self.propose_once(id, class, data.clone(), &mut permit, deadline).await {
                 Err(EtcdError::Timeout) => return Err(self.timeout_error(began)),
                 // It did not enter the log, so it can be proposed again.
                 Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
@@ -159,6 +128,7 @@ impl Shared {
         id: u64,
         class: Class,
         data: Bytes,
+        permit: &mut Option<Permit>,
         deadline: Instant,
     ) -> Result<Answer, EtcdError> {
         let committed = self.status.committed.load(Ordering::Acquire);
@@ -166,14 +136,18 @@ impl Shared {
         if committed.saturating_sub(applied) > class.lag_max() {
             return Err(EtcdError::RequestTooManyRequests);
         }
-        let (_guard, answer) = self.register_waiter(id);
+        let (_guard, mut answer) = self.register_waiter(id);
         if let Some(proposal) = self.try_propose_directly(Input::Propose { id, data }) {
             inbox::offer(&self.inbox, class, proposal)?;
         }
-        match tokio::time::timeout_at(deadline, answer).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(_)) => Err(EtcdError::Stopped),
-            Err(_) => Err(EtcdError::Timeout),
+        // A proposal that was lost with its leader must not hold up others until it times out.
+        let mut until = deadline.min(Instant::now() + self.config.election_timeout());
+        loop {
+            match tokio::time::timeout_at(until, &mut answer).await {
+                Ok(answer) => return answer.unwrap_or(Err(EtcdError::Stopped)),
+                Err(_) if until == deadline => return Err(EtcdError::Timeout),
+                Err(_) => (*permit, until) = (None, deadline),
+            }
         }
     }
 

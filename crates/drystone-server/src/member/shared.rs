@@ -1,7 +1,6 @@
 //! The state that all parts of a running server share.
 
 use crate::config::Config;
-use crate::limits::fair::FairQueue;
 use crate::limits::memory::MemoryLimitLayer;
 use crate::limits::pool::Pool;
 use crate::member::access::Authority;
@@ -16,6 +15,7 @@ use crate::member::quarantine::QuarantineState;
 use crate::member::threads::Rounds;
 use crate::member::tokens::Tokens;
 use crate::member::view::View;
+use crate::member::writes::WriteQueues;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use crossbeam_channel::Sender;
@@ -120,8 +120,8 @@ pub(crate) struct Shared {
     pub(crate) metrics: Arc<Metrics>,
     /// Runs large range reads.
     pub(crate) range_pool: Pool,
-    /// The bytes of large proposals that are under way.
-    pub(crate) large_writes: Arc<FairQueue>,
+    /// Where writes of clients wait for their turn.
+    pub(crate) writes: WriteQueues,
     /// True once this member is known to have been removed from the cluster.
     pub(crate) left: watch::Sender<bool>,
     /// True once this member is published to the cluster and serves clients.

@@ -1,6 +1,7 @@
 //! Admission of reads. The index tells their cost before any value is read. A read first waits for
 //! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
 
+use crate::limits::turn;
 use crate::member::access::{Authority, Caller};
 use crate::member::handles::RangeReader;
 use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
@@ -86,6 +87,7 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
     let snapshot = reader.snapshot(&authority)?;
     let cost = cost(&snapshot, &query);
     if cost.is_small() && caller.memory().is_none_or(|memory| memory.try_expect(cost.bytes)) {
+        turn::examine(cost.keys);
         return Admitted { reader, authority, snapshot, cost }.run(query, read);
     }
     // A snapshot that is held while waiting would keep compacted records in the store.
@@ -100,7 +102,11 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
             let snapshot = own.snapshot(&authority)?;
             Admitted { reader: &own, authority, snapshot, cost }.run(query, read)
         };
-        if cost.is_small() { work() } else { reader.pool().run(client, cost.work(), work).await? }
+        if cost.is_small() {
+            turn::examine(cost.keys);
+            return work();
+        }
+        reader.pool().run(client, cost.work(), work).await?
     })
     .await
 }

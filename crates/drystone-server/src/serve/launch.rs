@@ -3,7 +3,6 @@
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::bootstrap::restore::restored_state;
 use crate::config::Config;
-use crate::limits::fair::FairQueue;
 use crate::limits::memory::MemoryLimitLayer;
 use crate::limits::pool::Pool;
 use crate::member::alarm::AlarmGuard;
@@ -15,12 +14,12 @@ use crate::member::inputs::{ApplyInput, Input, ReadToken};
 use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
 use crate::member::quarantine::QuarantineState;
-use crate::member::requests::LARGE_WRITES_BYTES_MAX;
 use crate::member::shared::{Shared, Status};
 use crate::member::threads::{ApplyThread, Rounds, run_flusher, run_log, run_member};
 use crate::member::tokens::Tokens;
 use crate::member::transport::follow;
 use crate::member::view::View;
+use crate::member::writes::WriteQueues;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use crate::peers::PeerHandler;
@@ -40,12 +39,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 
 /// How long a request to another member may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Upper bound on concurrent large reads, for machines with many processors.
 const READING_THREADS_MAX: usize = 8;
+/// Events are merged into a response up to this size. With one more write of the usual maximum size it
+/// stays below the 4 MiB that gRPC's libraries accept by default.
+const WATCH_RESPONSE_BYTES_MAX: usize = 2_304 << 10;
 
 /// The threads of a member.
 #[derive(Debug)]
@@ -69,6 +72,7 @@ pub(super) fn launch(
     metrics: Arc<Metrics>,
     parts: Parts,
     seed: u64,
+    peer_runtime: &Handle,
 ) -> anyhow::Result<(Arc<Shared>, Threads)> {
     let Parts { cluster, member, node, log, applier, membership, expected, applied } = parts;
     let dialer = tls::dialer(&config)?;
@@ -81,7 +85,10 @@ pub(super) fn launch(
     if membership.is_removed(member) {
         shared.leave();
     }
-    connect(&shared, &expected, restored_state(&**machine.backend())?, dialer)?;
+    {
+        let _context = peer_runtime.enter();
+        connect(&shared, &expected, restored_state(&**machine.backend())?, dialer)?;
+    }
     if let Some(backup) = &shared.backup {
         backup.read_from(log.reader());
     }
@@ -151,7 +158,7 @@ fn shared_state(
         memory_limit: MemoryLimitLayer::new(),
         metrics,
         range_pool: Pool::new(1..=READING_THREADS_MAX),
-        large_writes: FairQueue::new(LARGE_WRITES_BYTES_MAX),
+        writes: WriteQueues::new(),
         left: watch::Sender::new(false),
         ready: watch::Sender::new(false),
     };
@@ -183,6 +190,7 @@ fn apply_thread(
 fn hub_thread(shared: &Shared, commands: Receiver<Command>, seed: u64) -> HubThread {
     let config = drystone_watch::Config {
         fragment_bytes: shared.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
+        response_bytes_max: WATCH_RESPONSE_BYTES_MAX,
         progress_interval: shared.config.watch_progress_interval,
         ..drystone_watch::Config::default()
     };
@@ -192,7 +200,7 @@ fn hub_thread(shared: &Shared, commands: Receiver<Command>, seed: u64) -> HubThr
 
 /// Starts a thread in the runtime's context, so that both use the same clock.
 fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> anyhow::Result<JoinHandle<()>> {
-    let runtime = tokio::runtime::Handle::current();
+    let runtime = Handle::current();
     std::thread::Builder::new()
         .name(name.to_owned())
         .spawn(move || {

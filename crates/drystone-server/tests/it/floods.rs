@@ -311,6 +311,81 @@ async fn a_thousand_calls_and_watches_on_one_connection_meet_no_limit() {
     server.stop().await;
 }
 
+/// Together they are far more than the connection's share of memory, and each is incomplete until
+/// all have begun. The client sends a frame of each in turn, as Go's does.
+#[tokio::test(flavor = "multi_thread")]
+async fn large_requests_of_one_connection_wait_for_memory_and_none_is_refused() {
+    const CALLS: usize = 200;
+    let folder = tempfile::tempdir().unwrap();
+    let (server, _) = start(folder.path()).await;
+    let request = RangeRequest { key: vec![b'k'; 1_000_000].into(), ..Default::default() };
+    let request = prost::Message::encode_to_vec(&request);
+    let length = u32::try_from(request.len()).unwrap().to_be_bytes();
+    let message = [&[0][..], &length, &request].concat();
+    let (mut stream, block) = (connect(&server).await, call("/etcdserverpb.KV/Range"));
+    let number = |call: usize| u32::try_from(2 * call + 1).unwrap();
+    for call in 0..CALLS {
+        stream.write_all(&frame(HEADERS, END_HEADERS, number(call), &block)).await.unwrap();
+    }
+    let (mut unsent, mut credit) = ([&message[..]; CALLS], [0_i64; CALLS]);
+    let (mut initial, mut shared, mut answers) = (65_535, 65_535, 0);
+    let mut turns = (0..CALLS).cycle();
+    while answers < CALLS {
+        for call in turns.by_ref().take(CALLS) {
+            let window = (initial + credit[call]).min(shared).clamp(0, 16 << 10);
+            let length = usize::try_from(window).unwrap().min(unsent[call].len());
+            let data = unsent[call].split_off(..length).unwrap();
+            if length > 0 {
+                let flags = if unsent[call].is_empty() { END_STREAM } else { 0 };
+                stream.write_all(&frame(DATA, flags, number(call), data)).await.unwrap();
+                credit[call] -= i64::try_from(length).unwrap();
+                shared -= i64::try_from(length).unwrap();
+            }
+            if shared == 0 {
+                break;
+            }
+        }
+        if shared > 0 && (0..CALLS).any(|n| !unsent[n].is_empty() && initial + credit[n] > 0) {
+            continue;
+        }
+        let value = |bytes: &[u8]| i64::from(u32::from_be_bytes(bytes.try_into().unwrap()));
+        match read_frame(&mut stream).await.unwrap() {
+            (SETTINGS, _, _, settings) => {
+                let window = settings.chunks(6).find(|setting| setting[1] == 4);
+                initial = window.map_or(initial, |setting| value(&setting[2..]));
+            }
+            (WINDOW_UPDATE, _, 0, bytes) => shared += value(&bytes),
+            (WINDOW_UPDATE, _, number, bytes) => credit[number as usize / 2] += value(&bytes),
+            (DATA, ..) => answers += 1,
+            (RST_STREAM | GOAWAY, _, number, _) => panic!("call {number} was refused"),
+            _ => {}
+        }
+    }
+    drop(stream);
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_keepalive_timeout_of_zero_switches_pings_off() {
+    let folder = tempfile::tempdir().unwrap();
+    let (grpc_keepalive_interval, grpc_keepalive_timeout) =
+        (Duration::from_millis(1), Duration::ZERO);
+    let config =
+        Config { grpc_keepalive_interval, grpc_keepalive_timeout, ..config(folder.path()) };
+    let (server, _) = start_as(config).await;
+    let mut stream = connect(&server).await;
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    stream.write_all(&frame(PING, 0, 0, b"question")).await.unwrap();
+    loop {
+        if let (PING, _, _, payload) = read_frame(&mut stream).await.unwrap() {
+            assert_eq!(payload, b"question");
+            break;
+        }
+    }
+    drop(stream);
+    server.stop().await;
+}
+
 /// The body of the response on a stream.
 async fn response(stream: &mut TcpStream, wanted: u32) -> Vec<u8> {
     let mut body = Vec::new();

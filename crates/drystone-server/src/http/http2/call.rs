@@ -1,6 +1,7 @@
 //! One call, from its headers to the end of its response.
 
 use super::Protocol;
+use super::backpressure::Upload;
 use super::body::{self, BodySender};
 use super::route::{Route, Router};
 use super::wake::{CallWaker, ReadyCalls};
@@ -41,6 +42,7 @@ pub(super) struct Call {
     state: State,
     /// Set if the service reads the request as a stream.
     request: Option<BodySender>,
+    upload: Upload,
     /// Data of the response that waits for flow control.
     unsent: Bytes,
     wake: Arc<CallWaker>,
@@ -56,7 +58,12 @@ impl Call {
     ) -> Self {
         let wake = ready.waker(stream);
         let (state, waker) = (State::Collecting(Vec::new()), wake.clone().into());
-        Self { stream, route, timeout, state, request: None, unsent: Bytes::new(), wake, waker }
+        let (upload, unsent) = (Upload::default(), Bytes::new());
+        Self { stream, route, timeout, state, request: None, upload, unsent, wake, waker }
+    }
+
+    pub(super) fn upload(&mut self) -> (&Route, &mut Upload) {
+        (&self.route, &mut self.upload)
     }
 
     pub(super) fn collected_bytes(&self) -> usize {

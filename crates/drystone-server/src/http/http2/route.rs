@@ -1,6 +1,7 @@
 //! Decides how the requests of a connection are served.
 
 use crate::http::session::Calls;
+use crate::limits::memory::REQUEST_STREAMS;
 use crate::services::unary::{Reply, UnaryRoute, UnaryService};
 use bytes::Bytes;
 use drystone_http2::{Head, HeaderBlock, Timeout};
@@ -18,6 +19,8 @@ pub(super) struct Route {
     pub(super) head: Head,
     /// Whether the call waits for the end of its request before it starts.
     pub(super) is_collected: bool,
+    /// Whether the client sends any number of requests in the call.
+    pub(super) has_request_stream: bool,
     /// The method, and the headers of its successful responses.
     pub(super) unary: Option<(Arc<UnaryRoute>, HeaderBlock)>,
 }
@@ -34,8 +37,9 @@ impl Router {
     }
 
     pub(super) fn route(&self, head: Head) -> Arc<Route> {
+        let has_request_stream = REQUEST_STREAMS.contains(&head.uri.path());
         if head.bytes > COLLECTED_HEAD_BYTES_MAX {
-            return Arc::new(Route { head, is_collected: false, unary: None });
+            return Arc::new(Route { head, is_collected: false, has_request_stream, unary: None });
         }
         let request = request(&head, Body::empty());
         let unary = self.calls.grpc_response_headers(&request).and_then(|headers| {
@@ -45,7 +49,7 @@ impl Router {
         // Without a content type a request is not a stream of messages. An early response would have
         // to reset it, which some clients report as an error.
         let is_collected = unary.is_some() || !head.headers.contains_key(header::CONTENT_TYPE);
-        Arc::new(Route { head, is_collected, unary })
+        Arc::new(Route { head, is_collected, has_request_stream, unary })
     }
 
     /// Starts a call whose request is complete; `None` if it needs [`Router::call`].

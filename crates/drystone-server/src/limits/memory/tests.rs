@@ -172,9 +172,9 @@ async fn of_streams_of_requests_only_heads_are_counted() {
     let answer = Arc::new(Notify::new());
     let mut service = MemoryLimitLayer { all: Budget::of(20_000) }.layer(Keeping(answer.clone()));
     answer.notify_one();
-    let watch = request(STREAMS[0], 100_000, &connection());
+    let watch = request(REQUEST_STREAMS[0], 100_000, &connection());
     assert!(!refused(&service.call(watch).await.unwrap()));
-    let mut watch = request(STREAMS[0], 3_000, &connection());
+    let mut watch = request(REQUEST_STREAMS[0], 3_000, &connection());
     watch.headers_mut().insert("a", "b".repeat(4_000).parse().unwrap());
     assert!(refused(&service.call(watch).await.unwrap()));
 }

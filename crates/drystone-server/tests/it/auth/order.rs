@@ -50,6 +50,55 @@ async fn the_permission_for_a_lease_is_checked_before_its_ttl() {
     guarded.server.stop().await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn renewals_that_arrive_together_are_answered_up_to_the_first_that_is_denied() {
+    let guarded = Guarded::start(&[]).await;
+    let mut leases = LeaseClient::new(guarded.channel.clone());
+    for (id, key) in [(1, "open/1"), (2, "secret/1")] {
+        let lease = LeaseGrantRequest { ttl: 600, id };
+        leases.lease_grant(by(Some(&guarded.root), lease)).await.unwrap();
+        guarded.kv().put(by(Some(&guarded.root), put(key, "v", id))).await.unwrap();
+    }
+    let requests = tokio_stream::iter([1, 9, 2, 1].map(|id| LeaseKeepAliveRequest { id }));
+    let renewals = leases.lease_keep_alive(by(Some(&guarded.alice), requests)).await;
+    let mut renewals = renewals.unwrap().into_inner();
+    for expected in [(1, 600), (9, 0)] {
+        let renewed = renewals.message().await.unwrap().unwrap();
+        assert_eq!((renewed.id, renewed.ttl), expected);
+    }
+    denied(renewals.message().await);
+    guarded.server.stop().await;
+}
+
+/// Long headers take a call through the layers instead of the fast path.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_fast_path_and_the_layers_refuse_alike() {
+    let guarded = Guarded::start(&[]).await;
+    let alice = Some(guarded.alice.as_str());
+    let large = |bytes| put("open/1", &"v".repeat(bytes), 0);
+    for (token, put, code) in [
+        (None, put("open/1", "v", 0), Code::InvalidArgument),
+        (Some("never.issued"), put("open/1", "v", 0), Code::Unauthenticated),
+        (alice, put("secret/1", "v", 0), Code::PermissionDenied),
+        (alice, put("", "v", 0), Code::InvalidArgument),
+        (alice, put("open/1", "v", 9), Code::NotFound),
+        (alice, large(1_600_000), Code::InvalidArgument),
+        (alice, large(2_200_000), Code::ResourceExhausted),
+    ] {
+        let mut refusals = Vec::new();
+        for padding in [1, 4_000] {
+            let mut request = by(token, put.clone());
+            request.metadata_mut().insert("padding", "p".repeat(padding).parse().unwrap());
+            let status = guarded.kv().put(request).await.unwrap_err();
+            let headers = status.metadata().clone().into_headers();
+            refusals.push((status.code(), status.message().to_owned(), headers));
+        }
+        assert_eq!(refusals[0], refusals[1]);
+        assert_eq!(refusals[0].0, code);
+    }
+    guarded.server.stop().await;
+}
+
 /// Regression: the hub read new events before it created a watcher, but not before it refused one.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_refused_watch_names_no_revision_before_what_was_answered() {

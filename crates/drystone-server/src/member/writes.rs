@@ -1,0 +1,75 @@
+//! Admission of clients' writes. The log keeps the order of proposals, so each waits for all earlier
+//! ones. Only a few MiB are therefore proposed at a time, and the rest wait where clients take turns.
+
+use crate::limits::fair::{ClientId, FairQueue, Permit};
+use drystone_api::errors::EtcdError;
+use std::sync::Arc;
+use tokio::time::Instant;
+
+/// A proposal above this is large.
+const SMALL_BYTES_MAX: usize = 32 << 10;
+/// A shorter proposal costs as much as one of this size.
+const BYTES_MIN: usize = 1 << 10;
+/// Bytes of proposals that may be in progress, of small and of large ones each.
+const IN_PROGRESS_BYTES_MAX: usize = 4 << 20;
+
+/// Small writes have their own queue, so that they never wait for room behind large ones.
+#[derive(Debug)]
+pub(crate) struct WriteQueues {
+    small: Arc<FairQueue>,
+    large: Arc<FairQueue>,
+}
+
+impl WriteQueues {
+    pub(crate) fn new() -> Self {
+        let [small, large] = [IN_PROGRESS_BYTES_MAX; 2].map(FairQueue::new);
+        Self { small, large }
+    }
+
+    /// Waits until a client may propose so many bytes.
+    ///
+    /// # Errors
+    /// [`EtcdError::Busy`] at the deadline. Nothing was proposed, so clients may repeat the write.
+    pub(crate) async fn admit(
+        &self,
+        client: ClientId,
+        bytes: usize,
+        deadline: Instant,
+    ) -> Result<Permit, EtcdError> {
+        let queue = if bytes > SMALL_BYTES_MAX { &self.large } else { &self.small };
+        let bytes = bytes.max(BYTES_MIN);
+        if let Some(permit) = queue.try_acquire(bytes) {
+            return Ok(permit);
+        }
+        // Boxed, so that the future of each usual call is small.
+        let turn = Box::pin(tokio::time::timeout_at(deadline, queue.acquire(client, bytes, bytes)));
+        turn.await.map_err(|_| EtcdError::Busy)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt as _;
+    use std::time::Duration;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_write_passes_those_of_a_greedy_client_and_is_refused_only_at_its_deadline() {
+        let (greedy, light) = (ClientId::named("greedy"), ClientId::named("light"));
+        for (bytes, in_progress, other_bytes) in [(100, 4_096, 1 << 20), (1 << 20, 4, 100)] {
+            let (queues, deadline) = (WriteQueues::new(), Instant::now() + Duration::from_secs(7));
+            let admit = |client, bytes| queues.admit(client, bytes, deadline).boxed();
+            let mut permits: Vec<_> =
+                std::iter::from_fn(|| admit(greedy, bytes).now_or_never()).collect();
+            assert_eq!(permits.len(), in_progress);
+            assert!(admit(greedy, other_bytes).now_or_never().is_some(), "the other queue");
+            let mut writes = [greedy, greedy, greedy, light].map(|client| admit(client, bytes));
+            assert!(writes.iter_mut().all(|write| write.now_or_never().is_none()));
+            permits.truncate(in_progress - 2);
+            let outcomes = futures::future::join_all(writes).await;
+            let errors: Vec<_> = outcomes.iter().map(|it| it.as_ref().err().copied()).collect();
+            assert_eq!(errors, [None, Some(EtcdError::Busy), Some(EtcdError::Busy), None]);
+            assert_eq!(Instant::now(), deadline);
+        }
+    }
+}
