@@ -69,4 +69,15 @@ mod tests {
     fn the_description_of_the_whole_binary_is_one_that_clap_accepts() {
         describe().debug_assert();
     }
+
+    #[test]
+    fn the_help_names_every_command() {
+        let parsed = drystone_config::parse(["--help".to_owned()], []);
+        let Ok(drystone_config::Parsed::Print(help)) = parsed else { panic!("no help") };
+        let help = help.stdout + &help.stderr;
+        for command in describe().get_subcommands() {
+            let name = command.get_name();
+            assert!(help.contains(&format!("drystone {name} ")), "{name}");
+        }
+    }
 }
