@@ -1,6 +1,9 @@
 //! Single requests to members by URL, without a transport: for bootstrap and for forwarding lease
 //! calls.
 
+mod leases;
+mod pool;
+
 use crate::call::{Connection, Limits, empty, full};
 use crate::digest::{DigestAnswer, DigestMark, DigestRequest, to_json};
 use crate::info::{
@@ -8,20 +11,15 @@ use crate::info::{
     replacement_to_json,
 };
 use crate::{
-    CallError, ClusterInfo, Dial, ForwardedClient, HashKv, HashKvRefused, LeaseRefused, MemberInfo,
-    PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers, renewals,
+    CallError, ClusterInfo, Dial, ForwardedClient, HashKv, HashKvRefused, MemberInfo, PeerUrl,
+    PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
 };
 use bytes::Bytes;
-use drystone_api::etcdserverpb::{
-    LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-};
-use drystone_api::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
 use drystone_types::{ClusterId, MemberId};
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use hyper::body::Incoming;
-use prost::Message as _;
+use pool::Pools;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -29,16 +27,15 @@ use tokio_util::task::TaskTracker;
 
 /// Maximum length of a list of members.
 const ANSWER_BYTES_MAX: usize = 16 << 20;
-/// Leases of one batch that are renewed at the same time on a leader that takes no batches.
-const SINGLE_RENEWALS_MAX: usize = 16;
 
-/// Calls single members, each time over a new connection. Every call ends within its timeout,
-/// except [`Fetch::hash_kv`].
+/// Calls single members. Lease calls reuse connections, and wait for their turn if there are many;
+/// each other call opens its own. Every call ends within its timeout, except [`Fetch::hash_kv`].
 #[derive(Clone)]
 pub struct Fetch {
     dialer: Arc<dyn Dial>,
     timeout: Duration,
     tasks: TaskTracker,
+    pools: Arc<Pools>,
 }
 
 impl std::fmt::Debug for Fetch {
@@ -59,6 +56,7 @@ pub enum FetchError<R: std::error::Error + 'static> {
     Refused(R),
 }
 
+#[derive(Clone)]
 struct OutgoingRequest {
     method: Method,
     path: String,
@@ -83,7 +81,7 @@ impl Fetch {
     /// Calls that end after `timeout`, including the time for connecting.
     #[must_use]
     pub fn new(dialer: Arc<dyn Dial>, timeout: Duration) -> Self {
-        Self { dialer, timeout, tasks: TaskTracker::new() }
+        Self { dialer, timeout, tasks: TaskTracker::new(), pools: Arc::default() }
     }
 
     /// `GET /members`: the members of the cluster at `url`.
@@ -197,74 +195,10 @@ impl Fetch {
         Ok(answer.marks)
     }
 
-    /// The same with another timeout.
+    /// The same with another timeout, and connections of its own.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self { timeout, ..self.clone() }
-    }
-
-    /// `POST /leases`: renews a lease on the leader.
-    ///
-    /// # Errors
-    /// When the call failed, or the leader refused.
-    pub async fn lease_keep_alive(
-        &self,
-        url: &PeerUrl,
-        request: LeaseKeepAliveRequest,
-    ) -> Result<LeaseKeepAliveResponse, FetchError<LeaseRefused>> {
-        let body = self.send_lease_request(url, "/leases", request.encode_to_vec()).await?;
-        let answer = LeaseKeepAliveResponse::decode(body);
-        Ok(answer.map_err(|_| CallError::Malformed("a renewed lease"))?)
-    }
-
-    /// `POST /drystone/leases`: renews up to [`RENEWALS_MAX`](crate::RENEWALS_MAX) leases on the
-    /// leader. Returns the TTL of each, or 0 if it does not exist. etcd and earlier releases get a
-    /// request for each lease, and each of those has the timeout.
-    ///
-    /// # Errors
-    /// When a call failed, or the leader refused. Some of the leases may have been renewed.
-    pub async fn renew_leases(
-        &self,
-        url: &PeerUrl,
-        ids: &[i64],
-    ) -> Result<Vec<i64>, FetchError<LeaseRefused>> {
-        // For one lease, the request that every leader knows is as good.
-        if ids.len() > 1 {
-            match self.send_lease_request(url, "/drystone/leases", renewals::encode(ids)).await {
-                Ok(body) => {
-                    let ttls = renewals::decode(&body).filter(|ttls| ttls.len() == ids.len());
-                    return Ok(ttls.ok_or(CallError::Malformed("a TTL for each lease"))?);
-                }
-                // Here it is the path that was not found.
-                Err(FetchError::Refused(LeaseRefused::NotFound)) => {}
-                Err(error) => return Err(error),
-            }
-        }
-        let renew = |id| async move {
-            match self.lease_keep_alive(url, LeaseKeepAliveRequest { id }).await {
-                Ok(response) => Ok(response.ttl.max(0)),
-                Err(FetchError::Refused(LeaseRefused::NotFound)) => Ok(0),
-                Err(error) => Err(error),
-            }
-        };
-        stream::iter(ids.to_vec()).map(renew).buffered(SINGLE_RENEWALS_MAX).try_collect().await
-    }
-
-    /// `POST /leases/internal`: reads a lease on the leader.
-    ///
-    /// # Errors
-    /// When the call failed, or the lease does not exist.
-    pub async fn lease_time_to_live(
-        &self,
-        url: &PeerUrl,
-        request: LeaseTimeToLiveRequest,
-    ) -> Result<LeaseTimeToLiveResponse, FetchError<LeaseRefused>> {
-        let request = LeaseInternalRequest { lease_time_to_live_request: Some(request) };
-        let body =
-            self.send_lease_request(url, "/leases/internal", request.encode_to_vec()).await?;
-        let answer = LeaseInternalResponse::decode(body).ok();
-        let answer = answer.and_then(|answer| answer.lease_time_to_live_response);
-        Ok(answer.ok_or(CallError::Malformed("a lease"))?)
+        Self::new(self.dialer.clone(), timeout)
     }
 
     /// `POST /members/promote/<id>`: makes the leader promote a learner, on behalf of a client.
@@ -359,31 +293,20 @@ impl Fetch {
         Err(FetchError::Refused(refused))
     }
 
-    async fn send_lease_request(
-        &self,
-        url: &PeerUrl,
-        path: &str,
-        body: Vec<u8>,
-    ) -> Result<Bytes, FetchError<LeaseRefused>> {
-        let outgoing = OutgoingRequest::post(path, "application/protobuf", body);
-        let (answer, body) = self.send(url, outgoing).await?;
-        let other = || LeaseRefused::Other(String::from_utf8_lossy(&body).trim_end().to_owned());
-        match answer.status {
-            StatusCode::OK => Ok(body),
-            StatusCode::NOT_FOUND => Err(FetchError::Refused(LeaseRefused::NotFound)),
-            StatusCode::REQUEST_TIMEOUT => Err(FetchError::Refused(LeaseRefused::ApplyTimeout)),
-            _ => Err(FetchError::Refused(other())),
-        }
-    }
-
     async fn send(
         &self,
         url: &PeerUrl,
         outgoing: OutgoingRequest,
     ) -> Result<(http::response::Parts, Bytes), CallError> {
+        self.in_time(self.send_without_timeout(url, outgoing)).await
+    }
+
+    async fn in_time<T, E: From<CallError>>(
+        &self,
+        call: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
         let after = self.timeout;
-        let answer = timeout(after, self.send_without_timeout(url, outgoing)).await;
-        answer.map_err(|_| CallError::ReadTimeout { after })?
+        timeout(after, call).await.map_err(|_| CallError::ReadTimeout { after })?
     }
 
     /// Waits as long as the member keeps sending.
@@ -392,19 +315,28 @@ impl Fetch {
         url: &PeerUrl,
         outgoing: OutgoingRequest,
     ) -> Result<(http::response::Parts, Bytes), CallError> {
+        exchange(&mut self.connect(url).await?, outgoing).await
+    }
+
+    async fn connect(&self, url: &PeerUrl) -> Result<Connection, CallError> {
         let after = self.timeout;
         let limits = Limits { dial: after, read: after, write: after };
-        let OutgoingRequest { method, path, headers, body } = outgoing;
-        let dialer = &*self.dialer;
-        let mut connection = Connection::open(dialer, url, limits, &self.tasks).await?;
-        let bytes = body.len();
-        let body = if body.is_empty() { empty() } else { full(body) };
-        let answer: Response<Incoming> =
-            connection.send(method, &path, headers, body, bytes).await?;
-        let (head, body) = answer.into_parts();
-        let answer = Response::from_parts(head.clone(), body);
-        Ok((head, connection.body(answer, ANSWER_BYTES_MAX).await?))
+        Connection::open(&*self.dialer, url, limits, &self.tasks).await
     }
+}
+
+/// Sends a request and reads its whole response.
+async fn exchange(
+    connection: &mut Connection,
+    outgoing: OutgoingRequest,
+) -> Result<(http::response::Parts, Bytes), CallError> {
+    let OutgoingRequest { method, path, headers, body } = outgoing;
+    let bytes = body.len();
+    let body = if body.is_empty() { empty() } else { full(body) };
+    let answer: Response<Incoming> = connection.send(method, &path, headers, body, bytes).await?;
+    let (head, body) = answer.into_parts();
+    let answer = Response::from_parts(head.clone(), body);
+    Ok((head, connection.body(answer, ANSWER_BYTES_MAX).await?))
 }
 
 /// The body of a successful response.

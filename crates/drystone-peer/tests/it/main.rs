@@ -4,6 +4,7 @@
 
 mod bounds;
 mod etcd;
+mod forwards;
 mod harness;
 mod refusals;
 mod requests;
