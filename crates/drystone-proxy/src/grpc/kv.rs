@@ -140,14 +140,16 @@ impl Kv for KvService {
         request: Request<RangeRequest>,
     ) -> Result<Response<Self::RangeStreamStream>, Status> {
         let metadata = passed_on(request.metadata());
+        let share = request.extensions().get().cloned().unwrap_or_default();
         let mut range = request.into_inner();
         self.namespace.range(&mut range.key, &mut range.range_end);
         let request = self.request(metadata, range)?;
-        let answer =
-            self.client_over(self.upstream.own_transport().await?).range_stream(request).await;
+        let (transport, counted) = self.upstream.own_transport(share).await?;
+        let answer = self.client_over(transport).range_stream(request).await;
         let parts = answer.map_err(|status| relayed(&status))?.into_inner();
         let namespace = self.namespace.clone();
         let parts = parts.map(move |part| {
+            let _until_the_end = &counted;
             let mut part = part.map_err(|status| relayed(&status))?;
             part.range_response.iter_mut().for_each(|part| namespace.strip_range(part));
             Ok(part)

@@ -2,6 +2,7 @@
 
 use super::pages::Pages;
 use super::router::Router;
+use super::upstream::Share;
 use drystone_tls::Acceptor;
 use http::{Method, Request, Response, Version, header};
 use hyper::body::Incoming;
@@ -117,7 +118,11 @@ impl Service {
             .max_pending_accept_reset_streams(EARLY_RESETS_MAX)
             .keep_alive_interval((!keepalive.is_zero()).then_some(keepalive))
             .keep_alive_timeout(self.http2.keepalive_timeout);
-        let service = hyper::service::service_fn(move |request| self.clone().answer(request));
+        let share = Share::default();
+        let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(share.clone());
+            self.clone().answer(request)
+        });
         let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let stopped = async move { drop(stop.wait_for(|stop| *stop).await) };
         let ended = tokio::select! {

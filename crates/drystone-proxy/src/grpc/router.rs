@@ -19,6 +19,7 @@ use drystone_api::v3electionpb::election_server::ElectionServer;
 use drystone_api::v3lockpb::lock_server::LockServer;
 use futures::future::{BoxFuture, FutureExt as _};
 use http::{HeaderValue, Method, Request, Response, header};
+use http_body_util::BodyExt as _;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -136,14 +137,20 @@ where
 /// Sends a call to a server without decoding its messages.
 async fn forward(upstream: &Upstream, request: Request<Body>) -> Response<Body> {
     let answer = async {
-        let transport = match request.uri().path() {
-            "/etcdserverpb.Maintenance/Snapshot" => upstream.own_transport().await?,
-            _ => upstream.transport(),
+        if request.uri().path() != "/etcdserverpb.Maintenance/Snapshot" {
+            return Ok(upstream.transport().oneshot(rebuilt(request)).await?.map(Body::new));
+        }
+        let share = request.extensions().get().cloned().unwrap_or_default();
+        let (transport, counted) = upstream.own_transport(share).await?;
+        let relay = move |frame| {
+            let _until_the_end = &counted;
+            frame
         };
-        transport.oneshot(rebuilt(request)).await
+        let answer = transport.oneshot(rebuilt(request)).await?;
+        Ok::<_, Status>(answer.map(|body| Body::new(body.map_frame(relay))))
     };
     match answer.await {
-        Ok(answer) => answer.map(Body::new),
+        Ok(answer) => answer,
         Err(status) => Status::new(status.code(), status.message()).into_http(),
     }
 }

@@ -4,17 +4,36 @@ use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_client::{Config, Endpoint, Error, Transport};
 use drystone_tls::Connector;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
 /// Timeout for reading the member list.
 const MEMBERS_MAX: Duration = Duration::from_secs(5);
 /// Connections to each server for watches. A server limits the memory and the resets of each.
 const WATCH_CONNECTIONS: usize = 16;
-/// The largest window of HTTP/2. The window of each call bounds the memory; calls that are not read
-/// must not use up that of their connection.
-const CONNECTION_WINDOW_BYTES: u32 = (1 << 31) - 1;
+/// Connections of single calls, for all clients and for one client's connection. Further calls wait.
+const OWN_CONNECTIONS_MAX: usize = 256;
+const OWN_CONNECTIONS_EACH_MAX: usize = 64;
+
+/// The part of the connections of single calls that one client's connection may use. The listener
+/// adds it to the extensions of requests.
+#[derive(Clone, Debug)]
+pub(crate) struct Share(Arc<Semaphore>);
+
+impl Default for Share {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(OWN_CONNECTIONS_EACH_MAX)))
+    }
+}
+
+/// Counts the connection of a single call. Keep it until the answer has ended.
+#[derive(Debug)]
+pub(crate) struct Counted {
+    _permits: [Option<OwnedSemaphorePermit>; 2],
+}
 
 /// The servers of the cluster.
 #[derive(Debug)]
@@ -24,15 +43,19 @@ pub(crate) struct Upstream {
     calls: Transport,
     watches: Vec<Transport>,
     turn: AtomicUsize,
+    own: Arc<Semaphore>,
 }
 
 impl Upstream {
     pub(crate) fn new(mut config: Config, connector: Connector) -> Result<Self, Error> {
-        config.windows.connection_bytes = CONNECTION_WINDOW_BYTES;
+        // As large as possible. The window of each call bounds the memory; calls that are not read
+        // must not use up that of their connection.
+        config.windows.connection_bytes = u32::MAX;
         let transport = || Transport::with_connector(&config, connector.clone());
         let calls = transport()?;
         let watches = (0..WATCH_CONNECTIONS).map(|_| transport()).collect::<Result<_, _>>()?;
-        Ok(Self { config, connector, calls, watches, turn: AtomicUsize::new(0) })
+        let own = Arc::new(Semaphore::new(OWN_CONNECTIONS_MAX));
+        Ok(Self { config, connector, calls, watches, turn: AtomicUsize::new(0), own })
     }
 
     /// The service for a new call.
@@ -47,7 +70,11 @@ impl Upstream {
 
     /// A connection for one call with a long answer, which is read at its client's pace. A client
     /// that stops reading then holds up no other.
-    pub(crate) async fn own_transport(&self) -> Result<Transport, Status> {
+    pub(crate) async fn own_transport(&self, share: Share) -> Result<(Transport, Counted), Status> {
+        // The semaphores are never closed.
+        let of_client = share.0.acquire_owned().await.ok();
+        let counted =
+            Counted { _permits: [of_client, self.own.clone().acquire_owned().await.ok()] };
         let mut endpoints = self.parsed_endpoints();
         let first = rand::random_range(0..endpoints.len());
         endpoints.rotate_left(first);
@@ -57,7 +84,7 @@ impl Upstream {
         if transport.endpoints() > 1 {
             transport.skip_silent_endpoints().await;
         }
-        Ok(transport)
+        Ok((transport, counted))
     }
 
     /// The endpoints that are used now.
@@ -112,5 +139,28 @@ impl Upstream {
         }
         tracing::info!(endpoints = ?urls, "the endpoints of the cluster have changed");
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures::FutureExt as _;
+    use tokio::task::unconstrained;
+
+    #[tokio::test]
+    async fn a_call_waits_when_its_client_or_all_clients_have_too_many_connections() {
+        let connector = Connector::new(&drystone_tls::Settings::default(), &["h2"]).unwrap();
+        let upstream = Upstream::new(Config::parse(["unix://unused"]).unwrap(), connector).unwrap();
+        let take_all = |share: Share| -> Vec<_> {
+            let take = || unconstrained(upstream.own_transport(share.clone())).now_or_never();
+            std::iter::from_fn(take).take(1_000).map(Result::unwrap).collect()
+        };
+        let mut clients: Vec<_> = (0..5).map(|_| take_all(Share::default())).collect();
+        assert_eq!(clients.iter().map(Vec::len).collect::<Vec<_>>(), [64, 64, 64, 64, 0]);
+        let mut waiting = Box::pin(unconstrained(upstream.own_transport(Share::default())));
+        assert!((&mut waiting).now_or_never().is_none());
+        clients[0].pop();
+        waiting.now_or_never().unwrap().unwrap();
     }
 }

@@ -4,6 +4,7 @@
 
 mod certificate;
 mod namespace;
+mod pipelining;
 mod proxy;
 mod streams;
 mod watches;

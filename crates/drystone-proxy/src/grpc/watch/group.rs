@@ -100,24 +100,22 @@ impl Group {
     }
 
     /// Adds a watcher that starts now, at revision `at` or the one that the group has reached if
-    /// that is later. `created` is sent to it first, with that revision.
+    /// that is later. `created` is sent to it first, with that revision. If the group has ended,
+    /// the revision is the error.
     pub(crate) fn join_now(
         self: &Arc<Self>,
         mut created: raw::WatchResponse,
         room: Room,
         options: Options,
         queue: &Queue,
-    ) -> Option<Membership> {
+    ) -> Result<Membership, i64> {
         let mut state = self.shared.state();
         let header = created.header.get_or_insert_default();
         header.revision = header.revision.max(state.broadcast.last());
         let at = header.revision;
-        if state.ended.is_some() {
-            return None;
-        }
         // Under the lock, so that no event comes first.
         queue.send_in(room, created);
-        self.add(&mut state, at, options, queue)
+        self.add(&mut state, at, options, queue).ok_or(at)
     }
 
     fn add(

@@ -9,6 +9,7 @@ mod feed;
 mod group;
 mod progress;
 mod queue;
+mod requests;
 mod slots;
 mod stream;
 mod subscriber;
@@ -19,7 +20,7 @@ use super::upstream::Upstream;
 use queue::{Queue, Responses};
 use slots::Slots;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Request, Response, Status, Streaming, async_trait};
 
 use crate::grpc::identity::Identity;
@@ -28,6 +29,8 @@ use drystone_api::raw::watch_server::Watch;
 
 /// Watchers that read history from the servers at the same time. Others wait.
 const CATCHING_UP_MAX: usize = 128;
+/// Watches of new watchers that the servers have not confirmed yet. Others wait.
+const UNCONFIRMED_MAX: usize = 256;
 
 /// The state of all watchers.
 #[derive(Debug)]
@@ -36,6 +39,14 @@ pub(crate) struct Shared {
     namespace: Namespace,
     slots: Slots,
     catching_up: Arc<Semaphore>,
+    unconfirmed: Semaphore,
+}
+
+impl Shared {
+    async fn catch_up_permit(&self) -> Option<OwnedSemaphorePermit> {
+        // The semaphore is never closed.
+        self.catching_up.clone().acquire_owned().await.ok()
+    }
 }
 
 /// The service.
@@ -45,7 +56,8 @@ pub(crate) struct WatchService(Arc<Shared>);
 impl WatchService {
     pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Self {
         let (slots, catching_up) = (Slots::default(), Arc::new(Semaphore::new(CATCHING_UP_MAX)));
-        Self(Arc::new(Shared { upstream, namespace, slots, catching_up }))
+        let unconfirmed = Semaphore::new(UNCONFIRMED_MAX);
+        Self(Arc::new(Shared { upstream, namespace, slots, catching_up, unconfirmed }))
     }
 
     /// How many different ranges are watched.
@@ -64,8 +76,8 @@ impl Watch for WatchService {
     ) -> Result<Response<Responses>, Status> {
         let identity = Identity::of(request.metadata());
         let (queue, responses) = Queue::new();
-        let stream = stream::ClientStream::new(self.0.clone(), identity, queue);
-        let task = tokio::spawn(stream.run(request.into_inner()));
+        let steps = requests::steps(self.0.clone(), identity, queue.clone(), request.into_inner());
+        let task = tokio::spawn(stream::ClientStream::new(queue).run(steps));
         Ok(Response::new(responses.with_task(task.abort_handle())))
     }
 }

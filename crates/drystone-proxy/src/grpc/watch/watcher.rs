@@ -2,12 +2,12 @@
 
 use super::feed::{Encoded, Feed, is_progress, is_transient, plain, revision};
 use super::group::{Group, Membership};
-use super::queue::Queue;
+use super::queue::{Queue, Room};
 use super::slots::SlotUse;
 use super::subscriber::Options;
 use super::{Shared, broadcast::Dated as _};
 use drystone_api::etcdserverpb::kv_client::KvClient;
-use drystone_api::etcdserverpb::{RangeRequest, ResponseHeader};
+use drystone_api::etcdserverpb::{RangeRequest, ResponseHeader, WatchResponse};
 use drystone_api::raw;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -54,63 +54,90 @@ pub(crate) enum Next {
     Open(i64),
 }
 
-/// The header of the answer to the client, and what to do next.
-type Begun = (ResponseHeader, Next);
+/// What the servers said about a new watcher.
+#[derive(Debug)]
+pub(crate) enum Prepared {
+    /// It may join this shared watch.
+    Join(Arc<Group>, ResponseHeader),
+    /// It has a watch of its own, as in [`Next::Own`].
+    Own(ResponseHeader, Box<Feed>, i64, Option<OwnedSemaphorePermit>),
+    Refused(WatchResponse),
+}
 
 impl Watcher {
     fn set(&self, place: Place) {
         *self.place.lock().unwrap_or_else(PoisonError::into_inner) = place;
     }
 
-    /// Starts the watcher and answers its client. `None` if it was refused.
-    pub(crate) async fn begin(&self, start: i64) -> Result<Option<Begun>, Status> {
-        loop {
-            let begun = match self.slot.group() {
-                Some(group) => self.begin_in(&group, start).await,
-                None => {
-                    let _opening = self.slot.opening().lock().await;
-                    match self.slot.group() {
-                        Some(_) => continue,
-                        None => return self.begin_alone(start).await,
-                    }
+    /// Asks the servers, and sends nothing to the client. The permit is for reading history.
+    pub(crate) async fn prepare(
+        &self,
+        start: i64,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<Prepared, Status> {
+        let group = match self.slot.group() {
+            Some(group) => group,
+            None => {
+                let _opening = self.slot.opening().lock().await;
+                match self.slot.group() {
+                    Some(group) => group,
+                    None => return self.prepare_alone(start, permit).await,
                 }
-            };
-            match begun {
-                Some(next) => return Ok(Some(next)),
-                // The servers' own answer is what the client gets.
-                None => return self.begin_alone(start).await,
             }
+        };
+        match self.may_join(start).await {
+            Some(now) => Ok(Prepared::Join(group, now)),
+            // The servers' own answer is what the client gets.
+            None => self.prepare_alone(start, permit).await,
         }
     }
 
-    /// Joins a shared watch at once, if the client may read the range and misses no event.
-    async fn begin_in(&self, group: &Arc<Group>, start: i64) -> Option<Begun> {
-        if start < 0 {
-            return None;
-        }
-        let now = match self.check(start).await {
-            Ok(header) => header,
-            // It may start in the future.
-            Err(_) if start > 0 => {
-                self.check(0).await.ok().filter(|header| header.revision < start)?
-            }
-            Err(_) => return None,
-        };
-        let created = raw::WatchResponse {
-            header: Some(now),
+    /// Answers the client. Returns the answer's header and what to do next; `None` after a refusal.
+    pub(crate) fn begin(
+        &self,
+        start: i64,
+        prepared: Prepared,
+        room: Room,
+    ) -> Option<(ResponseHeader, Next)> {
+        let created = |header| raw::WatchResponse {
+            header: Some(header),
             watch_id: self.options.watch_id,
             created: true,
             ..raw::WatchResponse::default()
         };
-        let room = self.queue.reserve().await;
-        if start == 0 {
-            let joined = group.join_now(created, room, self.options, &self.queue);
-            return joined.map(|membership| (now, Next::Share(membership)));
+        match prepared {
+            Prepared::Join(group, now) if start == 0 => {
+                let joined = group.join_now(created(now), room, self.options, &self.queue);
+                Some((now, joined.map_or_else(Next::Open, Next::Share)))
+            }
+            Prepared::Join(group, now) => {
+                self.queue.send_in(room, created(now));
+                let joined = group.join(start - 1, self.options, &self.queue);
+                Some((now, joined.map_or(Next::Open(start - 1), Next::Share)))
+            }
+            Prepared::Own(now, feed, at, permit) => {
+                self.queue.send_in(room, created(now));
+                Some((now, Next::Own(feed, at, permit)))
+            }
+            Prepared::Refused(answer) => {
+                self.queue.send_in(room, plain(answer, -1));
+                None
+            }
         }
-        self.queue.send_in(room, created);
-        match group.join(start - 1, self.options, &self.queue) {
-            Some(membership) => Some((now, Next::Share(membership))),
-            None => Some((now, Next::Open(start - 1))),
+    }
+
+    /// The servers' header, if the client may read the range from `start` on.
+    async fn may_join(&self, start: i64) -> Option<ResponseHeader> {
+        if start < 0 {
+            return None;
+        }
+        match self.check(start).await {
+            Ok(header) => Some(header),
+            // It may start in the future.
+            Err(_) if start > 0 => {
+                self.check(0).await.ok().filter(|header| header.revision < start)
+            }
+            Err(_) => None,
         }
     }
 
@@ -131,23 +158,24 @@ impl Watcher {
         answer.header.ok_or_else(|| Status::internal("an answer without header"))
     }
 
-    /// Opens a watch of its own and passes on the server's answer.
-    async fn begin_alone(&self, start: i64) -> Result<Option<Begun>, Status> {
-        let room = self.queue.reserve().await;
-        let permit = self.permit().await;
+    /// Opens a watch of its own.
+    async fn prepare_alone(
+        &self,
+        start: i64,
+        permit: Option<OwnedSemaphorePermit>,
+    ) -> Result<Prepared, Status> {
+        // The semaphore is never closed.
+        let _unconfirmed = self.shared.unconfirmed.acquire().await;
         let (answer, feed) = loop {
             match Feed::open(&self.shared.upstream, &self.slot.subject, start).await {
                 Err(status) if is_transient(&status) => tokio::time::sleep(REOPEN_PAUSE).await,
                 opened => break opened?,
             }
         };
-        let header = answer.header.unwrap_or_default();
-        let is_refused = answer.canceled;
-        let watch_id = if is_refused { -1 } else { self.options.watch_id };
-        self.queue.send_in(room, plain(answer, watch_id));
-        if is_refused {
-            return Ok(None);
+        if answer.canceled {
+            return Ok(Prepared::Refused(answer));
         }
+        let header = answer.header.unwrap_or_default();
         let now = header.revision;
         let at = if start == 0 { now } else { start - 1 };
         // A watch of what comes next can be shared at once.
@@ -155,25 +183,15 @@ impl Watcher {
             && at == now
             && let Some(mut place) = self.slot.vacancy()
         {
-            return Ok(self
-                .share(feed, at, &mut place)
-                .map(|membership| (header, Next::Share(membership))));
+            return Ok(Prepared::Join(place.insert(self.share(feed, at)).clone(), header));
         }
-        Ok(Some((header, Next::Own(Box::new(feed), at, permit.filter(|_| at < now)))))
+        Ok(Prepared::Own(header, Box::new(feed), at, permit.filter(|_| at < now)))
     }
 
-    async fn permit(&self) -> Option<OwnedSemaphorePermit> {
-        // The semaphore is never closed.
-        self.shared.catching_up.clone().acquire_owned().await.ok()
-    }
-
-    /// Makes its own watch the shared one.
-    fn share(&self, feed: Feed, at: i64, place: &mut Option<Arc<Group>>) -> Option<Membership> {
+    /// Makes its own watch a shared one.
+    fn share(&self, feed: Feed, at: i64) -> Arc<Group> {
         let (upstream, namespace) = (self.shared.upstream.clone(), self.shared.namespace.clone());
-        let group = Group::start(feed, at, self.slot.subject.clone(), upstream, namespace);
-        let membership = group.join(at, self.options, &self.queue);
-        *place = Some(group);
-        membership
+        Group::start(feed, at, self.slot.subject.clone(), upstream, namespace)
     }
 
     /// Delivers events until the watcher ends. An error ends the client's stream.
@@ -214,7 +232,7 @@ impl Watcher {
         loop {
             // A slow client opens no watch before it has read.
             drop(self.queue.reserve().await);
-            let permit = self.permit().await;
+            let permit = self.shared.catch_up_permit().await;
             match Feed::open(&self.shared.upstream, &self.slot.subject, at + 1).await {
                 // Its rights may have changed, which only ends watches that have to start again.
                 // The client does so with a new stream, for which it gets a new token.
@@ -291,8 +309,9 @@ impl Watcher {
             if permit.is_none()
                 && let Some(mut place) = self.slot.vacancy()
             {
-                let membership = self.share(*feed, at, &mut place);
-                return Ok(membership.map(Next::Share));
+                let group = place.insert(self.share(*feed, at));
+                let joined = group.join(at, self.options, &self.queue);
+                return Ok(Some(joined.map_or(Next::Open(at), Next::Share)));
             }
         }
     }
