@@ -414,7 +414,13 @@ impl Client {
             };
             // With the alarm CORRUPT every member gives this answer.
             corrupt += usize::from(error.is(EtcdError::Corrupt));
-            if corrupt >= self.inner.transport.endpoints()
+            // The typed API reports the cause instead of pausing until the deadline.
+            let is_last = self.follows_leader
+                && sent.load(Ordering::Relaxed)
+                && error.is_transient()
+                && limit.is_some_and(|limit| Instant::now() + backoff.pause_after(&error) >= limit);
+            if is_last
+                || corrupt >= self.inner.transport.endpoints()
                 || !self.may_repeat(repeat, &error)
                 || !backoff.another(&error).await
             {
@@ -493,6 +499,16 @@ impl Backoff {
         }
     }
 
+    fn ends_round(&self, error: &Error) -> bool {
+        // `Unreachable` means that the transport has already tried all endpoints.
+        self.in_round + 1 >= self.round || matches!(error, Error::Unreachable { .. })
+    }
+
+    /// How long [`Backoff::wait`] would wait.
+    fn pause_after(&self, error: &Error) -> Duration {
+        if self.ends_round(error) { self.pause } else { Duration::ZERO }
+    }
+
     /// Waits if necessary; `false` when there are no attempts left.
     pub(crate) async fn another(&mut self, error: &Error) -> bool {
         if self.attempts_left == 0 {
@@ -507,9 +523,9 @@ impl Backoff {
     pub(crate) async fn wait(&mut self, error: &Error) {
         tracing::debug!(%error, "retrying");
         metrics::counter!("drystone_client_retries_total").increment(1);
+        let ends_round = self.ends_round(error);
         self.in_round += 1;
-        // `Unreachable` means that the transport has already tried all endpoints.
-        if self.in_round >= self.round || matches!(error, Error::Unreachable { .. }) {
+        if ends_round {
             self.in_round = 0;
             tokio::time::sleep(self.pause).await;
             self.pause = self.pause.saturating_mul(2).min(self.pause_max);

@@ -8,7 +8,8 @@ use tonic::{Code, Status};
 
 use crate::EndpointError;
 
-/// Ends the message of an [`Error::Unreachable`] whose call has used up its time.
+/// Ends the message of an [`Error::Unreachable`] whose call has used up its time. Programs match
+/// that variant with all its fields, so it cannot get another one.
 const UNTIL_DEADLINE: &str = " (until the deadline)";
 
 /// Why a call failed.
@@ -36,7 +37,8 @@ pub enum Error {
         message: String,
     },
     /// There was no response within [`Timeouts::call`](crate::Timeouts::call). A write may or may
-    /// not have happened.
+    /// not have happened. A call of [`Kv`](crate::Kv) that has no time for another attempt returns
+    /// the error of its last one instead.
     #[error("context deadline exceeded")]
     Deadline,
     /// No server could be reached, so nothing was sent: retrying is safe.
@@ -185,7 +187,8 @@ impl Error {
         self.is(EtcdError::NotSupportedForLearner) || self.is(EtcdError::Corrupt)
     }
 
-    /// The same error for a write. tonic reports its limit on responses as if the server had.
+    /// The same error for a write. tonic reports its limit on responses as if the server had, so
+    /// only the text tells them apart.
     pub(crate) fn of_write(self) -> Error {
         match self {
             Error::Server { code: Code::OutOfRange, message }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use drystone_api::etcdserverpb as pb;
-use drystone_client::{Client, Code, Config, Credentials, Error, TlsSettings};
+use drystone_client::{Client, Code, Config, Credentials, Error, EtcdError, TlsSettings};
 use drystone_tls::testing::{Authority, Order};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -184,6 +184,18 @@ async fn an_endpoint_without_a_listener() {
 }
 
 #[tokio::test]
+async fn a_typed_call_without_time_for_another_attempt_reports_the_cause() {
+    let fake = Fake::default();
+    fake.failures.lock().unwrap().push_back(EtcdError::NoLeader.into());
+    let client = client_with(&[fake.serve().await], |config| {
+        config.timeouts.call = Some(Duration::from_secs(60));
+        config.retries.pause = Duration::from_secs(60);
+    });
+    let error = client.kv().put("k", "v").await.unwrap_err();
+    assert!(error.is(EtcdError::NoLeader), "{error:?}");
+}
+
+#[tokio::test]
 async fn writes_wait_for_a_server_that_is_not_up_yet() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -309,13 +321,13 @@ async fn a_quarantined_member_is_left_and_a_member_can_be_chosen() {
 #[tokio::test]
 async fn calls_that_are_refused_together_share_one_login() {
     let fake = Fake::default();
-    let expired = Status::from(drystone_client::EtcdError::InvalidAuthToken);
+    let expired = Status::from(EtcdError::InvalidAuthToken);
     fake.failures.lock().unwrap().extend(std::iter::repeat_n(expired, 20));
     let client = client_with(&[fake.serve().await], |config| {
         config.credentials = Credentials::Password { user: "u".into(), password: "p".into() };
     });
     for answer in futures::future::join_all((0..20).map(|_| client.put(put("k")))).await {
-        assert!(answer.unwrap_err().is(drystone_client::EtcdError::AuthFailed));
+        assert!(answer.unwrap_err().is(EtcdError::AuthFailed));
     }
     assert_eq!(*fake.logins.0.lock().unwrap(), 1);
 }
