@@ -126,6 +126,8 @@ fn peer() -> std::io::Result<()> {
     messages.extend_from_slice(&FRAME_HEARTBEAT);
     encode_frame(&Message::new(MessageKind::Heartbeat, from, to, Term(7)), &mut messages);
     write("peer", "message", &messages)?;
+    let too_many = 7_i64.to_be_bytes().repeat(drystone_peer::RENEWALS_MAX + 1);
+    write("peer", "renewals", &[&[0, 255], &too_many[..]].concat())?;
 
     let mut appends = BytesMut::from(&[1, 255][..]);
     let mut encoder = MsgAppEncoder::new();

@@ -1,12 +1,14 @@
 //! The two message streams between members. The first byte selects the stream, the second the size
-//! of the pieces in which it arrives.
+//! of the pieces in which it arrives. The rest is also read as the body of `POST /drystone/leases`.
 
 #![no_main]
 
 use bytes::BytesMut;
+use drystone_peer::RENEWALS_MAX;
 use drystone_peer::codec::{
     CodecError, FrameDecoder, Item, MsgAppDecoder, decode_message, encode_message,
 };
+use drystone_peer::testing::read_renewals;
 use drystone_types::MemberId;
 use libfuzzer_sys::fuzz_target;
 
@@ -14,6 +16,7 @@ const ITEM_BYTES_MAX: usize = 64 << 10;
 
 fuzz_target!(|data: &[u8]| {
     let [kind, step, stream @ ..] = data else { return };
+    renewals(stream);
     let decode = |step: usize| {
         if kind % 2 == 0 {
             let mut decoder = FrameDecoder::new(ITEM_BYTES_MAX);
@@ -34,6 +37,13 @@ fuzz_target!(|data: &[u8]| {
         }
     }
 });
+
+fn renewals(body: &[u8]) {
+    let is_valid = body.len().is_multiple_of(8) && body.len() / 8 <= RENEWALS_MAX;
+    let again = read_renewals(body)
+        .map(|ids| ids.into_iter().flat_map(i64::to_be_bytes).collect::<Vec<_>>());
+    assert_eq!(again.as_deref(), is_valid.then_some(body));
+}
 
 /// All items of a stream, and the error that ended it.
 fn items(

@@ -1,5 +1,6 @@
-//! The snapshot decoder without a network, for fuzzing.
+//! The decoders of snapshots and renewals without a network, for fuzzing.
 
+use crate::renewals;
 use crate::snapshot::frame::{Decoder, Event};
 use bytes::BytesMut;
 
@@ -31,4 +32,10 @@ pub fn read_snapshot(stream: &[u8], piece_bytes: usize) -> Result<Vec<(String, V
         }
     }
     Ok(files)
+}
+
+/// The numbers in a body of `/drystone/leases`; `None` if it is invalid.
+#[must_use]
+pub fn read_renewals(body: &[u8]) -> Option<Vec<i64>> {
+    renewals::decode(body)
 }
