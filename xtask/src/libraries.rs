@@ -17,9 +17,9 @@ const EXTERNAL: &[(&str, &str)] = &[
     ("http::", "http"),
 ];
 /// The libraries whose public items are compared, and the crates that they need.
-const RELEASED: [&str; 14] = [
+const RELEASED: [&str; 16] = [
     "types", "probe", "api", "tls", "backend", "mvcc", "lease", "auth", "watch", "raft", "wal",
-    "bolt", "http2", "client",
+    "bolt", "http2", "client", "machine", "member",
 ];
 
 /// Arguments of `cargo xtask semver`.
