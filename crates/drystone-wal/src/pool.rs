@@ -13,6 +13,9 @@ use std::sync::Arc;
 
 /// How many zeros are written at once.
 const ZERO_BYTES: usize = 4 << 10;
+/// Zeros are synced in pieces of this size. Appends wait meanwhile, and one sync of a whole segment
+/// would take a tenth of a second on a cloud disk.
+const SYNC_BYTES: u64 = 512 << 10;
 /// A spare file longer than this many segments, because of one oversized batch, is truncated.
 const LONG_SEGMENTS: u64 = 2;
 
@@ -158,12 +161,11 @@ impl Pool {
             let written = preallocation.file.write_at(preallocation.zeroed, &zeros[..piece]);
             written.map_err(Error::io("lay out", &path))?;
             preallocation.zeroed += piece as u64;
+            if preallocation.zeroed == end || preallocation.zeroed % SYNC_BYTES < piece as u64 {
+                preallocation.file.sync_data().map_err(Error::io("sync", &path))?;
+            }
         }
-        if preallocation.zeroed < end {
-            return Ok(false);
-        }
-        preallocation.file.sync_data().map_err(Error::io("sync", &path))?;
-        Ok(true)
+        Ok(preallocation.zeroed == end)
     }
 
     /// A spare file, or a new one.

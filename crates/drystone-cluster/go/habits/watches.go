@@ -105,7 +105,7 @@ func loopOldWatches(t *trial) {
 	t.do(c, t.timeout, clientv3.OpPut(watched, "v"))
 	for begun := time.Now(); time.Since(begun) < t.duration; {
 		t.call(t.longTimeout(), func(ctx context.Context) error {
-			answer := <-c.Watch(ctx, watched, clientv3.WithRev(1))
+			answer := <-c.Watch(context.WithValue(ctx, abandoned{}, true), watched, clientv3.WithRev(1))
 			return errors.Join(answer.Err(), ctx.Err())
 		})
 	}

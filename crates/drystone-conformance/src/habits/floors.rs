@@ -59,12 +59,15 @@ pub async fn run(
     let names: Vec<&str> = loads(leases).iter().flatten().map(|load| load.habit).collect();
     anyhow::ensure!(names.iter().any(|it| it.contains(only)), "--only must match one of {names:?}");
     let mut measured = [Measured::new(), Measured::new()];
+    // Removed at the end: while a disk discards the blocks of deleted files, syncs take 200 ms.
+    let mut data = Vec::new();
     for group in loads(leases) {
         for (program, measured) in programs.into_iter().zip(&mut measured) {
             let mut testbed = Testbed::new(program.clone().members_apart(delay), Path::Direct, &[]);
             for load in group.iter().filter(|it| it.habit == "calm" || it.habit.contains(only)) {
                 measured.insert(load.habit, testbed.run(*load).await?);
             }
+            data.extend(testbed.stop());
         }
     }
     let ([ours, theirs], millis) = (programs.map(Program::title), delay.as_millis());

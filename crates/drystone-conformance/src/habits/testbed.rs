@@ -7,6 +7,7 @@ use drystone_tls::testing::Authority;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use tokio::process::Command;
 
@@ -56,6 +57,15 @@ impl fmt::Display for Seen {
     }
 }
 
+/// The folder of a cluster that has ended. It is removed on drop.
+pub(super) struct Data(PathBuf);
+
+impl Drop for Data {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.0);
+    }
+}
+
 enum Members {
     Plain(Cluster),
     Secure(SecureCluster),
@@ -91,6 +101,12 @@ impl Testbed {
         let flags = self.flags.iter().map(|&flag| flag.to_owned()).collect();
         let launch = Launch { flags, ..Launch::of(MEMBERS) };
         Ok(Members::Plain(Cluster::start(&program, &launch).await?))
+    }
+
+    /// Ends the members, and keeps their data until the result is dropped.
+    pub(super) fn stop(self) -> Option<Data> {
+        let Members::Plain(mut cluster) = self.members? else { return None };
+        cluster.keep().map(Data)
     }
 
     pub(super) async fn run(&mut self, load: Load) -> anyhow::Result<Seen> {

@@ -38,7 +38,7 @@ pub struct LogLoopConfig {
 
 impl Default for LogLoopConfig {
     fn default() -> Self {
-        Self { batch_bytes_max: 8 << 20, prepare_bytes: 4 << 20 }
+        Self { batch_bytes_max: 8 << 20, prepare_bytes: 512 << 10 }
     }
 }
 

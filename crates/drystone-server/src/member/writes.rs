@@ -10,8 +10,11 @@ use tokio::time::Instant;
 const SMALL_BYTES_MAX: usize = 32 << 10;
 /// A shorter proposal costs as much as one of this size.
 const BYTES_MIN: usize = 1 << 10;
-/// Bytes of proposals that may be in progress, of small and of large ones each.
-const IN_PROGRESS_BYTES_MAX: usize = 4 << 20;
+/// Bytes of small proposals that may be in progress: 100,000 a second with a round trip of 40 ms.
+const SMALL_IN_PROGRESS_BYTES_MAX: usize = 4 << 20;
+/// The same for large ones: 50 MB a second with that round trip. Every other write, and every
+/// linearizable read, may have to wait until this much is synced.
+const LARGE_IN_PROGRESS_BYTES_MAX: usize = 2 << 20;
 
 /// Small writes have their own queue, so that they never wait for room behind large ones.
 #[derive(Debug)]
@@ -22,7 +25,8 @@ pub(crate) struct WriteQueues {
 
 impl WriteQueues {
     pub(crate) fn new() -> Self {
-        let [small, large] = [IN_PROGRESS_BYTES_MAX; 2].map(FairQueue::new);
+        let [small, large] =
+            [SMALL_IN_PROGRESS_BYTES_MAX, LARGE_IN_PROGRESS_BYTES_MAX].map(FairQueue::new);
         Self { small, large }
     }
 
@@ -56,7 +60,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_write_passes_those_of_a_greedy_client_and_is_refused_only_at_its_deadline() {
         let (greedy, light) = (ClientId::named("greedy"), ClientId::named("light"));
-        for (bytes, in_progress, other_bytes) in [(100, 4_096, 1 << 20), (1 << 20, 4, 100)] {
+        for (bytes, in_progress, other_bytes) in [(100, 4_096, 1 << 20), (1 << 20, 2, 100)] {
             let (queues, deadline) = (WriteQueues::new(), Instant::now() + Duration::from_secs(7));
             let admit = |client, bytes| queues.admit(client, bytes, deadline).boxed();
             let mut permits: Vec<_> =

@@ -172,3 +172,14 @@ fn readying_a_segment_on_a_full_disk_does_not_stop_the_log() {
     assert!(world.wal().tend(1000).unwrap(), "the rest of it");
     assert_eq!(world.wal().segments_spare(), 1);
 }
+
+/// Appends wait for each of these syncs.
+#[test]
+fn the_zeros_of_the_next_segment_are_synced_in_pieces() {
+    let mut world = World::new(1, small(2 << 20));
+    for step in 1..=4 {
+        let before = world.disk.count(Op::SyncData);
+        assert_eq!(world.wal().tend(512 << 10).unwrap(), step == 4);
+        assert_eq!(world.disk.count(Op::SyncData) - before, 1);
+    }
+}
