@@ -23,7 +23,7 @@ pub(crate) fn folder(root: &Path) -> Option<&'static Path> {
 /// A step whose programs meet this etcd before any other.
 pub(crate) fn first(step: Step, root: &Path) -> Step {
     let Some(folder) = folder(root) else { return step };
-    let path = std::env::var("PATH").unwrap_or_default();
+    let path = crate::unpacked::path();
     let folder = folder.to_string_lossy();
     step.env("PATH", &format!("{folder}:{path}")).env("DRYSTONE_ETCD_BIN", &folder)
 }

@@ -15,6 +15,7 @@ mod process;
 mod programs;
 mod rocksdb;
 mod sim;
+mod unpacked;
 mod up;
 
 use std::path::PathBuf;

@@ -2,8 +2,8 @@
 
 use crate::etcd;
 use crate::process::{Step, is_there};
-use crate::rocksdb;
-use anyhow::bail;
+use crate::{rocksdb, unpacked};
+use anyhow::{bail, ensure};
 use std::path::Path;
 
 /// One thing the build or the tests need.
@@ -136,27 +136,43 @@ fn ensure(root: &Path, needs: &[Need]) -> anyhow::Result<()> {
         eprintln!("missing: {}", need.what);
     }
     let packages: Vec<&str> = missing.iter().flat_map(|need| need.packages).copied().collect();
-    let packages = packages.join(" ");
-    let by_hand = format!("apt-get update && apt-get install -y {packages}");
     if !is_there("apt-get") {
+        let packages = packages.join(" ");
         bail!("install what provides: {packages} (named as in Debian), then run this again");
     }
+    let (services, others): (Vec<&str>, Vec<&str>) =
+        packages.iter().partition(|package| unpacked::PACKAGES.contains(package));
+    install(root, &others.join(" "))?;
+    services.into_iter().try_for_each(unpacked::unpack)?;
+    match missing.iter().find(|need| !(need.found)()) {
+        None => Ok(()),
+        Some(need) => bail!("{} is still missing after getting {}", need.what, packages.join(" ")),
+    }
+}
+
+/// Updates the lists of packages if this process may, and installs `packages`, which may be none.
+fn install(root: &Path, packages: &str) -> anyhow::Result<()> {
     let Some(prefix) = privilege() else {
-        bail!("not allowed to install packages; run: sudo sh -c '{by_hand}'");
+        let by_hand = format!("apt-get update && apt-get install -y {packages}");
+        ensure!(
+            packages.is_empty(),
+            "not allowed to install packages; run: sudo sh -c '{by_hand}'"
+        );
+        return Ok(());
     };
     let apt = |args: &str| match prefix {
         "" => Step::new(root, "apt-get").args(args),
         sudo => Step::new(root, sudo).args("-n apt-get").args(args),
     };
     apt("update -qq").run()?;
-    apt("install -y -qq --no-install-recommends")
-        .args(&packages)
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        .run()?;
-    match missing.iter().find(|need| !(need.found)()) {
-        None => Ok(()),
-        Some(need) => bail!("{} is still missing after: {by_hand}", need.what),
+    if packages.is_empty() {
+        return Ok(());
     }
+    eprintln!("installing Debian packages: {packages}");
+    apt("install -y -qq --no-install-recommends")
+        .args(packages)
+        .env("DEBIAN_FRONTEND", "noninteractive")
+        .run()
 }
 
 /// How to become root: not at all, by `sudo` without a question, or there is no way.

@@ -1,6 +1,6 @@
 //! Running other programs, each announced before it starts.
 
-use crate::rocksdb;
+use crate::{rocksdb, unpacked};
 use anyhow::{Context, bail};
 use std::path::Path;
 use std::process::Command;
@@ -15,7 +15,7 @@ impl Step {
     /// A step that runs `program` in the repository's root.
     pub(crate) fn new(root: &Path, program: &str) -> Self {
         let mut command = Command::new(program);
-        command.current_dir(root);
+        command.current_dir(root).env("PATH", unpacked::path());
         Self { command, args: vec![program.to_owned()] }
     }
 
@@ -74,6 +74,7 @@ impl Step {
 /// True when `program` can be started and answers `--version`.
 pub(crate) fn is_there(program: &str) -> bool {
     Command::new(program)
+        .env("PATH", unpacked::path())
         .arg("--version")
         .stdout(std::process::Stdio::null())
         .stderr(std::process::Stdio::null())
