@@ -134,7 +134,9 @@ impl Default for Retries {
 
 impl Default for Windows {
     fn default() -> Windows {
-        Windows { stream_bytes: 2 << 20, connection_bytes: 5 << 20 }
+        // h2 closes a connection that has one short unread frame for each 512 bytes of its window.
+        // Each answer that its caller has not taken yet is such a frame.
+        Windows { stream_bytes: 2 << 20, connection_bytes: 64 << 20 }
     }
 }
 

@@ -25,9 +25,11 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 const HEAD_MAX: Duration = Duration::from_secs(30);
 /// How long open calls may go on when the proxy stops. Watches do not end by themselves.
 const STOP_MAX: Duration = Duration::from_secs(2);
-/// HTTP/2's windows. They limit what a client can make the proxy hold.
+/// Limits the unread requests of a call.
 const STREAM_WINDOW_BYTES: u32 = 1 << 20;
-const CONNECTION_WINDOW_BYTES: u32 = 2 << 20;
+/// h2 closes a connection that has one short unread frame for each 512 bytes of this window, and hyper
+/// has no other setting for that. With a few MiB, so does a client that cancels 5,000 watches at once.
+const CONNECTION_WINDOW_BYTES: u32 = 1 << 30;
 /// Calls that a client has cancelled before the proxy looked at them. More close the connection. With
 /// h2's default of 20, so do the calls of one cancelled context.
 const EARLY_RESETS_MAX: usize = 32_768;

@@ -68,3 +68,36 @@ async fn watches_are_created_at_the_same_time_and_answered_in_order() {
     let answers: Vec<_> = tokio::time::timeout(ANSWER_MAX, answers.collect()).await.unwrap();
     assert_eq!(answers, expected);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn thousands_of_short_requests_may_wait_while_the_member_is_slow() {
+    const CANCELS: usize = 20_000;
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let server = Server::builder().add_service(WatchServer::new(LastFirst(watch::Sender::new(6))));
+    tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
+    let (_proxy, client) = Proxy::start(&[address], &[]).await;
+
+    let create = |key: u8| {
+        let create = WatchCreateRequest { key: vec![key].into(), ..Default::default() };
+        RequestUnion::CreateRequest(create)
+    };
+    let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 });
+    // Key 5 is answered only after key 6, which another stream asks for when all these are sent.
+    let unions = std::iter::once(create(5)).chain(std::iter::repeat_n(cancel, CANCELS));
+    let (sent, all_sent) = tokio::sync::oneshot::channel();
+    let requests = stream::iter(unions).then(|union| async {
+        // So that each has a frame of its own, as with Go's client.
+        tokio::task::yield_now().await;
+        Some(WatchRequest { request_union: Some(union) })
+    });
+    let end = stream::once(async { sent.send(()).ok().and(None) });
+    let requests = requests.chain(end).filter_map(std::future::ready).chain(stream::pending());
+    let mut watches = WatchClient::new(client.transport());
+    let mut answers = watches.watch(requests).await.unwrap().into_inner();
+    tokio::time::timeout(ANSWER_MAX, all_sent).await.unwrap().unwrap();
+    let other = stream::iter([WatchRequest { request_union: Some(create(6)) }]);
+    let _other = watches.watch(other.chain(stream::pending())).await.unwrap();
+    let answer = tokio::time::timeout(ANSWER_MAX, answers.message()).await.unwrap();
+    assert!(answer.unwrap().unwrap().created);
+}

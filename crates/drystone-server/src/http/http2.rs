@@ -14,7 +14,7 @@ pub(super) use route::Router;
 
 use crate::config::Config;
 use crate::limits::connection::{CLOSE_MAX, close};
-use crate::limits::memory::MemoryLimitLayer;
+use crate::limits::memory::Uploads;
 use crate::limits::turn;
 use backpressure::Backpressure;
 use call::Call;
@@ -73,7 +73,7 @@ pub(super) enum Error {
 pub(super) async fn serve(
     socket: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
-    (config, memory): (&Config, MemoryLimitLayer),
+    (config, memory): (&Config, Uploads),
     stopped: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     let mut driver = Driver::new(socket, router, config, memory);
@@ -112,7 +112,7 @@ struct Driver<S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
-    fn new(socket: S, router: Router, config: &Config, memory: MemoryLimitLayer) -> Self {
+    fn new(socket: S, router: Router, config: &Config, memory: Uploads) -> Self {
         let mut limits = drystone_http2::Config::default();
         limits.connection_window_bytes = CONNECTION_WINDOW_BYTES;
         limits.output_bytes_max = OUTPUT_BYTES;
@@ -147,6 +147,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
             keepalive.poll(cx, &mut self.protocol)?;
         }
         self.limit_collecting(cx);
+        // Before the calls count what has arrived, and again because some have ended.
+        self.backpressure.adjust(&mut self.protocol);
         self.poll_calls(cx)?;
         self.backpressure.adjust(&mut self.protocol);
         if self.poll_write(cx)?.is_ready() && self.protocol.is_finished() {

@@ -217,9 +217,9 @@ pub(crate) async fn serve_connection<C: Connection>(
     };
     let mut stopped = pin!(stopped);
     if first.is_http2() {
+        let limits = (&endpoint.shared.config, endpoint.shared.memory_limit.uploads(&service.info));
         let unary = UnaryService::new(endpoint.shared.clone(), service.info.clone());
         let (socket, router) = (Metered::new(guarded, first.count()), Router::new(service, unary));
-        let limits = (&endpoint.shared.config, endpoint.shared.memory_limit.clone());
         return match http2::serve(socket, router, limits, stopped).await {
             Ok(()) => Ok(()),
             Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),

@@ -43,6 +43,8 @@ const LARGE_SHARE: usize = 8;
 const SMALL_BYTES_MAX: usize = 128 << 10;
 /// Large responses leave all memory divided by this to requests and small responses.
 const SPARED: usize = 8;
+/// Promises leave all memory divided by this to other connections.
+const UNPROMISED: usize = 32;
 /// How often a read that waits looks for memory that other connections have released.
 const RECHECK: Duration = Duration::from_millis(50);
 /// Fixed cost of a call beside its headers: its future, its stream and their buffers.
@@ -91,10 +93,32 @@ impl Budget {
 pub(crate) struct ConnectionMemory {
     requests: AtomicUsize,
     responses: AtomicUsize,
+    /// `requests` may reach this, even if the share has shrunk below it.
+    promised: AtomicUsize,
     /// Reads wait here in order. Only the one that holds it looks for room.
     queue: Mutex<()>,
     /// Notified when `responses` has shrunk.
     released: Notify,
+}
+
+/// The memory of one connection, for the flow control of its requests.
+pub(crate) struct Uploads {
+    all: Arc<Budget>,
+    connection: Arc<ConnectionMemory>,
+}
+
+impl Uploads {
+    /// What is free of the first quarter of all memory. The rest is for responses, and for the data
+    /// that many connections have under way when they are told to wait.
+    pub(crate) fn spare_bytes(&self) -> usize {
+        (self.all.bytes_max / 4).saturating_sub(self.all.used())
+    }
+
+    /// Lets the connection's requests grow by so many bytes, whatever becomes of its share.
+    pub(crate) fn promise(&self, bytes: Option<usize>) {
+        let requests = self.connection.requests.load(Ordering::Acquire);
+        self.connection.promised.store(bytes.map_or(0, |more| requests + more), Ordering::Release);
+    }
 }
 
 /// The memory that one call has reserved. It is released on drop.
@@ -130,13 +154,20 @@ impl Reservation {
     /// Reserves a part of the request, if the connection's share allows it.
     fn add_request(&self, bytes: usize) -> bool {
         // One response that exceeds the share must not make the other calls fail.
-        let has_room = self.is_within_share(bytes, self.all.left() / SMALL_SHARE);
+        let has_room =
+            self.is_within_share(bytes, self.all.left() / SMALL_SHARE) || self.is_promised(bytes);
         if has_room {
             for counter in [&self.request, &self.connection.requests, &self.all.used] {
                 counter.fetch_add(bytes, Ordering::AcqRel);
             }
         }
         has_room
+    }
+
+    fn is_promised(&self, bytes: usize) -> bool {
+        let ConnectionMemory { requests, promised, .. } = &*self.connection;
+        requests.load(Ordering::Acquire) + bytes <= promised.load(Ordering::Acquire)
+            && self.all.left() >= bytes + self.all.bytes_max / UNPROMISED
     }
 
     /// Whether the response may grow to `bytes`.
@@ -245,8 +276,8 @@ impl MemoryLimitLayer {
         (self.all.used(), self.all.bytes_max)
     }
 
-    pub(crate) fn free_bytes(&self) -> usize {
-        self.all.left()
+    pub(crate) fn uploads(&self, connection: &ConnectionInfo) -> Uploads {
+        Uploads { all: self.all.clone(), connection: connection.memory.clone() }
     }
 
     /// Reserves the memory of a call whose request is complete; `None` if there is too little.

@@ -12,6 +12,7 @@ use crate::services::auth::AuthService;
 use crate::services::checks::{CallChecks, CallChecksLayer};
 use crate::services::cluster::ClusterService;
 use crate::services::election::ElectionService;
+use crate::services::framing::WholeMessages;
 use crate::services::gzip::{GzipLayer, GzipService};
 use crate::services::kv::KvService;
 use crate::services::kv::wire::PiecewiseRange;
@@ -40,7 +41,7 @@ use tower::util::MapResponse;
 pub(crate) type Grpc = GzipService<
     CallObserver<
         MapResponse<
-            ShutdownService<Deadline<CallChecks<MemoryLimit<Routes>>>>,
+            ShutdownService<Deadline<CallChecks<MemoryLimit<WholeMessages<Routes>>>>>,
             fn(Response<Body>) -> Response<Body>,
         >,
     >,
@@ -68,7 +69,8 @@ pub(crate) fn grpc(shared: &Arc<Shared>) -> Grpc {
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.
-    let limited = shared.memory_limit.clone().layer(routes);
+    let whole = WholeMessages { inner: routes, bytes_max: receive_max };
+    let limited = shared.memory_limit.clone().layer(whole);
     let checked = CallChecksLayer::new(ClusterView::new(shared)).layer(limited);
     let with_deadline = DeadlineLayer.layer(checked);
     let shutdown = ShutdownLayer(shared.closing.clone()).layer(with_deadline);

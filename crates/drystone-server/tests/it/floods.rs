@@ -365,6 +365,34 @@ async fn large_requests_of_one_connection_wait_for_memory_and_none_is_refused() 
     server.stop().await;
 }
 
+/// They are more than the connection may have in progress, and only a later call can end them.
+#[tokio::test(flavor = "multi_thread")]
+async fn campaigns_that_wait_do_not_hold_back_later_requests() {
+    use drystone_api::v3electionpb::{CampaignRequest, election_client::ElectionClient};
+    const CANDIDATES: i64 = 60;
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) = start(folder.path()).await;
+    let (mut campaigns, value) = (tokio::task::JoinSet::new(), Bytes::from(vec![0; 1_000_000]));
+    let mut kv = KvClient::new(channel.clone());
+    for lease in 1..=CANDIDATES {
+        let grant = LeaseGrantRequest { ttl: 600, id: lease };
+        LeaseClient::new(channel.clone()).lease_grant(grant).await.unwrap();
+        let campaign = CampaignRequest { name: "e".into(), lease, value: value.clone() };
+        let mut election = ElectionClient::new(channel.clone());
+        campaigns.spawn(async move { election.campaign(campaign).await });
+        let key = format!("e/{lease:x}").into();
+        let count = RangeRequest { key, count_only: true, ..Default::default() };
+        let is_candidate = async {
+            while kv.range(count.clone()).await.unwrap().into_inner().count == 0 {
+                tokio::time::sleep(Duration::from_millis(5)).await;
+            }
+        };
+        tokio::time::timeout(PATIENCE, is_candidate).await.unwrap();
+    }
+    campaigns.shutdown().await;
+    server.stop().await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_keepalive_timeout_of_zero_switches_pings_off() {
     let folder = tempfile::tempdir().unwrap();

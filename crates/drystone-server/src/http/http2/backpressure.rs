@@ -6,18 +6,18 @@
 //! and widened again for a few requests at a time, the shortest first. A request that fits into a
 //! narrow window never waits.
 
-use super::Protocol;
 use super::route::Route;
-use crate::limits::memory::MemoryLimitLayer;
+use super::{CONNECTION_WINDOW_BYTES, Protocol};
+use crate::limits::memory::Uploads;
 use crate::services::framing;
 use drystone_http2::{NARROW_WINDOW_BYTES, StreamId};
 use std::collections::BTreeSet;
 
-/// Windows are narrowed when a connection's requests exceed the free memory divided by this, and
-/// until they are half of that. With its responses it then stays within its share.
-const NARROW_SHARE: usize = 12;
+/// Windows are narrowed when a connection's requests exceed [`Uploads::spare_bytes`] divided by this,
+/// and until they are half of that.
+const NARROW_SHARE: usize = 3;
 /// The same for the requests that may arrive meanwhile.
-const ADMITTED_SHARE: usize = 32;
+const ADMITTED_SHARE: usize = 6;
 /// A connection with fewer bytes of requests is left alone.
 const UNCHECKED_BYTES_MAX: usize = 1 << 20;
 
@@ -32,7 +32,7 @@ pub(super) struct Upload {
 
 /// The requests of one connection.
 pub(super) struct Backpressure {
-    memory: MemoryLimitLayer,
+    memory: Uploads,
     request_bytes_max: usize,
     is_narrowed: bool,
     /// Received bytes of the requests that are not answered yet.
@@ -45,7 +45,7 @@ pub(super) struct Backpressure {
 }
 
 impl Backpressure {
-    pub(super) fn new(memory: MemoryLimitLayer, request_bytes_max: usize) -> Self {
+    pub(super) fn new(memory: Uploads, request_bytes_max: usize) -> Self {
         Self {
             memory,
             request_bytes_max,
@@ -76,6 +76,10 @@ impl Backpressure {
             upload.received += data.len();
             self.received += data.len();
         }
+        // The holder of the lock may need one of the later requests to release it.
+        if end && route.may_block {
+            self.end(stream, &std::mem::take(upload));
+        }
     }
 
     /// [`Upload::length`] of a request that begins with `data`.
@@ -105,17 +109,21 @@ impl Backpressure {
         if !self.is_narrowed && self.received <= UNCHECKED_BYTES_MAX {
             return;
         }
-        let free = self.memory.free_bytes();
-        let share = if self.is_narrowed { 2 * NARROW_SHARE } else { NARROW_SHARE };
-        let must_narrow = self.received > free / share;
+        let spare = self.memory.spare_bytes();
+        let limit = (spare / NARROW_SHARE).max(UNCHECKED_BYTES_MAX);
+        let must_narrow = self.received > if self.is_narrowed { limit / 2 } else { limit };
         if std::mem::replace(&mut self.is_narrowed, must_narrow) != must_narrow {
             protocol.narrow_windows(must_narrow);
+            // What is under way and what is admitted cannot be stopped any more.
+            let admitted = (spare / ADMITTED_SHARE).max(self.request_bytes_max);
+            let more = 2 * CONNECTION_WINDOW_BYTES as usize + admitted;
+            self.memory.promise(must_narrow.then_some(more));
         }
         // One request is always admitted: only those that end give memory back.
         while let Some(&(length, stream)) = self.waiting.first().filter(|_| self.is_narrowed)
             && (self.admitted_bytes == 0
                 || length == 0
-                || self.admitted_bytes + length <= free / ADMITTED_SHARE)
+                || self.admitted_bytes + length <= spare / ADMITTED_SHARE)
         {
             self.waiting.pop_first();
             self.admitted.insert(stream);

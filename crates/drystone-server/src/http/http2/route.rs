@@ -13,6 +13,8 @@ use tonic::body::Body;
 
 /// Requests with larger headers start at once, so that their memory is counted.
 const COLLECTED_HEAD_BYTES_MAX: usize = 2 << 10;
+/// Ends of the paths of calls that wait for other calls, in gRPC and JSON.
+const BLOCKING: [&str; 4] = ["/Lock", "/Campaign", "/lock/lock", "/election/campaign"];
 
 /// What follows from a request's headers. Requests with the same headers share it.
 pub(super) struct Route {
@@ -21,6 +23,8 @@ pub(super) struct Route {
     pub(super) is_collected: bool,
     /// Whether the client sends any number of requests in the call.
     pub(super) has_request_stream: bool,
+    /// Whether the call may wait for a lock or an election, for any time.
+    pub(super) may_block: bool,
     /// The method, and the headers of its successful responses.
     pub(super) unary: Option<(Arc<UnaryRoute>, HeaderBlock)>,
 }
@@ -38,8 +42,15 @@ impl Router {
 
     pub(super) fn route(&self, head: Head) -> Arc<Route> {
         let has_request_stream = REQUEST_STREAMS.contains(&head.uri.path());
+        let may_block = BLOCKING.iter().any(|end| head.uri.path().ends_with(end));
         if head.bytes > COLLECTED_HEAD_BYTES_MAX {
-            return Arc::new(Route { head, is_collected: false, has_request_stream, unary: None });
+            return Arc::new(Route {
+                head,
+                is_collected: false,
+                has_request_stream,
+                may_block,
+                unary: None,
+            });
         }
         let request = request(&head, Body::empty());
         let unary = self.calls.grpc_response_headers(&request).and_then(|headers| {
@@ -49,7 +60,7 @@ impl Router {
         // Without a content type a request is not a stream of messages. An early response would have
         // to reset it, which some clients report as an error.
         let is_collected = unary.is_some() || !head.headers.contains_key(header::CONTENT_TYPE);
-        Arc::new(Route { head, is_collected, has_request_stream, unary })
+        Arc::new(Route { head, is_collected, has_request_stream, may_block, unary })
     }
 
     /// Starts a call whose request is complete; `None` if it needs [`Router::call`].

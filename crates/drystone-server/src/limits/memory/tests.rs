@@ -198,3 +198,15 @@ async fn calls_on_which_nothing_is_sent_count_with_their_heads() {
     }
     assert_eq!(service.all.used(), 0);
 }
+
+#[test]
+fn a_promise_holds_when_other_connections_have_shrunk_the_share() {
+    let (layer, own) = (MemoryLimitLayer { all: Budget::of(3_200) }, connection());
+    let _begun = layer.reserve(&own, 400).unwrap();
+    layer.uploads(&own).promise(Some(200));
+    let _others: Vec<_> = std::iter::from_fn(|| layer.reserve(&connection(), 200)).collect();
+    let _rest = layer.reserve(&own, 150).unwrap();
+    assert!(layer.reserve(&own, 51).is_none(), "more than was promised");
+    layer.uploads(&own).promise(None);
+    assert!(layer.reserve(&own, 1).is_none());
+}
