@@ -339,14 +339,14 @@ Watches:
 authentication is enabled and the watch has no user. In etcd it continues.
 - A watch stream with a token ends with `UNAVAILABLE` when its user's password is changed. etcd's \
 client then logs in again and resumes, if it has the password. In etcd the stream continues.
-- A long history is sent in several responses, each with whole revisions. etcd sends one response, \
-which a client with a limit on the size of messages refuses.
+- A long history is sent in several responses, each with whole revisions and about 2 MiB. etcd sends \
+one response, which a client with a limit on the size of messages refuses.
 
 Limits:
 
 - What clients can use of a member is limited: connections, connections of one address, bytes of \
 requests and answers, headers, frames without a call. [limits.md](limits.md) has all limits. \
-Beyond the limit on bytes, new calls are refused with `UNAVAILABLE` and the text `there is no \
+Calls wait for memory; when it is used up, they are refused with `UNAVAILABLE` and the text `there is no \
 connection available`, after which etcd's Go client repeats them. etcd has few such limits and \
 runs out of memory instead.
 

@@ -95,18 +95,20 @@ pub(super) const ROWS: &[Row] = rows! {
     }
 
     "Watch: large responses whole, and in fragments", &[], "
-        watch 0: rev 6, created
-        watch 0: rev 6 [PUT k0=<900000 bytes> c2 m2 v1, PUT k1=<900000 bytes> c3 m3 v1, PUT k2=<900000 bytes> c4 m4 v1, PUT k3=<900000 bytes> c5 m5 v1, PUT k4=<900000 bytes> c6 m6 v1]
-        watch 1: rev 6, created
-        watch 1: rev 6, fragment [PUT k0=<900000 bytes> c2 m2 v1, PUT k1=<900000 bytes> c3 m3 v1]
-        watch 1: rev 6, fragment [PUT k2=<900000 bytes> c4 m4 v1, PUT k3=<900000 bytes> c5 m5 v1]
-        watch 1: rev 6 [PUT k4=<900000 bytes> c6 m6 v1]
+        watch 0: rev 7, created
+        watch 0: rev 7 [DELETE k0 m7 (was k0=<900000 bytes> c2 m2 v1), DELETE k1 m7 (was k1=<900000 bytes> c3 m3 v1), DELETE k2 m7 (was k2=<900000 bytes> c4 m4 v1), DELETE k3 m7 (was k3=<900000 bytes> c5 m5 v1), DELETE k4 m7 (was k4=<900000 bytes> c6 m6 v1)]
+        watch 1: rev 7, created
+        watch 1: rev 7, fragment [DELETE k0 m7 (was k0=<900000 bytes> c2 m2 v1), DELETE k1 m7 (was k1=<900000 bytes> c3 m3 v1)]
+        watch 1: rev 7, fragment [DELETE k2 m7 (was k2=<900000 bytes> c4 m4 v1), DELETE k3 m7 (was k3=<900000 bytes> c5 m5 v1)]
+        watch 1: rev 7 [DELETE k4 m7 (was k4=<900000 bytes> c6 m6 v1)]
     ", |s| {
         for n in 0..5 {
             let _ = s.client.put(put(&format!("k{n}"), vec![b'x'; 900_000])).await;
         }
+        // One revision, because Drystone ends a response between revisions earlier than etcd.
+        let _ = s.client.delete_range(delete_to("k", "l")).await;
         let mut w = s.watches();
-        let all = WatchCreateRequest { start_revision: 2, ..watch_to("k", "l") };
+        let all = WatchCreateRequest { start_revision: 7, prev_kv: true, ..watch_to("k", "l") };
         w.create(s, all.clone()).await;
         w.next(s).await;
         w.create(s, WatchCreateRequest { fragment: true, ..all }).await;
