@@ -37,15 +37,15 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
-          go-version-file: crates/drystone-cluster/go/go.mod
-          cache-dependency-path: crates/drystone-cluster/go/go.sum
+          go-version-file: tests/drystone-cluster/go/go.mod
+          cache-dependency-path: tests/drystone-cluster/go/go.sum
       - name: Cache RocksDB and etcd
         uses: actions/cache@v4
         with:
           path: |
             ~/.cache/drystone/*
             !~/.cache/drystone/ci-target
-          key: ${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'crates/drystone-cluster/go/*') }}
+          key: ${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
           restore-keys: ${{ matrix.name }}-
       - run: |
           rustup toolchain install ${{ matrix.rust }} --profile minimal --component clippy,rustfmt

@@ -74,7 +74,7 @@ fn check_go(root: &Path) -> anyhow::Result<()> {
         eprintln!("skipped gofmt and go vet: needs Go");
         return Ok(());
     }
-    let module = root.join("crates/drystone-cluster/go");
+    let module = root.join("tests/drystone-cluster/go");
     Step::new(&module, "gofmt").args("-d .").run()?;
     // The settings of `go/build`, which has compiled the dependencies already.
     Step::new(&module, "go").args("vet -trimpath ./...").env("CGO_ENABLED", "0").run()

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 /// The script that builds them, or reports why it cannot.
-const BUILD: &str = "crates/drystone-cluster/go/build";
+const BUILD: &str = "tests/drystone-cluster/go/build";
 
 /// The folder that holds etcd, etcdctl, etcdutl and a load; `None` where Go cannot build them.
 pub(crate) fn folder(root: &Path) -> Option<&'static Path> {

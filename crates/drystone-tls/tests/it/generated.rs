@@ -1,6 +1,6 @@
 //! Generated chains get the same verdict and user as from etcd's TLS settings in Go.
 //!
-//! The Go program is `crates/drystone-cluster/go/chains`. For more chains, or for one:
+//! The Go program is `tests/drystone-cluster/go/chains`. For more chains, or for one:
 //! `DRYSTONE_TLS_SEEDS=0..10500 cargo test -p drystone-tls --test it generated -- --nocapture`.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
@@ -31,7 +31,7 @@ fn seeds() -> Range<u64> {
 fn build(program: &Path) -> bool {
     let go = || {
         let mut go = Command::new("go");
-        go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-cluster/go"));
+        go.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/drystone-cluster/go"));
         go.env("CGO_ENABLED", "0");
         go
     };

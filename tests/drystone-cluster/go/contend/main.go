@@ -1,5 +1,5 @@
 // Contend takes every second turn at a lock and in an election, with etcd's own packages. Its partner
-// is crates/drystone-conformance/tests/it/rust_client/go.rs.
+// is tests/drystone-conformance/tests/it/rust_client/go.rs.
 package main
 
 import (

@@ -195,7 +195,7 @@ fn go_program(name: &'static str, variable: &str) -> Result<PathBuf, ProgramErro
         return Ok(path.into());
     }
     let remedy = format!(
-        "it is built with Go; run crates/drystone-cluster/go/build to see what is missing, or \
+        "it is built with Go; run tests/drystone-cluster/go/build to see what is missing, or \
          name one in {variable}"
     );
     built().map(|folder| folder.join(name)).ok_or(ProgramError::Missing { name, remedy })

@@ -69,7 +69,7 @@ struct Common {
     #[arg(long, global = true)]
     jobs: Option<usize>,
     /// Where failing plans are saved.
-    #[arg(long, value_name = "DIR", global = true, default_value = "crates/drystone-sim/regress")]
+    #[arg(long, value_name = "DIR", global = true, default_value = "tests/drystone-sim/regress")]
     keep: PathBuf,
 }
 

@@ -1,5 +1,5 @@
 // Habits uses a cluster in one of the ways in which programs use etcd's Go client, beside a light
-// client, and prints what both saw as JSON. Its caller is crates/drystone-conformance/src/habits.rs.
+// client, and prints what both saw as JSON. Its caller is tests/drystone-conformance/src/habits.rs.
 package main
 
 import (

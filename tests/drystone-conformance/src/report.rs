@@ -364,7 +364,7 @@ const COMMANDS: &str = "\
 etcd's `etcdctl` runs the same commands against both: output, errors and exit codes are compared \
 line by line. Not compared, because servers choose them: ids, addresses, terms, log positions, \
 sizes, versions and durations. The cases are text, in \
-`crates/drystone-conformance/testdata/commands/`.\n";
+`tests/drystone-conformance/testdata/commands/`.\n";
 const TOOLS: &str = "\
 `drystone ctl` and etcd's `etcdctl` run the same commands, each on a Drystone member of its own: those \
 of the table above, and every command with each of its flags in each format. `drystone utl` \
@@ -372,7 +372,7 @@ and `etcdutl` run on the same snapshot. Output, \
 errors and exit codes are compared. The logs of etcd's tools are not, nor the spaces with which \
 etcdctl pads short ids in `Member … added`. The table has no TLS connection, no DNS lookup and no \
 full run of `check`. The additional cases are in \
-`crates/drystone-conformance/testdata/tools/`.\n";
+`tests/drystone-conformance/testdata/tools/`.\n";
 const GRPC: &str = "\
 Calls whose answers are known from etcd 3.7.1. Drystone must answer exactly those; so must the \
 installed etcd, unless the row gives a reason.\n";
@@ -381,7 +381,7 @@ Requests under `/v3/`, each path's wrong methods, refusals and streams among the
 were recorded from etcd 3.7.1. Drystone must answer the same bytes, except for numbers that change \
 with time; so must the installed etcd, unless the row gives a reason. The shapes of refusals \
 before etcd 3.6 are translated. The cases are text, in \
-`crates/drystone-conformance/testdata/gateway/`.\n";
+`tests/drystone-conformance/testdata/gateway/`.\n";
 const SEQUENCES: &str = "\
 Sequences of requests, on three Drystone members. Afterwards every member must be alive, all must \
 answer the same and have equal hashes, and must still do so after each was stopped and started, \

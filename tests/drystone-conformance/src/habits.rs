@@ -1,7 +1,7 @@
 //! Habits of clients: etcd's Go client uses three members of each server in the same way, over a
 //! network with a delay. Drystone may have no error that etcd lacks.
 //!
-//! The clients are in `crates/drystone-cluster/go/habits`.
+//! The clients are in `tests/drystone-cluster/go/habits`.
 
 pub mod floors;
 mod page;
