@@ -41,7 +41,7 @@ fuzz_target!(|data: &[u8]| {
 });
 
 /// Writes a valid segment header, and valid places and checksums into the first records.
-/// `docs/formats/wal.md` describes the format.
+/// `docs/internals/formats/wal.md` describes the format.
 fn correct(segment: &mut [u8], records: usize) {
     if segment.len() < SEGMENT_HEADER {
         return;

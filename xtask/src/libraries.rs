@@ -61,7 +61,7 @@ pub(crate) fn outside(root: &Path) -> anyhow::Result<()> {
         .stdin(Stdio::null())
         .spawn()
         .context("cannot start the installed server")?;
-    let result = examples(include_str!("../../docs/embedding.md"))
+    let result = examples(include_str!("../../docs/use/embedding.md"))
         .try_for_each(|(name, example)| outside.run_example(name, example, &endpoint));
     server.kill()?;
     server.wait()?;
@@ -70,7 +70,7 @@ pub(crate) fn outside(root: &Path) -> anyhow::Result<()> {
 
 /// Each crate in the table of a page, and its example.
 fn examples(page: &str) -> impl Iterator<Item = (&str, &str)> {
-    let links = page.lines().filter_map(|row| row.strip_suffix(") |")?.rsplit_once("(../crates/"));
+    let links = page.lines().filter_map(|row| row.strip_suffix(") |")?.rsplit_once("(../../crates/"));
     links.filter_map(|(_, path)| path.split_once('/'))
 }
 
@@ -85,7 +85,7 @@ impl Outside<'_> {
             .env("CARGO_TARGET_DIR", &self.root.join("target/outside").to_string_lossy())
     }
 
-    /// Does what docs/embedding.md tells a user to do.
+    /// Does what docs/use/embedding.md tells a user to do.
     fn run_example(&self, name: &str, example: &str, endpoint: &str) -> anyhow::Result<()> {
         let source = fs::read_to_string(self.root.join("crates").join(name).join(example))?;
         ensure!(source.lines().count() < EXAMPLE_LINES, "{name}: {example} is too long");
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn the_guide_links_an_example_for_each_crate() {
-        let page = include_str!("../../docs/embedding.md");
+        let page = include_str!("../../docs/use/embedding.md");
         let crates = crate::repository_root().join("crates");
         let found =
             examples(page).filter(|(name, example)| crates.join(name).join(example).exists());

@@ -1,4 +1,4 @@
-//! The format of a batch of log entries (`docs/formats/backup-archive.md`).
+//! The format of a batch of log entries (`docs/internals/formats/backup-archive.md`).
 
 use crate::chain::{Chain, Link};
 use crate::clock::Idle;

@@ -2,7 +2,7 @@
 //!
 //! # What it is
 //! An [`Archive`] holds, for each cluster, base images with etcd's snapshots and batches of the log
-//! entries after them (`docs/formats/backup-archive.md`). [`archive()`] writes and verifies it for a
+//! entries after them (`docs/internals/formats/backup-archive.md`). [`archive()`] writes and verifies it for a
 //! member. [`Archive::choose`] finds the state at a revision or a moment, and [`Archive::replay`] applies
 //! the entries to an image, so that the state is exactly what the cluster had.
 //!

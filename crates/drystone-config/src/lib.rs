@@ -36,7 +36,7 @@
 //!
 //! # Invariants
 //! * A configuration that etcd accepts is accepted, and one that etcd refuses is refused with
-//!   etcd's message and exit code. `docs/configuration.md` lists the exceptions.
+//!   etcd's message and exit code. `docs/operate/configuration.md` lists the exceptions.
 //! * No secret appears in a note, an error or a report.
 //! * No input panics, and memory for a configuration file is bounded.
 

@@ -1,4 +1,4 @@
-//! Drystone's own fields of an `InternalRaftRequest` (`docs/formats/feature-levels.md`).
+//! Drystone's own fields of an `InternalRaftRequest` (`docs/internals/formats/feature-levels.md`).
 //!
 //! They are appended to the encoded request. etcd and earlier releases skip fields that they do not
 //! know, but stop at a request in which they know nothing, so these never stand alone.

@@ -1,4 +1,4 @@
-//! The id of a cluster's history (`docs/formats/feature-levels.md`).
+//! The id of a cluster's history (`docs/internals/formats/feature-levels.md`).
 
 use crate::extension::Extension;
 use drystone_backend::{BackendError, Batch, Read, Table};

@@ -1,5 +1,5 @@
 //! The feature level: which rules of applying all members of a cluster know. It is Drystone's own,
-//! and independent of etcd's cluster version (`docs/formats/feature-levels.md`).
+//! and independent of etcd's cluster version (`docs/internals/formats/feature-levels.md`).
 
 use crate::extension::Extension;
 use drystone_backend::{BackendError, Batch, Read, Table};

@@ -5,7 +5,7 @@
 //! meaning, and Drystone's own under `drystone_`. A [`Registry`] holds the numbers of one server
 //! and hands out the handles of the crate `metrics` for them; it accepts only names of the table.
 //! [`Registry::render`] writes all of it in the Prometheus text format, [`Scrape`] parses that
-//! format, and [`page()`] is `docs/metrics.md`.
+//! format, and [`page()`] is `docs/operate/metrics.md`.
 //!
 //! # What it is not
 //! It counts nothing by itself, has no global recorder and no thread. Several servers in one

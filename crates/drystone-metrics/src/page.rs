@@ -32,7 +32,7 @@ the garbage collector. Of the names that `--metrics=extensive` adds in etcd, onl
 `grpc_server_handling_seconds` is there.
 ";
 
-/// `docs/metrics.md`.
+/// `docs/operate/metrics.md`.
 #[must_use]
 pub fn page() -> String {
     let mut page = HEAD.to_owned();

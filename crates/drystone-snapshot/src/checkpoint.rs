@@ -1,5 +1,5 @@
 //! Drystone's own snapshots: a checkpoint of the store in a tar archive, which a server with
-//! `--native-snapshot` sends. `docs/formats/checkpoint-archive.md` describes the bytes.
+//! `--native-snapshot` sends. `docs/internals/formats/checkpoint-archive.md` describes the bytes.
 
 use crate::Error;
 use std::fs::File;

@@ -27,7 +27,7 @@
 //! * The revocation list also applies to the certificates of dialled servers.
 //! * Suites with CBC, RC4, 3DES or plain RSA key exchange are not supported. Their names are
 //!   accepted and ignored.
-//! * RSA keys below 2048 bits and keys on P-224 are refused. `docs/tls.md` has the whole list.
+//! * RSA keys below 2048 bits and keys on P-224 are refused. `docs/operate/tls.md` has the whole list.
 //!
 //! # Invariants
 //! * A handshake ends within [`HANDSHAKE_MAX`].

@@ -1,4 +1,4 @@
-//! The format of segments and records, specified in `docs/formats/wal.md`. Offsets inside a header
+//! The format of segments and records, specified in `docs/internals/formats/wal.md`. Offsets inside a header
 //! are only used here.
 
 use crate::Identity;

@@ -6,7 +6,7 @@
 //! needed are renamed and overwritten instead of creating new files. When the log is opened, a torn
 //! write at its end is truncated, and damage to anything that had been synced is reported with its
 //! file and offset ([`Error::Corrupt`]). Checksums alone cannot distinguish the two, so records
-//! also store how far the log had been synced when they were written. `docs/formats/wal.md`
+//! also store how far the log had been synced when they were written. `docs/internals/formats/wal.md`
 //! specifies the format and proves this.
 //!
 //! # What it is not

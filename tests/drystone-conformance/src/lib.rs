@@ -7,7 +7,7 @@
 //! data. [`random`]: a stream of random requests that both do in step, with equal answers, events
 //! and hashes. Beside them [`gateway`]: requests as JSON whose answers are known from etcd 3.7.
 //! [`tools`] compares `drystone ctl` and `drystone utl` with etcd's `etcdctl` and `etcdutl`.
-//! [`Comparison`] runs them, and [`Report`] writes `docs/compatibility.md`. [`scrapes`] compares
+//! [`Comparison`] runs them, and [`Report`] writes `docs/use/compatibility.md`. [`scrapes`] compares
 //! the metrics of both, and [`monitoring`] runs Prometheus on them. [`habits`] counts the errors
 //! that etcd's Go client sees on both, over a network with a delay.
 //!

@@ -1,4 +1,4 @@
-//! `docs/compatibility.md`.
+//! `docs/use/compatibility.md`.
 
 use crate::comparison::{Finding, Verdict};
 use crate::fields::{self, Exercise};
@@ -72,7 +72,7 @@ impl Report {
         let _ = writeln!(
             page,
             "# Compatibility\n\n\
-             Written by `cargo run -p drystone-conformance -- --write docs/compatibility.md`; do \
+             Written by `cargo run -p drystone-conformance -- --write docs/use/compatibility.md`; do \
              not edit.\n\nCompared: **{}** with **{}**. \
              The reference is etcd 3.7: where the installed etcd is older and answers otherwise, \
              the row gives the reason.\n",

@@ -25,7 +25,7 @@ const PREFIX_BYTES_MAX: usize = 900;
 impl Archive {
     /// Opens the archive at `file:///dir`, `s3://bucket/prefix`, `gs://bucket/prefix` or
     /// `az://container/prefix`. `env` are the [variables of the process](Archive::environment), of
-    /// which `docs/backup-stores.md` lists those that configure a bucket. This sends no request.
+    /// which `docs/operate/backup-stores.md` lists those that configure a bucket. This sends no request.
     ///
     /// # Errors
     /// When the URL, the variables or the directory cannot be used.

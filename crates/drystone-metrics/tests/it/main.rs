@@ -4,11 +4,11 @@ use std::path::Path;
 
 #[test]
 fn the_page_matches_the_table() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate/metrics.md");
     let page = drystone_metrics::page();
     if std::env::var_os("UPDATE").is_some() {
         std::fs::write(&path, &page).unwrap();
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == page, "docs/metrics.md is behind: UPDATE=1 cargo test -p drystone-metrics");
+    assert!(found == page, "docs/operate/metrics.md is behind: UPDATE=1 cargo test -p drystone-metrics");
 }

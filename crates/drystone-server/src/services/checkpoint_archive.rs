@@ -1,6 +1,6 @@
 //! Maintenance.Snapshot in Drystone's own format: a checkpoint of the store as a tar archive.
 //!
-//! `docs/formats/checkpoint-archive.md` describes the bytes. The checkpoint shares its files with
+//! `docs/internals/formats/checkpoint-archive.md` describes the bytes. The checkpoint shares its files with
 //! the store by hard links where possible, so it needs little space. It is read from disk as the
 //! client reads the stream, and removed at the end.
 

@@ -16,7 +16,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::{UnixListener, UnixStream};
 
 const SEEDS: Range<u64> = 0..1000;
-/// The focus of chains that only Drystone refuses, as docs/tls.md says.
+/// The focus of chains that only Drystone refuses, as docs/operate/tls.md says.
 const STRICTER: &str = "stricter";
 /// The program connects right after each report.
 const CONNECT_MAX: Duration = Duration::from_secs(60);

@@ -43,7 +43,7 @@ fn copy(from: &Path, to: &Path) {
 #[test]
 fn the_commands_of_the_page_on_backups_work() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    let page = fs::read_to_string(root.join("docs/backup.md")).unwrap();
+    let page = fs::read_to_string(root.join("docs/operate/backup.md")).unwrap();
     let folder = tempfile::tempdir().unwrap();
     let at = |name: &str| folder.path().join(name);
     for name in ["bin", "backup", "var/lib/drystone", "tmp"] {
@@ -109,7 +109,7 @@ fn the_commands_of_the_page_on_backups_work() {
 
 /// Runs the commands of these pages in one shell, with free ports in place of the usual ones.
 fn run_pages(pages: &[&str]) {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate");
     let mut script = "trap 'kill -KILL $(jobs -p)' EXIT\n".to_owned();
     for page in pages {
         let page = fs::read_to_string(docs.join(page)).unwrap();

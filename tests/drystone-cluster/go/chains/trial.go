@@ -23,7 +23,7 @@ type trial struct {
 	serials, keys   int
 }
 
-// The focus of chains that etcd accepts and Drystone refuses, as docs/tls.md says.
+// The focus of chains that etcd accepts and Drystone refuses, as docs/operate/tls.md says.
 const stricter = "stricter"
 
 var focuses = []string{

@@ -93,13 +93,13 @@ fn structure(page: &str) -> BTreeSet<String> {
 
 #[test]
 fn the_page_in_the_docs_has_the_lines_of_the_tables() {
-    let written = structure(include_str!("../../../../docs/compatibility.md"));
+    let written = structure(include_str!("../../../../docs/use/compatibility.md"));
     let expected = structure(&expected());
     let missing: Vec<_> = expected.difference(&written).collect();
     let excess: Vec<_> = written.difference(&expected).collect();
     assert!(
         missing.is_empty() && excess.is_empty(),
-        "docs/compatibility.md is stale: run `cargo xtask conform`, or `conform habits`\n\
+        "docs/use/compatibility.md is stale: run `cargo xtask conform`, or `conform habits`\n\
          {missing:#?}\n{excess:#?}"
     );
 }

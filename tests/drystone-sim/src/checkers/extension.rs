@@ -1,4 +1,4 @@
-//! Drystone's own fields of a command, as `docs/formats/feature-levels.md` describes them.
+//! Drystone's own fields of a command, as `docs/internals/formats/feature-levels.md` describes them.
 
 use bytes::Bytes;
 use prost::Message as _;

@@ -187,7 +187,7 @@ fn wrap(options: &Options, table: &str, hunts: &[Hunt]) -> String {
     let found = hunts.iter().filter(|hunt| hunt.found.is_some()).count();
     format!(
         "# Mutants, and which checker finds them\n\n\
-         Written by `cargo xtask sim mutants`. `docs/simulation.md` explains mutants.\n\n\
+         Written by `cargo xtask sim mutants`. `docs/internals/simulation.md` explains mutants.\n\n\
          Found: {found} of {}, each within {} runs from seed {}.\n\n{table}",
         hunts.len(),
         options.runs_max,

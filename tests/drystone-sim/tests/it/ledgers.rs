@@ -1,4 +1,4 @@
-//! docs/bugs.md lists the tests that guard against each bug. These tests and mutants must exist.
+//! docs/internals/bugs.md lists the tests that guard against each bug. These tests and mutants must exist.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use drystone_sim::faults::MUTANTS;
@@ -94,7 +94,7 @@ fn check(tests: &BTreeSet<(String, String)>, span: &str) -> bool {
 #[test]
 fn every_known_bug_names_tests_that_are_there_or_has_a_reason_for_none() {
     let tests = tests();
-    let page = fs::read_to_string(root().join("docs/bugs.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/internals/bugs.md")).unwrap();
     let (mut rows_read, mut names_read) = (0, 0);
     for (bug, cell) in rows(&page) {
         if cell == "tests" {
