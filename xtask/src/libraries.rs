@@ -70,7 +70,8 @@ pub(crate) fn outside(root: &Path) -> anyhow::Result<()> {
 
 /// Each crate in the table of a page, and its example.
 fn examples(page: &str) -> impl Iterator<Item = (&str, &str)> {
-    let links = page.lines().filter_map(|row| row.strip_suffix(") |")?.rsplit_once("(../../crates/"));
+    let links =
+        page.lines().filter_map(|row| row.strip_suffix(") |")?.rsplit_once("(../../crates/"));
     links.filter_map(|(_, path)| path.split_once('/'))
 }
 

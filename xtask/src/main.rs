@@ -115,7 +115,8 @@ mod tests {
 
     #[test]
     fn the_files_that_the_guide_names_exist() {
-        let folders = ["crates/", "tests/drystone-", "xtask/", "proto/", "fuzz/", ".ci/", ".github/"];
+        let folders =
+            ["crates/", "tests/drystone-", "xtask/", "proto/", "fuzz/", ".ci/", ".github/"];
         let paths = quoted().filter(|text| folders.iter().any(|it| text.starts_with(it)));
         let (found, missing): (Vec<_>, Vec<_>) = paths
             .filter_map(|command| command.split(' ').next())

@@ -72,7 +72,7 @@ pub(crate) fn conform(arguments: &Arguments, root: &Path) -> anyhow::Result<()> 
 /// Runs `cargo xtask bench`.
 pub(crate) fn bench(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     // The program only waits for others: its own optimisation changes nothing.
-    let step = arguments.step("--package drystone-bench --example compare", false, root);
+    let step = arguments.step("--package drystone-compare", false, root);
     arguments.run(step, arguments.is_help(), root)
 }
 

@@ -345,7 +345,7 @@ one response, which a client with a limit on the size of messages refuses.
 Limits:
 
 - What clients can use of a member is limited: connections, connections of one address, bytes of \
-requests and answers, headers, frames without a call. [limits.md](limits.md) has all limits. \
+requests and answers, headers, frames without a call. [limits.md](../operate/limits.md) has all limits. \
 Calls wait for memory; when it is used up, they are refused with `UNAVAILABLE` and the text `there is no \
 connection available`, after which etcd's Go client repeats them. etcd has few such limits and \
 runs out of memory instead.

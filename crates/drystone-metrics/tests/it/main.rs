@@ -10,5 +10,8 @@ fn the_page_matches_the_table() {
         std::fs::write(&path, &page).unwrap();
     }
     let found = std::fs::read_to_string(&path).unwrap_or_default();
-    assert!(found == page, "docs/operate/metrics.md is behind: UPDATE=1 cargo test -p drystone-metrics");
+    assert!(
+        found == page,
+        "docs/operate/metrics.md is behind: UPDATE=1 cargo test -p drystone-metrics"
+    );
 }

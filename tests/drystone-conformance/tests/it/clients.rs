@@ -74,7 +74,8 @@ pub(crate) async fn go_program(source: &Path) -> Option<TempPath> {
 
 /// The first program of docs/use/clients.md that has `text` in it, for the address of `cluster`.
 fn snippet(text: &str, cluster: &Cluster) -> String {
-    let mut blocks = include_str!("../../../../docs/use/clients.md").split("```").skip(1).step_by(2);
+    let mut blocks =
+        include_str!("../../../../docs/use/clients.md").split("```").skip(1).step_by(2);
     let (_language, code) =
         blocks.find(|block| block.contains(text)).unwrap().split_once('\n').unwrap();
     code.replace("2379", cluster.endpoints()[0].rsplit(':').next().unwrap())
