@@ -41,7 +41,7 @@ pub(crate) fn caught(payload: &(dyn Any + Send)) -> String {
 
 /// A file's path from its crate on, which is the same on every machine.
 fn short(file: &str) -> String {
-    let from = file.split_once("crates/").map_or(file, |(_, rest)| rest);
+    let from = file.rfind("drystone-").map_or(file, |at| &file[at..]);
     let parts: Vec<&str> = from.rsplit('/').take(4).collect();
     parts.into_iter().rev().collect::<Vec<_>>().join("/")
 }

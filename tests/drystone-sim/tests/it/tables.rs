@@ -9,9 +9,10 @@ use std::path::{Path, PathBuf};
 
 /// The sources of every crate but the one whose documentation shows what the macros do.
 fn sources() -> Vec<PathBuf> {
-    let crates = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let mut open: Vec<PathBuf> = fs::read_dir(crates)
-        .unwrap()
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut open: Vec<PathBuf> = ["crates", "tests"]
+        .into_iter()
+        .flat_map(|folder| fs::read_dir(root.join(folder)).unwrap())
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.file_name().unwrap() != "drystone-probe")
         .map(|path| path.join("src"))
