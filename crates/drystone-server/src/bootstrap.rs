@@ -1,14 +1,10 @@
 //! Starting a member: as a founder, as a joining member, or from its data directory.
 
 pub(crate) mod create;
-pub(crate) mod discovery;
 pub(crate) mod founding;
-pub(crate) mod import;
 pub(crate) mod join;
 pub(crate) mod lost;
 pub(crate) mod memory_lock;
-pub(crate) mod new_data_dir;
 pub(crate) mod open;
 pub(crate) mod recover;
 pub(crate) mod rejoin;
-pub(crate) mod restore;

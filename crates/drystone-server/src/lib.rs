@@ -35,7 +35,7 @@
 //!   read their events from the store.
 
 mod bootstrap;
-mod config;
+mod check_files;
 mod deprecated;
 mod http;
 mod integrity;
@@ -44,33 +44,28 @@ mod member;
 mod membership;
 mod observability;
 mod observe;
-mod offline;
 mod peers;
 mod process;
 mod range;
-mod resolver;
 mod serve;
 mod services;
-mod storage;
 mod tls;
-mod version;
 mod wakeups;
 
 pub use self::http::set_allocator_report;
-pub use bootstrap::import::import;
-pub use bootstrap::new_data_dir::{NewDataDir, check_unused};
-pub use bootstrap::restore::restore;
+pub use check_files::check_files;
 pub use deprecated::*;
 /// The configuration, as [`drystone_config`] reads it.
 pub use drystone_config::{
     AutoCompaction, Bootstrap, ClusterState, Config, ETCD_VERSION, Feature, LogFormat, LogOutput,
     LogRotation, Note, NoteLevel, Parsed, Printout, RegistryConfig, SrvConfig, TlsConfig, Tracing,
-    UsageError, bind_address, check_config, describe, parse, parse_urls, report,
+    UsageError, bind_address, certificates, check_config, describe, parse, parse_urls, report,
 };
+pub use drystone_datadir::{
+    DataDir, NewDataDir, Storage, check_unused, import, restore, storage_version,
+};
+pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
 pub use limits::connection::{Accept, Connection, PeerIdentity};
-pub use observability::logging::{OpenError, flush as flush_log, start as start_logging};
 pub use observe::{Load, Observer};
-pub use offline::{DataDir, certificates, check_files, storage_version};
 pub use process::run;
 pub use serve::Server;
-pub use storage::Storage;

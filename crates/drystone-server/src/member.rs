@@ -10,7 +10,6 @@ pub(crate) mod hub;
 pub(crate) mod ids;
 pub(crate) mod inbox;
 pub(crate) mod inputs;
-pub(crate) mod layout;
 pub(crate) mod paced;
 pub(crate) mod passwords;
 pub(crate) mod quarantine;

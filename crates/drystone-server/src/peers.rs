@@ -2,7 +2,6 @@
 
 use crate::member::access::{Authority, Caller};
 use crate::member::inputs::Input;
-use crate::member::layout::{Layout, move_folder};
 use crate::member::shared::Shared;
 use crate::member::snapshots::{outgoing, remove_outgoing};
 use crate::membership::convert::member_info;
@@ -13,6 +12,7 @@ use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     MemberPromoteRequest,
 };
+use drystone_datadir::{Layout, move_folder};
 use drystone_mvcc::OpError;
 use drystone_peer::{
     Answers, DigestMark, HashKv, HashKvRefused, Inbox, LeaseRefused, MemberInfo, PassedOn,
@@ -27,7 +27,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 
 /// Disk space reserved for the log while a snapshot is received: two segments.
-const LOG_ROOM_BYTES: u64 = 2 * crate::storage::SEGMENT_BYTES as u64;
+const LOG_ROOM_BYTES: u64 = 2 * drystone_datadir::SEGMENT_BYTES as u64;
 
 /// The handler of the transport. The reference is weak, because the transport is part of the shared
 /// state.
@@ -147,7 +147,7 @@ impl Answers for PeerHandler {
 
     fn version(&self) -> VersionInfo {
         let membership = self.shared().ok().map(|shared| shared.view.read().membership.clone());
-        crate::version::info(membership.as_deref())
+        drystone_datadir::version::info(membership.as_deref())
     }
 
     fn restored_state(&self) -> Option<u64> {
@@ -293,7 +293,7 @@ impl Answers for PeerHandler {
         Box::pin(async move {
             let shared = shared.map_err(|error| error.to_string())?;
             shared.confirm_read().await.map_err(|error| error.message().to_owned())?;
-            Ok(crate::version::downgrade(&shared.view.read().membership).is_some())
+            Ok(drystone_datadir::version::downgrade(&shared.view.read().membership).is_some())
         })
     }
 }

@@ -5,9 +5,9 @@
 //! it ends with 0. If `NOTIFY_SOCKET` is set, the service manager is notified once clients are
 //! served.
 
-use crate::config::{Config, Parsed, parse, variables, write_text};
-use crate::observability::logging;
 use crate::{Server, bootstrap, limits};
+use drystone_config::{Config, Parsed, parse, variables, write_text};
+use drystone_logging as logging;
 use sd_notify::NotifyState;
 use std::convert::Infallible;
 use std::process::ExitCode;
@@ -55,7 +55,7 @@ impl Signals {
 /// SIGTERM or SIGINT, by which it then dies. Returns the exit code of any other end.
 pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
-    let shown = crate::config::without_secrets(&args);
+    let shown = drystone_config::without_secrets(&args);
     let (config, notes) = match parse(args, variables()) {
         Ok(Parsed::Run { config, notes }) => (*config, notes),
         Ok(Parsed::Print(text)) => {

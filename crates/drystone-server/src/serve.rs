@@ -5,7 +5,6 @@ mod publish;
 
 use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
-use crate::config::Config;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start};
 use crate::limits::admission::Admission;
@@ -15,7 +14,6 @@ use crate::member::auto_compact::auto_compact;
 use crate::member::backup;
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
-use crate::member::layout::Layout;
 use crate::member::shared::Shared;
 use crate::member::tokens::follow_keys;
 use crate::membership::{level, version};
@@ -23,9 +21,11 @@ use crate::observability::metrics::Metrics;
 use crate::observability::metrics::peers::follow_peers;
 use crate::observability::milestones::{self, Started};
 use crate::observe::Observer;
-use crate::storage::Storage;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
+use drystone_config::Config;
+use drystone_datadir::Layout;
+use drystone_datadir::Storage;
 use drystone_peer::{Listen, Transport};
 use launch::{Threads, launch};
 use publish::publish_and_serve;
@@ -100,7 +100,7 @@ impl Server {
         peer_runtime: Handle,
     ) -> anyhow::Result<Self> {
         tls::prepare(&mut config)?;
-        let listeners = tls::Listeners::open(&config)?;
+        let listeners = drystone_config::Listeners::open(&config)?;
         milestones::configuring_listeners(&config);
         let reuse_port = config.reuse_port;
         let peers = {
@@ -290,7 +290,7 @@ impl Server {
     /// `peer`. Blocks on files.
     #[must_use]
     pub fn certificate_expiries(&self) -> Vec<(&'static str, drystone_tls::Expiry)> {
-        self.shared.listeners.get().map(tls::Listeners::expiries).unwrap_or_default()
+        self.shared.listeners.get().map(drystone_config::Listeners::expiries).unwrap_or_default()
     }
 
     /// Reports what the server holds for its clients. The observer may outlive the server.

@@ -8,64 +8,10 @@ pub(crate) use clients::accepted;
 pub(crate) use listen::{BoundSocket, ListenAddress, bind};
 pub(crate) use peers::{dialer, listening};
 
-use crate::config::{Config, split_host_port};
 use anyhow::Context;
-use drystone_tls::{Acceptor, Expiry, Rejected, Settings, self_signed};
+use drystone_config::{Config, is_secure, split_host_port};
+use drystone_tls::{Rejected, self_signed};
 use std::net::SocketAddr;
-
-/// The TLS settings of the listeners.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Listeners {
-    /// For clients; `None` if no client URL uses TLS.
-    pub(crate) client: Option<ClientTls>,
-    /// For health checks and metrics. Client certificates must match the remote address, as in
-    /// etcd, which checks that here but not for clients.
-    pub(crate) probes: Option<ClientTls>,
-    /// For other members.
-    pub(crate) peer: Option<Acceptor>,
-}
-
-/// TLS for clients.
-#[derive(Clone, Debug)]
-pub(crate) struct ClientTls {
-    pub(crate) acceptor: Acceptor,
-    /// Whether the common name of a client certificate is a user.
-    pub(crate) names_users: bool,
-}
-
-impl Listeners {
-    /// Reads the certificates of all listeners with TLS.
-    ///
-    /// # Errors
-    /// An invalid certificate or key.
-    pub(crate) fn open(config: &Config) -> anyhow::Result<Self> {
-        let any_secure = |urls: &[String]| urls.iter().any(|url| is_secure(url));
-        let tls = |settings: &Settings| {
-            let acceptor = Acceptor::new(settings).context("TLS for clients")?;
-            anyhow::Ok(ClientTls { acceptor, names_users: settings.client_cert_auth })
-        };
-        let for_clients = [&config.listen_client_urls, &config.listen_client_http_urls];
-        let client = for_clients.into_iter().any(|urls| any_secure(urls));
-        let client = client.then(|| tls(&config.tls.client));
-        let probes = any_secure(&config.listen_metrics_urls)
-            .then(|| tls(&Settings { check_remote_address: true, ..config.tls.client.clone() }));
-        let peer = any_secure(&config.listen_peer_urls)
-            .then(|| Acceptor::new(&config.tls.peer).context("TLS for members"));
-        let (client, probes) = (client.transpose()?, probes.transpose()?);
-        Ok(Self { client, probes, peer: peer.transpose()? })
-    }
-
-    /// When the certificates in use expire, each with the listeners that use it: `client` or
-    /// `peer`. Blocks on files.
-    pub(crate) fn expiries(&self) -> Vec<(&'static str, Expiry)> {
-        // Clients and health checks use the same files.
-        let client = self.client.as_ref().or(self.probes.as_ref());
-        let client = client.map(|tls| tls.acceptor.expiries()).unwrap_or_default();
-        let peer = self.peer.as_ref().map(Acceptor::expiries).unwrap_or_default();
-        let client = client.into_iter().map(|expiry| ("client", expiry));
-        client.chain(peer.into_iter().map(|expiry| ("peer", expiry))).collect()
-    }
-}
 
 /// Creates the certificates for `--auto-tls` and `--peer-auto-tls` unless they exist, and logs
 /// warnings about unused certificates. Blocks on files.
@@ -141,11 +87,6 @@ fn warn_of_clear_urls(config: &Config) {
             );
         }
     }
-}
-
-/// Whether a URL uses TLS.
-pub(crate) fn is_secure(url: &str) -> bool {
-    url.starts_with("https:") || url.starts_with("unixs:")
 }
 
 /// The host of a URL, without the brackets of an IPv6 address.

@@ -7,7 +7,8 @@ use crate::offline::workspace;
 use crate::print::{Format, lines};
 use crate::run::Failure;
 use clap::Args;
-use drystone_server::{Config, DataDir, NoteLevel, Parsed, parse};
+use drystone_config::{Config, NoteLevel, Parsed, parse};
+use drystone_datadir::DataDir;
 use drystone_types::LogIndex;
 use serde_json::json;
 use std::time::{Duration, SystemTime};
@@ -96,7 +97,7 @@ fn data(config: &Config) -> Finding {
         let workspace = workspace(&config.data_dir)?;
         let log = found.log(LogIndex(u64::MAX))?;
         // Fails if this program is too old for the data.
-        drystone_server::storage_version(&*found.copy_store(&log, &workspace.path("store"))?)?;
+        drystone_datadir::storage_version(&*found.copy_store(&log, &workspace.path("store"))?)?;
         anyhow::Ok(found.member())
     };
     match read() {
@@ -110,7 +111,7 @@ fn data(config: &Config) -> Finding {
 
 fn certificates(config: &Config, now: SystemTime) -> Vec<Finding> {
     const ABOUT: &str = "certificates";
-    let expiries = match drystone_server::certificates(config) {
+    let expiries = match drystone_config::certificates(config) {
         Ok(expiries) if expiries.is_empty() => {
             return vec![Finding::new(ABOUT, State::Good, "none are configured")];
         }

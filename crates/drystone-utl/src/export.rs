@@ -8,7 +8,7 @@ use crate::space::check_space;
 use anyhow::{Context, bail};
 use clap::Args;
 use drystone_backend::{Backend, Table};
-use drystone_server::DataDir;
+use drystone_datadir::DataDir;
 use drystone_snapshot::Export as Plan;
 use std::fs::{self, File, TryLockError};
 use std::ops::{Bound, ControlFlow};
@@ -115,7 +115,7 @@ pub(crate) fn check_target(path: &Path) -> anyhow::Result<&Path> {
 pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
     let folder = check_target(path)?;
     let view = store.view()?;
-    let version = drystone_server::storage_version(&*view)?;
+    let version = drystone_datadir::storage_version(&*view)?;
     let bytes = store.size().allocated_bytes;
     let plan = reading("computing the size", bytes, || Plan::plan(&*view, version.as_deref()))?;
     check_space(folder, plan.database_bytes())?;

@@ -7,8 +7,8 @@ use crate::print::{copying, progress};
 use crate::resume::{announce, check_remaining_space, identify};
 use anyhow::Context;
 use clap::Args;
+use drystone_datadir::NewDataDir;
 use drystone_etcd::DataDir;
-use drystone_server::NewDataDir;
 use drystone_types::Entry;
 use drystone_wal::{Identity, Marker, SnapshotMark, Wal};
 use members::Members;
@@ -36,7 +36,7 @@ pub(crate) struct Import {
 }
 
 pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
-    drystone_server::check_unused(&args.data_dir, args.wal_dir.as_deref())?;
+    drystone_datadir::check_unused(&args.data_dir, args.wal_dir.as_deref())?;
     let found = DataDir::open(&args.from_data_dir, args.from_wal_dir.as_deref())?;
     let database = found.database();
     let path = found.database_path();

@@ -3,7 +3,7 @@
 use crate::run::Failure;
 use anyhow::{Context, bail};
 use clap::Args;
-use drystone_server::{Config, Parsed, parse};
+use drystone_config::{Config, Parsed, parse};
 use drystone_snapshot::RestoreOptions;
 use std::path::{Path, PathBuf};
 

@@ -2,7 +2,7 @@
 
 use crate::workspace::Workspace;
 use clap::Args;
-use drystone_server::DataDir;
+use drystone_datadir::DataDir;
 use drystone_wal::{Disk as _, FsDisk};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};

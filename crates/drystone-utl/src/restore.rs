@@ -6,8 +6,9 @@ use crate::resume::{announce, check_remaining_space, identify};
 use crate::run::Failure;
 use crate::snapshot::Snapshot;
 use drystone_backend::{Backend, Read, Table};
+use drystone_config::Config;
+use drystone_datadir::NewDataDir;
 use drystone_machine::{cluster_id, member_id};
-use drystone_server::{Config, NewDataDir};
 use drystone_snapshot::RestoreOptions;
 use serde_json::json;
 use std::ops::{Bound, ControlFlow};
@@ -20,7 +21,7 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<()> {
     let options = args.member.options()?;
     let mut config = args.member.config()?;
     let snapshot = Snapshot::at(path)?;
-    drystone_server::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
+    drystone_datadir::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
     let copies = if snapshot.is_native { 2 } else { 1 };
     check_remaining_space(&config.data_dir, copies * snapshot.bytes)?;
     if !args.skip_hash_check {

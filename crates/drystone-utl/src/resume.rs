@@ -3,7 +3,7 @@
 use crate::cancel::advise_if_cancelled;
 use crate::space::{bytes_below, check_space};
 use anyhow::Context;
-use drystone_server::NewDataDir;
+use drystone_datadir::NewDataDir;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 

@@ -82,7 +82,7 @@ fn run(program: &str, utl: Utl) -> anyhow::Result<()> {
         Command::Version => {
             crate::print::lines(&format!(
                 "etcdutl version: {}\nAPI version: 3.7\n",
-                drystone_server::ETCD_VERSION
+                drystone_config::ETCD_VERSION
             ))?;
             Ok(())
         }

@@ -17,7 +17,7 @@ pub(crate) fn run(args: &args::Status, format: Format) -> anyhow::Result<()> {
     let bytes = 2 * snapshot.bytes;
     let status = if snapshot.is_native {
         snapshot.read(&std::env::temp_dir(), |store| {
-            let version = drystone_server::storage_version(&*store)?;
+            let version = drystone_datadir::storage_version(&*store)?;
             reading("reading", bytes, || status_of_store(&*store, version.as_deref()))
         })?
     } else {

@@ -1,15 +1,12 @@
 //! Creates the identity and the log of a new member.
 
 use crate::bootstrap::founding::StartMode;
-use crate::bootstrap::recover::{OpenLog, Parts, Store, log_settings, resume};
-use crate::config::{Bootstrap, Config};
-use crate::member::layout::Layout;
+use crate::bootstrap::recover::{Parts, Store, log_settings, resume};
 use crate::observability::metrics::Metrics;
-use anyhow::Context;
-use drystone_member::Founding;
+use drystone_config::Config;
+use drystone_datadir::{Layout, OpenLog, founding_log};
 use drystone_member::start::Origin;
-use drystone_wal::{Disk, Identity, Recovered, Wal};
-use std::sync::Arc;
+use drystone_wal::{Identity, Recovered, Wal};
 
 /// Creates a member. What the directories hold is removed: the rest of an interrupted first start, or
 /// of a member that the cluster has replaced.
@@ -33,28 +30,4 @@ pub(crate) fn create(
         }
     };
     resume(config, layout, metrics, seed, log, Store { dir: layout.current_store()?, store: None })
-}
-
-/// Creates the identity and the log of a founding member.
-pub(super) fn founding_log(
-    config: &Config,
-    layout: &Layout,
-    origin: Origin,
-    (disk, wal_config): (Arc<dyn Disk>, drystone_wal::Config),
-) -> anyhow::Result<OpenLog> {
-    let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
-    let member = founding.id_of(&config.name).with_context(|| {
-        format!("couldn't find local name {:?} in the initial cluster configuration", config.name)
-    })?;
-    let identity = layout.set_identity(Identity { cluster: founding.cluster, member }, origin)?;
-    let founding = match &config.bootstrap {
-        // With SRV discovery each member chose its own names for the others.
-        Bootstrap::Srv(_) => founding.without_names(),
-        Bootstrap::Listed { .. } | Bootstrap::Registry(_) => founding,
-    };
-    let (entries, hard_state) = founding.log();
-    let mut wal = Wal::create(disk, layout.wal(), wal_config, identity.owner)?;
-    wal.append_and_sync(&entries, Some(hard_state))?;
-    let recovered = Recovered { hard_state, last: wal.last(), entries, ..Recovered::default() };
-    Ok(OpenLog { wal, recovered, identity })
 }

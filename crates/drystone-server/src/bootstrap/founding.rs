@@ -5,14 +5,14 @@
 //! the others whether they know it already (etcd: `isMemberBootstrapped` in
 //! `server/etcdserver/bootstrap.go`).
 
-use crate::bootstrap::discovery::find_members;
 use crate::bootstrap::join::{Joining, join, other_urls};
 use crate::bootstrap::lost::how_to_replace;
 use crate::bootstrap::rejoin::rejoin;
-use crate::config::{ClusterState, Config};
-use crate::member::layout::Layout;
-use crate::resolver::urls::same_text;
 use anyhow::bail;
+use drystone_config::{ClusterState, Config};
+use drystone_datadir::Layout;
+use drystone_discovery::find_members;
+use drystone_discovery::same_text;
 use drystone_machine::member_id;
 use drystone_member::Founding;
 use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, serve_as_new};

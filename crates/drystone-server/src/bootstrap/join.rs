@@ -2,10 +2,10 @@
 //! `bootstrapExistingClusterNoWAL` in `server/etcdserver/bootstrap.go`).
 
 use crate::bootstrap::founding::was_started;
-use crate::config::Config;
-use crate::resolver::urls::{same_text, same_urls};
-use crate::version::OWN;
 use anyhow::{Context, anyhow, bail};
+use drystone_config::Config;
+use drystone_datadir::version::OWN;
+use drystone_discovery::{same_text, same_urls};
 use drystone_peer::{ApiVersion, ClusterInfo, Fetch, MemberInfo, PeerUrl, VersionInfo};
 use drystone_types::{ClusterId, MemberId};
 use futures::future::join_all;
@@ -217,7 +217,7 @@ fn describe(cluster_info: &ClusterInfo) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Parsed, parse as parse_args};
+    use drystone_config::{Parsed, parse as parse_args};
 
     fn config(cluster: &str) -> Config {
         let args = [

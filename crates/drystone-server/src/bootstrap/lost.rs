@@ -1,8 +1,8 @@
 //! A member that has lost a part of its data, and what its operator can do.
 
-use crate::config::Config;
-use crate::member::layout::{Layout, StoredIdentity};
 use drystone_backend::BackendError;
+use drystone_config::Config;
+use drystone_datadir::{Layout, StoredIdentity};
 use drystone_machine::MachineError;
 use drystone_member::start::{Loss, ResumeError};
 use drystone_types::{ClusterId, LogIndex, MemberId};

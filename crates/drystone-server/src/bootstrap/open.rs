@@ -2,16 +2,16 @@
 //! one, or is refused.
 
 use crate::bootstrap::create::create;
-use crate::bootstrap::discovery::find_members;
 use crate::bootstrap::founding::{StartMode, start_mode};
 use crate::bootstrap::lost::advise_on_damage;
 use crate::bootstrap::recover::{Found, Parts, recover};
 use crate::bootstrap::rejoin::rejoin;
-use crate::config::{Bootstrap, Config};
-use crate::member::layout::Layout;
 use crate::observability::metrics::Metrics;
 use crate::observability::milestones;
 use anyhow::{Context, bail};
+use drystone_config::{Bootstrap, Config};
+use drystone_datadir::Layout;
+use drystone_discovery::find_members;
 use drystone_peer::{Listen, PeerUrl};
 use drystone_types::MemberId;
 use drystone_wal::Wal;

@@ -1,13 +1,13 @@
 //! Restores a member from its data directory.
 
 use crate::bootstrap::lost::Lost;
-use crate::config::Config;
 use crate::member::inputs::ReadToken;
-use crate::member::layout::{Layout, StoredIdentity};
 use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
-use crate::storage::SEGMENT_BYTES;
 use anyhow::Context;
 use drystone_backend::Backend;
+use drystone_config::Config;
+use drystone_datadir::{Layout, StoredIdentity};
+use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{MachineConfig, Membership};
 use drystone_member::start::{self, OnDisk, Start};
 use drystone_member::{Applier, ApplierConfig, LogWriter, Node, NodeConfig};
@@ -34,13 +34,6 @@ const EXPIRIES_MAX: usize = 250;
 /// second).
 const CHECKPOINTS_MAX: usize = 100;
 
-/// Size of applied entries that are read into memory at start, for members that lag behind when
-/// this one leads.
-const OLDER_BYTES_MAX: usize = 32 << 20;
-/// The most bytes that are written to the log at once: many may wait when a slow disk goes on.
-const LOG_BUFFER_BYTES_MAX: usize = 16 << 20;
-/// Segments that are kept for reuse: twice what one flush of the store frees.
-const SPARE_SEGMENTS_MAX: usize = 8;
 /// Bytes of entries in one message. With 128 messages in flight, a member that catches up is sent no
 /// more than the 32 MiB that it accepts ahead of applying.
 const APPEND_BYTES_MAX: u64 = 256 << 10;
@@ -83,7 +76,7 @@ pub(crate) fn open_store(
 
 #[cfg(not(feature = "rocksdb"))]
 fn open_rocksdb(_: &Config, _: &Metrics, _: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-    anyhow::bail!(crate::storage::NO_ROCKSDB)
+    anyhow::bail!("a store on disk needs the feature `rocksdb` of drystone-server")
 }
 
 #[cfg(feature = "rocksdb")]
@@ -112,13 +105,6 @@ pub(crate) enum Found {
     Nothing,
     /// A part of a member's data, with which it cannot start.
     Lost(Lost),
-}
-
-/// An open log, and what it held.
-pub(super) struct OpenLog {
-    pub(super) wal: Wal,
-    pub(super) recovered: drystone_wal::Recovered,
-    pub(super) identity: StoredIdentity,
 }
 
 /// The disk of the log with its metrics, and the log's settings.
@@ -267,7 +253,7 @@ fn assemble(
 ) -> anyhow::Result<Parts> {
     let membership = applier.machine().membership().clone();
     let applied = applier.machine().applied();
-    crate::version::refuse_newer(&membership)?;
+    drystone_datadir::version::refuse_newer(&membership)?;
     tracing::info!(
         cluster = %identity.cluster,
         member = %identity.member,
@@ -343,18 +329,6 @@ fn applier_config(config: &Config) -> ApplierConfig {
         lease_extend: config.election_timeout(),
         expiries_max: EXPIRIES_MAX,
         checkpoints_max: CHECKPOINTS_MAX,
-    }
-}
-
-/// The settings of a member's log.
-pub(super) fn wal_config(checksum_seed: u64) -> drystone_wal::Config {
-    drystone_wal::Config {
-        segment_bytes: SEGMENT_BYTES,
-        recycle_segments_max: SPARE_SEGMENTS_MAX,
-        checksum_seed,
-        older_bytes_max: OLDER_BYTES_MAX,
-        buffer_bytes_max: LOG_BUFFER_BYTES_MAX,
-        ..drystone_wal::Config::default()
     }
 }
 

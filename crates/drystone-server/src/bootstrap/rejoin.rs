@@ -13,12 +13,12 @@
 
 use crate::bootstrap::founding::{lost_its_data, was_started};
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
-use crate::config::{ClusterState, Config};
-use crate::member::layout::Layout;
 use crate::member::shared::Shared;
 use crate::membership::convert::member_of;
-use crate::resolver::urls::same_text;
 use anyhow::bail;
+use drystone_config::{ClusterState, Config};
+use drystone_datadir::Layout;
+use drystone_discovery::same_text;
 use drystone_machine::{Member, member_id};
 use drystone_member::Founding;
 use drystone_member::rejoin::{Decision, Note, Situation, Stage};
@@ -339,7 +339,7 @@ async fn request_vote(shared: &Shared) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{Parsed, parse};
+    use drystone_config::{Parsed, parse};
     use drystone_types::ClusterId;
 
     fn config(state: &str) -> Config {

@@ -12,12 +12,12 @@ mod wake;
 
 pub(super) use route::Router;
 
-use crate::config::Config;
 use crate::limits::connection::{CLOSE_MAX, close};
 use crate::limits::memory::Uploads;
 use crate::limits::turn;
 use backpressure::Backpressure;
 use call::Call;
+use drystone_config::Config;
 use drystone_http2::{Event, StreamId};
 use futures::FutureExt as _;
 use route::Route;

@@ -76,6 +76,6 @@ pub(crate) async fn for_clients(
 
 fn version(shared: &Shared) -> Response<Body> {
     let membership = shared.view.read().membership.clone();
-    let body = drystone_peer::version_to_json(&crate::version::info(Some(&membership)));
+    let body = drystone_peer::version_to_json(&drystone_datadir::version::info(Some(&membership)));
     answers::of_type(StatusCode::OK, JSON, body)
 }

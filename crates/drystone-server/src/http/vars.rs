@@ -47,7 +47,7 @@ pub(crate) fn vars(shared: &Shared) -> Response<Body> {
 pub(super) fn command_line() -> Vec<String> {
     let args: Vec<String> =
         std::env::args_os().map(|arg| arg.to_string_lossy().into_owned()).collect();
-    crate::config::without_secrets(&args)
+    drystone_config::without_secrets(&args)
 }
 
 /// Memory of this process as reported by the system; zero if unknown.

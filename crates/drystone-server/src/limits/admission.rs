@@ -1,7 +1,7 @@
 //! Limits on connections: in total, for each address, and by rate.
 
 use super::pace::Pace;
-use crate::config::Config;
+use drystone_config::Config;
 use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit};
 use std::collections::HashMap;

@@ -1,10 +1,10 @@
 //! Automatic compaction (`--auto-compaction-mode`).
 
-use crate::config::AutoCompaction;
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
+use drystone_config::AutoCompaction;
 use drystone_member::{Compactor, Retention};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

@@ -1,7 +1,6 @@
 //! Continuous backup (`--backup-url`): gives [`drystone_archive::archive`] this member's clocks, log and
 //! store.
 
-use crate::config::Config;
 use crate::member::access::Authority;
 use crate::member::paced::PacedView;
 use crate::member::shared::Shared;
@@ -10,6 +9,7 @@ use drystone_archive::{
     Source,
 };
 use drystone_backend::applied_of;
+use drystone_config::Config;
 use drystone_machine::{HistoryId, Machine};
 use drystone_member::LogReader;
 use drystone_types::{Entry, LogIndex, Term};
@@ -153,7 +153,7 @@ impl Source for Member {
         let shared = self.shared.clone();
         let (view, version) = {
             let member = shared.view.read();
-            let version = crate::version::storage(&member.membership);
+            let version = drystone_datadir::version::storage(&member.membership);
             (member.backend(&Authority::of_this_member()).view()?, version)
         };
         let applied = applied_of(&*view)?;

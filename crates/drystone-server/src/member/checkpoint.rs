@@ -5,10 +5,10 @@
 //! its leadership.
 
 use crate::member::inputs::ApplyInput;
-use crate::member::layout::Layout;
 use crate::member::snapshots;
 use crate::member::threads::ApplyThread;
 use drystone_backend::Backend;
+use drystone_datadir::Layout;
 use drystone_types::{Applied, LogIndex, MemberId};
 use std::path::Path;
 
@@ -34,9 +34,11 @@ impl ApplyThread {
 fn make(backend: &dyn Backend, layout: &Layout, to: MemberId) -> Result<Applied, String> {
     let unfinished = snapshots::outgoing(layout, LogIndex(0), to);
     let rename = |from: &Path, to: &Path| {
-        snapshots::make_room(to).and_then(|()| std::fs::rename(from, to)).map_err(|e| e.to_string())
+        drystone_datadir::make_room(to)
+            .and_then(|()| std::fs::rename(from, to))
+            .map_err(|e| e.to_string())
     };
-    snapshots::make_room(&unfinished).map_err(|error| error.to_string())?;
+    drystone_datadir::make_room(&unfinished).map_err(|error| error.to_string())?;
     let copy = backend.checkpoint(&unfinished).map_err(|error| error.to_string())?;
     rename(&unfinished, &snapshots::outgoing(layout, copy.index, to))?;
     Ok(copy)

@@ -1,6 +1,6 @@
 //! This member's [`Quarantine`], in memory and on disk.
 
-use crate::member::layout::Layout;
+use drystone_datadir::Layout;
 use drystone_member::{Quarantine, QuarantineRecord};
 use drystone_types::LogIndex;
 use parking_lot::Mutex;

@@ -1,6 +1,5 @@
 //! The state that all parts of a running server share.
 
-use crate::config::Config;
 use crate::limits::memory::MemoryLimitLayer;
 use crate::limits::pool::Pool;
 use crate::member::access::Authority;
@@ -9,7 +8,6 @@ use crate::member::backup::BackupState;
 use crate::member::hub::HubHandle;
 use crate::member::ids::Ids;
 use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Reply};
-use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
 use crate::member::quarantine::QuarantineState;
 use crate::member::threads::Rounds;
@@ -23,6 +21,8 @@ use dashmap::DashMap;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_auth::Auth;
 use drystone_backend::Size;
+use drystone_config::Config;
+use drystone_datadir::Layout;
 use drystone_peer::{Fetch, Transport};
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use parking_lot::{Mutex, RwLock};
@@ -92,7 +92,7 @@ pub(crate) struct Shared {
     /// Set once at start, before any message is sent.
     pub(crate) transport: OnceLock<Transport>,
     /// TLS of the listeners; unset if connections do not come from the configured URLs.
-    pub(crate) listeners: OnceLock<crate::tls::Listeners>,
+    pub(crate) listeners: OnceLock<drystone_config::Listeners>,
     pub(crate) fetch: Fetch,
     /// Origin of the monotonic time of leases and watches. It is the runtime's clock, so that
     /// tests can pause and advance it.

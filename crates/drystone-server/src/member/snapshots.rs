@@ -1,10 +1,9 @@
 //! Files of snapshots for other members, and removal of replaced stores.
 
-use crate::member::layout::Layout;
 use drystone_backend::Backend;
+use drystone_datadir::Layout;
 use drystone_types::{LogIndex, MemberId};
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,14 +13,6 @@ const IDLE_PAUSE: Duration = Duration::from_millis(500);
 /// The path of a checkpoint while it is sent to a member.
 pub(crate) fn outgoing(layout: &Layout, index: LogIndex, to: MemberId) -> PathBuf {
     layout.snapshots().join(format!("to-{to}-{:016x}", index.0))
-}
-
-/// Removes the leftovers of an earlier attempt.
-pub(crate) fn make_room(dir: &Path) -> io::Result<()> {
-    match std::fs::remove_dir_all(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _ => Ok(()),
-    }
 }
 
 /// Removes the checkpoints made for a member.

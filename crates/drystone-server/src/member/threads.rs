@@ -42,7 +42,7 @@ pub(crate) fn fatal(what: &str, error: &dyn std::error::Error) -> ! {
         source = inner.source();
     }
     tracing::error!(level = "fatal", error = %text, "{what}; the process exits");
-    crate::observability::logging::flush();
+    drystone_logging::flush();
     std::process::exit(1);
 }
 

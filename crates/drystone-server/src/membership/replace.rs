@@ -7,8 +7,8 @@
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
 use crate::membership::quorum::Contact;
-use crate::resolver::urls::same_text;
 use drystone_api::errors::EtcdError;
+use drystone_discovery::same_text;
 use drystone_machine::{Change, Member, Membership};
 use drystone_peer::{ReplaceRefused, Replacement};
 use std::sync::atomic::Ordering;

@@ -5,9 +5,9 @@
 
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
-use crate::version::{OWN, cluster, downgrade, may_lower, release};
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
+use drystone_datadir::version::{OWN, cluster, downgrade, may_lower, release};
 use drystone_peer::{ApiVersion, Fetch, PeerUrl};
 use futures::future::join_all;
 use std::sync::Arc;

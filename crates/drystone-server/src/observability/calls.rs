@@ -16,12 +16,12 @@ pub(crate) use frames::Seen;
 pub(crate) use record::Record;
 pub(crate) use spans::Spans;
 
-use crate::config::Config;
 use crate::limits::connection::ConnectionInfo;
 use crate::observability::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
 use answer::ResponseSummary;
 use anyhow::Context as _;
 use bytes::Bytes;
+use drystone_config::Config;
 use frames::Frames;
 use http::{HeaderMap, Request, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};

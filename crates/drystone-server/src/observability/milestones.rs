@@ -1,10 +1,10 @@
 //! Log lines for the phases of a server from start to shutdown. Messages and fields are etcd's,
 //! since tools wait for them and read the configuration from them.
 
-use crate::config::{AutoCompaction, Bootstrap, ClusterState, Config, format_nanoseconds};
 use crate::observability::slow::go_duration;
 use drystone_auth::TokenSpec;
 use drystone_backend::Size;
+use drystone_config::{AutoCompaction, Bootstrap, ClusterState, Config, format_nanoseconds};
 use drystone_machine::Membership;
 use drystone_types::{ClusterId, MemberId};
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
         "git-sha" = concat!("drystone-", env!("CARGO_PKG_VERSION")),
         "go-version" = "none",
         "go-os" = std::env::consts::OS,
-        "go-arch" = crate::config::arch(),
+        "go-arch" = drystone_config::arch(),
         "max-cpu-set" = cores,
         "max-cpu-available" = cores,
         "member-initialized" = initialized,
@@ -129,7 +129,7 @@ pub(crate) fn started(started: &Started<'_>, initialized: bool) {
     if config.defrag_threshold_bytes > 0 {
         skipping_defragmentation(*store, config.defrag_threshold_bytes);
     }
-    let version = crate::version::cluster(membership);
+    let version = drystone_datadir::version::cluster(membership);
     let version = version.map_or("to_be_decided".to_owned(), |version| version.to_string());
     tracing::info!(
         "local-member-id" = %member,
@@ -217,8 +217,8 @@ pub(crate) fn keeps_leadership(member: MemberId, leader: Option<MemberId>, alone
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::{LogFormat, Parsed, parse};
-    use crate::observability::logging::testing::logged;
+    use drystone_config::{LogFormat, Parsed, parse};
+    use drystone_logging::testing::logged;
 
     /// The line that etcd 3.7.1 writes for these sizes.
     #[test]

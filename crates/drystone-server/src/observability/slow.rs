@@ -2,8 +2,8 @@
 //!
 //! Requests are logged with their kind and size, but without keys and values.
 
-use crate::config::format_nanoseconds;
 use crate::observability::metrics::kind_of;
+use drystone_config::format_nanoseconds;
 use drystone_types::Entry;
 use std::time::Duration;
 
@@ -59,9 +59,9 @@ pub(crate) fn apply<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::LogFormat;
-    use crate::observability::logging::testing::logged;
     use drystone_api::etcdserverpb::{InternalRaftRequest, PutRequest};
+    use drystone_config::LogFormat;
+    use drystone_logging::testing::logged;
     use drystone_types::{EntryKind, LogIndex, Term};
     use prost::Message as _;
 

@@ -1,8 +1,6 @@
 //! The shared state of a member that starts, and its threads.
 
 use crate::bootstrap::recover::{Parts, open_store};
-use crate::bootstrap::restore::restored_state;
-use crate::config::Config;
 use crate::limits::memory::MemoryLimitLayer;
 use crate::limits::pool::Pool;
 use crate::member::alarm::AlarmGuard;
@@ -11,7 +9,6 @@ use crate::member::hub::{Command, HubHandle, HubThread};
 use crate::member::ids::Ids;
 use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::{ApplyInput, Input, ReadToken};
-use crate::member::layout::Layout;
 use crate::member::passwords::Passwords;
 use crate::member::quarantine::QuarantineState;
 use crate::member::shared::{Shared, Status};
@@ -28,6 +25,9 @@ use crate::tls;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
+use drystone_config::Config;
+use drystone_datadir::Layout;
+use drystone_datadir::restored_state;
 use drystone_machine::{Machine, Membership};
 use drystone_member::Applier;
 use drystone_peer::{Dial, Fetch, PeerUrl, Transport};

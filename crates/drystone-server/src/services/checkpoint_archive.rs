@@ -68,7 +68,7 @@ impl Checkpoint {
         }
         made.files.sort();
         let membership = shared.view.read().membership.clone();
-        made.version = crate::version::storage(&membership).unwrap_or_default();
+        made.version = drystone_datadir::version::storage(&membership).unwrap_or_default();
         made.manifest = manifest(shared, applied, &made.version);
         Ok(made)
     }

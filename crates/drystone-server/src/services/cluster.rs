@@ -1,6 +1,5 @@
 //! The Cluster service: the members, and changes of membership.
 
-use crate::config::check_urls;
 use crate::member::access::split;
 use crate::member::shared::Shared;
 use drystone_api::errors::EtcdError;
@@ -9,6 +8,7 @@ use drystone_api::etcdserverpb::{
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
     MemberUpdateRequest, MemberUpdateResponse, cluster_server::Cluster,
 };
+use drystone_config::check_urls;
 use drystone_machine::Member;
 use drystone_types::MemberId;
 use std::sync::Arc;

@@ -3,11 +3,11 @@
 use crate::member::access::Authorized;
 use crate::member::shared::Shared;
 use crate::membership::version::set_downgrade;
-use crate::version;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     DowngradeRequest, DowngradeResponse, downgrade_request::DowngradeAction,
 };
+use drystone_datadir::version;
 use drystone_peer::ApiVersion;
 
 /// Serves a Downgrade call (`server/etcdserver/v3_server.go`).

@@ -128,7 +128,7 @@ impl Maintenance for MaintenanceService {
             errors: self.errors(),
             db_size_in_use: i64::try_from(in_use_bytes).unwrap_or(i64::MAX),
             is_learner,
-            storage_version: crate::version::storage(&membership).unwrap_or_default(),
+            storage_version: drystone_datadir::version::storage(&membership).unwrap_or_default(),
             db_size_quota: shared.config.quota_backend_bytes,
             downgrade_info: Some(DowngradeInfo {
                 enabled: membership.downgrade().enabled,

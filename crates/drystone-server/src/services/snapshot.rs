@@ -57,7 +57,7 @@ fn send(
 ) -> anyhow::Result<Outcome> {
     let (view, version) = {
         let member = shared.view.read();
-        let version = crate::version::storage(&member.membership);
+        let version = drystone_datadir::version::storage(&member.membership);
         (member.backend(authority).view()?, version)
     };
     let view = PacedView::new(&*view, shared);

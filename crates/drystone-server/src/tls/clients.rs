@@ -1,8 +1,9 @@
 //! Connections of clients, with a TLS handshake if their URL has one.
 
 use super::listen::{BoundSocket, RawConnection};
-use super::{ClientTls, already_logged, log_rejected};
+use super::{already_logged, log_rejected};
 use crate::limits::connection::{Accept, Connection, PeerIdentity};
+use drystone_config::ClientTls;
 use drystone_peer::Stream;
 use std::io;
 use std::net::SocketAddr;

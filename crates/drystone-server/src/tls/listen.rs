@@ -1,9 +1,8 @@
 //! Binds the sockets of the configured URLs. URLs with the same address share one, with and without
 //! TLS.
 
-use super::is_secure;
-use crate::config::bind_address;
 use anyhow::{Context, bail};
+use drystone_config::{bind_address, is_secure};
 use drystone_go::net;
 use drystone_peer::Stream;
 use rustix::net::sockopt;

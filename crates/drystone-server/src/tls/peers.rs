@@ -2,9 +2,9 @@
 
 use super::listen::{BoundSocket, prepare};
 use super::{already_logged, log_rejected};
-use crate::config::Config;
-use crate::resolver::look_up;
 use anyhow::Context;
+use drystone_config::Config;
+use drystone_discovery::look_up;
 use drystone_peer::{Dial, Listen, Opened, Opening, PeerUrl, Scheme, Stream};
 use drystone_tls::{Acceptor, Connector};
 use drystone_types::address::{Address, unescape_zone};

@@ -22,7 +22,7 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
     let mut options = args.member.options()?;
     let is_exact = matches!(args.moment.target()?, Target::Index(_));
     let mut config = args.member.config()?;
-    drystone_server::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
+    drystone_datadir::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
     let opened = args.source.open()?;
     let all = opened.listings()?;
     let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;

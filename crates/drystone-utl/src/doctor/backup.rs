@@ -2,7 +2,7 @@
 
 use super::{Finding, State};
 use drystone_archive::{Archive, Key, Target, format_time};
-use drystone_server::Config;
+use drystone_config::Config;
 use std::path::Path;
 use std::time::Duration;
 

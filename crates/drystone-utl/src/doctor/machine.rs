@@ -2,7 +2,7 @@
 
 use super::{Finding, State};
 use crate::space::{existing, free_bytes};
-use drystone_server::Config;
+use drystone_config::Config;
 use rustix::fs::statfs;
 use rustix::process::{Resource, getrlimit};
 use std::fs::{self, File};

@@ -16,7 +16,8 @@ fn root() -> PathBuf {
 /// Names of tests, each with its crate.
 fn tests() -> BTreeSet<(String, String)> {
     let mut tests = BTreeSet::new();
-    for of_crate in ["crates", "tests"].iter().flat_map(|it| fs::read_dir(root().join(it)).unwrap()) {
+    for of_crate in ["crates", "tests"].iter().flat_map(|it| fs::read_dir(root().join(it)).unwrap())
+    {
         let path = of_crate.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
         let mut open = vec![path.join("src"), path.join("tests")];

@@ -143,7 +143,7 @@ fn cluster(shared: &Shared, registry: &Registry) {
         now.insert((name, labels));
     };
     let mut now = BTreeSet::new();
-    if let Some(version) = crate::version::cluster(&membership) {
+    if let Some(version) = drystone_datadir::version::cluster(&membership) {
         keep(
             "etcd_cluster_version",
             vec![format!("{}.{}", version.major, version.minor)],

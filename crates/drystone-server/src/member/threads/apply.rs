@@ -337,7 +337,7 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn cluster_changed(&mut self) {
         let machine = self.apply.machine();
-        if let Err(error) = crate::version::refuse_newer(machine.membership()) {
+        if let Err(error) = drystone_datadir::version::refuse_newer(machine.membership()) {
             fatal("this member is older than the cluster's version", &error);
         }
         let view = View::of(machine);

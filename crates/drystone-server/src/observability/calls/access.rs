@@ -6,10 +6,10 @@
 use super::answer::ResponseSummary;
 use super::content::{first_key, prefix};
 use super::record::Record;
-use crate::config::Config;
-use crate::observability::logging::{OpenError, SideLog};
 use crate::observability::metrics::CODES;
 use crate::observability::slow::go_duration;
+use drystone_config::Config;
+use drystone_logging::{OpenError, SideLog};
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
 

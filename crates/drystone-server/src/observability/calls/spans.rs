@@ -6,8 +6,8 @@
 
 use super::content::{bytes, number, occurrences, prefix};
 use super::record::Record;
-use crate::config::Tracing;
 use anyhow::Context as _;
+use drystone_config::Tracing;
 use http::HeaderMap;
 use opentelemetry::propagation::{Extractor, TextMapPropagator as _};
 use opentelemetry::trace::{

@@ -3,8 +3,8 @@
 use super::answer::ResponseSummary;
 use super::content::{describe, occurrences};
 use super::record::Record;
-use crate::observability::logging::timestamp;
 use crate::observability::slow::go_duration;
+use drystone_logging::timestamp;
 use std::time::{Duration, SystemTime};
 use tracing::level_filters::LevelFilter;
 

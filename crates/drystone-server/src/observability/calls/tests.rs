@@ -1,8 +1,8 @@
 use super::*;
-use crate::config::LogFormat;
-use crate::observability::logging::testing::{logged_from, side_log};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{AuthUserAddRequest, PutRequest, WatchRequest};
+use drystone_config::LogFormat;
+use drystone_logging::testing::{logged_from, side_log};
 use drystone_metrics::Registry;
 use drystone_metrics::Scrape;
 use futures::FutureExt as _;

@@ -1,0 +1,46 @@
+//! Creates the data directory of a member that goes on from the data of another program.
+
+use crate::new_data_dir::NewDataDir;
+use drystone_backend::Backend;
+use drystone_member::start::Origin;
+use drystone_wal::{FsDisk, Identity, Wal};
+use rand::Rng;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Creates the data directory of the member `identity`. `fill_store` writes its store with the place
+/// in the log, and `fill_log` the log from there on, with term and vote.
+///
+/// # Errors
+/// When the directory has data, and those of the two functions. What was created is removed then.
+pub fn import(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+    identity: Identity,
+    fill_store: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+    fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    NewDataDir::begin(data_dir, wal_dir, None)?.import(identity, fill_store, fill_log)
+}
+
+impl NewDataDir {
+    /// Finishes the directory as [`import()`] does.
+    ///
+    /// # Errors
+    /// Those of the two functions and of the disk.
+    pub fn import(
+        self,
+        identity: Identity,
+        fill_store: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+        fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        self.fill_store(fill_store)?;
+        let layout = &self.layout;
+        layout.set_identity(identity, Origin::Unknown)?;
+        let wal_config = crate::log::wal_config(rand::rng().random());
+        let mut wal = Wal::create(Arc::new(FsDisk), layout.wal(), wal_config, identity)?;
+        fill_log(&mut wal)?;
+        wal.close()?;
+        self.finish()
+    }
+}

@@ -1,0 +1,449 @@
+//! The layout of a data directory, and crash-safe changes in it.
+//!
+//! ```text
+//! member/identity.json          ids of the cluster and the member
+//! member/rejoining.json         progress of a member that rejoins automatically
+//! member/stale.json             mark of a member whose data is not its cluster's
+//! member/unfinished             source of a restore or an import that has not ended
+//! member/wal/                   the log
+//! member/store/CURRENT          name of the store in use
+//! member/store/quarantine.json  mark of a store that differs from the majority's
+//! member/store/db-<hex>/        stores: the one in use, and one that is being installed
+//! member/snap/                  empty; start scripts for etcd take it as the sign of data
+//! member/snapshots/             checkpoints on their way to or from other members
+//! ```
+
+mod records;
+
+pub use records::StoredIdentity;
+
+use crate::storage::Storage;
+use anyhow::{Context, bail};
+use drystone_types::LogIndex;
+use drystone_wal::{Disk, FsDisk, Wal};
+use std::fs::{self, File, TryLockError};
+use std::io::Write;
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+const UNFINISHED: &str = "unfinished";
+const CURRENT: &str = "CURRENT";
+const STORE_PREFIX: &str = "db-";
+/// Only the server's user may read the data.
+const DIR_MODE: u32 = 0o700;
+
+/// The directories of one member.
+#[derive(Clone, Debug)]
+pub struct Layout {
+    member: PathBuf,
+    wal: PathBuf,
+    /// What takes the place of the log's files and of RocksDB.
+    pub storage: Option<Arc<dyn Storage>>,
+}
+
+impl Layout {
+    /// The layout under `data_dir`, with the log in `wal_dir` if given.
+    pub fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Self {
+        let member = data_dir.join("member");
+        let wal = wal_dir.map_or_else(|| member.join("wal"), Path::to_path_buf);
+        Self { member, wal, storage: None }
+    }
+
+    /// The file system of the log.
+    pub fn log_disk(&self) -> Arc<dyn Disk> {
+        self.storage.as_ref().map_or(Arc::new(FsDisk), |storage| storage.disk())
+    }
+
+    /// Creates missing directories durably, with access for this user only. Existing directories
+    /// keep their mode; if others can access them, a warning is logged as in etcd.
+    pub fn create(&self) -> anyhow::Result<()> {
+        self.create_on(&FsDisk)
+    }
+
+    fn create_on(&self, disk: &dyn Disk) -> anyhow::Result<()> {
+        for error in self.open_to_others() {
+            tracing::warn!(error, "check file permission");
+        }
+        for folder in [self.stores(), self.snapshots(), self.member.join("snap")] {
+            disk.create_dir_all(&folder)
+                .with_context(|| format!("cannot create {}", folder.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Syncs the directory of the stores after a store was opened, which may have created it. The
+    /// log may be truncated soon, and then only the store holds those entries.
+    pub fn sync_stores(&self) -> anyhow::Result<()> {
+        let stores = self.stores();
+        FsDisk.sync_dir(&stores).with_context(|| format!("cannot sync {}", stores.display()))
+    }
+
+    /// Warnings about existing directories that others can access.
+    fn open_to_others(&self) -> Vec<String> {
+        let folders = self.member.parent().into_iter().chain([&*self.member, &*self.wal]);
+        let warnings = folders.filter_map(|folder| {
+            let mode = fs::metadata(folder).ok()?.permissions().mode() & 0o777;
+            (mode & !DIR_MODE != 0).then(|| {
+                format!(
+                    "directory {:?} exist, but the permission is \"d{}\". The recommended \
+                     permission is \"-rwx------\" to prevent possible unprivileged access to the \
+                     data",
+                    folder.display().to_string(),
+                    letters(mode)
+                )
+            })
+        });
+        warnings.collect()
+    }
+
+    pub fn wal(&self) -> &Path {
+        &self.wal
+    }
+
+    pub fn snapshots(&self) -> PathBuf {
+        self.member.join("snapshots")
+    }
+
+    pub fn data_dir(&self) -> &Path {
+        self.member.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+    }
+
+    pub fn member(&self) -> &Path {
+        &self.member
+    }
+
+    pub fn stores(&self) -> PathBuf {
+        self.member.join("store")
+    }
+
+    /// Keeps other servers that start, and restores, out of the data directory while the file is
+    /// open. Creates the directory. `None` if another process has the lock.
+    pub fn lock(&self) -> anyhow::Result<Option<File>> {
+        let shown = self.data_dir().display();
+        FsDisk.create_dir_all(self.data_dir()).with_context(|| format!("cannot create {shown}"))?;
+        let dir = File::open(self.data_dir()).with_context(|| format!("cannot open {shown}"))?;
+        Ok(match dir.try_lock() {
+            // Some file systems, such as NFS, cannot lock a directory.
+            Ok(()) | Err(TryLockError::Error(_)) => Some(dir),
+            Err(TryLockError::WouldBlock) => None,
+        })
+    }
+
+    /// The file in which etcd has its data. Drystone does not use it.
+    pub fn etcd_database(&self) -> PathBuf {
+        self.member.join("snap").join("db")
+    }
+
+    /// Fails if this is a data directory of etcd, or has a snapshot in the place of etcd's database.
+    pub fn refuse_etcd(&self) -> anyhow::Result<()> {
+        let database = self.etcd_database();
+        if !database.exists() || self.identity()?.is_some() {
+            return Ok(());
+        }
+        let dir = self.data_dir().display();
+        let import = format!("drystone utl import --from-data-dir {dir} --data-dir NEW");
+        // The segments of both logs have names of one form.
+        if Wal::exists(&*self.log_disk(), &self.wal)? {
+            let wal = self.separate_wal().map(|wal| format!(" --from-wal-dir {}", wal.display()));
+            let wal = wal.unwrap_or_default();
+            bail!("{dir} is a data directory of etcd; convert it with {import}{wal}");
+        }
+        bail!(
+            "{dir} has a database of etcd, but no log. Restore it as a new cluster with `drystone \
+             utl snapshot restore {} --data-dir NEW`, with --skip-hash-check if it was copied from \
+             a data directory. If etcd had a --wal-dir, convert it with `{import} --from-wal-dir DIR`",
+            database.display()
+        )
+    }
+
+    /// The source of a restore or an import that has not ended, if there is one.
+    pub fn unfinished(&self) -> anyhow::Result<Option<String>> {
+        let path = self.member.join(UNFINISHED);
+        let source = path.exists().then(|| fs::read_to_string(&path)).transpose();
+        source.with_context(|| format!("cannot read {}", path.display()))
+    }
+
+    /// Marks the directory as incomplete, durably.
+    pub fn set_unfinished(&self, source: &str) -> anyhow::Result<()> {
+        replace(&self.member, UNFINISHED, source)
+    }
+
+    /// Removes that mark, durably.
+    pub fn clear_unfinished(&self) -> anyhow::Result<()> {
+        let path = self.member.join(UNFINISHED);
+        let removed = fs::remove_file(&path).and_then(|()| FsDisk.sync_dir(&self.member));
+        removed.with_context(|| format!("cannot remove {}", path.display()))
+    }
+
+    /// Fails if the directory has only a part of its data.
+    pub fn refuse_unfinished(&self) -> anyhow::Result<()> {
+        if self.unfinished()?.is_some() {
+            bail!(
+                "a restore or an import into {} has not finished: run the same command again to \
+                 continue, or remove the directory",
+                self.member.display()
+            );
+        }
+        Ok(())
+    }
+
+    /// Removes what is left of a member that starts again without its data. The log goes last: its
+    /// files name their owner, so that the next start can finish an interrupted removal.
+    pub fn discard_data(&self) -> anyhow::Result<()> {
+        let stores = self.stores();
+        make_room(&stores).with_context(|| format!("cannot remove {}", stores.display()))?;
+        self.clear_identity()?;
+        let disk = self.log_disk();
+        if Wal::exists(&*disk, &self.wal)? {
+            // The directory stays: it may be a mount point, or hold other files.
+            let remove = || {
+                let names = disk.list(&self.wal)?;
+                let mut segments = names.iter().filter(|name| name.ends_with(".wal"));
+                segments.try_for_each(|name| disk.remove(&self.wal.join(name)))
+            };
+            remove().with_context(|| format!("cannot remove the log in {}", self.wal.display()))?;
+        }
+        self.create()
+    }
+
+    /// Whether there is a store in `dir`. An empty directory is a mount point whose disk is missing,
+    /// unless the program provides the storage.
+    pub fn has_store(&self, dir: &Path) -> bool {
+        match fs::read_dir(dir) {
+            Ok(mut files) => self.storage.is_some() || files.next().is_some(),
+            // Opening it reports any other error.
+            Err(error) => error.kind() != std::io::ErrorKind::NotFound,
+        }
+    }
+
+    /// The index of the snapshot that the current store began as; 0 for the first store.
+    pub fn current_store_index(&self) -> anyhow::Result<LogIndex> {
+        let store = self.current_store()?;
+        let name = store.file_name().unwrap_or_default().to_string_lossy();
+        let index = u64::from_str_radix(name.trim_start_matches(STORE_PREFIX), 16);
+        Ok(LogIndex(index.unwrap_or_default()))
+    }
+
+    /// The path of the current store, or of the first one if there is none yet.
+    pub fn current_store(&self) -> anyhow::Result<PathBuf> {
+        let path = self.stores().join(CURRENT);
+        match fs::read_to_string(&path) {
+            Ok(name) => {
+                let name = name.trim();
+                if !name.starts_with(STORE_PREFIX) || name.contains(['/', '\\']) {
+                    bail!("{} names {name:?}, which is not a store", path.display());
+                }
+                Ok(self.stores().join(name))
+            }
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+                Ok(self.store_at(LogIndex(0)))
+            }
+            Err(error) => Err(error).context(format!("cannot read {}", path.display())),
+        }
+    }
+
+    /// The path of the store that is made from the snapshot at `index`.
+    pub fn store_at(&self, index: LogIndex) -> PathBuf {
+        self.stores().join(format!("{STORE_PREFIX}{:016x}", index.0))
+    }
+
+    /// Makes `store` the current one, durably and atomically.
+    pub fn set_current_store(&self, store: &Path) -> anyhow::Result<()> {
+        let name = store.file_name().context("a store has a name")?.to_string_lossy();
+        replace(&self.stores(), CURRENT, &format!("{name}\n"))
+    }
+
+    /// Removes all stores but `keep`, and all checkpoints. Only at start, when no snapshot is being
+    /// transferred.
+    pub fn sweep(&self, keep: &Path) -> anyhow::Result<()> {
+        for entry in fs::read_dir(self.stores())? {
+            let path = entry?.path();
+            if path.is_dir() && path != keep {
+                fs::remove_dir_all(&path)
+                    .with_context(|| format!("cannot remove {}", path.display()))?;
+            }
+        }
+        for entry in fs::read_dir(self.snapshots())? {
+            let path = entry?.path();
+            let removed =
+                if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+            removed.with_context(|| format!("cannot remove {}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    /// Removes all stores older than `keep`, by the index in their names. A newer one may be a
+    /// snapshot that is being received.
+    pub fn sweep_stores(&self, keep: &Path) -> anyhow::Result<()> {
+        for entry in fs::read_dir(self.stores())? {
+            let path = entry?.path();
+            if path.is_dir() && path.file_name() < keep.file_name() {
+                fs::remove_dir_all(&path)
+                    .with_context(|| format!("cannot remove {}", path.display()))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// A mode in the notation of `ls`.
+fn letters(mode: u32) -> String {
+    let letter = |bit: u32| if mode & (1 << bit) != 0 { b"xwr"[bit as usize % 3] } else { b'-' };
+    (0..9).rev().map(|bit| char::from(letter(bit))).collect()
+}
+
+/// Replaces a small file atomically and durably.
+fn replace(folder: &Path, name: &str, content: &str) -> anyhow::Result<()> {
+    let path = folder.join(name);
+    let fresh = folder.join(format!("{name}.new"));
+    let write = || {
+        let mut file = File::create(&fresh)?;
+        file.write_all(content.as_bytes())?;
+        file.sync_all()?;
+        fs::rename(&fresh, &path)?;
+        File::open(folder)?.sync_all()
+    };
+    write().with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Removes the leftovers of an earlier attempt.
+pub fn make_room(dir: &Path) -> std::io::Result<()> {
+    match std::fs::remove_dir_all(dir) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+        _ => Ok(()),
+    }
+}
+
+/// Moves a directory durably.
+pub fn move_folder(from: &Path, to: &Path) -> std::io::Result<()> {
+    if to.exists() {
+        fs::remove_dir_all(to)?;
+    }
+    fs::rename(from, to)?;
+    for folder in [from.parent(), to.parent()].into_iter().flatten() {
+        File::open(folder)?.sync_all()?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_wal::{DirLock, DiskFile};
+    use std::io;
+    use std::sync::Mutex;
+
+    #[test]
+    fn a_store_is_replaced_at_once_and_the_rest_swept() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout::new(folder.path(), None);
+        layout.create().unwrap();
+        let first = layout.current_store().unwrap();
+        fs::create_dir(&first).unwrap();
+        layout.set_current_store(&first).unwrap();
+        let second = layout.store_at(LogIndex(9));
+        let incoming = layout.snapshots().join("x");
+        fs::create_dir(&incoming).unwrap();
+        move_folder(&incoming, &second).unwrap();
+        layout.set_current_store(&second).unwrap();
+        assert_eq!(layout.current_store().unwrap(), second);
+        assert_eq!(layout.current_store_index().unwrap(), LogIndex(9));
+        layout.sweep(&second).unwrap();
+        assert!(!first.exists() && second.exists());
+    }
+
+    /// CVE-2020-15113: etcd took a directory that was there with whatever mode it had.
+    #[test]
+    fn cve_2020_15113_what_is_made_is_closed_and_what_is_open_is_warned_of() {
+        let folder = tempfile::tempdir().unwrap();
+        let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
+        let data = folder.path().join("some/data");
+        let layout = Layout::new(&data, None);
+        layout.create().unwrap();
+        let made = ["", "member", "member/store", "member/snapshots"];
+        for made in made {
+            assert_eq!(mode(&data.join(made)), 0o700, "{made}");
+        }
+        assert!(layout.open_to_others().is_empty());
+
+        let (open, log) = (folder.path().join("open"), folder.path().join("log"));
+        for folder in [&open, &log] {
+            fs::create_dir(folder).unwrap();
+        }
+        fs::set_permissions(&open, fs::Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(&log, fs::Permissions::from_mode(0o720)).unwrap();
+        let layout = Layout::new(&open, Some(&log));
+        layout.create().unwrap();
+        assert_eq!((mode(&open), mode(&log)), (0o755, 0o720), "they may be meant so");
+        assert_eq!(mode(&open.join("member")), 0o700, "no other user can access it");
+        let warnings = layout.open_to_others();
+        assert_eq!(warnings.len(), 2);
+        let text = format!("directory {open:?} exist, but the permission is \"drwxr-xr-x\".");
+        assert!(warnings[0].starts_with(&text), "{}", warnings[0]);
+        assert!(warnings[1].contains("\"drwx-w----\""), "{}", warnings[1]);
+    }
+
+    /// A disk that records which directories were created durably.
+    #[derive(Debug, Default)]
+    struct Notes(Mutex<Vec<PathBuf>>);
+
+    impl Disk for Notes {
+        fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
+            let made = dir.ancestors().take_while(|dir| !dir.exists()).map(Path::to_path_buf);
+            self.0.lock().unwrap().extend(made);
+            FsDisk.create_dir_all(dir)
+        }
+        fn lock(&self, _: &Path) -> io::Result<Box<dyn DirLock>> {
+            unreachable!()
+        }
+        fn list(&self, _: &Path) -> io::Result<Vec<String>> {
+            unreachable!()
+        }
+        fn create(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
+            unreachable!()
+        }
+        fn open(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
+            unreachable!()
+        }
+        fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
+            unreachable!()
+        }
+        fn remove(&self, _: &Path) -> io::Result<()> {
+            unreachable!()
+        }
+        fn sync_dir(&self, _: &Path) -> io::Result<()> {
+            unreachable!()
+        }
+    }
+
+    #[test]
+    fn every_folder_of_a_new_data_directory_gets_a_durable_name() {
+        let folder = tempfile::tempdir().unwrap();
+        let data = folder.path().join("some/data");
+        let notes = Notes::default();
+        Layout::new(&data, None).create_on(&notes).unwrap();
+        let mut made = notes.0.into_inner().unwrap();
+        made.sort();
+        let names = [
+            "",
+            "data",
+            "data/member",
+            "data/member/snap",
+            "data/member/snapshots",
+            "data/member/store",
+        ];
+        assert_eq!(made, names.map(|name| folder.path().join("some").join(name)));
+    }
+
+    #[test]
+    fn damage_is_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout::new(folder.path(), None);
+        layout.create().unwrap();
+        fs::write(folder.path().join("member").join("identity.json"), "{}").unwrap();
+        assert!(layout.identity().unwrap_err().to_string().contains("identity.json"));
+        fs::write(folder.path().join("member/store").join(CURRENT), "../x").unwrap();
+        assert!(layout.current_store().is_err());
+    }
+}

@@ -1,0 +1,230 @@
+//! What a member knows about itself: the small JSON files of its data directory.
+
+use super::{Layout, replace};
+use anyhow::{Context, bail};
+use drystone_member::QuarantineRecord;
+use drystone_member::rejoin::{Note, Stage};
+use drystone_member::start::Origin;
+use drystone_types::{ClusterId, LogIndex, MemberId};
+use drystone_wal::{Disk as _, FsDisk, Identity, Wal};
+use serde_json::{Value, json};
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+const IDENTITY: &str = "identity.json";
+const REJOINING: &str = "rejoining.json";
+const STALE: &str = "stale.json";
+const QUARANTINE: &str = "quarantine.json";
+
+/// The content of `identity.json`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StoredIdentity {
+    pub owner: Identity,
+    pub origin: Origin,
+    /// The `--wal-dir` of the last start.
+    pub wal_dir: Option<PathBuf>,
+}
+
+impl Layout {
+    pub fn identity_path(&self) -> PathBuf {
+        self.member.join(IDENTITY)
+    }
+
+    /// Whose data this is; `None` in a new directory.
+    pub fn identity(&self) -> anyhow::Result<Option<StoredIdentity>> {
+        read(&self.identity_path(), |json| {
+            let (cluster, member) =
+                (ClusterId(hex(json, "cluster")?), MemberId(hex(json, "member")?));
+            Some(StoredIdentity {
+                owner: Identity { cluster, member },
+                origin: if json["beganEmpty"] == true { Origin::Empty } else { Origin::Unknown },
+                wal_dir: json["walDir"].as_str().map(PathBuf::from),
+            })
+        })
+    }
+
+    /// Stores whose data this is, and where its log is, durably.
+    pub fn set_identity(&self, owner: Identity, origin: Origin) -> anyhow::Result<StoredIdentity> {
+        let mut json =
+            json!({"cluster": owner.cluster.to_string(), "member": owner.member.to_string()});
+        if origin == Origin::Empty {
+            json["beganEmpty"] = true.into();
+        }
+        let wal_dir = self.separate_wal();
+        if let Some(dir) = &wal_dir {
+            json["walDir"] = dir.to_string_lossy().into();
+        }
+        write(&self.member, IDENTITY, &json)?;
+        Ok(StoredIdentity { owner, origin, wal_dir })
+    }
+
+    /// The directory of the log, if it is not the default one.
+    pub fn separate_wal(&self) -> Option<PathBuf> {
+        std::path::absolute(&self.wal).ok().filter(|_| self.wal != self.member.join("wal"))
+    }
+
+    /// Fails if the log is not lost, but in the directory that the last start used.
+    pub fn refuse_log_elsewhere(&self) -> anyhow::Result<()> {
+        let last = self.identity()?.and_then(|identity| identity.wal_dir);
+        let last = last.unwrap_or_else(|| self.member.join("wal"));
+        if Wal::exists(&*self.log_disk(), &last)? {
+            let (given, last) = (self.wal.display(), last.display());
+            bail!("{given} has no log; this member's log is in {last}: give that as --wal-dir");
+        }
+        Ok(())
+    }
+
+    /// Removes the identity, and the mark that its data is stale.
+    pub(super) fn clear_identity(&self) -> anyhow::Result<()> {
+        remove(&self.member, IDENTITY)?;
+        remove(&self.member, STALE)
+    }
+
+    /// The note of a member that is rejoining, if there is one.
+    pub fn rejoining(&self) -> anyhow::Result<Option<Note>> {
+        read(&self.member.join(REJOINING), |json| {
+            Some(Note {
+                stage: match json["stage"].as_str()? {
+                    "replacing" => Stage::Replacing,
+                    "learning" => Stage::Learning,
+                    _ => return None,
+                },
+                cluster: ClusterId(hex(json, "cluster")?),
+                old: MemberId(hex(json, "old")?),
+                new: MemberId(hex(json, "new")?),
+                votes: json["votes"].as_bool()?,
+            })
+        })
+    }
+
+    /// Stores the progress of a member that is rejoining, durably.
+    pub fn set_rejoining(&self, note: &Note) -> anyhow::Result<()> {
+        let stage = match note.stage {
+            Stage::Replacing => "replacing",
+            Stage::Learning => "learning",
+        };
+        let json = json!({
+            "stage": stage,
+            "cluster": note.cluster.to_string(),
+            "old": note.old.to_string(),
+            "new": note.new.to_string(),
+            "votes": note.votes,
+        });
+        write(&self.member, REJOINING, &json)
+    }
+
+    pub fn clear_rejoining(&self) -> anyhow::Result<()> {
+        remove(&self.member, REJOINING)
+    }
+
+    pub fn stale_path(&self) -> PathBuf {
+        self.member.join(STALE)
+    }
+
+    /// Whether a leader has shown that this data is not its cluster's.
+    pub fn is_stale(&self) -> bool {
+        self.stale_path().exists()
+    }
+
+    /// Stores that `leader` has shown it, durably.
+    pub fn set_stale(&self, leader: MemberId) -> anyhow::Result<()> {
+        write(&self.member, STALE, &json!({"leader": leader.to_string()}))
+    }
+
+    /// The stored quarantine, which may be that of a store that was replaced since.
+    pub fn quarantine(&self) -> anyhow::Result<Option<QuarantineRecord>> {
+        read(&self.stores().join(QUARANTINE), |json| {
+            let (store, revision) = (LogIndex(hex(json, "store")?), json["revision"].as_i64()?);
+            Some(QuarantineRecord { store, revision })
+        })
+    }
+
+    /// Stores or removes the quarantine, durably.
+    pub fn set_quarantine(&self, record: Option<QuarantineRecord>) -> anyhow::Result<()> {
+        let Some(QuarantineRecord { store, revision }) = record else {
+            return remove(&self.stores(), QUARANTINE);
+        };
+        let json = json!({"store": format!("{:016x}", store.0), "revision": revision});
+        write(&self.stores(), QUARANTINE, &json)
+    }
+
+    /// Fails if the current store is quarantined. `action` would make its data the cluster's.
+    pub fn refuse_quarantined(&self, action: &str) -> anyhow::Result<()> {
+        let store = self.current_store_index()?;
+        if let Some(record) = self.quarantine()?.filter(|record| record.store == store) {
+            bail!(
+                "{action} is refused: this member is quarantined, because its data differs from the \
+                 majority's from revision {} on. Use another member; if there is none, remove {} to \
+                 accept this data",
+                record.revision,
+                self.stores().join(QUARANTINE).display()
+            );
+        }
+        Ok(())
+    }
+}
+
+fn hex(json: &Value, name: &str) -> Option<u64> {
+    u64::from_str_radix(json[name].as_str()?, 16).ok()
+}
+
+/// Reads a file; `None` if it does not exist.
+fn read<T>(path: &Path, parse: impl FnOnce(&Value) -> Option<T>) -> anyhow::Result<Option<T>> {
+    let text = match fs::read(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        text => text.with_context(|| format!("cannot read {}", path.display()))?,
+    };
+    let damaged = || format!("{} is damaged", path.display());
+    let json = serde_json::from_slice(&text).with_context(damaged)?;
+    parse(&json).context("a field is missing or invalid").with_context(damaged).map(Some)
+}
+
+fn write(folder: &Path, name: &str, json: &Value) -> anyhow::Result<()> {
+    replace(folder, name, &format!("{json:#}\n"))
+}
+
+/// Removes a file durably, if it exists.
+fn remove(folder: &Path, name: &str) -> anyhow::Result<()> {
+    let path = folder.join(name);
+    match fs::remove_file(&path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed
+            .and_then(|()| FsDisk.sync_dir(folder))
+            .with_context(|| format!("cannot remove {}", path.display())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn records_are_read_as_they_were_written() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        let layout = Layout::new(folder.path(), Some(&log));
+        layout.create().unwrap();
+        assert_eq!(layout.identity().unwrap(), None);
+        let owner = Identity { cluster: ClusterId(0xc1), member: MemberId(0xa) };
+        for origin in [Origin::Empty, Origin::Unknown] {
+            layout.set_identity(owner, origin).unwrap();
+            let expected = StoredIdentity { owner, origin, wal_dir: Some(log.clone()) };
+            assert_eq!(layout.identity().unwrap(), Some(expected));
+        }
+        for (stage, votes) in [(Stage::Replacing, true), (Stage::Learning, false)] {
+            let (cluster, old, new) = (ClusterId(0xc), MemberId(u64::MAX), MemberId(2));
+            let note = Note { stage, cluster, old, new, votes };
+            layout.set_rejoining(&note).unwrap();
+            assert_eq!(layout.rejoining().unwrap(), Some(note));
+        }
+        for record in [Some(QuarantineRecord { store: LogIndex(0x1f), revision: 7 }), None] {
+            layout.set_quarantine(record).unwrap();
+            assert_eq!(layout.quarantine().unwrap(), record);
+        }
+        for damaged in ["{}", ""] {
+            fs::write(layout.member.join(REJOINING), damaged).unwrap();
+            assert!(layout.rejoining().unwrap_err().to_string().contains(REJOINING));
+        }
+    }
+}

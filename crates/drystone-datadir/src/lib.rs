@@ -1,0 +1,25 @@
+//! A member's data directory. `docs/internals/formats/data-directory.md` describes its files.
+//!
+//! [`DataDir`] reads the directory of a stopped member. [`NewDataDir`] writes a new one for a restore or
+//! an import. A running member reaches its files through [`Layout`].
+//!
+//! # Invariants
+//! * A small file is replaced atomically and durably.
+//! * No member starts from a directory that a restore or an import has not finished.
+
+mod import;
+mod layout;
+mod log;
+mod new_data_dir;
+mod offline;
+mod restore;
+mod storage;
+pub mod version;
+
+pub use import::import;
+pub use layout::{Layout, StoredIdentity, make_room, move_folder};
+pub use log::{OpenLog, SEGMENT_BYTES, founding_log, wal_config};
+pub use new_data_dir::{NewDataDir, check_unused};
+pub use offline::{DataDir, storage_version};
+pub use restore::{restore, restored_state};
+pub use storage::Storage;

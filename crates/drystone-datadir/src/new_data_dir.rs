@@ -1,0 +1,242 @@
+//! A data directory while a restore or an import writes it.
+
+use crate::layout::Layout;
+use anyhow::{Context, bail};
+use drystone_backend::Backend;
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// Folders that file systems keep at the root of a new volume: ext4, and NFS servers.
+const OF_THE_VOLUME: [&str; 2] = ["lost+found", ".snapshot"];
+
+/// A data directory that is being written. No member starts from it until
+/// [`restore`](NewDataDir::restore) or [`import`](NewDataDir::import) has finished it.
+///
+/// Dropping it removes what was written. If the process ends instead, that stays, and the next
+/// attempt with the same source continues from there.
+#[derive(Debug)]
+pub struct NewDataDir {
+    pub(crate) layout: Layout,
+    is_resumed: bool,
+    is_finished: bool,
+    /// Whether the directory of the log was there before, for example as a mount point.
+    had_log_dir: bool,
+    _lock: File,
+}
+
+impl NewDataDir {
+    /// Creates the directory, or takes over that of an interrupted attempt. `source` identifies the
+    /// data that will be written: what an attempt wrote is kept only if its source was the same.
+    ///
+    /// # Errors
+    /// When the directory has the data of a member, or another process writes it.
+    pub fn begin(
+        data_dir: &Path,
+        wal_dir: Option<&Path>,
+        source: Option<&str>,
+    ) -> anyhow::Result<Self> {
+        let layout = Layout::new(data_dir, wal_dir);
+        // Locking creates the data directory, which may be the log's directory too.
+        check_unused(data_dir, wal_dir)?;
+        let had_log_dir = layout.wal().exists();
+        let is_written = || format!("another restore or import is writing {}", data_dir.display());
+        let lock = layout.lock()?.with_context(is_written)?;
+        // Another process may have finished it meanwhile.
+        check_unused(data_dir, None)?;
+        let is_resumed = source.is_some() && layout.unfinished()?.as_deref() == source;
+        if is_resumed {
+            // The log is short, and is always written anew.
+            remove_log(&layout)?;
+            remove(&layout.member().join("wal"))?;
+        } else {
+            clear(&layout)?;
+        }
+        let dir = Self { layout, is_resumed, is_finished: false, had_log_dir, _lock: lock };
+        dir.layout.create()?;
+        dir.layout.set_unfinished(source.unwrap_or_default())?;
+        Ok(dir)
+    }
+
+    /// Whether the store and the scratch folder have what an earlier attempt wrote.
+    #[must_use]
+    pub fn is_resumed(&self) -> bool {
+        self.is_resumed
+    }
+
+    /// A folder for temporary files, on the same disk. It is emptied at the end.
+    #[must_use]
+    pub fn scratch(&self) -> PathBuf {
+        self.layout.snapshots()
+    }
+
+    /// Creates the first store, or opens the incomplete one, and lets `fill` write it.
+    pub(crate) fn fill_store(
+        &self,
+        fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let dir = self.layout.current_store()?;
+        let store = crate::storage::open_offline(&dir)
+            .with_context(|| format!("cannot create the store in {}", dir.display()))?;
+        fill(&*store)?;
+        drop(store);
+        self.layout.set_current_store(&dir)?;
+        self.layout.sync_stores()
+    }
+
+    /// Allows a member to start from the directory.
+    pub(crate) fn finish(mut self) -> anyhow::Result<()> {
+        self.layout.clear_unfinished()?;
+        self.is_finished = true;
+        self.layout.sweep(&self.layout.current_store()?)
+    }
+}
+
+impl Drop for NewDataDir {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // The error that ended the attempt is the one to report.
+            let _ = clear(&self.layout);
+            if !self.had_log_dir {
+                let _ = fs::remove_dir(self.layout.wal());
+            }
+        }
+    }
+}
+
+/// Checks that a new member can use these directories. Commands that take long call this first.
+///
+/// # Errors
+/// When one of them has data, other than that of an interrupted restore or import.
+pub fn check_unused(data_dir: &Path, wal_dir: Option<&Path>) -> anyhow::Result<()> {
+    let layout = Layout::new(data_dir, wal_dir);
+    let is_unfinished = matches!(layout.unfinished(), Ok(Some(_)));
+    if !is_free(data_dir) && !is_unfinished {
+        bail!("data-dir {:?} not empty or could not be read", data_dir.display().to_string());
+    }
+    let is_own = |dir: &Path| is_unfinished && (dir == data_dir || has_own_log(&layout));
+    if let Some(wal_dir) = wal_dir.filter(|dir| !is_free(dir) && !is_own(dir)) {
+        bail!("wal-dir {:?} exists", wal_dir.display().to_string());
+    }
+    Ok(())
+}
+
+/// Whether an attempt has begun to write its log where `layout` has it.
+fn has_own_log(layout: &Layout) -> bool {
+    matches!(layout.identity(), Ok(Some(identity)) if identity.wal_dir == layout.separate_wal())
+}
+
+/// Removes the files of the log that an attempt wrote. Their directory may be a mount point.
+fn remove_log(layout: &Layout) -> anyhow::Result<()> {
+    if !has_own_log(layout) || !layout.wal().exists() {
+        return Ok(());
+    }
+    let remove = || {
+        for entry in fs::read_dir(layout.wal())? {
+            let entry = entry?;
+            if entry.file_type()?.is_file() {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        io::Result::Ok(())
+    };
+    remove().with_context(|| format!("cannot remove the log in {}", layout.wal().display()))
+}
+
+/// Removes what an attempt wrote.
+fn clear(layout: &Layout) -> anyhow::Result<()> {
+    // If this is interrupted too, the rest must be neither continued nor started from.
+    if layout.unfinished()?.is_some() {
+        // On a full disk this fails, and the space must be freed all the same.
+        let _ = layout.set_unfinished("");
+    }
+    remove_log(layout)?;
+    [&layout.stores(), &layout.snapshots(), layout.member()].into_iter().try_for_each(remove)
+}
+
+fn remove(dir: &Path) -> anyhow::Result<()> {
+    crate::layout::make_room(dir).with_context(|| format!("cannot remove {}", dir.display()))
+}
+
+/// Whether a directory does not exist, or is as empty as a new volume.
+fn is_free(dir: &Path) -> bool {
+    match fs::read_dir(dir) {
+        Ok(mut entries) => entries.all(|entry| {
+            entry.is_ok_and(|entry| OF_THE_VOLUME.iter().any(|name| entry.file_name() == *name))
+        }),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Leaves a directory as a process does that is killed, with a file in its scratch folder.
+    fn interrupt(data_dir: &Path, source: Option<&str>) -> PathBuf {
+        let mut dir = NewDataDir::begin(data_dir, None, source).unwrap();
+        let file = dir.scratch().join("written");
+        fs::write(&file, "").unwrap();
+        dir.is_finished = true;
+        file
+    }
+
+    #[test]
+    fn only_an_attempt_with_the_same_source_is_continued() {
+        for (first, second, is_continued) in
+            [(Some("a"), Some("a"), true), (Some("a"), Some("b"), false), (None, None, false)]
+        {
+            let folder = tempfile::tempdir().unwrap();
+            let file = interrupt(folder.path(), first);
+            let dir = NewDataDir::begin(folder.path(), None, second).unwrap();
+            assert_eq!((dir.is_resumed(), file.exists()), (is_continued, is_continued));
+        }
+    }
+
+    #[test]
+    fn new_volumes_are_used_and_only_the_log_of_an_attempt_is_removed() {
+        use drystone_types::{ClusterId, MemberId};
+        let folder = tempfile::tempdir().unwrap();
+        let [data, log, other] = ["data", "log", "other"].map(|name| folder.path().join(name));
+        for volume in [&data, &log, &other] {
+            fs::create_dir_all(volume.join("lost+found")).unwrap();
+        }
+        let mut first = NewDataDir::begin(&data, Some(&log), Some("a")).unwrap();
+        let owner = drystone_wal::Identity { cluster: ClusterId(1), member: MemberId(2) };
+        first.layout.set_identity(owner, drystone_member::start::Origin::Unknown).unwrap();
+        for volume in [&log, &other] {
+            fs::write(volume.join("0.wal"), "").unwrap();
+        }
+        first.is_finished = true;
+        drop(first);
+
+        let error = NewDataDir::begin(&data, Some(&other), Some("a")).unwrap_err().to_string();
+        assert!(error.starts_with("wal-dir") && other.join("0.wal").exists(), "{error}");
+        let second = NewDataDir::begin(&data, Some(&log), Some("a")).unwrap();
+        assert!(second.is_resumed() && !log.join("0.wal").exists());
+        drop(second);
+        for volume in [&data, &log] {
+            assert!(is_free(volume) && volume.join("lost+found").exists());
+        }
+    }
+
+    #[test]
+    fn the_log_may_be_in_the_new_data_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().join("new");
+        NewDataDir::begin(&dir, Some(&dir), None).unwrap().finish().unwrap();
+    }
+
+    #[test]
+    fn a_directory_that_is_being_written_or_finished_is_left_alone() {
+        let folder = tempfile::tempdir().unwrap();
+        let begin = || NewDataDir::begin(folder.path(), None, Some("a"));
+        let first = begin().unwrap();
+        let error = begin().unwrap_err().to_string();
+        assert!(error.starts_with("another restore or import is writing"), "{error}");
+        first.finish().unwrap();
+        let error = begin().unwrap_err().to_string();
+        assert!(error.contains("not empty"), "{error}");
+        assert!(folder.path().join("member").exists());
+    }
+}

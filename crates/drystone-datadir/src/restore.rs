@@ -1,0 +1,76 @@
+//! Creates the data directory of a member of a new cluster that begins with data.
+
+use crate::log::founding_log;
+use crate::new_data_dir::NewDataDir;
+use drystone_backend::{Backend, Batch, Read, Table};
+use drystone_config::Config;
+use drystone_discovery::find_members;
+use drystone_member::start::Origin;
+use drystone_wal::FsDisk;
+use rand::Rng;
+use std::sync::Arc;
+
+/// Key of the hash of the restored data in [`Table::Meta`].
+const RESTORED_STATE: &[u8] = b"drystoneRestoredState";
+
+/// Creates the data directory of one member of the new cluster that `config` describes. `fill`
+/// writes the data into its store. All members of the cluster must be created from the same data,
+/// each with its own name, and can then start in any order.
+///
+/// # Errors
+/// When the directory has data, the member is not one of its cluster, or `fill` fails. What was
+/// created is removed then.
+pub async fn restore(
+    mut config: Config,
+    fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    NewDataDir::begin_cluster(&mut config, None).await?.restore(&config, fill)
+}
+
+impl NewDataDir {
+    /// [`NewDataDir::begin`] for a member of the new cluster that `config` describes.
+    ///
+    /// # Errors
+    /// Also when the member is not one of its cluster.
+    pub async fn begin_cluster(config: &mut Config, source: Option<&str>) -> anyhow::Result<Self> {
+        find_members(config).await?;
+        Self::begin(&config.data_dir, config.wal_dir.as_deref(), source)
+    }
+
+    /// Finishes the directory as [`restore()`] does. `config` is that of
+    /// [`NewDataDir::begin_cluster`].
+    ///
+    /// # Errors
+    /// Those of `fill` and of the disk.
+    pub fn restore(
+        self,
+        config: &Config,
+        fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        self.fill_store(fill)?;
+        record_state(crate::storage::open_offline(&self.layout.current_store()?)?)?;
+        let wal_config = crate::log::wal_config(rand::rng().random());
+        founding_log(config, &self.layout, Origin::Unknown, (Arc::new(FsDisk), wal_config))?;
+        self.finish()
+    }
+}
+
+/// Stores a hash of the restored data, which members compare when they connect. It does not depend on
+/// which member a snapshot came from, or on how far that one had removed compacted records.
+fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
+    let config = drystone_mvcc::Config::default().with_value_cache_bytes(0);
+    let keys = drystone_mvcc::Store::open(store.clone(), config)?.reader().snapshot().hash_kv(0)?;
+    let others = drystone_archive::checksum(&*store)?;
+    let others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
+    let mut batch = Batch::new();
+    batch.put(Table::Meta, RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));
+    store.write(&batch)?;
+    store.flush()?;
+    Ok(())
+}
+
+/// The hash of the data that the cluster of a store was restored from.
+pub fn restored_state(store: &dyn Read) -> anyhow::Result<Option<u64>> {
+    let text = store.get(Table::Meta, RESTORED_STATE)?;
+    Ok(text.and_then(|text| u64::from_str_radix(str::from_utf8(&text).ok()?, 16).ok()))
+}

@@ -1,0 +1,22 @@
+//! Checks the files that a configuration names, without starting a member.
+
+use drystone_config::{Config, certificates};
+use std::io;
+
+/// Reads the keys and certificates that a configuration names, as a server does when it starts.
+///
+/// # Errors
+/// One of them cannot be used. Certificates and keys of tokens may be on another machine.
+pub fn check_files(config: &Config) -> anyhow::Result<()> {
+    if let Some(file) = config.backup.as_ref().and_then(|backup| backup.key_file.as_deref()) {
+        drystone_archive::Key::read(file)?;
+    }
+    let tokens = crate::member::tokens::Tokens::open(&config.auth_token, config.auth_token_ttl);
+    let missing = io::Error::from_raw_os_error(rustix::io::Errno::NOENT.raw_os_error()).to_string();
+    let errors = [certificates(config).err(), tokens.err()];
+    errors
+        .into_iter()
+        .flatten()
+        .find(|error| !format!("{error:#}").contains(&missing))
+        .map_or(Ok(()), Err)
+}
