@@ -97,22 +97,27 @@ impl Layout {
         warnings.collect()
     }
 
+    /// The directory of the log.
     pub fn wal(&self) -> &Path {
         &self.wal
     }
 
+    /// The folder for checkpoints on their way to or from other members.
     pub fn snapshots(&self) -> PathBuf {
         self.member.join("snapshots")
     }
 
+    /// The data directory itself.
     pub fn data_dir(&self) -> &Path {
         self.member.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
     }
 
+    /// The folder with all files of the member.
     pub fn member(&self) -> &Path {
         &self.member
     }
 
+    /// The folder of the stores.
     pub fn stores(&self) -> PathBuf {
         self.member.join("store")
     }
@@ -309,7 +314,7 @@ fn replace(folder: &Path, name: &str, content: &str) -> anyhow::Result<()> {
 
 /// Removes the leftovers of an earlier attempt.
 pub fn make_room(dir: &Path) -> std::io::Result<()> {
-    match std::fs::remove_dir_all(dir) {
+    match fs::remove_dir_all(dir) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
         _ => Ok(()),
     }

@@ -3,7 +3,6 @@
 use crate::layout::{Layout, StoredIdentity};
 use anyhow::{Context, bail};
 use drystone_backend::{Backend, Read};
-use drystone_config::Listeners;
 use drystone_machine::Membership;
 use drystone_member::start;
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId};

@@ -13,7 +13,8 @@ pub fn logged(format: LogFormat, body: impl FnOnce()) -> Vec<String> {
 #[derive(Clone, Debug, Default)]
 pub struct Captured {
     pub(crate) bytes: Arc<parking_lot::Mutex<Vec<u8>>>,
-    pub(crate) gate: Arc<parking_lot::Mutex<()>>,
+    /// Writes wait while this is locked.
+    pub gate: Arc<parking_lot::Mutex<()>>,
 }
 
 impl Write for Captured {

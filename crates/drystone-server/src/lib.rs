@@ -34,6 +34,8 @@
 //! * Every queue is bounded. If the member's queue is full, requests are refused; slow watchers
 //!   read their events from the store.
 
+mod auth;
+mod backup;
 mod bootstrap;
 mod check_files;
 mod deprecated;

@@ -9,4 +9,5 @@ pub(crate) mod memory;
 pub(crate) mod metered;
 pub(crate) mod pace;
 pub(crate) mod pool;
+pub(crate) mod read_batch;
 pub(crate) mod turn;

@@ -1,9 +1,9 @@
 //! Reports what a running server holds for its clients, for tests and tools.
 
-use crate::member::access::Authority;
+use crate::auth::access::Authority;
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
-use crate::member::shared::Shared;
+use crate::services::Services;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
@@ -14,7 +14,7 @@ const WAITERS_MAX: Duration = Duration::from_secs(10);
 /// Observes a server. See [`Observer::settle`].
 #[derive(Clone, Debug)]
 pub struct Observer {
-    shared: Arc<Shared>,
+    services: Arc<Services>,
 }
 
 /// What a server holds for its clients at one moment.
@@ -35,8 +35,8 @@ pub struct Load {
 }
 
 impl Observer {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: Arc<Services>) -> Self {
+        Self { services }
     }
 
     /// Waits until the member's threads have handled all earlier requests, then returns the load.
@@ -51,27 +51,27 @@ impl Observer {
             // All earlier inputs are proposed when this read is answered, and the waiter of a
             // proposal is removed when it is applied.
             let (token, confirmed) = oneshot::channel();
-            self.shared.inbox.send(Input::Read(token)).ok()?;
+            self.services.proposer.consensus.inbox.send(Input::Read(token)).ok()?;
             let _ = confirmed.blocking_recv().ok()?;
-            if self.shared.waiters.is_empty() || Instant::now() > deadline {
+            if self.services.proposer.consensus.waiters.is_empty() || Instant::now() > deadline {
                 break;
             }
             std::thread::yield_now();
         }
         let (reply, leases) = oneshot::channel();
         let who = Authority::of_this_member().who().cloned();
-        self.shared.apply.send(ApplyInput::Leases(who, reply)).ok()?;
+        self.services.proposer.consensus.apply.send(ApplyInput::Leases(who, reply)).ok()?;
         let _ = leases.blocking_recv().ok()?;
         let (reply, stats) = oneshot::channel();
-        self.shared.hub.send_blocking(Command::WaitUntilIdle(reply));
+        self.services.hub.send_blocking(Command::WaitUntilIdle(reply));
         let stats = stats.blocking_recv().ok()?;
         Some(Load {
-            waiters: self.shared.waiters.len(),
+            waiters: self.services.proposer.consensus.waiters.len(),
             streams: stats.streams,
             watchers: stats.watchers,
             unsynced: stats.unsynced,
             queued_bytes: stats.queued_bytes,
-            revision: self.shared.revision(),
+            revision: self.services.cluster.revision(),
         })
     }
 }

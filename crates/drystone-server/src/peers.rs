@@ -1,10 +1,10 @@
 //! Handles requests and messages of other members.
 
-use crate::member::access::{Authority, Caller};
+use crate::auth::access::{Authority, Caller};
 use crate::member::inputs::Input;
-use crate::member::shared::Shared;
 use crate::member::snapshots::{outgoing, remove_outgoing};
 use crate::membership::convert::member_info;
+use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
 use crossbeam_channel::TrySendError;
 use drystone_api::errors::EtcdError;
@@ -29,21 +29,21 @@ use std::sync::{Arc, Weak};
 /// Disk space reserved for the log while a snapshot is received: two segments.
 const LOG_ROOM_BYTES: u64 = 2 * drystone_datadir::SEGMENT_BYTES as u64;
 
-/// The handler of the transport. The reference is weak, because the transport is part of the shared
-/// state.
+/// The handler of the transport. The reference is weak, because the transport is reachable from the
+/// services.
 pub(crate) struct PeerHandler {
-    pub(crate) shared: Weak<Shared>,
+    pub(crate) services: Weak<Services>,
     pub(crate) layout: Layout,
     pub(crate) restored_state: Option<u64>,
 }
 
 impl PeerHandler {
-    fn shared(&self) -> Result<Arc<Shared>, StepRefused> {
-        self.shared.upgrade().ok_or(StepRefused::Stopped)
+    fn services(&self) -> Result<Arc<Services>, StepRefused> {
+        self.services.upgrade().ok_or(StepRefused::Stopped)
     }
 
     fn send(&self, input: Input) -> Result<(), StepRefused> {
-        self.shared()?.inbox.try_send(input).map_err(|error| match error {
+        self.services()?.proposer.consensus.inbox.try_send(input).map_err(|error| match error {
             TrySendError::Full(_) => StepRefused::Full,
             TrySendError::Disconnected(_) => StepRefused::Stopped,
         })
@@ -63,30 +63,30 @@ impl Inbox for PeerHandler {
     fn report_snapshot(&self, id: MemberId, delivered: bool) {
         // This must not be lost: raft sends nothing else to that member before. If the queue is
         // full, a thread waits for room.
-        let Ok(shared) = self.shared() else { return };
-        remove_outgoing(&shared.layout, id);
+        let Ok(services) = self.services() else { return };
+        remove_outgoing(&services.cluster.layout, id);
         if let Err(TrySendError::Full(input)) =
-            shared.inbox.try_send(Input::SnapshotSent(id, delivered))
+            services.proposer.consensus.inbox.try_send(Input::SnapshotSent(id, delivered))
         {
-            std::thread::spawn(move || shared.inbox.send(input).is_ok());
+            std::thread::spawn(move || services.proposer.consensus.inbox.send(input).is_ok());
         }
     }
 
     fn is_removed(&self, id: MemberId) -> bool {
-        self.shared().is_ok_and(|shared| shared.view.read().membership.is_removed(id))
+        self.services().is_ok_and(|services| services.cluster.view.read().membership.is_removed(id))
     }
 
     fn removed_from_cluster(&self) {
-        if let Ok(shared) = self.shared() {
-            shared.leave();
+        if let Ok(services) = self.services() {
+            services.cluster.leave();
         }
     }
 }
 
 impl Snapshots for PeerHandler {
     fn transferred(&self, transfer: &Transfer) {
-        if let Ok(shared) = self.shared() {
-            shared.metrics.transferred(transfer);
+        if let Ok(services) = self.services() {
+            services.cluster.metrics.transferred(transfer);
         }
     }
 
@@ -121,32 +121,33 @@ impl Snapshots for PeerHandler {
     }
 
     fn snapshot_received(&self, message: Message, dir: PathBuf) -> Result<(), StepRefused> {
-        let shared = self.shared()?;
+        let services = self.services()?;
         let index = message.snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
-        if index.0 <= shared.status.applied.load(std::sync::atomic::Ordering::Acquire) {
+        if index.0 <= services.cluster.status.applied.load(std::sync::atomic::Ordering::Acquire) {
             return Err(StepRefused::Full);
         }
         let store = self.layout.store_at(index);
-        if shared.received.lock().contains_key(&index) {
+        if services.received.lock().contains_key(&index) {
             return Err(StepRefused::Full);
         }
         move_folder(&dir, &store).map_err(|error| {
             tracing::error!(%error, "failed to store a received snapshot");
             StepRefused::Stopped
         })?;
-        shared.received.lock().insert(index, store);
+        services.received.lock().insert(index, store);
         self.send(Input::Peer(message))
     }
 }
 
 impl Answers for PeerHandler {
     fn members(&self) -> Vec<MemberInfo> {
-        let Ok(shared) = self.shared() else { return Vec::new() };
-        shared.members().into_iter().map(member_info).collect()
+        let Ok(services) = self.services() else { return Vec::new() };
+        services.cluster.members().into_iter().map(member_info).collect()
     }
 
     fn version(&self) -> VersionInfo {
-        let membership = self.shared().ok().map(|shared| shared.view.read().membership.clone());
+        let membership =
+            self.services().ok().map(|services| services.cluster.view.read().membership.clone());
         drystone_datadir::version::info(membership.as_deref())
     }
 
@@ -162,13 +163,13 @@ impl Answers for PeerHandler {
         &self,
         request: LeaseKeepAliveRequest,
     ) -> BoxFuture<'static, Result<LeaseKeepAliveResponse, LeaseRefused>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| LeaseRefused::Other(error.to_string()))?;
-            match renew_here(&shared, &[request.id]).await.map(|ttls| ttls[0]) {
+            let services = services.map_err(|error| LeaseRefused::Other(error.to_string()))?;
+            match renew_here(&services.proposer, &[request.id]).await.map(|ttls| ttls[0]) {
                 Ok(0) => Err(LeaseRefused::NotFound),
                 Ok(ttl) => Ok(LeaseKeepAliveResponse {
-                    header: shared.header(shared.revision()),
+                    header: services.cluster.header(services.cluster.revision()),
                     id: request.id,
                     ttl,
                 }),
@@ -181,10 +182,10 @@ impl Answers for PeerHandler {
         &self,
         ids: Vec<i64>,
     ) -> Option<BoxFuture<'static, Result<Vec<i64>, LeaseRefused>>> {
-        let shared = self.shared();
+        let services = self.services();
         Some(Box::pin(async move {
-            let shared = shared.map_err(|error| LeaseRefused::Other(error.to_string()))?;
-            renew_here(&shared, &ids).await.map_err(refused)
+            let services = services.map_err(|error| LeaseRefused::Other(error.to_string()))?;
+            renew_here(&services.proposer, &ids).await.map_err(refused)
         }))
     }
 
@@ -192,10 +193,10 @@ impl Answers for PeerHandler {
         &self,
         request: LeaseTimeToLiveRequest,
     ) -> BoxFuture<'static, Result<LeaseTimeToLiveResponse, LeaseRefused>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| LeaseRefused::Other(error.to_string()))?;
-            match time_to_live_here(&shared, &request).await {
+            let services = services.map_err(|error| LeaseRefused::Other(error.to_string()))?;
+            match time_to_live_here(&services.proposer, &request).await {
                 Ok(response) if response.ttl == -1 => Err(LeaseRefused::NotFound),
                 Ok(response) => Ok(response),
                 Err(error) => Err(refused(error)),
@@ -204,18 +205,19 @@ impl Answers for PeerHandler {
     }
 
     fn hash_kv(&self, revision: i64) -> BoxFuture<'static, Result<HashKv, HashKvRefused>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| HashKvRefused::Other(error.to_string()))?;
+            let services = services.map_err(|error| HashKvRefused::Other(error.to_string()))?;
             // A differing hash would make the leader raise CORRUPT, which stops all members, and
             // would count against a sound member that starts.
-            if shared.quarantine.get().is_some() {
+            if services.cluster.quarantine.get().is_some() {
                 return Err(HashKvRefused::Other("the member is quarantined".to_owned()));
             }
             let own = Authority::of_this_member();
-            let snapshot = shared.view.read().reader(&own).snapshot();
+            let snapshot = services.cluster.view.read().reader(&own).snapshot();
             let current = snapshot.revision();
-            let hashed = crate::integrity::corrupt::hash(&shared, snapshot, revision).await;
+            let hashed =
+                crate::integrity::corrupt::hash(&services.reader, snapshot, revision).await;
             match hashed.map_err(|error| HashKvRefused::Other(error.to_string()))? {
                 Ok(hash) => Ok(HashKv {
                     revision: current,
@@ -231,8 +233,8 @@ impl Answers for PeerHandler {
     }
 
     fn digests(&self, revisions: &[i64]) -> Vec<DigestMark> {
-        let Ok(shared) = self.shared() else { return Vec::new() };
-        let marks = crate::integrity::digest::marks_at(&shared, revisions);
+        let Ok(services) = self.services() else { return Vec::new() };
+        let marks = crate::integrity::digest::marks_at(&services.cluster, revisions);
         let mark = |mark: &drystone_mvcc::DigestMark| DigestMark {
             revision: mark.revision,
             sum: mark.sum,
@@ -245,17 +247,17 @@ impl Answers for PeerHandler {
         id: MemberId,
         caller: PassedOn,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| PromoteRefused::Other(error.to_string()))?;
+            let services = services.map_err(|error| PromoteRefused::Other(error.to_string()))?;
             // The only request of another member that needs the permissions of a client.
             let caller = Caller::passed_on(caller);
             let request = MemberPromoteRequest { id: id.0 };
-            let allowed = shared.authorize_change(&caller, request).await;
+            let allowed = services.authorizer.authorize_change(&caller, request).await;
             let allowed = allowed.map_err(|error| PromoteRefused::Other(error.to_string()))?;
             let (_, authority) = allowed.into_parts();
-            match shared.promote_here(&authority, id).await {
-                Ok(()) => Ok(shared.members().into_iter().map(member_info).collect()),
+            match services.reconfigurer.promote_here(&authority, id).await {
+                Ok(()) => Ok(services.cluster.members().into_iter().map(member_info).collect()),
                 Err(EtcdError::MemberNotFound) => Err(PromoteRefused::NotFound),
                 Err(EtcdError::MemberNotLearner) => Err(PromoteRefused::NotLearner),
                 Err(EtcdError::LearnerNotReady) => Err(PromoteRefused::NotReady),
@@ -268,10 +270,10 @@ impl Answers for PeerHandler {
         &self,
         replacement: Replacement,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, ReplaceRefused>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| ReplaceRefused::Later(error.to_string()))?;
-            let members = shared.replace_member(replacement).await?;
+            let services = services.map_err(|error| ReplaceRefused::Later(error.to_string()))?;
+            let members = services.reconfigurer.replace_member(replacement).await?;
             Ok(members.into_iter().map(member_info).collect())
         })
     }
@@ -280,20 +282,21 @@ impl Answers for PeerHandler {
         &self,
         id: MemberId,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, ReplaceRefused>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| ReplaceRefused::Later(error.to_string()))?;
-            let members = shared.promote_replacement(id).await?;
+            let services = services.map_err(|error| ReplaceRefused::Later(error.to_string()))?;
+            let members = services.reconfigurer.promote_replacement(id).await?;
             Ok(members.into_iter().map(member_info).collect())
         })
     }
 
     fn downgrade_enabled(&self) -> BoxFuture<'static, Result<bool, String>> {
-        let shared = self.shared();
+        let services = self.services();
         Box::pin(async move {
-            let shared = shared.map_err(|error| error.to_string())?;
-            shared.confirm_read().await.map_err(|error| error.message().to_owned())?;
-            Ok(drystone_datadir::version::downgrade(&shared.view.read().membership).is_some())
+            let services = services.map_err(|error| error.to_string())?;
+            services.reader.confirm_read().await.map_err(|error| error.message().to_owned())?;
+            Ok(drystone_datadir::version::downgrade(&services.cluster.view.read().membership)
+                .is_some())
         })
     }
 }

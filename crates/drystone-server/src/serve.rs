@@ -3,24 +3,24 @@
 mod launch;
 mod publish;
 
+use crate::auth::access::Authority;
+use crate::auth::tokens::follow_keys;
+use crate::backup::{self, Backup};
 use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start};
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
-use crate::member::access::Authority;
 use crate::member::auto_compact::auto_compact;
-use crate::member::backup;
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
-use crate::member::shared::Shared;
-use crate::member::tokens::follow_keys;
 use crate::membership::{level, version};
 use crate::observability::metrics::Metrics;
 use crate::observability::metrics::peers::follow_peers;
 use crate::observability::milestones::{self, Started};
 use crate::observe::Observer;
+use crate::services::Services;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
 use drystone_config::Config;
@@ -46,7 +46,8 @@ const REMOVED_PAUSE: Duration = Duration::from_secs(1);
 /// A running member. Dropping it without [`Server::stop`] leaves its threads running.
 #[derive(Debug)]
 pub struct Server {
-    shared: Arc<Shared>,
+    services: Arc<Services>,
+    backup: Option<Arc<Backup>>,
     threads: Threads,
     stop: watch::Sender<bool>,
     /// Serves clients.
@@ -135,8 +136,8 @@ impl Server {
         let mut server = crate::http::while_loading(&mut probes, &metrics, starting).await?;
         server.serve_probes(probes);
         server.addresses = addresses;
-        let _ = server.shared.listeners.set(listeners);
-        milestones::serving(&server.shared.config, server.shared.member);
+        let _ = server.services.listeners.set(listeners);
+        milestones::serving(&server.services.cluster.config, server.services.cluster.member);
         Ok(server)
     }
 
@@ -171,54 +172,57 @@ impl Server {
             open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
         let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
-        let (shared, threads) = launch(config, layout, metrics, parts, seed, &peer_runtime)?;
-        let mut server = Self::new(shared.clone(), threads);
+        let (services, backup, threads) =
+            launch(config, layout, metrics, parts, seed, &peer_runtime)?;
+        let mut server = Self::new(services.clone(), backup, threads);
         milestones::started(
             &Started {
-                config: &shared.config,
-                cluster: shared.cluster,
-                member: shared.member,
-                membership: &shared.membership(),
-                applied: shared.status.applied.load(Ordering::Acquire),
-                store: shared.store_size(),
+                config: &services.cluster.config,
+                cluster: services.cluster.id,
+                member: services.cluster.member,
+                membership: &services.cluster.membership(),
+                applied: services.cluster.status.applied.load(Ordering::Acquire),
+                store: services.cluster.store_size(),
             },
             initialized,
         );
-        let transport = shared.transport.get().context("the transport was just set")?.clone();
+        let transport =
+            services.cluster.transport.get().context("the transport was just set")?.clone();
         for (id, urls) in others {
             transport.add_remote(id, urls);
         }
         for listener in peers {
-            let (shared, transport) = (shared.clone(), transport.clone());
+            let (services, transport) = (services.clone(), transport.clone());
             server.peer_tasks.push(peer_runtime.spawn(async move {
                 if is_alone {
                     // Until raft has applied that this is the only voter, it would follow the leader
                     // of a cluster in which its id has run before (`StepError::UnknownLeader`).
-                    let limit = 2 * shared.config.election_timeout();
-                    shared.leader_becomes(limit, |leader| leader.is_some()).await;
+                    let limit = 2 * services.cluster.config.election_timeout();
+                    services.cluster.leader_becomes(limit, |leader| leader.is_some()).await;
                 }
-                drop(shared);
+                drop(services);
                 transport.serve(listener).await;
             }));
         }
         // Peers are served by now: members that start together wait for each other's hashes.
-        let recheck = match start::check(&shared, found).await {
+        let recheck = match start::check(&services.reader, found).await {
             Ok(recheck) => recheck,
             Err(differs) => {
                 server.stop().await;
                 return Err(differs);
             }
         };
-        let stop = shared.closing.subscribe();
-        let serving = publish_and_serve(shared.clone(), clients, admission, recheck, stop);
+        let stop = services.cluster.closing.subscribe();
+        let serving = publish_and_serve(services.clone(), clients, admission, recheck, stop);
         server.client_task = Some(tokio::spawn(serving));
         server.start_background_tasks();
         Ok(server)
     }
 
-    fn new(shared: Arc<Shared>, threads: Threads) -> Self {
+    fn new(services: Arc<Services>, backup: Option<Arc<Backup>>, threads: Threads) -> Self {
         Self {
-            shared,
+            services,
+            backup,
             threads,
             stop: watch::Sender::new(false),
             client_task: None,
@@ -231,25 +235,29 @@ impl Server {
     }
 
     fn start_background_tasks(&mut self) {
-        let (shared, stop) = (|| self.shared.clone(), || self.stop.subscribe());
-        let followed = shared();
+        let stop = || self.stop.subscribe();
+        let followed = self.services.cluster.clone();
         let peers = move || followed.transport.get().map(Transport::peers).unwrap_or_default();
-        let registry = self.shared.metrics.registry.clone();
+        let registry = self.services.cluster.metrics.registry.clone();
         let mut tasks = vec![
-            tokio::spawn(version::keep(shared(), stop())),
-            tokio::spawn(level::raise(shared(), stop())),
-            tokio::spawn(version::end_downgrades(shared(), stop())),
-            tokio::spawn(damage::check_periodically(shared(), stop())),
-            tokio::spawn(corrupt::check_periodically(shared(), stop())),
-            tokio::spawn(corrupt::check_compactions(shared(), stop())),
-            tokio::spawn(digest::compare_periodically(shared(), stop())),
+            tokio::spawn(version::keep(self.services.proposer.clone(), stop())),
+            tokio::spawn(level::raise(self.services.proposer.clone(), stop())),
+            tokio::spawn(version::end_downgrades(self.services.proposer.clone(), stop())),
+            tokio::spawn(damage::check_periodically(self.services.proposer.clone(), stop())),
+            tokio::spawn(corrupt::check_periodically(self.services.proposer.clone(), stop())),
+            tokio::spawn(corrupt::check_compactions(self.services.proposer.clone(), stop())),
+            tokio::spawn(digest::compare_periodically(self.services.cluster.clone(), stop())),
             tokio::spawn(follow_peers(registry, peers, stop())),
-            tokio::spawn(follow_keys(self.shared.tokens.clone(), stop())),
-            tokio::spawn(auto_compact(shared(), stop())),
-            tokio::spawn(backup::archive(shared(), stop())),
+            tokio::spawn(follow_keys(self.services.authorizer.tokens.clone(), stop())),
+            tokio::spawn(auto_compact(self.services.proposer.clone(), stop())),
+            tokio::spawn(backup::archive(
+                self.services.cluster.clone(),
+                self.backup.clone(),
+                stop(),
+            )),
         ];
-        if self.shared.config.auto_join {
-            tasks.push(tokio::spawn(regain_vote(shared(), stop())));
+        if self.services.cluster.config.auto_join {
+            tasks.push(tokio::spawn(regain_vote(self.services.cluster.clone(), stop())));
         }
         self.tasks.extend(tasks);
     }
@@ -257,7 +265,7 @@ impl Server {
     /// Serves health checks and metrics from now on, before the member is ready and until it has
     /// stopped.
     fn serve_probes<A: Accept<C>, C: Connection>(&mut self, listeners: Vec<A>) {
-        let endpoint = Endpoint::new(self.shared.clone(), Traffic::Probes);
+        let endpoint = Endpoint::new(self.services.clone(), Traffic::Probes);
         let admission = Admission::for_probes();
         for listener in listeners {
             let (endpoint, admission) = (endpoint.clone(), admission.clone());
@@ -290,88 +298,91 @@ impl Server {
     /// `peer`. Blocks on files.
     #[must_use]
     pub fn certificate_expiries(&self) -> Vec<(&'static str, drystone_tls::Expiry)> {
-        self.shared.listeners.get().map(drystone_config::Listeners::expiries).unwrap_or_default()
+        self.services.listeners.get().map(drystone_config::Listeners::expiries).unwrap_or_default()
     }
 
     /// Reports what the server holds for its clients. The observer may outlive the server.
     #[must_use]
     pub fn observer(&self) -> Observer {
-        Observer::new(self.shared.clone())
+        Observer::new(self.services.clone())
     }
 
     /// Returns when the member is published to the cluster and serves clients. Without a quorum
     /// that is never.
     pub async fn ready(&self) {
         // The sender lives in what this server holds.
-        let _ = self.shared.ready.subscribe().wait_for(|ready| *ready).await;
+        let _ = self.services.cluster.ready.subscribe().wait_for(|ready| *ready).await;
     }
 
     /// Returns when this member has been removed from its cluster, after a pause in which it can
     /// still forward the removal and answer the request for it. Stop it then and remove its data.
     pub async fn removed(&self) {
         // The sender lives in what this server holds.
-        let _ = self.shared.left.subscribe().wait_for(|left| *left).await;
+        let _ = self.services.cluster.left.subscribe().wait_for(|left| *left).await;
         tokio::time::sleep(REMOVED_PAUSE).await;
     }
 
     /// Whether this member leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.shared.status.is_leader.load(Ordering::Acquire)
+        self.services.cluster.status.is_leader.load(Ordering::Acquire)
     }
 
     /// Starts an election now if this member knows no leader, instead of after an election timeout.
     pub fn campaign(&self) {
-        self.shared.status.should_campaign.store(true, Ordering::Release);
-        self.shared.wake();
+        self.services.cluster.status.should_campaign.store(true, Ordering::Release);
+        self.services.proposer.consensus.wake();
     }
 
     /// Ends the member's threads without answering open calls or transferring leadership. Blocks. Shut
     /// its runtime down first, which closes its connections.
     pub fn abort(self) {
-        end_threads(&self.shared, self.threads);
+        end_threads(&self.services, self.threads);
     }
 
     /// Answers open calls, transfers leadership, flushes the store and ends all threads.
     pub async fn stop(mut self) {
-        milestones::closing(&self.shared.config);
+        milestones::closing(&self.services.cluster.config);
         // Clients first, while this member can still serve them: etcd's client does not repeat a
         // write that was refused.
-        self.shared.closing.send_replace(true);
-        let removed = *self.shared.left.borrow();
-        let limit = if removed { GRACE_MAX } else { self.shared.config.request_timeout() };
+        self.services.cluster.closing.send_replace(true);
+        let removed = *self.services.cluster.left.borrow();
+        let limit =
+            if removed { GRACE_MAX } else { self.services.cluster.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
-        if let Some(backup) = self.shared.backup.as_ref().filter(|_| self.is_leader()) {
+        if let Some(backup) = self.backup.as_ref().filter(|_| self.is_leader()) {
             backup.flush().await;
         }
-        self.shared.stopping.store(true, Ordering::Release);
+        self.services.cluster.stopping.store(true, Ordering::Release);
         self.hand_over().await;
         let _ = self.stop.send(true);
         end(self.tasks.drain(..), GRACE_MAX).await;
         let _ = self.stop_probes.send(true);
         end(self.probe_tasks.drain(..), GRACE_MAX).await;
-        if let Some(transport) = self.shared.transport.get() {
+        if let Some(transport) = self.services.cluster.transport.get() {
             transport.stop().await;
         }
         end(self.peer_tasks.drain(..), GRACE_MAX).await;
-        let Self { shared, threads, .. } = self;
-        let ending = shared.clone();
+        let Self { services, threads, .. } = self;
+        let ending = services.clone();
         if tokio::task::spawn_blocking(move || end_threads(&ending, threads)).await.is_err() {
             tracing::error!("shutdown failed: a task panicked");
         }
-        milestones::closed(&shared.config);
+        milestones::closed(&services.cluster.config);
     }
 
     /// Transfers leadership, so that the other members need not wait for an election timeout.
     async fn hand_over(&self) {
-        let alone = self.shared.view.read().membership.members().count() < 2;
-        let status = &self.shared.status;
+        let alone = self.services.cluster.view.read().membership.members().count() < 2;
+        let status = &self.services.cluster.status;
         if alone || !status.is_leader.load(Ordering::Acquire) {
-            milestones::keeps_leadership(self.shared.member, status.leader(), alone);
+            milestones::keeps_leadership(self.services.cluster.member, status.leader(), alone);
             return;
         }
         let (done, begun) = oneshot::channel();
-        if self.shared.inbox.try_send(Input::HandOver(done)).is_err() || begun.await.is_err() {
+        if self.services.proposer.consensus.inbox.try_send(Input::HandOver(done)).is_err()
+            || begun.await.is_err()
+        {
             return;
         }
         let deadline = Instant::now() + HAND_OVER_MAX;
@@ -380,26 +391,26 @@ impl Server {
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         // Other members send proposals here until they know the new leader. They are forwarded.
-        tokio::time::sleep(self.shared.config.heartbeat_interval).await;
+        tokio::time::sleep(self.services.cluster.config.heartbeat_interval).await;
     }
 }
 
 /// Ends the member's threads and flushes the store. Blocks.
-fn end_threads(shared: &Shared, threads: Threads) {
-    shared.hub.send_blocking(Command::Stop);
-    let _ = shared.inbox.send(Input::Stop);
-    let _ = shared.apply.send(ApplyInput::Stop);
+fn end_threads(services: &Services, threads: Threads) {
+    services.hub.send_blocking(Command::Stop);
+    let _ = services.proposer.consensus.inbox.send(Input::Stop);
+    let _ = services.proposer.consensus.apply.send(ApplyInput::Stop);
     for thread in threads.threads.into_iter().chain([threads.log]) {
         if thread.join().is_err() {
             tracing::error!("a thread of the member panicked");
         }
     }
     // The next start need not apply again what is flushed now.
-    let backend = shared.view.read().backend(&Authority::of_this_member()).clone();
+    let backend = services.cluster.view.read().backend(&Authority::of_this_member()).clone();
     if let Err(error) = backend.flush() {
         tracing::error!(%error, "failed to flush the store");
     }
-    shared.observers.close();
+    services.observers.close();
 }
 
 /// Waits for tasks that were asked to end, and aborts each that takes longer than `limit`.

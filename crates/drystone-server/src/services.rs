@@ -1,6 +1,7 @@
 //! The gRPC services, and the layers around them.
 
 pub(crate) mod auth;
+pub(crate) mod authorizer;
 pub(crate) mod checkpoint_archive;
 pub(crate) mod checks;
 pub(crate) mod cluster;
@@ -20,3 +21,33 @@ pub(crate) mod stack;
 pub(crate) mod texts;
 pub(crate) mod unary;
 pub(crate) mod watch;
+
+use crate::limits::memory::MemoryLimitLayer;
+use crate::member::cluster::Cluster;
+use crate::member::hub::HubHandle;
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
+use crate::member::snapshots::Received;
+use crate::membership::reconfigure::Reconfigurer;
+use crate::observability::calls::Observers;
+use crate::services::authorizer::Authorizer;
+use drystone_config::Listeners;
+use std::sync::{Arc, OnceLock};
+
+/// The handles from which services are made. Each service takes only those that it needs.
+#[derive(Debug)]
+pub(crate) struct Services {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) reader: Arc<Reader>,
+    pub(crate) proposer: Arc<Proposer>,
+    pub(crate) authorizer: Arc<Authorizer>,
+    pub(crate) reconfigurer: Arc<Reconfigurer>,
+    pub(crate) hub: HubHandle,
+    pub(crate) received: Received,
+    /// Limits the memory that requests and responses take.
+    pub(crate) memory_limit: MemoryLimitLayer,
+    /// Access log, traces and metrics of calls.
+    pub(crate) observers: Arc<Observers>,
+    /// TLS of the listeners; unset if connections do not come from the configured URLs.
+    pub(crate) listeners: OnceLock<Listeners>,
+}

@@ -20,13 +20,16 @@ const QUARANTINE: &str = "quarantine.json";
 /// The content of `identity.json`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredIdentity {
+    /// The cluster and the member.
     pub owner: Identity,
+    /// What the log began with.
     pub origin: Origin,
     /// The `--wal-dir` of the last start.
     pub wal_dir: Option<PathBuf>,
 }
 
 impl Layout {
+    /// The file with the ids of the cluster and the member.
     pub fn identity_path(&self) -> PathBuf {
         self.member.join(IDENTITY)
     }
@@ -114,10 +117,12 @@ impl Layout {
         write(&self.member, REJOINING, &json)
     }
 
+    /// Removes the note of a member that has rejoined.
     pub fn clear_rejoining(&self) -> anyhow::Result<()> {
         remove(&self.member, REJOINING)
     }
 
+    /// The file that marks the data as stale.
     pub fn stale_path(&self) -> PathBuf {
         self.member.join(STALE)
     }

@@ -6,7 +6,7 @@ use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
 use anyhow::Context;
 use drystone_backend::Backend;
 use drystone_config::Config;
-use drystone_datadir::{Layout, StoredIdentity};
+use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{MachineConfig, Membership};
 use drystone_member::start::{self, OnDisk, Start};

@@ -13,7 +13,7 @@
 
 use crate::bootstrap::founding::{lost_its_data, was_started};
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
 use crate::membership::convert::member_of;
 use anyhow::bail;
 use drystone_config::{ClusterState, Config};
@@ -286,9 +286,9 @@ async fn request_replacement(
 }
 
 /// Asks the leader to promote this member until it is a voter, if it rejoined automatically.
-pub(crate) async fn regain_vote(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
-    let note = match shared.layout.rejoining() {
-        Ok(Some(note)) if note.new == shared.member => note,
+pub(crate) async fn regain_vote(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let note = match cluster.layout.rejoining() {
+        Ok(Some(note)) if note.new == cluster.member => note,
         Ok(_) => return,
         Err(error) => {
             tracing::warn!(
@@ -299,16 +299,16 @@ pub(crate) async fn regain_vote(shared: Arc<Shared>, mut stop: watch::Receiver<b
         }
     };
     // Not before it is published: a voter that lost its data must not pass for one that never started.
-    let mut ready = shared.ready.subscribe();
+    let mut ready = cluster.ready.subscribe();
     tokio::select! {
         _ = ready.wait_for(|ready| *ready) => {}
         _ = stop.changed() => return,
     }
     loop {
-        let own = shared.membership().member(shared.member).cloned();
+        let own = cluster.membership().member(cluster.member).cloned();
         match own {
             Some(own) if !own.is_learner || !note.votes => break,
-            Some(_) => request_vote(&shared).await,
+            Some(_) => request_vote(&cluster).await,
             None => {}
         }
         tokio::select! {
@@ -316,8 +316,8 @@ pub(crate) async fn regain_vote(shared: Arc<Shared>, mut stop: watch::Receiver<b
             _ = stop.changed() => return,
         }
     }
-    match shared.layout.clear_rejoining() {
-        Ok(()) => tracing::info!(member = %shared.member, "rejoined the cluster"),
+    match cluster.layout.clear_rejoining() {
+        Ok(()) => tracing::info!(member = %cluster.member, "rejoined the cluster"),
         Err(error) => tracing::warn!(
             error = format!("{error:#}"),
             "cannot remove the file that marks this member as rejoining"
@@ -325,9 +325,9 @@ pub(crate) async fn regain_vote(shared: Arc<Shared>, mut stop: watch::Receiver<b
     }
 }
 
-async fn request_vote(shared: &Shared) {
-    for url in shared.leader_urls() {
-        match shared.fetch.promote_replacement(&url, shared.cluster, shared.member).await {
+async fn request_vote(cluster: &Cluster) {
+    for url in cluster.leader_urls() {
+        match cluster.fetch.promote_replacement(&url, cluster.id, cluster.member).await {
             Ok(_) => return,
             Err(error) => {
                 tracing::debug!(%url, %error, "this member is not promoted yet; retrying")

@@ -8,7 +8,7 @@ use super::answers;
 use super::gateway::PREFIX;
 use super::web::is_web;
 use crate::limits::connection::PeerIdentity;
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
 use drystone_config::Config;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
@@ -62,16 +62,16 @@ impl Browsers {
     /// Checks a request. Rewrites old paths of the gateway.
     pub(crate) fn admit(
         &self,
-        shared: &Shared,
+        cluster: &Cluster,
         peer: &PeerIdentity,
         request: &mut Request<Body>,
     ) -> Entry {
         rewrite(request.uri_mut());
         if peer.is_secure {
             let names_itself = peer.common_name.as_ref().is_some_and(|name| !name.is_empty())
-                && shared.config.grpc_gateway
+                && cluster.config.grpc_gateway
                 && request.uri().path().starts_with(PREFIX);
-            if names_itself && shared.auth().is_enabled() {
+            if names_itself && cluster.auth().is_enabled() {
                 let refusal = answers::text(StatusCode::BAD_REQUEST, NAME_IGNORED);
                 return Entry::Answered(Box::new(refusal));
             }

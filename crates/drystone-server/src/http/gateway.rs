@@ -1,7 +1,7 @@
 //! The JSON gateway under `/v3/`, in front of the gRPC services.
 
 use crate::limits::memory::MemoryLimit;
-use crate::member::shared::Shared;
+use crate::services::Services;
 use crate::services::stack::Grpc;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::{Config, Gateway};
@@ -14,8 +14,8 @@ pub(crate) const PREFIX: &str = "/v3/";
 pub(crate) type JsonGateway = MemoryLimit<Gateway<Grpc>>;
 
 /// The gateway to these services, unless it is disabled.
-pub(crate) fn gateway(shared: &Shared, grpc: &Grpc) -> Option<JsonGateway> {
-    let message_bytes_max = shared.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
+pub(crate) fn gateway(services: &Services, grpc: &Grpc) -> Option<JsonGateway> {
+    let message_bytes_max = services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
     let gateway = Gateway::new(grpc.clone(), Config { message_bytes_max });
-    shared.config.grpc_gateway.then(|| shared.memory_limit.layer(gateway))
+    services.cluster.config.grpc_gateway.then(|| services.memory_limit.layer(gateway))
 }

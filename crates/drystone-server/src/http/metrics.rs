@@ -2,7 +2,7 @@
 
 mod sample;
 
-use crate::member::shared::Shared;
+use crate::services::Services;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, HeaderValue};
@@ -20,11 +20,11 @@ const TEXT: HeaderValue =
 
 /// Responds to a scrape, compressed if the client accepts that. Samples and renders on a blocking
 /// thread.
-pub(crate) async fn respond(shared: Arc<Shared>, headers: &HeaderMap) -> Response<Body> {
+pub(crate) async fn respond(services: Arc<Services>, headers: &HeaderMap) -> Response<Body> {
     let compressed = accepts_gzip(headers);
-    let scrapes = shared.metrics.clone();
+    let scrapes = services.cluster.metrics.clone();
     scrapes.scrapes.in_flight.increment(1.0);
-    let rendered = tokio::task::spawn_blocking(move || render(&shared, compressed)).await;
+    let rendered = tokio::task::spawn_blocking(move || render(&services, compressed)).await;
     scrapes.scrapes.in_flight.decrement(1.0);
     let Ok(body) = rendered else {
         scrapes.scrapes.failed.increment(1);
@@ -42,12 +42,12 @@ pub(crate) async fn respond(shared: Arc<Shared>, headers: &HeaderMap) -> Respons
     answer
 }
 
-fn render(shared: &Shared, compressed: bool) -> Vec<u8> {
+fn render(services: &Services, compressed: bool) -> Vec<u8> {
     let began = Instant::now();
-    sample(shared);
-    let text = shared.metrics.registry.render();
+    sample(services);
+    let text = services.cluster.metrics.registry.render();
     let body = if compressed { gzip(&text) } else { text.into_bytes() };
-    shared.metrics.scrapes.seconds.increment(began.elapsed().as_secs_f64());
+    services.cluster.metrics.scrapes.seconds.increment(began.elapsed().as_secs_f64());
     body
 }
 

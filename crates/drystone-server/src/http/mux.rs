@@ -7,7 +7,8 @@ use super::probes::{LIVEZ, READYZ, health};
 use super::profiles;
 use super::socket;
 use super::vars::vars;
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
+use crate::services::Services;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use std::sync::Arc;
@@ -17,33 +18,33 @@ use tower::ServiceExt as _;
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
 /// Paths that are served on every HTTP port.
-async fn shared_paths(shared: &Arc<Shared>, head: &Parts) -> Option<Response<Body>> {
+async fn shared_paths(services: &Arc<Services>, head: &Parts) -> Option<Response<Body>> {
     match head.uri.path() {
-        "/metrics" => Some(super::metrics::respond(shared.clone(), &head.headers).await),
-        "/health" => Some(health(shared, head).await),
-        path if path.starts_with("/livez") => LIVEZ.answer(shared, head).await,
-        path if path.starts_with("/readyz") => READYZ.answer(shared, head).await,
+        "/metrics" => Some(super::metrics::respond(services.clone(), &head.headers).await),
+        "/health" => Some(health(&services.reader, head).await),
+        path if path.starts_with("/livez") => LIVEZ.answer(&services.reader, head).await,
+        path if path.starts_with("/readyz") => READYZ.answer(&services.reader, head).await,
         _ => None,
     }
 }
 
 /// Serves a request on a port for health checks and metrics.
-pub(crate) async fn for_probes(shared: Arc<Shared>, request: Request<Body>) -> Response<Body> {
+pub(crate) async fn for_probes(services: Arc<Services>, request: Request<Body>) -> Response<Body> {
     // No path here has a request body.
     let (head, _) = request.into_parts();
     if let Some(answer) = redirect(&head.method, &head.uri, &[]) {
         return answer;
     }
-    shared_paths(&shared, &head).await.unwrap_or_else(not_found)
+    shared_paths(&services, &head).await.unwrap_or_else(not_found)
 }
 
 /// Serves a request on a port for clients.
 pub(crate) async fn for_clients(
-    shared: Arc<Shared>,
+    services: Arc<Services>,
     gateway: Option<JsonGateway>,
     request: Request<Body>,
 ) -> Response<Body> {
-    let profiled = shared.config.pprof;
+    let profiled = services.cluster.config.pprof;
     let folders = [(gateway.is_some(), PREFIX), (profiled, profiles::PREFIX)];
     let folders: Vec<&str> =
         folders.into_iter().filter_map(|(served, folder)| served.then_some(folder)).collect();
@@ -54,28 +55,28 @@ pub(crate) async fn for_clients(
         && request.uri().path().starts_with(PREFIX)
     {
         if socket::is_upgrade(&request) {
-            return socket::open(&shared, gateway, request);
+            return socket::open(&services.cluster, gateway, request);
         }
         let Ok(answer) = gateway.oneshot(request).await;
         return answer;
     }
     let (head, _) = request.into_parts();
-    if let Some(answer) = shared_paths(&shared, &head).await {
+    if let Some(answer) = shared_paths(&services, &head).await {
         return answer;
     }
     if profiled && head.uri.path().starts_with(profiles::PREFIX) {
         return profiles::answer(&head).await;
     }
-    let reads: fn(&Shared) -> Response<Body> = match head.uri.path() {
+    let reads: fn(&Cluster) -> Response<Body> = match head.uri.path() {
         "/version" => version,
         "/debug/vars" => vars,
         _ => return not_found(),
     };
-    if head.method == Method::GET { reads(&shared) } else { method_not_allowed("GET") }
+    if head.method == Method::GET { reads(&services.cluster) } else { method_not_allowed("GET") }
 }
 
-fn version(shared: &Shared) -> Response<Body> {
-    let membership = shared.view.read().membership.clone();
+fn version(cluster: &Cluster) -> Response<Body> {
+    let membership = cluster.view.read().membership.clone();
     let body = drystone_peer::version_to_json(&drystone_datadir::version::info(Some(&membership)));
     answers::of_type(StatusCode::OK, JSON, body)
 }

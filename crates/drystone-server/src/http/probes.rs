@@ -1,8 +1,8 @@
 //! Health checks: `/health`, `/livez` and `/readyz`.
 
 use super::answers::{self, method_not_allowed, text};
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::reader::Reader;
 use crate::range::read_error;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::RangeRequest;
@@ -59,10 +59,10 @@ impl Check {
     }
 
     /// Runs the check; the error is the reason of the failure.
-    async fn run(self, shared: &Shared) -> Result<(), String> {
-        let is_quarantined = shared.quarantine.get().is_some();
+    async fn run(self, reader: &Reader) -> Result<(), String> {
+        let is_quarantined = reader.cluster.quarantine.get().is_some();
         match self {
-            Self::DataCorruption if shared.view.read().alarms.is_set(Alarm::Corrupt) => {
+            Self::DataCorruption if reader.cluster.view.read().alarms.is_set(Alarm::Corrupt) => {
                 Err(format!("alarm activated: {}", Alarm::Corrupt.name()))
             }
             Self::DataCorruption if is_quarantined => Err("the member is quarantined".to_owned()),
@@ -70,9 +70,9 @@ impl Check {
             // This check alone decides on `/livez`. A restart would not help a quarantined member,
             // and the cluster would lose its vote meanwhile.
             Self::SerializableRead if is_quarantined => Ok(()),
-            Self::SerializableRead => read(shared, true).await,
-            Self::LinearizableRead => read(shared, false).await,
-            Self::NonLearner if shared.status.is_learner.load(Ordering::Acquire) => {
+            Self::SerializableRead => read(reader, true).await,
+            Self::LinearizableRead => read(reader, false).await,
+            Self::NonLearner if reader.cluster.status.is_learner.load(Ordering::Acquire) => {
                 Err("not supported for learner".to_owned())
             }
             Self::NonLearner => Ok(()),
@@ -82,14 +82,14 @@ impl Check {
 
 /// Reads one key like a client, with the same timeout. The key is not returned, and no permission
 /// is needed.
-async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
+async fn read(reader: &Reader, serializable: bool) -> Result<(), String> {
     let message = |error: EtcdError| error.message().to_owned();
-    if shared.stopping.load(Ordering::Acquire) {
+    if reader.cluster.stopping.load(Ordering::Acquire) {
         return Err(message(EtcdError::Stopped));
     }
     if !serializable {
-        shared.confirm_read().await.map_err(message)?;
-        if !*shared.ready.borrow() {
+        reader.confirm_read().await.map_err(message)?;
+        if !*reader.cluster.ready.borrow() {
             return Err("the member does not serve clients yet".to_owned());
         }
     }
@@ -100,7 +100,7 @@ async fn read(shared: &Shared, serializable: bool) -> Result<(), String> {
         keys_only: true,
         ..RangeRequest::default()
     };
-    let snapshot = shared.snapshot(&Authority::of_this_member()).map_err(message)?;
+    let snapshot = reader.snapshot(&Authority::of_this_member()).map_err(message)?;
     match snapshot.range(&convert::range(first)) {
         Ok(_) => Ok(()),
         Err(error) => Err(read_error(error).message().to_owned()),
@@ -117,7 +117,7 @@ fn values<'a>(head: &'a Parts, name: &'a str) -> impl Iterator<Item = Cow<'a, st
 
 impl Checks {
     /// Responds if the path belongs to these checks.
-    pub(crate) async fn answer(self, shared: &Shared, head: &Parts) -> Option<Response<Body>> {
+    pub(crate) async fn answer(self, reader: &Reader, head: &Parts) -> Option<Response<Body>> {
         let below = head.uri.path().strip_prefix(self.path)?;
         let one = match below.strip_prefix('/') {
             None if below.is_empty() => None,
@@ -132,7 +132,7 @@ impl Checks {
             None => self.requested(head),
         };
         let verbose = values(head, "verbose").next().is_some();
-        Some(report(self.path, shared, &checks, verbose).await)
+        Some(report(self.path, reader, &checks, verbose).await)
     }
 
     /// The checks without those that the request excludes.
@@ -153,12 +153,12 @@ impl Checks {
     }
 }
 
-async fn report(path: &str, shared: &Shared, checks: &[Check], verbose: bool) -> Response<Body> {
-    let outcomes = join_all(checks.iter().map(|check| check.run(shared))).await;
+async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) -> Response<Body> {
+    let outcomes = join_all(checks.iter().map(|check| check.run(reader))).await;
     let mut lines = String::new();
     for (check, outcome) in checks.iter().zip(&outcomes) {
         let kind = path.trim_start_matches('/');
-        shared.metrics.probes.checked(kind, check.name(), outcome.is_ok());
+        reader.cluster.metrics.probes.checked(kind, check.name(), outcome.is_ok());
         // Writing to a string does not fail.
         let _ = match outcome {
             Ok(()) => writeln!(lines, "[+]{} ok", check.name()),
@@ -173,14 +173,14 @@ async fn report(path: &str, shared: &Shared, checks: &[Check], verbose: bool) ->
 }
 
 /// `/health`, the older health check.
-pub(crate) async fn health(shared: &Shared, head: &Parts) -> Response<Body> {
+pub(crate) async fn health(reader: &Reader, head: &Parts) -> Response<Body> {
     if head.method != Method::GET {
         return method_not_allowed("GET");
     }
     let serializable = values(head, "serializable").next().is_some_and(|value| value == "true");
     let excluded: Vec<Cow<'_, str>> = values(head, "exclude").collect();
-    let reason = unhealthy_reason(shared, &excluded, serializable).await;
-    shared.metrics.probes.health(reason.is_none());
+    let reason = unhealthy_reason(reader, &excluded, serializable).await;
+    reader.cluster.metrics.probes.health(reason.is_none());
     match reason {
         None => {
             let body = r#"{"health":"true","reason":""}"#;
@@ -197,21 +197,21 @@ pub(crate) async fn health(shared: &Shared, head: &Parts) -> Response<Body> {
 
 /// The reason why the member is unhealthy, if it is.
 async fn unhealthy_reason(
-    shared: &Shared,
+    reader: &Reader,
     excluded: &[Cow<'_, str>],
     serializable: bool,
 ) -> Option<String> {
     let raised = {
-        let view = shared.view.read();
+        let view = reader.cluster.view.read();
         let mut names = view.alarms.list(None).map(|(_, alarm)| alarm.name());
         names.find(|name| excluded.iter().all(|excluded| excluded != name))
     };
     if let Some(alarm) = raised {
         return Some(format!("ALARM {alarm}"));
     }
-    if !serializable && shared.status.leader().is_none() {
+    if !serializable && reader.cluster.status.leader().is_none() {
         return Some("RAFT NO LEADER".to_owned());
     }
-    let error = read(shared, serializable).await.err()?;
+    let error = read(reader, serializable).await.err()?;
     Some(format!("RANGE ERROR:{error}"))
 }

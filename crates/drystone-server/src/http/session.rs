@@ -11,7 +11,7 @@ use crate::limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
 use crate::limits::metered::Metered;
-use crate::member::shared::Shared;
+use crate::services::Services;
 use crate::services::stack::{Grpc, grpc};
 use crate::services::unary::UnaryService;
 use futures::future::{BoxFuture, Either, FutureExt as _, ready};
@@ -81,7 +81,7 @@ impl Traffic {
 /// Serves HTTP connections of one listener. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Endpoint {
-    shared: Arc<Shared>,
+    services: Arc<Services>,
     grpc: Grpc,
     /// The same services as JSON, if enabled.
     gateway: Option<JsonGateway>,
@@ -90,21 +90,21 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(crate) fn new(shared: Arc<Shared>, traffic: Traffic) -> Self {
-        let browsers = Arc::new(Browsers::new(&shared.config));
-        let grpc = grpc(&shared);
+    pub(crate) fn new(services: Arc<Services>, traffic: Traffic) -> Self {
+        let browsers = Arc::new(Browsers::new(&services.cluster.config));
+        let grpc = grpc(&services);
         let takes_json = matches!(traffic, Traffic::All | Traffic::Http);
-        let gateway = gateway(&shared, &grpc).filter(|_| takes_json);
-        Self { grpc, gateway, shared, browsers, traffic }
+        let gateway = gateway(&services, &grpc).filter(|_| takes_json);
+        Self { grpc, gateway, services, browsers, traffic }
     }
 
     /// Serves all requests but those for which [`Endpoint::is_grpc_alone`].
     async fn answer(self, info: ConnectionInfo, mut request: Request<Body>) -> Response<Body> {
         if self.traffic == Traffic::Probes {
-            return mux::for_probes(self.shared, request).await;
+            return mux::for_probes(self.services, request).await;
         }
         let is_grpc = self.is_grpc(&info, &request);
-        let origin = match self.browsers.admit(&self.shared, &info.peer, &mut request) {
+        let origin = match self.browsers.admit(&self.services.cluster, &info.peer, &mut request) {
             Entry::Allowed(origin) => origin,
             Entry::Answered(answer) => return *answer,
         };
@@ -114,7 +114,7 @@ impl Endpoint {
         } else if self.is_web(&request) {
             web::answer(self.grpc, request).await
         } else {
-            mux::for_clients(self.shared, self.gateway, request).await
+            mux::for_clients(self.services, self.gateway, request).await
         };
         self.browsers.add_cors_headers(&mut answer, origin);
         answer
@@ -122,7 +122,7 @@ impl Endpoint {
 
     /// Whether the request is gRPC-web, and that is enabled.
     fn is_web(&self, request: &Request<Body>) -> bool {
-        self.shared.config.grpc_web && is_web(request)
+        self.services.cluster.config.grpc_web && is_web(request)
     }
 
     fn is_grpc(&self, info: &ConnectionInfo, request: &Request<Body>) -> bool {
@@ -142,7 +142,7 @@ impl Endpoint {
 
     /// Counts a connection that the server closed or refused.
     pub(crate) fn ended(&self, reason: &'static str) {
-        self.shared.metrics.connection_ended(reason).increment(1);
+        self.services.cluster.metrics.connection_ended(reason).increment(1);
     }
 
     fn http1(&self) -> http1::Builder {
@@ -160,7 +160,8 @@ impl Endpoint {
     /// How long a write may be blocked without any data from the client: by then it has not
     /// answered a ping.
     fn silence_max(&self) -> Option<Duration> {
-        http2::keepalive(&self.shared.config).map(|(interval, timeout)| interval + timeout)
+        http2::keepalive(&self.services.cluster.config)
+            .map(|(interval, timeout)| interval + timeout)
     }
 }
 
@@ -217,8 +218,11 @@ pub(crate) async fn serve_connection<C: Connection>(
     };
     let mut stopped = pin!(stopped);
     if first.is_http2() {
-        let limits = (&endpoint.shared.config, endpoint.shared.memory_limit.uploads(&service.info));
-        let unary = UnaryService::new(endpoint.shared.clone(), service.info.clone());
+        let limits = (
+            &endpoint.services.cluster.config,
+            endpoint.services.memory_limit.uploads(&service.info),
+        );
+        let unary = UnaryService::new(endpoint.services.clone(), service.info.clone());
         let (socket, router) = (Metered::new(guarded, first.count()), Router::new(service, unary));
         return match http2::serve(socket, router, limits, stopped).await {
             Ok(()) => Ok(()),

@@ -8,7 +8,7 @@
 use super::answers;
 use super::gateway::JsonGateway;
 use crate::limits::connection::ConnectionInfo;
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
 use bytes::{Bytes, BytesMut};
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::BODY_GROWTH;
@@ -79,7 +79,7 @@ pub(super) fn is_upgrade(request: &Request<Body>) -> bool {
 
 /// Answers the handshake. The connection's task serves the socket afterwards.
 pub(super) fn open(
-    shared: &Shared,
+    cluster: &Cluster,
     gateway: JsonGateway,
     mut request: Request<Body>,
 ) -> Response<Body> {
@@ -106,7 +106,7 @@ pub(super) fn open(
     if text(request.headers(), &SEC_WEBSOCKET_PROTOCOL).is_some_and(|p| p.starts_with(BEARER)) {
         headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
-    let config = &shared.config;
+    let config = &cluster.config;
     let bounds = Bounds {
         message_bytes_max: (config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES)
             .saturating_mul(BODY_GROWTH),

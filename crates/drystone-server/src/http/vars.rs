@@ -2,7 +2,7 @@
 
 use super::answers;
 use crate::limits::admission::descriptors;
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::json;
 use std::sync::atomic::Ordering;
@@ -12,8 +12,8 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=ut
 
 /// The process and its raft status. `memstats` uses Go's names: `Sys` is resident memory, `Alloc`
 /// is the part of it that is not backed by files.
-pub(crate) fn vars(shared: &Shared) -> Response<Body> {
-    let status = &shared.status;
+pub(crate) fn vars(cluster: &Cluster) -> Response<Body> {
+    let status = &cluster.status;
     let is_leader = status.is_leader.load(Ordering::Acquire);
     let is_learner = status.is_learner.load(Ordering::Acquire);
     let state = match (is_leader, is_learner, status.leader()) {
@@ -29,7 +29,7 @@ pub(crate) fn vars(shared: &Shared) -> Response<Body> {
         (
             "raft.status",
             json!({
-                "id": shared.member.to_string(),
+                "id": cluster.member.to_string(),
                 "term": status.term.load(Ordering::Acquire),
                 "commit": status.committed.load(Ordering::Acquire),
                 "lead": status.leader().map_or_else(|| "0".to_owned(), |id| id.to_string()),

@@ -1,8 +1,10 @@
 //! etcd's corruption checks: members compare hashes periodically, and after compactions
 //! (`server/etcdserver/corrupt.go`, with its messages).
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
 use anyhow::Context;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
@@ -34,24 +36,24 @@ pub(super) enum NoHash {
 pub(super) type PeerHash = Result<drystone_peer::HashKv, NoHash>;
 
 /// Asks all other members for their hashes at `revision`, concurrently.
-pub(super) async fn ask(shared: &Shared, revision: i64) -> Vec<(MemberId, PeerHash)> {
-    ask_some(shared, revision, |_| true).await
+pub(super) async fn ask(cluster: &Cluster, revision: i64) -> Vec<(MemberId, PeerHash)> {
+    ask_some(cluster, revision, |_| true).await
 }
 
 /// [`ask`] for the members that `is_asked` selects.
 pub(super) async fn ask_some(
-    shared: &Shared,
+    cluster: &Cluster,
     revision: i64,
     is_asked: impl Fn(MemberId) -> bool,
 ) -> Vec<(MemberId, PeerHash)> {
-    let membership = shared.view.read().membership.clone();
-    let fetch = &shared.fetch.with_timeout(HASH_SILENCE_MAX);
-    let others = membership.members().filter(|member| member.member_id() != shared.member);
+    let membership = cluster.view.read().membership.clone();
+    let fetch = &cluster.fetch.with_timeout(HASH_SILENCE_MAX);
+    let others = membership.members().filter(|member| member.member_id() != cluster.member);
     let others: Vec<_> = others.filter(|member| is_asked(member.member_id())).collect();
     join_all(others.into_iter().map(|member| async move {
         let mut answer = Err(NoHash::Other("it has no peer URL".to_owned()));
         for url in member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
-            match fetch.hash_kv(&url, shared.cluster, revision).await {
+            match fetch.hash_kv(&url, cluster.id, revision).await {
                 Ok(hash) => return (member.member_id(), Ok(hash)),
                 Err(FetchError::Refused(HashKvRefused::Compacted)) => {
                     return (member.member_id(), Err(NoHash::Compacted));
@@ -75,17 +77,18 @@ pub(super) fn as_kv(hash: &drystone_peer::HashKv) -> HashKv {
 /// The hash of a snapshot at `revision`, or at its newest if that is 0. This reads the whole store,
 /// so only one hash is computed at a time, and the work ends soon after the future is dropped.
 pub(crate) async fn hash(
-    shared: &Shared,
+    reader: &Reader,
     snapshot: Snapshot,
     revision: i64,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
-    let remembered = shared.view.read().reader(&Authority::of_this_member()).compaction_hashes();
+    let remembered =
+        reader.cluster.view.read().reader(&Authority::of_this_member()).compaction_hashes();
     if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
         return Ok(Ok(hash));
     }
-    let permit = shared.hashing.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?;
+    let permit = reader.hashing.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?;
     let caller = Arc::new(());
-    let (waits, metrics) = (Arc::downgrade(&caller), shared.metrics.clone());
+    let (waits, metrics) = (Arc::downgrade(&caller), reader.cluster.metrics.clone());
     let hashed = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         let waits = || waits.strong_count() > 0;
@@ -97,8 +100,8 @@ pub(crate) async fn hash(
 }
 
 /// The hash of a snapshot at its newest revision.
-pub(super) async fn own_hash(shared: &Shared, snapshot: Snapshot) -> anyhow::Result<HashKv> {
-    hash(shared, snapshot, 0).await?.context("cannot hash the store")
+pub(super) async fn own_hash(reader: &Reader, snapshot: Snapshot) -> anyhow::Result<HashKv> {
+    hash(reader, snapshot, 0).await?.context("cannot hash the store")
 }
 
 /// Waits for the next check; false when the server stops.
@@ -110,37 +113,38 @@ async fn pause(interval: Duration, stop: &mut watch::Receiver<bool>) -> bool {
 }
 
 /// Compares whole stores every `--corrupt-check-time`, while this member leads.
-pub(crate) async fn check_periodically(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
-    let interval = shared.config.corrupt_check_interval;
+pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
+    let interval = proposer.cluster.config.corrupt_check_interval;
     if interval.is_zero() {
         return;
     }
     while pause(interval, &mut stop).await {
-        if !shared.status.is_leader.load(Ordering::Acquire) {
+        if !proposer.cluster.status.is_leader.load(Ordering::Acquire) {
             continue;
         }
-        if let Err(error) = check_peers(&shared).await {
+        if let Err(error) = check_peers(&proposer).await {
             tracing::warn!(error = format!("{error:#}"), "failed to check hashes of peers");
         }
     }
 }
 
-async fn check_peers(shared: &Shared) -> anyhow::Result<()> {
-    let first = own_hash(shared, frozen(shared)).await?;
-    let answers = ask(shared, first.revision).await;
+async fn check_peers(proposer: &Proposer) -> anyhow::Result<()> {
+    let first = own_hash(&proposer.reader, frozen(&proposer.cluster)).await?;
+    let answers = ask(&proposer.cluster, first.revision).await;
     // After this, everything is applied here that the others had applied when they responded.
-    shared.confirm_read().await.context("cannot catch up with the cluster")?;
-    let second = own_hash(shared, frozen(shared)).await?;
+    proposer.reader.confirm_read().await.context("cannot catch up with the cluster")?;
+    let second = own_hash(&proposer.reader, frozen(&proposer.cluster)).await?;
     let answer = |(member, answer): &(MemberId, PeerHash)| {
         let answer = answer.as_ref().ok()?;
         let (revision, hash) = (answer.revision, as_kv(answer));
         Some(PeriodicAnswer { member: *member, revision, hash })
     };
     let answers: Vec<PeriodicAnswer> = answers.iter().filter_map(answer).collect();
-    if let Some((member, fault)) = judge_periodic(shared.member, first, second, &answers) {
+    if let Some((member, fault)) = judge_periodic(proposer.cluster.member, first, second, &answers)
+    {
         let revision = first.revision;
         tracing::error!(%member, revision, "{}", fault.text());
-        raise(shared, member).await;
+        raise(proposer, member).await;
     }
     let number_of_peers_checked = answers.len();
     tracing::info!(number_of_peers_checked, "finished peer corruption check");
@@ -148,26 +152,27 @@ async fn check_peers(shared: &Shared) -> anyhow::Result<()> {
 }
 
 /// Compares the hashes of compactions every `--compact-hash-check-time`, while this member leads.
-pub(crate) async fn check_compactions(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
-    if !shared.config.compact_hash_check {
+pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
+    if !proposer.cluster.config.compact_hash_check {
         return;
     }
     let mut checked = 0;
-    while pause(shared.config.compact_hash_check_interval, &mut stop).await {
-        if shared.status.is_leader.load(Ordering::Acquire) {
-            let hashes = check_newest_compaction(&shared, &mut checked).await;
+    while pause(proposer.cluster.config.compact_hash_check_interval, &mut stop).await {
+        if proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+            let hashes = check_newest_compaction(&proposer, &mut checked).await;
             tracing::info!("number-of-hashes-checked" = hashes, "finished compaction hash check");
         }
     }
 }
 
 /// Compares the newest compaction for which all members have a hash. Returns how many were checked.
-async fn check_newest_compaction(shared: &Shared, checked: &mut i64) -> usize {
-    let hashes = shared.view.read().reader(&Authority::of_this_member()).compaction_hashes();
+async fn check_newest_compaction(proposer: &Proposer, checked: &mut i64) -> usize {
+    let hashes =
+        proposer.cluster.view.read().reader(&Authority::of_this_member()).compaction_hashes();
     let unchecked = hashes.into_iter().take_while(|hash| hash.revision > *checked);
     let unchecked: Vec<HashKv> = unchecked.collect();
     for (number, hash) in (1..).zip(&unchecked) {
-        let answers = ask(shared, hash.revision).await;
+        let answers = ask(&proposer.cluster, hash.revision).await;
         if answers.is_empty() {
             continue;
         }
@@ -176,7 +181,7 @@ async fn check_newest_compaction(shared: &Shared, checked: &mut i64) -> usize {
             .map(|(member, answer)| (member, answer.ok().map(|answer| as_kv(&answer))))
             .collect();
         let revision = hash.revision;
-        match CompactionVerdict::of((shared.member, *hash), &answers) {
+        match CompactionVerdict::of((proposer.cluster.member, *hash), &answers) {
             CompactionVerdict::Whole => {
                 tracing::info!(revision, "successfully checked hash on whole cluster");
                 *checked = revision;
@@ -188,7 +193,7 @@ async fn check_newest_compaction(shared: &Shared, checked: &mut i64) -> usize {
             CompactionVerdict::Corrupt(members) => {
                 for member in members {
                     tracing::error!(%member, revision, "Detected compaction hash mismatch");
-                    raise(shared, member).await;
+                    raise(proposer, member).await;
                 }
                 return number;
             }
@@ -198,7 +203,7 @@ async fn check_newest_compaction(shared: &Shared, checked: &mut i64) -> usize {
                     "Detected compaction hash mismatch but cannot identify the corrupted members, \
                      so intentionally set the memberID as 0"
                 );
-                raise(shared, MemberId(0)).await;
+                raise(proposer, MemberId(0)).await;
                 return number;
             }
         }
@@ -207,13 +212,13 @@ async fn check_newest_compaction(shared: &Shared, checked: &mut i64) -> usize {
 }
 
 /// A snapshot of the current keys.
-pub(super) fn frozen(shared: &Shared) -> Snapshot {
-    shared.view.read().reader(&Authority::of_this_member()).snapshot()
+pub(super) fn frozen(cluster: &Cluster) -> Snapshot {
+    cluster.view.read().reader(&Authority::of_this_member()).snapshot()
 }
 
 /// Raises the CORRUPT alarm, which stops writes. Only an operator clears it.
-pub(super) async fn raise(shared: &Shared, member: MemberId) {
-    if shared.view.read().alarms.raised_by(member, Alarm::Corrupt).is_some() {
+pub(super) async fn raise(proposer: &Proposer, member: MemberId) {
+    if proposer.cluster.view.read().alarms.raised_by(member, Alarm::Corrupt).is_some() {
         return;
     }
     let alarm = AlarmRequest {
@@ -222,7 +227,7 @@ pub(super) async fn raise(shared: &Shared, member: MemberId) {
         alarm: Alarm::Corrupt.number(),
     };
     let request = InternalRaftRequest { alarm: Some(alarm), ..Default::default() };
-    if let Err(error) = shared.propose(&Authority::of_this_member(), request).await {
+    if let Err(error) = proposer.propose(&Authority::of_this_member(), request).await {
         tracing::warn!(%member, %error, "failed to raise the CORRUPT alarm");
     }
 }

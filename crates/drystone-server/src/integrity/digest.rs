@@ -4,8 +4,8 @@
 //! etcd detects such a member only by comparing hashes of whole stores, and then stops writes on
 //! all members. Here the others continue.
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
 use drystone_member::{Comparison, DigestStatus, compare};
 use drystone_mvcc::DigestMark;
 use drystone_peer::PeerUrl;
@@ -23,28 +23,28 @@ const NARROW_MARKS: i64 = 64;
 const NARROW_QUESTIONS: usize = 8;
 
 /// Compares digests until `stop` is set.
-pub(crate) async fn compare_periodically(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut reported = DigestStatus::Sound;
     loop {
         tokio::select! {
             () = tokio::time::sleep(INTERVAL) => {}
             _ = stop.changed() => return,
         }
-        if shared.quarantine.get().is_some() {
-            shared.quarantine.persist();
+        if cluster.quarantine.get().is_some() {
+            cluster.quarantine.persist();
             continue;
         }
-        let store = shared.quarantine.store();
-        let status = compare_once(&shared).await;
+        let store = cluster.quarantine.store();
+        let status = compare_once(&cluster).await;
         match &status {
             DigestStatus::Minority(right) => {
                 let Some(right) = right.first() else { continue };
-                let revision = first_difference(&shared, *right).await;
-                shared.quarantine.begin(store, revision.unwrap_or_else(|| shared.revision()));
+                let revision = first_difference(&cluster, *right).await;
+                cluster.quarantine.begin(store, revision.unwrap_or_else(|| cluster.revision()));
             }
             DigestStatus::Majority(wrong) if status != reported => {
                 for member in wrong {
-                    let revision = first_difference(&shared, *member).await;
+                    let revision = first_difference(&cluster, *member).await;
                     tracing::error!(
                         %member, revision,
                         "a member's data differs from the majority's from this revision on"
@@ -53,7 +53,7 @@ pub(crate) async fn compare_periodically(shared: Arc<Shared>, mut stop: watch::R
             }
             DigestStatus::Undecided(others) if status != reported => {
                 for member in others {
-                    let revision = first_difference(&shared, *member).await;
+                    let revision = first_difference(&cluster, *member).await;
                     tracing::error!(
                         %member, revision,
                         "the data of this member and another one differs from this revision on, \
@@ -69,38 +69,38 @@ pub(crate) async fn compare_periodically(shared: Arc<Shared>, mut stop: watch::R
 }
 
 /// Compares this member's digests with those of all others.
-async fn compare_once(shared: &Shared) -> DigestStatus {
-    let own = own_marks(shared);
-    let membership = shared.view.read().membership.clone();
+async fn compare_once(cluster: &Cluster) -> DigestStatus {
+    let own = own_marks(cluster);
+    let membership = cluster.view.read().membership.clone();
     let members = membership.members().count();
     if members < 2 || own.len() < 2 {
         return DigestStatus::Sound;
     }
     let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
     let others = membership.members().map(|member| member.member_id());
-    let others = others.filter(|member| *member != shared.member);
+    let others = others.filter(|member| *member != cluster.member);
     let revisions = &revisions;
     let answers =
-        others.map(|member| async move { (member, ask(shared, member, revisions).await) });
+        others.map(|member| async move { (member, ask(cluster, member, revisions).await) });
     let answers = join_all(answers).await;
     DigestStatus::of(&own, &answers, members)
 }
 
-fn own_marks(shared: &Shared) -> Vec<DigestMark> {
-    shared.view.read().reader(&Authority::of_this_member()).digest_marks()
+fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {
+    cluster.view.read().reader(&Authority::of_this_member()).digest_marks()
 }
 
 /// This member's digests at `revisions`, as far as they are still kept.
-pub(crate) fn marks_at(shared: &Shared, revisions: &[i64]) -> Vec<DigestMark> {
-    shared.view.read().reader(&Authority::of_this_member()).digests_at(revisions)
+pub(crate) fn marks_at(cluster: &Cluster, revisions: &[i64]) -> Vec<DigestMark> {
+    cluster.view.read().reader(&Authority::of_this_member()).digests_at(revisions)
 }
 
 /// The digests of another member at `revisions`; empty if it does not respond.
-async fn ask(shared: &Shared, member: MemberId, revisions: &[i64]) -> Vec<DigestMark> {
-    let membership = shared.view.read().membership.clone();
+async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Vec<DigestMark> {
+    let membership = cluster.view.read().membership.clone();
     let urls = membership.member(member).map(|member| member.peer_urls.clone());
     for url in urls.unwrap_or_default().iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
-        if let Ok(marks) = shared.fetch.digests(&url, shared.cluster, revisions).await {
+        if let Ok(marks) = cluster.fetch.digests(&url, cluster.id, revisions).await {
             let mark = |mark: &drystone_peer::DigestMark| DigestMark {
                 revision: mark.revision,
                 sum: mark.sum,
@@ -113,12 +113,12 @@ async fn ask(shared: &Shared, member: MemberId, revisions: &[i64]) -> Vec<Digest
 
 /// The first revision in which this member and `other` differ, or the first one after it for which
 /// both still have digests. `None` if the other does not respond.
-async fn first_difference(shared: &Shared, other: MemberId) -> Option<i64> {
-    let mut own = own_marks(shared);
+async fn first_difference(cluster: &Cluster, other: MemberId) -> Option<i64> {
+    let mut own = own_marks(cluster);
     let mut found = None;
     for _ in 0..NARROW_QUESTIONS {
         let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
-        let theirs = ask(shared, other, &revisions).await;
+        let theirs = ask(cluster, other, &revisions).await;
         let Comparison::Differs { after, upto } = compare(&own, &theirs) else { break };
         if found.is_some_and(|found| upto >= found) {
             break;
@@ -127,7 +127,7 @@ async fn first_difference(shared: &Shared, other: MemberId) -> Option<i64> {
         let step = (upto - after) / NARROW_MARKS + 1;
         let between: Vec<i64> =
             (0..=NARROW_MARKS).map(|n| after.saturating_add(n * step).min(upto)).collect();
-        own = marks_at(shared, &between);
+        own = marks_at(cluster, &between);
         own.dedup();
         if upto - after <= 1 {
             break;

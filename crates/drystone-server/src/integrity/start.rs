@@ -2,8 +2,9 @@
 //! `server/etcdserver/corrupt.go`, with its messages).
 
 use super::corrupt::{NoHash, as_kv, ask, ask_some, frozen, own_hash};
-use crate::member::shared::Shared;
+use crate::member::reader::Reader;
 use crate::membership::quorum::Contact;
+use crate::membership::reconfigure::contact;
 use anyhow::Context;
 use drystone_member::{PeriodicAnswer, StartVerdict};
 use drystone_mvcc::Snapshot;
@@ -21,19 +22,19 @@ const RECHECK_PAUSE: Duration = Duration::from_secs(5);
 /// # Errors
 /// Other members have different data, and this member is not part of a majority; or its store
 /// cannot be read.
-pub(crate) async fn check(shared: &Shared, found: Snapshot) -> anyhow::Result<Option<Recheck>> {
-    if !shared.config.initial_corrupt_check || shared.quarantine.get().is_some() {
+pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Option<Recheck>> {
+    if !reader.cluster.config.initial_corrupt_check || reader.cluster.quarantine.get().is_some() {
         return Ok(None);
     }
-    let recheck = Recheck { store: shared.quarantine.store() };
+    let recheck = Recheck { store: reader.cluster.quarantine.store() };
     let mut is_incomplete = found.revision() <= 1;
-    if shared.membership().members().count() < 2 {
+    if reader.cluster.membership().members().count() < 2 {
         return Ok(is_incomplete.then_some(recheck));
     }
     tracing::info!("starting initial corruption check");
-    let own = own_hash(shared, found).await?;
+    let own = own_hash(reader, found).await?;
     let mut others = Vec::new();
-    for (member, answer) in ask(shared, own.revision).await {
+    for (member, answer) in ask(&reader.cluster, own.revision).await {
         match answer {
             Ok(hash) => others.push((member, as_kv(&hash))),
             Err(error) => {
@@ -53,7 +54,7 @@ pub(crate) async fn check(shared: &Shared, found: Snapshot) -> anyhow::Result<Op
             "{} found data inconsistency with peers: its store differs at revision {} from {} of \
              {} members that could be asked; stop it, remove it from the cluster, and let it join \
              again with an empty data directory",
-            shared.member,
+            reader.cluster.member,
             own.revision,
             verdict.differ.len(),
             others.len()
@@ -74,14 +75,14 @@ pub(crate) struct Recheck {
 
 impl Recheck {
     /// Returns when the data agrees with the others', or the member is quarantined.
-    pub(crate) async fn run(self, shared: &Shared) {
-        let has_others = || shared.membership().members().count() > 1;
-        while shared.quarantine.store() == self.store && has_others() {
-            match compare(shared).await {
+    pub(crate) async fn run(self, reader: &Reader) {
+        let has_others = || reader.cluster.membership().members().count() > 1;
+        while reader.cluster.quarantine.store() == self.store && has_others() {
+            match compare(reader).await {
                 Ok((verdict, _)) if !verdict.refuses() => return,
                 Ok((verdict, revision)) => {
-                    if verdict.differ.len() > shared.membership().members().count() / 2 {
-                        return shared.quarantine.begin(self.store, revision);
+                    if verdict.differ.len() > reader.cluster.membership().members().count() / 2 {
+                        return reader.cluster.quarantine.begin(self.store, revision);
                     }
                     let members = verdict.differ.iter().map(ToString::to_string);
                     tracing::error!(
@@ -96,7 +97,7 @@ impl Recheck {
                 Err(error) => {
                     let error = format!("{error:#}");
                     tracing::warn!(error, "cannot compare this member's data; retrying");
-                    tokio::time::sleep(shared.config.heartbeat_interval).await;
+                    tokio::time::sleep(reader.cluster.config.heartbeat_interval).await;
                 }
             }
         }
@@ -104,12 +105,12 @@ impl Recheck {
 }
 
 /// The verdict, and the revision that was compared.
-async fn compare(shared: &Shared) -> anyhow::Result<(StartVerdict, i64)> {
-    let own = own_hash(shared, frozen(shared)).await?;
+async fn compare(reader: &Reader) -> anyhow::Result<(StartVerdict, i64)> {
+    let own = own_hash(reader, frozen(&reader.cluster)).await?;
     // Clients must not wait for the timeout of a member that is down.
-    let is_connected = |member| shared.contact(member) != Contact::None;
+    let is_connected = |member| contact(&reader.cluster, member) != Contact::None;
     let (mut answers, mut compacted_by) = (Vec::new(), Vec::new());
-    for (member, answer) in ask_some(shared, own.revision, is_connected).await {
+    for (member, answer) in ask_some(&reader.cluster, own.revision, is_connected).await {
         match answer {
             Ok(hash) => {
                 answers.push(PeriodicAnswer {
@@ -123,8 +124,8 @@ async fn compare(shared: &Shared) -> anyhow::Result<(StartVerdict, i64)> {
         }
     }
     // After this, everything is applied here that the others had applied when they responded.
-    shared.confirm_read().await.context("cannot catch up with the cluster")?;
-    let now = frozen(shared);
+    reader.confirm_read().await.context("cannot catch up with the cluster")?;
+    let now = frozen(&reader.cluster);
     let now = (now.revision(), now.compacted());
     Ok((StartVerdict::after_catching_up(own, now, &answers, &compacted_by), own.revision))
 }

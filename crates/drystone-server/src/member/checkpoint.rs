@@ -6,26 +6,26 @@
 
 use crate::member::inputs::ApplyInput;
 use crate::member::snapshots;
-use crate::member::threads::ApplyThread;
+use crossbeam_channel::Sender;
 use drystone_backend::Backend;
 use drystone_datadir::Layout;
 use drystone_types::{Applied, LogIndex, MemberId};
 use std::path::Path;
+use std::sync::Arc;
 
-impl ApplyThread {
-    /// Starts a checkpoint for `to`; [`ApplyInput::SnapshotMade`] follows.
-    pub(crate) fn make_snapshot(&self, to: MemberId) {
-        let backend = self.apply.machine().backend().clone();
-        let shared = self.shared.clone();
-        let make = move || {
-            let made = make(&*backend, &shared.layout, to);
-            let _ = shared.apply.send(ApplyInput::SnapshotMade(to, made));
-        };
-        let spawned = std::thread::Builder::new().name("checkpoint".to_owned()).spawn(make);
-        if let Err(error) = spawned {
-            let failed = ApplyInput::SnapshotMade(to, Err(error.to_string()));
-            let _ = self.shared.apply.send(failed);
-        }
+/// Starts a checkpoint for `to`; [`ApplyInput::SnapshotMade`] follows.
+pub(crate) fn start(
+    backend: Arc<dyn Backend>,
+    layout: &Layout,
+    to: MemberId,
+    apply: &Sender<ApplyInput>,
+) {
+    let (layout, done) = (layout.clone(), apply.clone());
+    let make = move || {
+        let _ = done.send(ApplyInput::SnapshotMade(to, make(&*backend, &layout, to)));
+    };
+    if let Err(error) = std::thread::Builder::new().name("checkpoint".to_owned()).spawn(make) {
+        let _ = apply.send(ApplyInput::SnapshotMade(to, Err(error.to_string())));
     }
 }
 

@@ -4,7 +4,7 @@
 
 mod pace;
 
-use crate::member::access::{Authority, Authorized, cancel_reason};
+use crate::auth::access::{Authority, Authorized, cancel_reason};
 use crate::member::threads::receive;
 use crate::member::view::View;
 use crate::observability::metrics::{Metrics, PendingResponses};

@@ -1,6 +1,6 @@
 //! Reads the whole store for a backup without slowing writers down.
 
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,8 +26,8 @@ pub(crate) struct PacedView<'a> {
 }
 
 impl<'a> PacedView<'a> {
-    pub(crate) fn new(view: &'a dyn Read, shared: &'a Shared) -> Self {
-        Self { view, applied: &shared.status.applied }
+    pub(crate) fn new(view: &'a dyn Read, cluster: &'a Cluster) -> Self {
+        Self { view, applied: &cluster.status.applied }
     }
 }
 

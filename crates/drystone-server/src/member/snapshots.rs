@@ -3,12 +3,17 @@
 use drystone_backend::Backend;
 use drystone_datadir::Layout;
 use drystone_types::{LogIndex, MemberId};
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// How often to check whether a replaced store still has readers.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
+
+/// Received snapshots that wait to be installed, by index.
+pub(crate) type Received = Arc<Mutex<BTreeMap<LogIndex, PathBuf>>>;
 
 /// The path of a checkpoint while it is sent to a member.
 pub(crate) fn outgoing(layout: &Layout, index: LogIndex, to: MemberId) -> PathBuf {

@@ -11,14 +11,13 @@ mod delay;
 mod load;
 mod rounds;
 
-pub(crate) use apply::ApplyThread;
+pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
 pub(crate) use consensus::run_member;
 pub(super) use load::receive;
-pub(crate) use rounds::Rounds;
+pub(crate) use rounds::{Consensus, Rounds};
 
-use crate::member::access::Authority;
+use crate::auth::access::Authority;
 use crate::member::inputs::{Input, ReadToken};
-use crate::member::shared::Shared;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use delay::SyncDelay;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
@@ -43,7 +42,8 @@ pub(crate) fn fatal(what: &str, error: &dyn std::error::Error) -> ! {
     }
     tracing::error!(level = "fatal", error = %text, "{what}; the process exits");
     drystone_logging::flush();
-    std::process::exit(1);
+    // Not `process::exit`: that destroys RocksDB's globals while other threads use them.
+    signal_hook::low_level::exit(1);
 }
 
 pub(super) fn send<T>(reply: oneshot::Sender<T>, answer: T) {
@@ -56,13 +56,13 @@ pub(super) fn release(reads: Vec<ReadToken>) {
 }
 
 /// The log's thread: writes entries in batches, with one sync for each batch.
-pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInput>) {
+pub(crate) fn run_log(consensus: &Consensus, log: LogWriter, inputs: &Receiver<LogInput>) {
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(Mutex::new(log.reader()));
     let mut log = LogLoop::new(log, LogLoopConfig::default());
     let (mut load, mut delay) = (Load::new(), SyncDelay::new());
     loop {
-        let committed = shared.status.committed.load(Ordering::Acquire);
+        let committed = consensus.cluster.status.committed.load(Ordering::Acquire);
         let first = match load.receive(committed, inputs, log.idle_pause().unwrap_or(Duration::MAX))
         {
             Ok(first) => first,
@@ -75,22 +75,22 @@ pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInpu
             // The member's thread has ended, and all its appends are handled.
             Err(RecvTimeoutError::Disconnected) => break,
         };
-        let work = shared.metrics.log.work.mark();
+        let work = consensus.cluster.metrics.log.work.mark();
         let batch = delay.batch(first, inputs, load.is_high());
-        let gathered = log.gather(batch, |wanted| read_back(shared, &reader, wanted));
+        let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
         if let Some(number) = number {
-            shared.status.persisted.store(number, Ordering::Release);
+            consensus.cluster.status.persisted.store(number, Ordering::Release);
         }
         // These messages acknowledge entries or votes, so they must follow the sync.
-        if let (false, Some(transport)) = (send.is_empty(), shared.transport.get()) {
+        if let (false, Some(transport)) = (send.is_empty(), consensus.cluster.transport.get()) {
             transport.send(send);
         }
         if number.is_some() {
-            shared.run_round_or_wake();
+            consensus.run_round_or_wake();
         }
-        shared.metrics.log.synced(work, appends);
+        consensus.cluster.metrics.log.synced(work, appends);
         log.compact().unwrap_or_else(|e| stop(e));
     }
     if let Err(error) = log.close() {
@@ -100,8 +100,8 @@ pub(crate) fn run_log(shared: &Shared, log: LogWriter, inputs: &Receiver<LogInpu
 
 /// Reads old entries for a member that lags. This runs on a separate thread, so that it does not
 /// delay appends.
-fn read_back(shared: &Shared, reader: &Arc<Mutex<LogReader>>, wanted: Vec<Applied>) {
-    let (inbox, reader) = (shared.inbox.clone(), reader.clone());
+fn read_back(consensus: &Consensus, reader: &Arc<Mutex<LogReader>>, wanted: Vec<Applied>) {
+    let (inbox, reader) = (consensus.inbox.clone(), reader.clone());
     let read = move || {
         let entries = reader.lock().read(&wanted);
         let _ = inbox.send(Input::LogRead(entries));
@@ -109,18 +109,18 @@ fn read_back(shared: &Shared, reader: &Arc<Mutex<LogReader>>, wanted: Vec<Applie
     let spawned = std::thread::Builder::new().name("log reader".to_owned()).spawn(read);
     if let Err(error) = spawned {
         tracing::warn!(%error, "cannot read old log entries for a member that lags");
-        let _ = shared.inbox.send(Input::LogRead(Vec::new()));
+        let _ = consensus.inbox.send(Input::LogRead(Vec::new()));
     }
 }
 
 /// The flusher's thread: flushes the store on request, one flush at a time.
-pub(crate) fn run_flusher(shared: &Shared, requests: &Receiver<()>) {
+pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
     while requests.recv().is_ok() {
-        let backend = shared.view.read().backend(&Authority::of_this_member()).clone();
+        let backend = consensus.cluster.view.read().backend(&Authority::of_this_member()).clone();
         match backend.flush() {
             Ok(durable) => {
-                shared.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
-                shared.wake();
+                consensus.cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
+                consensus.wake();
             }
             Err(error) => fatal("failed to flush the store", &error),
         }

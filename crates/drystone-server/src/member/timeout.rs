@@ -1,7 +1,7 @@
 //! Which error a client gets whose proposal timed out. Operators use these texts to find a failed
 //! leader or a broken network.
 
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
 use drystone_api::errors::EtcdError;
 use drystone_types::MemberId;
 use std::time::Duration;
@@ -34,38 +34,35 @@ fn reason(
     }
 }
 
-impl Shared {
-    /// The error for a proposal that began at `began` and was not applied in time.
-    pub(crate) fn timeout_error(&self, began: Instant) -> EtcdError {
-        let elected = Duration::from_millis(
-            self.status.elected_millis.load(std::sync::atomic::Ordering::Acquire),
-        );
-        let leader = match self.status.leader() {
-            None => LeaderContact::None,
-            Some(leader) if self.reached_since(leader, began) => LeaderContact::Reached,
-            Some(_) => LeaderContact::Cut,
-        };
-        let began = began.saturating_duration_since(self.origin);
-        reason(began, elected, self.config.election_timeout(), leader)
-    }
+/// The error for a proposal that began at `began` and was not applied in time.
+pub(crate) fn timeout_error(cluster: &Cluster, began: Instant) -> EtcdError {
+    let elected = Duration::from_millis(
+        cluster.status.elected_millis.load(std::sync::atomic::Ordering::Acquire),
+    );
+    let leader = match cluster.status.leader() {
+        None => LeaderContact::None,
+        Some(leader) if reached_since(cluster, leader, began) => LeaderContact::Reached,
+        Some(_) => LeaderContact::Cut,
+    };
+    let began = began.saturating_duration_since(cluster.origin);
+    reason(began, elected, cluster.config.election_timeout(), leader)
+}
 
-    fn reached_since(&self, leader: MemberId, began: Instant) -> bool {
-        let reached = |id: MemberId| {
-            let peer = self.transport.get().and_then(|transport| transport.peer(id));
-            let since = peer.and_then(|peer| peer.active_since);
-            id == self.member || since.is_some_and(|since| since <= began.into_std())
-        };
-        if leader != self.member {
-            return reached(leader);
-        }
-        let membership = self.view.read().membership.clone();
-        let (mut voters, mut in_reach) = (0, 0);
-        for member in membership.members().filter(|member| !member.is_learner) {
-            voters += 1;
-            in_reach += usize::from(reached(member.member_id()));
-        }
-        in_reach > voters / 2
+fn reached_since(cluster: &Cluster, leader: MemberId, began: Instant) -> bool {
+    let reached = |id: MemberId| {
+        id == cluster.member
+            || cluster.connected_since(id).is_some_and(|since| since <= began.into_std())
+    };
+    if leader != cluster.member {
+        return reached(leader);
     }
+    let membership = cluster.view.read().membership.clone();
+    let (mut voters, mut in_reach) = (0, 0);
+    for member in membership.members().filter(|member| !member.is_learner) {
+        voters += 1;
+        in_reach += usize::from(reached(member.member_id()));
+    }
+    in_reach > voters / 2
 }
 
 #[cfg(test)]

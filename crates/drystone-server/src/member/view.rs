@@ -1,6 +1,6 @@
 //! The applied state, as readers see it.
 
-use crate::member::access::Authority;
+use crate::auth::access::Authority;
 use drystone_auth::Auth;
 use drystone_backend::Backend;
 use drystone_machine::{Alarms, AuthReader, Machine, Membership};
@@ -56,7 +56,7 @@ impl View {
         self.auth.latest()
     }
 
-    /// The keys. Requests of clients use [`Shared::snapshot`](super::shared::Shared::snapshot),
+    /// The keys. Requests of clients use the member's `Reader::snapshot`,
     /// which also checks that their permissions still hold.
     pub(crate) fn reader(&self, _: &Authority) -> &Reader {
         &self.reader

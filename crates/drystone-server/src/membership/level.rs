@@ -1,8 +1,9 @@
 //! Raises the cluster's feature level once all members support a higher one, and gives the cluster
 //! its history id.
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
 use drystone_machine::{FeatureLevel, HistoryId, Member};
 use drystone_peer::PeerUrl;
 use futures::future::join_all;
@@ -15,16 +16,16 @@ use tokio::sync::watch;
 const INTERVAL: Duration = Duration::from_secs(4);
 
 /// Runs until the cluster is at the highest level that this member supports, or `stop` is set.
-pub(crate) async fn raise(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     let raised = async {
         // The sender lives in `shared`.
-        let _ = shared.ready.subscribe().wait_for(|ready| *ready).await;
+        let _ = proposer.cluster.ready.subscribe().wait_for(|ready| *ready).await;
         // A follower tries too, later: it has skipped the leader's entry if it ran an earlier
         // release then.
-        if !shared.status.is_leader.load(Ordering::Acquire) {
+        if !proposer.cluster.status.is_leader.load(Ordering::Acquire) {
             tokio::time::sleep(INTERVAL).await;
         }
-        while !try_to_raise(&shared).await {
+        while !try_to_raise(&proposer).await {
             tokio::time::sleep(INTERVAL).await;
         }
     };
@@ -35,21 +36,24 @@ pub(crate) async fn raise(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) 
 }
 
 /// True when there is nothing left to do.
-async fn try_to_raise(shared: &Shared) -> bool {
-    let membership = shared.membership();
+async fn try_to_raise(proposer: &Proposer) -> bool {
+    let membership = proposer.cluster.membership();
     let from = membership.feature_level();
     if from >= FeatureLevel::SUPPORTED {
         return true;
     }
-    let published = join_all(membership.members().map(|member| supported(shared, member))).await;
+    let published =
+        join_all(membership.members().map(|member| supported(&proposer.cluster, member))).await;
     let Some(level) = from.next(published) else { return false };
     let mut extension = level.raise(membership.members().map(Member::member_id));
     extension.extend(HistoryId(rand::random()).set_first());
     let own = Authority::of_this_member();
-    if let Err(error) = shared.propose_extended(&own, shared.own_attributes(), extension).await {
+    if let Err(error) =
+        proposer.propose_extended(&own, proposer.cluster.own_attributes(), extension).await
+    {
         tracing::debug!(%error, "failed to raise the cluster's feature level; retrying");
     }
-    let to = shared.membership().feature_level();
+    let to = proposer.cluster.membership().feature_level();
     if to > from {
         tracing::info!(%from, %to, "raised the cluster's feature level");
     }
@@ -57,12 +61,12 @@ async fn try_to_raise(shared: &Shared) -> bool {
 }
 
 /// The highest level that a member supports; `None` if it does not respond.
-async fn supported(shared: &Shared, member: &Member) -> Option<FeatureLevel> {
-    if member.member_id() == shared.member {
+async fn supported(cluster: &Cluster, member: &Member) -> Option<FeatureLevel> {
+    if member.member_id() == cluster.member {
         return Some(FeatureLevel::SUPPORTED);
     }
     for url in member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
-        if let Ok(level) = shared.fetch.feature_level(&url).await {
+        if let Ok(level) = cluster.fetch.feature_level(&url).await {
             return Some(FeatureLevel(level));
         }
     }

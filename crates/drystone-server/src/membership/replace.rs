@@ -4,9 +4,10 @@
 //! the old entry is removed, and a learner with a new id and the same peer URLs is added, which
 //! starts with an empty log. It is promoted like any learner once it has caught up.
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
 use crate::membership::quorum::Contact;
+use crate::membership::reconfigure::Reconfigurer;
+use crate::membership::reconfigure::contact;
 use drystone_api::errors::EtcdError;
 use drystone_discovery::same_text;
 use drystone_machine::{Change, Member, Membership};
@@ -24,7 +25,7 @@ enum RemainingSteps {
     RemoveAndAdd,
 }
 
-impl Shared {
+impl Reconfigurer {
     /// Replaces a member that lost its data. Retries continue with the remaining steps.
     ///
     /// # Errors
@@ -34,18 +35,18 @@ impl Shared {
         &self,
         replacement: Replacement,
     ) -> Result<Vec<Member>, ReplaceRefused> {
-        if !self.status.is_leader.load(Ordering::Acquire) {
+        if !self.cluster.status.is_leader.load(Ordering::Acquire) {
             return Err(ReplaceRefused::NotLeader);
         }
         let _alone =
             self.replacing.try_lock().map_err(|_| later("another replacement is in progress"))?;
         // Apply what earlier leaders committed before checking the membership.
-        self.confirm_read().await.map_err(refused)?;
-        let membership = self.membership();
-        let left = remaining_steps(&membership, &replacement, self.config.learners_max)?;
+        self.proposer.reader.confirm_read().await.map_err(refused)?;
+        let membership = self.cluster.membership();
+        let left = remaining_steps(&membership, &replacement, self.cluster.config.learners_max)?;
         if left == RemainingSteps::RemoveAndAdd {
             let old = replacement.old;
-            if self.contact(old) != Contact::None {
+            if contact(&self.cluster, old) != Contact::None {
                 return Err(later(&format!(
                     "member {old} is connected to the cluster; if it runs on another machine, stop \
                      one of the two"
@@ -59,37 +60,37 @@ impl Shared {
             let name = &replacement.name;
             tracing::warn!(member = %old, name, "removing a member that lost its data");
             let own = Authority::of_this_member();
-            self.change(&own, Change::Remove(old)).await.map_err(refused)?;
+            self.proposer.change_membership(&own, Change::Remove(old)).await.map_err(refused)?;
         }
         if left != RemainingSteps::Nothing {
             let Replacement { new, peer_urls, .. } = replacement;
             let learner = Member { id: new.0, peer_urls, is_learner: true, ..Member::default() };
             tracing::info!(member = %new, "adding a learner to replace a member");
             let own = Authority::of_this_member();
-            self.change(&own, Change::Add(learner)).await.map_err(refused)?;
+            self.proposer.change_membership(&own, Change::Add(learner)).await.map_err(refused)?;
         }
-        Ok(self.members())
+        Ok(self.cluster.members())
     }
 
     /// Promotes a learner that replaced a member, once it has caught up. The quorum is checked even
     /// without `--strict-reconfig-check`.
     ///
     /// # Errors
-    /// As [`Shared::replace_member`].
+    /// As [`Self::replace_member`].
     pub(crate) async fn promote_replacement(
         &self,
         id: drystone_types::MemberId,
     ) -> Result<Vec<Member>, ReplaceRefused> {
-        let membership = self.membership();
+        let membership = self.cluster.membership();
         if membership.is_removed(id) {
             return Err(ReplaceRefused::Never(format!("member {id} was removed")));
         }
         if membership.member(id).is_some_and(|member| !member.is_learner) {
-            return Ok(self.members());
+            return Ok(self.cluster.members());
         }
         self.quorum_check(&membership).may_promote().map_err(refused)?;
         self.promote_here(&Authority::of_this_member(), id).await.map_err(refused)?;
-        Ok(self.members())
+        Ok(self.cluster.members())
     }
 }
 

@@ -3,8 +3,9 @@
 //! It is replicated. The leader raises it when every member runs a newer release, and lowers it
 //! when an operator began a downgrade (etcd's `server/etcdserver/version`).
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use drystone_datadir::version::{OWN, cluster, downgrade, may_lower, release};
@@ -52,10 +53,10 @@ fn decide(
 }
 
 /// The server versions of all members; `None` for each that does not respond.
-async fn members(shared: &Shared, fetch: &Fetch) -> Vec<Option<ApiVersion>> {
-    let membership = shared.membership();
+async fn members(cluster: &Cluster, fetch: &Fetch) -> Vec<Option<ApiVersion>> {
+    let membership = cluster.membership();
     join_all(membership.members().map(|member| async {
-        if member.member_id() == shared.member {
+        if member.member_id() == cluster.member {
             return Some(OWN);
         }
         for url in &member.peer_urls {
@@ -74,16 +75,18 @@ async fn members(shared: &Shared, fetch: &Fetch) -> Vec<Option<ApiVersion>> {
 /// Clients are only served after this, so that the membership cannot change before the version is
 /// set: a new member could be needed to commit it, but would refuse to join a cluster without a
 /// version, as etcd does.
-pub(crate) async fn decided(shared: &Shared) {
+pub(crate) async fn decided(proposer: &Proposer) {
     loop {
-        let mut changed = std::pin::pin!(shared.view_changed.notified());
+        let mut changed = std::pin::pin!(proposer.cluster.view_changed.notified());
         changed.as_mut().enable();
         // The data of a quarantined member may lack the version, and it must still answer clients.
-        if cluster(&shared.membership()).is_some() || shared.quarantine.get().is_some() {
+        if cluster(&proposer.cluster.membership()).is_some()
+            || proposer.cluster.quarantine.get().is_some()
+        {
             return;
         }
-        if shared.status.is_leader.load(Ordering::Acquire) {
-            update(shared, &shared.fetch.with_timeout(FIRST_ASK_TIMEOUT)).await;
+        if proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+            update(proposer, &proposer.cluster.fetch.with_timeout(FIRST_ASK_TIMEOUT)).await;
         }
         // A change of the leader does not notify `view_changed`.
         let _ = tokio::time::timeout(FIRST_VERSION_PAUSE, changed).await;
@@ -91,11 +94,11 @@ pub(crate) async fn decided(shared: &Shared) {
 }
 
 /// Updates the cluster's version while this member leads. [`decided`] sets the first one.
-pub(crate) async fn keep(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn keep(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     loop {
-        let now = cluster(&shared.membership());
-        if now.is_some() && shared.status.is_leader.load(Ordering::Acquire) {
-            update(&shared, &shared.fetch).await;
+        let now = cluster(&proposer.cluster.membership());
+        if now.is_some() && proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+            update(&proposer, &proposer.cluster.fetch).await;
         }
         let is_oldest = now.is_none_or(|version| version == ApiVersion::OLDEST);
         let pause = if is_oldest { FIRST_VERSION_PAUSE } else { VERSION_INTERVAL };
@@ -107,13 +110,13 @@ pub(crate) async fn keep(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
 }
 
 /// Sets the cluster's version if the members' versions require another one.
-async fn update(shared: &Shared, fetch: &Fetch) {
-    let versions = members(shared, fetch).await;
+async fn update(proposer: &Proposer, fetch: &Fetch) {
+    let versions = members(&proposer.cluster, fetch).await;
     // A new leader may not have applied yet what the previous one committed.
-    if shared.confirm_read().await.is_err() {
+    if proposer.reader.confirm_read().await.is_err() {
         return;
     }
-    let membership = shared.membership();
+    let membership = proposer.cluster.membership();
     let now = cluster(&membership);
     let Some(version) = decide(now, &versions, downgrade(&membership)) else { return };
     let request = InternalRaftRequest {
@@ -121,7 +124,7 @@ async fn update(shared: &Shared, fetch: &Fetch) {
         ..Default::default()
     };
     let before = now.map(|version| version.to_string());
-    match shared.propose(&Authority::of_this_member(), request).await {
+    match proposer.propose(&Authority::of_this_member(), request).await {
         Ok(_) => tracing::info!(
             from = before.as_deref().unwrap_or("not_decided"),
             to = %version,
@@ -132,8 +135,8 @@ async fn update(shared: &Shared, fetch: &Fetch) {
 }
 
 /// Ends a downgrade once every member runs the older version, while this member leads.
-pub(crate) async fn end_downgrades(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
-    let interval = shared.config.downgrade_check_interval;
+pub(crate) async fn end_downgrades(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
+    let interval = proposer.cluster.config.downgrade_check_interval;
     if interval.is_zero() {
         return;
     }
@@ -142,19 +145,20 @@ pub(crate) async fn end_downgrades(shared: Arc<Shared>, mut stop: watch::Receive
             () = tokio::time::sleep(interval) => {}
             _ = stop.changed() => return,
         }
-        let target = downgrade(&shared.view.read().membership);
-        let Some(target) = target.filter(|_| shared.status.is_leader.load(Ordering::Acquire))
+        let target = downgrade(&proposer.cluster.view.read().membership);
+        let Some(target) =
+            target.filter(|_| proposer.cluster.status.is_leader.load(Ordering::Acquire))
         else {
             continue;
         };
-        let done = members(&shared, &shared.fetch)
+        let done = members(&proposer.cluster, &proposer.cluster.fetch)
             .await
             .iter()
             .all(|version| version.is_some_and(|version| release(version) == release(target)));
         if !done {
             continue;
         }
-        match shared.propose(&Authority::of_this_member(), set_downgrade(None)).await {
+        match proposer.propose(&Authority::of_this_member(), set_downgrade(None)).await {
             Ok(_) => tracing::info!(cluster_version = %target, "the cluster has been downgraded"),
             Err(error) => tracing::warn!(%error, "failed to cancel downgrade"),
         }

@@ -1,10 +1,11 @@
 //! Admission of reads. The index tells their cost before any value is read. A read first waits for
 //! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
 
+use crate::auth::access::{Authority, Caller};
 use crate::limits::turn;
-use crate::member::access::{Authority, Caller};
-use crate::member::handles::RangeReader;
+use crate::member::reader::Reader;
 use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
+use std::sync::Arc;
 use std::time::Instant;
 use tonic::Status;
 
@@ -59,7 +60,7 @@ impl Cost {
 
 /// A read that may run now.
 pub(crate) struct Admitted<'a> {
-    pub(crate) reader: &'a RangeReader,
+    pub(crate) reader: &'a Arc<Reader>,
     pub(crate) authority: Authority,
     pub(crate) snapshot: Snapshot,
     pub(crate) cost: Cost,
@@ -69,7 +70,7 @@ impl Admitted<'_> {
     fn run<Q, T>(self, query: Q, read: Read<Q, T>) -> Result<T, Status> {
         let (reader, began) = (self.reader, Instant::now());
         let result = read(self, query);
-        reader.note_read(result.is_ok(), began);
+        reader.cluster.metrics.requests.range_read(result.is_ok(), began);
         result
     }
 }
@@ -78,7 +79,7 @@ type Read<Q, T> = fn(Admitted<'_>, Q) -> Result<T, Status>;
 
 /// Runs `read` once there is room for it. Only the caller's deadline ends the wait.
 pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
-    reader: &RangeReader,
+    reader: &Arc<Reader>,
     (caller, authority): (&Caller, Authority),
     query: Q,
     cost: impl FnOnce(&Snapshot, &Q) -> Cost,
@@ -106,7 +107,7 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
             turn::examine(cost.keys);
             return work();
         }
-        reader.pool().run(client, cost.work(), work).await?
+        reader.range_pool.run(client, cost.work(), work).await?
     })
     .await
 }

@@ -7,14 +7,15 @@
 //! A range that is not sorted by key has to be read and sorted as a whole. It is held in memory
 //! until the client has received it.
 
-use crate::member::access::{Authority, Caller};
-use crate::member::handles::RangeReader;
+use crate::auth::access::{Authority, Caller};
+use crate::member::reader::Reader;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::raw::{RangeResponse, RangeStreamResponse};
 use drystone_mvcc::{RangeQuery, Snapshot, SortOrder, SortTarget};
+use std::sync::Arc;
 use tokio_stream::Stream;
 use tonic::Status;
 
@@ -47,11 +48,11 @@ pub(crate) fn check(query: &RangeQuery) -> Result<(), EtcdError> {
 /// Reads the first chunk and returns the stream of all chunks. Errors that concern the whole read,
 /// such as a compacted revision, are returned here.
 pub(crate) async fn stream(
-    reader: RangeReader,
+    reader: Arc<Reader>,
     (caller, authority): (&Caller, Authority),
     query: RangeQuery,
 ) -> Result<impl Stream<Item = Result<RangeStreamResponse, Status>> + Send + use<>, Status> {
-    let (client, chunk_bytes) = (authority.client(), reader.chunk_bytes());
+    let (client, chunk_bytes) = (authority.client(), reader.cluster.config.max_request_bytes);
     let cost = |snapshot: &Snapshot, query: &RangeQuery| {
         let whole = Cost::of_range(snapshot, query);
         let is_held = query.sort_target != SortTarget::Key;
@@ -64,10 +65,10 @@ pub(crate) async fn stream(
         loop {
             yield RangeStreamResponse { range_response: Some(chunk) };
             let Some(range) = rest else { return };
-            if range.reader.is_stopping() {
+            if range.reader.cluster.stopping.load(std::sync::atomic::Ordering::Acquire) {
                 Err(EtcdError::Stopped)?;
             }
-            (rest, chunk) = reader.pool().run(client, chunk_bytes, move || range.next()).await??;
+            (rest, chunk) = reader.range_pool.run(client, chunk_bytes, move || range.next()).await??;
         }
     })
 }
@@ -75,7 +76,7 @@ pub(crate) async fn stream(
 /// The rest of a range that is streamed.
 #[derive(Debug)]
 struct ChunkedRange {
-    reader: RangeReader,
+    reader: Arc<Reader>,
     /// Checked again for each chunk: the stream ends when the caller's permissions change.
     authority: Authority,
     /// The rest of the range, at the revision of all chunks.
@@ -101,7 +102,7 @@ impl ChunkedRange {
         }
         let limit = usize::try_from(query.limit).ok().filter(|limit| *limit > 0);
         let end = RangeResponse {
-            header: reader.header(whole.revision),
+            header: reader.cluster.header(whole.revision),
             kvs: Vec::new(),
             more: !query.count_only && limit.is_some() && whole.count > query.limit,
             count: whole.count,
@@ -121,7 +122,7 @@ impl ChunkedRange {
         if self.query.count_only {
             return Ok((None, self.end));
         }
-        let target = self.reader.chunk_bytes().max(1);
+        let target = self.reader.cluster.config.max_request_bytes.max(1);
         if let Some(sorted) = &mut self.sorted {
             let kvs = first_of(sorted, target);
             let is_last = sorted.as_slice().is_empty();

@@ -2,8 +2,8 @@
 //! first, since gRPC sends a message's length before its content. Then they are read page by page
 //! as the client receives them.
 
-use crate::member::access::Authority;
-use crate::member::handles::RangeReader;
+use crate::auth::access::Authority;
+use crate::member::reader::Reader;
 use crate::range::admit::{Admitted, Cost};
 use crate::range::read_error;
 use bytes::Bytes;
@@ -65,7 +65,7 @@ pub(crate) struct StreamedRange {
 /// The pages of a large response that are not read yet.
 #[derive(Debug)]
 pub(crate) struct RemainingPages {
-    reader: RangeReader,
+    reader: Arc<Reader>,
     /// The permission of the caller.
     authority: Authority,
     held: ExpiringSnapshot,
@@ -109,7 +109,7 @@ pub(crate) fn begin(read: Admitted<'_>, query: RangeQuery) -> Result<RangeReply,
 /// Reads a whole range into memory.
 pub(crate) fn whole(read: Admitted<'_>, query: RangeQuery) -> Result<RangeResponse, Status> {
     let result = read.snapshot.range(&query).map_err(read_error)?;
-    let header = read.reader.header(result.revision);
+    let header = read.reader.cluster.header(result.revision);
     Ok(RangeResponse { header, ..convert::range_response(result) })
 }
 
@@ -121,7 +121,7 @@ fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, O
     let page = snapshot.page(&query, pairs_max, cost.bytes)?;
     let whole = snapshot.range(&RangeQuery { count_only: true, ..query.clone() })?;
     let count = usize::try_from(whole.count).unwrap_or(usize::MAX);
-    let (more, header) = (count > limit, reader.header(whole.revision));
+    let (more, header) = (count > limit, reader.cluster.header(whole.revision));
     let left = limit - page.kvs.len();
     let (Some(next), 1..) = (page.next, left) else {
         let response = RangeResponse { header, kvs: page.kvs, more, count: whole.count };
@@ -158,7 +158,7 @@ impl RemainingPages {
     /// The revision was compacted, or the store failed.
     pub(crate) async fn next(self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
         let (reader, client) = (self.reader.clone(), self.authority.client());
-        let page = reader.pool().run(client, PAGE_BYTES, move || self.read()).await?;
+        let page = reader.range_pool.run(client, PAGE_BYTES, move || self.read()).await?;
         page.map_err(read_error)
     }
 

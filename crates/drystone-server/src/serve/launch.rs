@@ -1,51 +1,39 @@
-//! The shared state of a member that starts, and its threads.
+//! Makes the parts of a member that starts, and its threads.
 
+use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::limits::memory::MemoryLimitLayer;
-use crate::limits::pool::Pool;
-use crate::member::alarm::AlarmGuard;
-use crate::member::backup::BackupState;
+use crate::member::cluster::Cluster;
 use crate::member::hub::{Command, HubHandle, HubThread};
-use crate::member::ids::Ids;
 use crate::member::inbox::INBOX_MAX;
-use crate::member::inputs::{ApplyInput, Input, ReadToken};
-use crate::member::passwords::Passwords;
-use crate::member::quarantine::QuarantineState;
-use crate::member::shared::{Shared, Status};
-use crate::member::threads::{ApplyThread, Rounds, run_flusher, run_log, run_member};
-use crate::member::tokens::Tokens;
+use crate::member::proposer::Proposer;
+use crate::member::threads::{
+    ApplyLinks, ApplyThread, OnApplied, Rounds, run_flusher, run_log, run_member,
+};
 use crate::member::transport::follow;
-use crate::member::view::View;
-use crate::member::writes::WriteQueues;
+use crate::membership::reconfigure::Reconfigurer;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use crate::peers::PeerHandler;
-use crate::services::snapshot::DOWNLOADS_MAX;
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
 use crate::tls;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_config::Config;
-use drystone_datadir::Layout;
-use drystone_datadir::restored_state;
-use drystone_machine::{Machine, Membership};
-use drystone_member::Applier;
+use drystone_datadir::{Layout, restored_state};
+use drystone_machine::Membership;
 use drystone_peer::{Dial, Fetch, PeerUrl, Transport};
-use drystone_types::{Applied, ClusterId, MemberId};
-use parking_lot::{Mutex, RwLock};
-use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, Semaphore, watch};
 
 /// How long a request to another member may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Upper bound on concurrent large reads, for machines with many processors.
-const READING_THREADS_MAX: usize = 8;
 /// Events are merged into a response up to this size. With one more write of the usual maximum size it
 /// stays below the 4 MiB that gRPC's libraries accept by default.
 const WATCH_RESPONSE_BYTES_MAX: usize = 2_304 << 10;
@@ -58,14 +46,7 @@ pub(super) struct Threads {
     pub(super) log: JoinHandle<()>,
 }
 
-/// The receiving ends of the threads' queues.
-struct Queues {
-    inbox: Receiver<Input>,
-    apply: Receiver<ApplyInput>,
-    hub: Receiver<Command>,
-}
-
-/// Makes the shared state, connects to the other members, and starts the threads.
+/// Makes the handles, connects to the other members, and starts the threads.
 pub(super) fn launch(
     config: Config,
     layout: Layout,
@@ -73,129 +54,93 @@ pub(super) fn launch(
     parts: Parts,
     seed: u64,
     peer_runtime: &Handle,
-) -> anyhow::Result<(Arc<Shared>, Threads)> {
+) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
     let Parts { cluster, member, node, log, applier, membership, expected, applied } = parts;
     let dialer = tls::dialer(&config)?;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
-    let (shared, queues) =
-        shared_state(config, layout, metrics, (cluster, member), machine, applied, fetch)?;
+    let cluster =
+        Cluster::open((cluster, member), config, layout, metrics, (machine, applied), fetch)?;
     let is_learner = membership.member(member).is_some_and(|member| member.is_learner);
-    shared.status.is_learner.store(is_learner, Ordering::Release);
+    cluster.status.is_learner.store(is_learner, Ordering::Release);
     if membership.is_removed(member) {
-        shared.leave();
+        cluster.leave();
     }
+
+    let (inbox, inputs) = crossbeam_channel::bounded(INBOX_MAX);
+    // The log's queue and the apply queue have no bound of their own: raft bounds what is in them.
+    let (to_log, log_inputs) = crossbeam_channel::unbounded();
+    let (to_apply, apply_inputs) = crossbeam_channel::unbounded();
+    let (flush, flushes) = crossbeam_channel::bounded(1);
+    let snapshot = machine.reader().snapshot();
+    let (hub, hub_commands) = HubHandle::new(snapshot.revision(), snapshot.compacted());
+    drop(snapshot);
+    let proposer = Arc::new(Proposer::new(Arc::new(cluster), inbox, to_apply));
+    let services = Arc::new(make_services(proposer.clone(), hub)?);
+    let backup = Backup::open(&proposer.reader, log.reader())?.map(Arc::new);
     {
         let _context = peer_runtime.enter();
-        connect(&shared, &expected, restored_state(&**machine.backend())?, dialer)?;
-    }
-    if let Some(backup) = &shared.backup {
-        backup.read_from(log.reader());
+        connect(&services, &expected, restored_state(&**machine.backend())?, dialer)?;
     }
 
-    // The log's queue and the apply queue have no bound of their own: raft bounds what is in them.
-    let (log_sender, log_inputs) = crossbeam_channel::unbounded();
-    let (flush, flushes) = crossbeam_channel::bounded(1);
-    let (rounds, inbox) = (Rounds::new(&shared, node, log_sender), queues.inbox);
-    let apply_thread = apply_thread(&shared, applier, queues.apply, flush);
-    let hub_thread = hub_thread(&shared, queues.hub, seed);
-    let (for_member, for_log, for_flusher) = (shared.clone(), shared.clone(), shared.clone());
+    let rounds = Rounds::new(&proposer.cluster, node, to_log);
+    let links = apply_links(&services, backup.clone(), flush);
+    let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
+    let hub_thread = hub_thread(&services, hub_commands, seed);
+    let (for_member, for_flusher) = (proposer.clone(), proposer.clone());
     let threads = vec![
-        spawn("member", move || run_member(&for_member, rounds, &inbox))?,
+        spawn("member", move || run_member(&for_member.consensus, rounds, &inputs))?,
         spawn("apply", move || apply_thread.run())?,
         spawn("watch", move || hub_thread.run())?,
-        spawn("flush", move || run_flusher(&for_flusher, &flushes))?,
+        spawn("flush", move || run_flusher(&for_flusher.consensus, &flushes))?,
     ];
-    let log = spawn("log", move || run_log(&for_log, log, &log_inputs))?;
-    Ok((shared, Threads { threads, log }))
+    let log = spawn("log", move || run_log(&proposer.consensus, log, &log_inputs))?;
+    Ok((services, backup, Threads { threads, log }))
 }
 
-fn shared_state(
-    config: Config,
-    layout: Layout,
-    metrics: Arc<Metrics>,
-    (cluster, member): (ClusterId, MemberId),
-    machine: &Machine,
-    applied: Applied,
-    fetch: Fetch,
-) -> anyhow::Result<(Arc<Shared>, Queues)> {
-    let (inbox, inbox_receiver) = crossbeam_channel::bounded(INBOX_MAX);
-    let (apply, apply_receiver) = crossbeam_channel::unbounded();
-    let snapshot = machine.reader().snapshot();
-    let (hub, hub_receiver) = HubHandle::new(snapshot.revision(), snapshot.compacted());
-    drop(snapshot);
-    let shared = Shared {
-        tokens: Arc::new(Tokens::open(&config.auth_token, config.auth_token_ttl)?),
-        passwords: Passwords::new(config.bcrypt_cost),
-        observers: Observers::open(&config, metrics.calls.clone())?,
-        backup: BackupState::open(&config)?,
-        quarantine: QuarantineState::open(&layout)?,
-        config,
+fn make_services(proposer: Arc<Proposer>, hub: HubHandle) -> anyhow::Result<Services> {
+    let (cluster, reader) = (proposer.cluster.clone(), proposer.reader.clone());
+    Ok(Services {
+        authorizer: Arc::new(Authorizer::open(reader.clone())?),
+        observers: Observers::open(&cluster.config, cluster.metrics.calls.clone())?,
+        reconfigurer: Arc::new(Reconfigurer::new(proposer.clone())),
         cluster,
-        member,
-        ids: Ids::new(member, SystemTime::now()),
-        status: status(machine, applied),
-        view: Arc::new(RwLock::new(View::of(machine))),
-        view_changed: Notify::new(),
-        waiters: dashmap::DashMap::new(),
-        inbox,
-        rounds: Mutex::new(None),
-        apply,
-        lease_batches: Mutex::default(),
+        reader,
+        proposer,
         hub,
-        layout,
-        received: Mutex::new(BTreeMap::new()),
-        transport: OnceLock::new(),
-        listeners: OnceLock::new(),
-        fetch,
-        origin: tokio::time::Instant::now(),
-        hashing: Arc::new(Semaphore::new(1)),
-        downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
-        no_space: AlarmGuard::default(),
-        stopping: AtomicBool::new(false),
-        closing: Arc::new(watch::Sender::new(false)),
-        replacing: tokio::sync::Mutex::new(()),
+        received: Arc::default(),
         memory_limit: MemoryLimitLayer::new(),
-        metrics,
-        range_pool: Pool::new(1..=READING_THREADS_MAX),
-        writes: WriteQueues::new(),
-        left: watch::Sender::new(false),
-        ready: watch::Sender::new(false),
+        listeners: OnceLock::new(),
+    })
+}
+
+fn apply_links(services: &Services, backup: Option<Arc<Backup>>, flush: Sender<()>) -> ApplyLinks {
+    let cluster = services.cluster.clone();
+    let open =
+        move |dir: &Path| open_store(&cluster.config, &cluster.layout, &cluster.metrics, dir);
+    let archive = |backup: Arc<Backup>| -> OnApplied {
+        Box::new(move |entries, machine| backup.push(entries, machine))
     };
-    let queues = Queues { inbox: inbox_receiver, apply: apply_receiver, hub: hub_receiver };
-    Ok((Arc::new(shared), queues))
+    ApplyLinks {
+        flush,
+        hub: services.hub.clone(),
+        tokens: services.authorizer.tokens.clone(),
+        received: services.received.clone(),
+        open_store: Box::new(open),
+        on_applied: backup.map(archive),
+    }
 }
 
-fn status(machine: &Machine, applied: Applied) -> Status {
-    let status = Status::default();
-    status.applied.store(applied.index.0, Ordering::Release);
-    status.applied_term.store(applied.term.0, Ordering::Release);
-    status.flushed.store(applied.index.0, Ordering::Release);
-    status.live_bytes.store(machine.live_bytes(), Ordering::Release);
-    status
-}
-
-fn apply_thread(
-    shared: &Arc<Shared>,
-    applier: Applier<ReadToken>,
-    inputs: Receiver<ApplyInput>,
-    flush: Sender<()>,
-) -> ApplyThread {
-    let (config, metrics) = (shared.config.clone(), shared.metrics.clone());
-    let layout = shared.layout.clone();
-    let open_store = Box::new(move |dir: &Path| open_store(&config, &layout, &metrics, dir));
-    ApplyThread::new(shared.clone(), applier, inputs, flush, shared.hub.clone(), open_store)
-}
-
-fn hub_thread(shared: &Shared, commands: Receiver<Command>, seed: u64) -> HubThread {
+fn hub_thread(services: &Services, commands: Receiver<Command>, seed: u64) -> HubThread {
     let config = drystone_watch::Config {
-        fragment_bytes: shared.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
+        fragment_bytes: services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
         response_bytes_max: WATCH_RESPONSE_BYTES_MAX,
-        progress_interval: shared.config.watch_progress_interval,
+        progress_interval: services.cluster.config.watch_progress_interval,
         ..drystone_watch::Config::default()
     };
-    let (handle, view, metrics) = (shared.hub.clone(), shared.view.clone(), shared.metrics.clone());
-    HubThread::new(config, seed, handle, commands, view, shared.origin, metrics)
+    let (handle, view, metrics) =
+        (services.hub.clone(), services.cluster.view.clone(), services.cluster.metrics.clone());
+    HubThread::new(config, seed, handle, commands, view, services.cluster.origin, metrics)
 }
 
 /// Starts a thread in the runtime's context, so that both use the same clock.
@@ -212,7 +157,7 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> anyhow::Result<Joi
 
 /// Makes the transport and connects it to the other members.
 fn connect(
-    shared: &Arc<Shared>,
+    services: &Arc<Services>,
     membership: &Membership,
     restored_state: Option<u64>,
     dialer: Arc<dyn Dial>,
@@ -220,14 +165,18 @@ fn connect(
     let parse = |urls: &[String]| -> Vec<PeerUrl> {
         urls.iter().filter_map(|url| url.parse().ok()).collect()
     };
-    let mut config = drystone_peer::Config::new(shared.member, shared.cluster);
-    config.peer_urls = parse(&shared.config.initial_advertise_peer_urls);
-    config.token_hash = Some(crate::bootstrap::founding::token_hash(&shared.config));
-    config.read_timeout = shared.config.raft_read_timeout;
-    config.write_timeout = shared.config.raft_write_timeout;
-    let layout = shared.layout.clone();
-    let handler = PeerHandler { shared: Arc::downgrade(shared), layout, restored_state };
+    let mut config = drystone_peer::Config::new(services.cluster.member, services.cluster.id);
+    config.peer_urls = parse(&services.cluster.config.initial_advertise_peer_urls);
+    config.token_hash = Some(crate::bootstrap::founding::token_hash(&services.cluster.config));
+    config.read_timeout = services.cluster.config.raft_read_timeout;
+    config.write_timeout = services.cluster.config.raft_write_timeout;
+    let layout = services.cluster.layout.clone();
+    let handler = PeerHandler { services: Arc::downgrade(services), layout, restored_state };
     let transport = Transport::new(config, Arc::new(handler), dialer)?;
     follow(&transport, membership);
-    shared.transport.set(transport).map_err(|_| anyhow::anyhow!("the transport is set already"))
+    services
+        .cluster
+        .transport
+        .set(transport)
+        .map_err(|_| anyhow::anyhow!("the transport is set already"))
 }

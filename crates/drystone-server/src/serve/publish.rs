@@ -1,13 +1,15 @@
 //! From started threads to clients: the member publishes itself to the cluster, then serves.
 
 use super::Listener;
+use crate::auth::access::Authority;
 use crate::http::Endpoint;
 use crate::integrity::start::Recheck;
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
 use crate::observability::slow::go_duration;
+use crate::services::Services;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,45 +23,45 @@ const WAITING_LOG_PAUSE: Duration = Duration::from_secs(10);
 
 /// Publishes this member's name and client URLs to the cluster, then serves clients.
 pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
-    shared: Arc<Shared>,
+    services: Arc<Services>,
     listeners: Vec<Listener<A>>,
     admission: Arc<Admission>,
     recheck: Option<Recheck>,
     mut stop: watch::Receiver<bool>,
 ) {
     let prepared = async {
-        while !publish(&shared).await {
+        while !publish(&services.proposer).await {
             tokio::time::sleep(PUBLISH_PAUSE).await;
         }
         if let Some(recheck) = recheck {
-            recheck.run(&shared).await;
+            recheck.run(&services.reader).await;
         }
-        crate::membership::version::decided(&shared).await;
+        crate::membership::version::decided(&services.proposer).await;
     };
     tokio::select! {
         () = prepared => {}
-        never = log_waiting(&shared) => match never {},
+        never = log_waiting(&services.cluster) => match never {},
         _ = stop.changed() => return,
     }
     // Entries that were applied again at start may have registered tokens that expired long ago. A
     // restarted member knows no simple tokens, as in etcd.
-    shared.tokens.end_all();
+    services.authorizer.tokens.end_all();
     tracing::info!(
-        "local-member-id" = %shared.member,
-        "cluster-id" = %shared.cluster,
-        "publish-timeout" = go_duration(shared.config.request_timeout()),
+        "local-member-id" = %services.cluster.member,
+        "cluster-id" = %services.cluster.id,
+        "publish-timeout" = go_duration(services.cluster.config.request_timeout()),
         "published local member to cluster through raft"
     );
     tracing::info!(
-        name = shared.config.name,
-        urls = shared.config.advertise_client_urls.join(","),
+        name = services.cluster.config.name,
+        urls = services.cluster.config.advertise_client_urls.join(","),
         "ready to serve client requests"
     );
-    shared.ready.send_replace(true);
+    services.cluster.ready.send_replace(true);
     // A set aborts its tasks when it is dropped: aborting this task aborts them too.
     let mut served = JoinSet::new();
     for Listener { traffic, at, incoming } in listeners {
-        let endpoint = Endpoint::new(shared.clone(), traffic);
+        let endpoint = Endpoint::new(services.clone(), traffic);
         served.spawn(crate::http::serve(endpoint, incoming, admission.clone(), stop.clone()));
         if let Some(at) = at {
             at.log_serving(traffic.name());
@@ -69,13 +71,13 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
 }
 
 /// Logs from time to time why clients are not served yet.
-async fn log_waiting(shared: &Shared) -> Infallible {
+async fn log_waiting(cluster: &Cluster) -> Infallible {
     loop {
         tokio::time::sleep(WAITING_LOG_PAUSE).await;
-        let membership = shared.membership();
-        let reason = if shared.status.leader().is_none() {
+        let membership = cluster.membership();
+        let reason = if cluster.status.leader().is_none() {
             "there is no leader; a majority of the voters must run and reach each other"
-        } else if !is_published(shared) {
+        } else if !is_published(cluster) {
             "it has not caught up with the leader"
         } else if membership.version().is_none() {
             "its data has no cluster version. If the other members serve, it lacks data that they \
@@ -90,19 +92,19 @@ async fn log_waiting(shared: &Shared) -> Infallible {
 }
 
 /// Whether the cluster has this member's current name and client URLs.
-fn is_published(shared: &Shared) -> bool {
-    shared.membership().member(shared.member).is_some_and(|member| {
-        member.name == shared.config.name
-            && member.client_urls == shared.config.advertise_client_urls
+fn is_published(cluster: &Cluster) -> bool {
+    cluster.membership().member(cluster.member).is_some_and(|member| {
+        member.name == cluster.config.name
+            && member.client_urls == cluster.config.advertise_client_urls
     })
 }
 
 /// Tries once to publish this member; true when the cluster has its name and client URLs.
-async fn publish(shared: &Shared) -> bool {
+async fn publish(proposer: &Proposer) -> bool {
     // A restarted member that is published already still waits for a leader: its first answers
     // must not be older than its last ones before the restart.
-    if is_published(shared) {
-        return shared.confirm_read().await.is_ok();
+    if is_published(&proposer.cluster) {
+        return proposer.reader.confirm_read().await.is_ok();
     }
-    shared.propose(&Authority::of_this_member(), shared.own_attributes()).await.is_ok()
+    proposer.propose(&Authority::of_this_member(), proposer.cluster.own_attributes()).await.is_ok()
 }

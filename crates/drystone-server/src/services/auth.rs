@@ -1,12 +1,16 @@
 //! The Auth service: users, roles, permissions, and logging in.
 //!
-//! Passwords are handled only in this file and in [`crate::member::passwords`]: proposals contain
+//! Passwords are handled only in this file and in [`crate::auth::passwords`]: proposals contain
 //! their hashes, and the server's log contains neither.
 
-use crate::member::access::{Authority, Caller, split};
-use crate::member::passwords::check_length;
-use crate::member::shared::Shared;
-use crate::member::tokens::Tokens;
+use crate::auth::access::{Authority, Caller, split};
+use crate::auth::passwords::check_length;
+use crate::auth::tokens::Tokens;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::auth_server::Auth;
@@ -22,16 +26,24 @@ const LOGIN_TRIES_MAX: usize = 16;
 /// Serves `etcdserverpb.Auth`.
 #[derive(Clone, Debug)]
 pub(crate) struct AuthService {
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
+    authorizer: Arc<Authorizer>,
 }
 
 impl AuthService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            reader: services.reader.clone(),
+            proposer: services.proposer.clone(),
+            authorizer: services.authorizer.clone(),
+        }
     }
 
     fn header(&self) -> Option<ResponseHeader> {
-        self.shared.header(self.shared.revision())
+        self.cluster.header(self.cluster.revision())
     }
 
     /// Proposes a change of users, roles or permissions.
@@ -40,9 +52,9 @@ impl AuthService {
         authority: &Authority,
         change: InternalRaftRequest,
     ) -> Result<Option<ResponseHeader>, Status> {
-        match self.shared.propose(authority, change).await? {
+        match self.proposer.propose(authority, change).await? {
             Answer::Auth { mut header, reply: AuthReply::Done } => {
-                self.shared.complete(&mut header);
+                self.cluster.complete(&mut header);
                 Ok(header)
             }
             _ => Err(Status::internal("unexpected result of a change of users")),
@@ -59,9 +71,9 @@ impl AuthService {
         name: &str,
         password: String,
     ) -> Result<String, EtcdError> {
-        self.shared.confirm_read().await?;
+        self.reader.confirm_read().await?;
         for _ in 0..LOGIN_TRIES_MAX {
-            let auth = self.shared.auth();
+            let auth = self.cluster.auth();
             let hash = match auth.login(name) {
                 Ok(user) => Some(Bytes::copy_from_slice(user.password_hash())),
                 // A password is compared even for an unknown user, so that the response time does
@@ -69,11 +81,11 @@ impl AuthService {
                 Err(drystone_auth::Error::AuthFailed) => None,
                 Err(error) => return Err(convert::auth_refusal(error)),
             };
-            if !self.shared.passwords.matches(caller.client(), password.clone(), hash).await? {
+            if !self.authorizer.passwords.matches(caller.client(), password.clone(), hash).await? {
                 return Err(EtcdError::AuthFailed);
             }
             let token = self.token(name, auth.revision()).await?;
-            if self.shared.auth().revision() == auth.revision() {
+            if self.cluster.auth().revision() == auth.revision() {
                 return Ok(token);
             }
         }
@@ -83,7 +95,7 @@ impl AuthService {
     /// Issues a token after the password was checked. A simple token is proposed, so that all
     /// members know it.
     async fn token(&self, name: &str, revision: u64) -> Result<String, EtcdError> {
-        if let Some(signed) = self.shared.tokens.sign(name, revision) {
+        if let Some(signed) = self.authorizer.tokens.sign(name, revision) {
             return signed.map_err(|error| match error {
                 JwtError::VerifyOnly => EtcdError::VerifyOnlyKey,
                 error => {
@@ -92,7 +104,7 @@ impl AuthService {
                 }
             });
         }
-        if !matches!(*self.shared.tokens, Tokens::Simple(_)) {
+        if !matches!(*self.authorizer.tokens, Tokens::Simple(_)) {
             return Err(EtcdError::AuthFailed);
         }
         let login = InternalAuthenticateRequest {
@@ -101,7 +113,7 @@ impl AuthService {
             simple_token: Tokens::random_part(),
         };
         let login = InternalRaftRequest { authenticate: Some(login), ..Default::default() };
-        match self.shared.propose(&Authority::of_this_member(), login).await? {
+        match self.proposer.propose(&Authority::of_this_member(), login).await? {
             Answer::Auth { reply: AuthReply::Token(token), .. } => Ok(token),
             _ => Err(EtcdError::AuthFailed),
         }
@@ -112,7 +124,7 @@ impl AuthService {
 macro_rules! change {
     ($self:ident, $request:ident, $field:ident, $response:ident) => {{
         let (caller, request) = split($request);
-        let authorized = $self.shared.authorize_change(&caller, request).await?;
+        let authorized = $self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let change = InternalRaftRequest { $field: Some(request), ..Default::default() };
         let header = $self.change(&authority, change).await?;
@@ -141,9 +153,9 @@ impl Auth for AuthService {
         request: Request<AuthStatusRequest>,
     ) -> Result<Response<AuthStatusResponse>, Status> {
         let (caller, request) = split(request);
-        self.shared.confirm_read().await?;
-        self.shared.authorize(&caller, request).await?;
-        let auth = self.shared.auth();
+        self.reader.confirm_read().await?;
+        self.authorizer.authorize(&caller, request).await?;
+        let auth = self.cluster.auth();
         Ok(Response::new(AuthStatusResponse {
             header: self.header(),
             enabled: auth.is_enabled(),
@@ -170,13 +182,13 @@ impl Auth for AuthService {
         if !no_password {
             check_length(&request.password)?;
         }
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (mut request, authority) = authorized.into_parts();
         let password = std::mem::take(&mut request.password);
         // A hash sent by the client is ignored, as in etcd.
         request.hashed_password = match no_password {
             true => String::new(),
-            false => self.shared.passwords.hash(authority.client(), password).await?,
+            false => self.authorizer.passwords.hash(authority.client(), password).await?,
         };
         let change = InternalRaftRequest { auth_user_add: Some(request), ..Default::default() };
         let header = self.change(&authority, change).await?;
@@ -188,9 +200,9 @@ impl Auth for AuthService {
         request: Request<AuthUserGetRequest>,
     ) -> Result<Response<AuthUserGetResponse>, Status> {
         let (caller, request) = split(request);
-        self.shared.confirm_read().await?;
-        let (request, _) = self.shared.authorize(&caller, request).await?.into_parts();
-        let auth = self.shared.auth();
+        self.reader.confirm_read().await?;
+        let (request, _) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let auth = self.cluster.auth();
         let user = auth.user(&request.name).ok_or(EtcdError::UserNotFound)?;
         let roles = user.roles().to_vec();
         Ok(Response::new(AuthUserGetResponse { header: self.header(), roles }))
@@ -201,9 +213,9 @@ impl Auth for AuthService {
         request: Request<AuthUserListRequest>,
     ) -> Result<Response<AuthUserListResponse>, Status> {
         let (caller, request) = split(request);
-        self.shared.confirm_read().await?;
-        self.shared.authorize(&caller, request).await?;
-        let users = self.shared.auth().users().map(str::to_owned).collect();
+        self.reader.confirm_read().await?;
+        self.authorizer.authorize(&caller, request).await?;
+        let users = self.cluster.auth().users().map(str::to_owned).collect();
         Ok(Response::new(AuthUserListResponse { header: self.header(), users }))
     }
 
@@ -220,13 +232,13 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthUserChangePasswordResponse>, Status> {
         let (caller, request) = split(request);
         check_length(&request.password)?;
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (mut request, authority) = authorized.into_parts();
         let password = std::mem::take(&mut request.password);
         // Without a password, a hash sent by the client is used as it is, as in etcd.
         if !password.is_empty() {
             request.hashed_password =
-                self.shared.passwords.hash(authority.client(), password).await?;
+                self.authorizer.passwords.hash(authority.client(), password).await?;
         }
         let change =
             InternalRaftRequest { auth_user_change_password: Some(request), ..Default::default() };
@@ -260,9 +272,9 @@ impl Auth for AuthService {
         request: Request<AuthRoleGetRequest>,
     ) -> Result<Response<AuthRoleGetResponse>, Status> {
         let (caller, request) = split(request);
-        self.shared.confirm_read().await?;
-        let (request, _) = self.shared.authorize(&caller, request).await?.into_parts();
-        let permissions = self.shared.auth().permissions_of(&request.role);
+        self.reader.confirm_read().await?;
+        let (request, _) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let permissions = self.cluster.auth().permissions_of(&request.role);
         let permissions = permissions.map_err(convert::auth_refusal)?;
         let perm = permissions.into_iter().map(convert::permission_message).collect();
         Ok(Response::new(AuthRoleGetResponse { header: self.header(), perm }))
@@ -273,9 +285,9 @@ impl Auth for AuthService {
         request: Request<AuthRoleListRequest>,
     ) -> Result<Response<AuthRoleListResponse>, Status> {
         let (caller, request) = split(request);
-        self.shared.confirm_read().await?;
-        self.shared.authorize(&caller, request).await?;
-        let roles = self.shared.auth().roles().map(str::to_owned).collect();
+        self.reader.confirm_read().await?;
+        self.authorizer.authorize(&caller, request).await?;
+        let roles = self.cluster.auth().roles().map(str::to_owned).collect();
         Ok(Response::new(AuthRoleListResponse { header: self.header(), roles }))
     }
 

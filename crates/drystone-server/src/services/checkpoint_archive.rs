@@ -4,8 +4,8 @@
 //! the store by hard links where possible, so it needs little space. It is read from disk as the
 //! client reads the stream, and removed at the end.
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
 use crate::services::snapshot::{Item, MESSAGE_BYTES, Messages, Outcome};
 use anyhow::Context;
 use drystone_snapshot::checkpoint::{FORMAT, MANIFEST};
@@ -22,11 +22,11 @@ const BLOCK_BYTES: usize = 512;
 
 /// Makes a checkpoint and streams it.
 pub(crate) fn send(
-    shared: &Shared,
+    cluster: &Cluster,
     authority: &Authority,
     out: &mpsc::Sender<Item>,
 ) -> anyhow::Result<Outcome> {
-    Checkpoint::make(shared, authority)?.send(out)
+    Checkpoint::make(cluster, authority)?.send(out)
 }
 
 /// A checkpoint on disk. It is removed on drop.
@@ -49,17 +49,17 @@ impl Drop for Checkpoint {
 }
 
 impl Checkpoint {
-    fn make(shared: &Shared, authority: &Authority) -> anyhow::Result<Self> {
+    fn make(cluster: &Cluster, authority: &Authority) -> anyhow::Result<Self> {
         static NUMBER: AtomicU64 = AtomicU64::new(0);
         let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let dir = shared.layout.snapshots().join(format!("download-{number}"));
+        let dir = cluster.layout.snapshots().join(format!("download-{number}"));
         let mut made = Self {
             dir: dir.clone(),
             files: Vec::new(),
             manifest: Vec::new(),
             version: String::new(),
         };
-        let backend = shared.view.read().backend(authority).clone();
+        let backend = cluster.view.read().backend(authority).clone();
         let applied = backend.checkpoint(&dir).context("cannot make a checkpoint")?;
         for entry in fs::read_dir(&dir)? {
             let entry = entry?;
@@ -67,9 +67,9 @@ impl Checkpoint {
             made.files.push((name, entry.path(), entry.metadata()?.len()));
         }
         made.files.sort();
-        let membership = shared.view.read().membership.clone();
+        let membership = cluster.view.read().membership.clone();
         made.version = drystone_datadir::version::storage(&membership).unwrap_or_default();
-        made.manifest = manifest(shared, applied, &made.version);
+        made.manifest = manifest(cluster, applied, &made.version);
         Ok(made)
     }
 
@@ -94,11 +94,11 @@ impl Checkpoint {
     }
 }
 
-fn manifest(shared: &Shared, applied: Applied, storage_version: &str) -> Vec<u8> {
+fn manifest(cluster: &Cluster, applied: Applied, storage_version: &str) -> Vec<u8> {
     let manifest = json!({
         "format": FORMAT,
-        "cluster": shared.cluster.to_string(),
-        "member": shared.member.to_string(),
+        "cluster": cluster.id.to_string(),
+        "member": cluster.member.to_string(),
         "applied_index": applied.index.0,
         "applied_term": applied.term.0,
         "version": env!("CARGO_PKG_VERSION"),

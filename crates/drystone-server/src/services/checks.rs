@@ -1,10 +1,12 @@
 //! Checks for every call before it reaches a service.
 
-use crate::member::handles::ClusterView;
+use crate::member::cluster::Cluster;
 use drystone_api::errors::EtcdError;
 use futures::future::{BoxFuture, Either, FutureExt as _, Ready, ready};
 use http::{HeaderMap, Request, Response};
 use std::convert::Infallible;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio_stream::{Stream, StreamExt as _};
@@ -57,10 +59,10 @@ impl CallRules {
 
     /// # Errors
     /// Why the member does not serve the call now. With [`EtcdError::NoLeader`] the call may wait.
-    pub(crate) fn check(self, cluster: &ClusterView) -> Result<(), EtcdError> {
-        if !self.is_for_learners && cluster.is_learner() {
+    pub(crate) fn check(self, cluster: &Cluster) -> Result<(), EtcdError> {
+        if !self.is_for_learners && cluster.status.is_learner.load(Ordering::Acquire) {
             Err(EtcdError::NotSupportedForLearner)
-        } else if !self.reports_member_state && cluster.is_quarantined() {
+        } else if !self.reports_member_state && cluster.quarantine.get().is_some() {
             Err(EtcdError::Corrupt)
         } else if !self.has_valid_version {
             Err(EtcdError::InvalidClientAPIVersion)
@@ -75,11 +77,11 @@ impl CallRules {
 /// Refuses calls by their [`CallRules`]. One that needs a leader waits an election timeout for it.
 #[derive(Clone, Debug)]
 pub(crate) struct CallChecksLayer {
-    cluster: ClusterView,
+    cluster: Arc<Cluster>,
 }
 
 impl CallChecksLayer {
-    pub(crate) fn new(cluster: ClusterView) -> Self {
+    pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
         Self { cluster }
     }
 }
@@ -100,14 +102,14 @@ pub(crate) fn needs_leader(headers: &HeaderMap) -> bool {
 /// Forwards the responses of a stream. With `needs_leader` it ends with [`EtcdError::NoLeader`]
 /// after three election timeouts without a leader, so that its client switches to another member
 /// before its leases expire.
-pub(crate) fn while_led<T: Send>(
-    cluster: ClusterView,
+pub(crate) fn until_leaderless<T: Send>(
+    cluster: Arc<Cluster>,
     needs_leader: bool,
     answers: impl Stream<Item = Result<T, Status>> + Send,
 ) -> impl Stream<Item = Result<T, Status>> + Send {
     async_stream::stream! {
         tokio::pin!(answers);
-        let timeout = cluster.election_timeout().max(Duration::from_millis(1));
+        let timeout = cluster.config.election_timeout().max(Duration::from_millis(1));
         let mut check = tokio::time::interval(timeout);
         let mut leaderless = 0;
         loop {
@@ -133,14 +135,14 @@ pub(crate) fn while_led<T: Send>(
 #[derive(Clone, Debug)]
 pub(crate) struct CallChecks<S> {
     inner: S,
-    cluster: ClusterView,
+    cluster: Arc<Cluster>,
 }
 
 type Answer = Result<Response<Body>, Infallible>;
 
 /// Calls the service once there is a leader. etcd refuses such a call at once, which a client sees
 /// as an error whenever the leadership is transferred at that moment.
-async fn call_with_leader<S>(mut inner: S, cluster: ClusterView, request: Request<Body>) -> Answer
+async fn call_with_leader<S>(mut inner: S, cluster: Arc<Cluster>, request: Request<Body>) -> Answer
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
 {
@@ -149,7 +151,7 @@ where
             tokio::time::sleep(LEADER_POLL).await;
         }
     };
-    match tokio::time::timeout(cluster.election_timeout(), led).await {
+    match tokio::time::timeout(cluster.config.election_timeout(), led).await {
         Ok(()) => inner.call(request).await,
         Err(_) => Ok(Status::from(EtcdError::NoLeader).into_http()),
     }

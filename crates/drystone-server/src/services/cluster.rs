@@ -1,12 +1,16 @@
 //! The Cluster service: the members, and changes of membership.
 
-use crate::member::access::split;
-use crate::member::shared::Shared;
+use crate::auth::access::split;
+use crate::member::cluster::Cluster;
+use crate::member::reader::Reader;
+use crate::membership::reconfigure::Reconfigurer;
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     self, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
     MemberPromoteRequest, MemberPromoteResponse, MemberRemoveRequest, MemberRemoveResponse,
-    MemberUpdateRequest, MemberUpdateResponse, cluster_server::Cluster,
+    MemberUpdateRequest, MemberUpdateResponse, cluster_server,
 };
 use drystone_config::check_urls;
 use drystone_machine::Member;
@@ -17,28 +21,36 @@ use tonic::{Request, Response, Status};
 /// Serves `etcdserverpb.Cluster`.
 #[derive(Clone, Debug)]
 pub(crate) struct ClusterService {
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    authorizer: Arc<Authorizer>,
+    reconfigurer: Arc<Reconfigurer>,
 }
 
 impl ClusterService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            reader: services.reader.clone(),
+            authorizer: services.authorizer.clone(),
+            reconfigurer: services.reconfigurer.clone(),
+        }
     }
 }
 
 #[tonic::async_trait]
-impl Cluster for ClusterService {
+impl cluster_server::Cluster for ClusterService {
     async fn member_list(
         &self,
         request: Request<MemberListRequest>,
     ) -> Result<Response<MemberListResponse>, Status> {
         let (caller, request) = split(request);
         if request.linearizable {
-            self.shared.confirm_read().await?;
+            self.reader.confirm_read().await?;
         }
-        self.shared.authorize(&caller, request).await?;
-        let members = wire(self.shared.members());
-        Ok(Response::new(MemberListResponse { header: self.shared.header(0), members }))
+        self.authorizer.authorize(&caller, request).await?;
+        let members = wire(self.cluster.members());
+        Ok(Response::new(MemberListResponse { header: self.cluster.header(0), members }))
     }
 
     async fn member_add(
@@ -47,13 +59,13 @@ impl Cluster for ClusterService {
     ) -> Result<Response<MemberAddResponse>, Status> {
         let (caller, request) = split(request);
         let urls = check_urls(&request.peer_ur_ls).map_err(|_| EtcdError::MemberBadURLs)?;
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
-        let member = self.shared.add_member(&authority, urls, request.is_learner).await?;
+        let member = self.reconfigurer.add_member(&authority, urls, request.is_learner).await?;
         Ok(Response::new(MemberAddResponse {
-            header: self.shared.header(0),
+            header: self.cluster.header(0),
             member: Some(wire_member(member)),
-            members: wire(self.shared.members()),
+            members: wire(self.cluster.members()),
         }))
     }
 
@@ -62,14 +74,14 @@ impl Cluster for ClusterService {
         request: Request<MemberRemoveRequest>,
     ) -> Result<Response<MemberRemoveResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
-        self.shared.remove_member(&authority, MemberId(request.id)).await?;
-        let mut members = self.shared.members();
+        self.reconfigurer.remove_member(&authority, MemberId(request.id)).await?;
+        let mut members = self.cluster.members();
         // If this member was removed itself, it may never apply that.
         members.retain(|member| member.id != request.id);
         let members = wire(members);
-        Ok(Response::new(MemberRemoveResponse { header: self.shared.header(0), members }))
+        Ok(Response::new(MemberRemoveResponse { header: self.cluster.header(0), members }))
     }
 
     async fn member_update(
@@ -77,12 +89,12 @@ impl Cluster for ClusterService {
         request: Request<MemberUpdateRequest>,
     ) -> Result<Response<MemberUpdateResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let id = MemberId(request.id);
-        self.shared.update_member(&authority, id, request.peer_ur_ls).await?;
-        let members = wire(self.shared.members());
-        Ok(Response::new(MemberUpdateResponse { header: self.shared.header(0), members }))
+        self.reconfigurer.update_member(&authority, id, request.peer_ur_ls).await?;
+        let members = wire(self.cluster.members());
+        Ok(Response::new(MemberUpdateResponse { header: self.cluster.header(0), members }))
     }
 
     async fn member_promote(
@@ -90,12 +102,12 @@ impl Cluster for ClusterService {
         request: Request<MemberPromoteRequest>,
     ) -> Result<Response<MemberPromoteResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let id = MemberId(request.id);
-        let members = self.shared.promote_member(&authority, id, &caller).await?;
+        let members = self.reconfigurer.promote_member(&authority, id, &caller).await?;
         let members = wire(members);
-        Ok(Response::new(MemberPromoteResponse { header: self.shared.header(0), members }))
+        Ok(Response::new(MemberPromoteResponse { header: self.cluster.header(0), members }))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Maintenance.Downgrade: validate, enable and cancel.
 
-use crate::member::access::Authorized;
-use crate::member::shared::Shared;
+use crate::auth::access::Authorized;
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
 use crate::membership::version::set_downgrade;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -18,39 +19,39 @@ use drystone_peer::ApiVersion;
 /// # Errors
 /// etcd's five downgrade errors, and those of a linearizable read and a proposal.
 pub(crate) async fn serve(
-    shared: &Shared,
+    proposer: &Proposer,
     request: Authorized<DowngradeRequest>,
 ) -> Result<DowngradeResponse, EtcdError> {
     let (request, authority) = request.into_parts();
     let action = DowngradeAction::try_from(request.action).map_err(|_| EtcdError::UnknownMethod)?;
     match action {
         DowngradeAction::Validate => {
-            check(shared, &request.version).await?;
+            check(&proposer.reader, &request.version).await?;
         }
         DowngradeAction::Enable => {
-            let target = check(shared, &request.version).await?;
-            shared.propose(&authority, set_downgrade(Some(target))).await?;
+            let target = check(&proposer.reader, &request.version).await?;
+            proposer.propose(&authority, set_downgrade(Some(target))).await?;
         }
         DowngradeAction::Cancel => {
-            shared.confirm_read().await?;
-            let under_way = version::downgrade(&shared.view.read().membership).is_some();
+            proposer.reader.confirm_read().await?;
+            let under_way = version::downgrade(&proposer.cluster.view.read().membership).is_some();
             if under_way {
-                shared.propose(&authority, set_downgrade(None)).await?;
+                proposer.propose(&authority, set_downgrade(None)).await?;
             }
         }
     }
-    let cluster = version::cluster(&shared.view.read().membership);
+    let cluster = version::cluster(&proposer.cluster.view.read().membership);
     Ok(DowngradeResponse {
-        header: shared.header(shared.revision()),
+        header: proposer.cluster.header(proposer.cluster.revision()),
         version: cluster.map(short).unwrap_or_default(),
     })
 }
 
 /// The target version, if a downgrade to it may start now.
-async fn check(shared: &Shared, text: &str) -> Result<ApiVersion, EtcdError> {
+async fn check(reader: &Reader, text: &str) -> Result<ApiVersion, EtcdError> {
     let target = target(text).ok_or(EtcdError::WrongDowngradeVersionFormat)?;
-    shared.confirm_read().await?;
-    let membership = shared.view.read().membership.clone();
+    reader.confirm_read().await?;
+    let membership = reader.cluster.view.read().membership.clone();
     let cluster = version::cluster(&membership).ok_or(EtcdError::ClusterVersionUnavailable)?;
     if !version::may_lower(cluster, target) {
         return Err(EtcdError::InvalidDowngradeTargetVersion);

@@ -1,8 +1,8 @@
 //! The Election service: a lock whose key has a value set by its holder.
 
-use crate::member::handles::ClusterView;
-use crate::member::shared::Shared;
-use crate::services::checks::{REQUIRE_LEADER, needs_leader, while_led};
+use crate::member::cluster::Cluster;
+use crate::services::Services;
+use crate::services::checks::{REQUIRE_LEADER, needs_leader, until_leaderless};
 use crate::services::recipe::{
     CallerGone, Recipe, Recipes, delete, made_at, op, queue, run_to_completion, unknown,
 };
@@ -24,13 +24,13 @@ use tonic::{Request, Response, Status};
 /// Serves `v3electionpb.Election`.
 #[derive(Clone, Debug)]
 pub(crate) struct ElectionService {
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
     recipes: Recipes,
 }
 
 impl ElectionService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { recipes: Recipes::new(shared.clone()), shared }
+    pub(crate) fn new(services: &Arc<Services>) -> Self {
+        Self { recipes: Recipes::new(services.clone()), cluster: services.cluster.clone() }
     }
 }
 
@@ -87,7 +87,7 @@ async fn proclaim(
 /// the client reads, some values are skipped, but not the latest.
 fn observe(
     recipe: Recipe,
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
     name: Bytes,
 ) -> impl Stream<Item = Result<LeaderResponse, Status>> + Send {
     async_stream::try_stream! {
@@ -95,7 +95,7 @@ fn observe(
         loop {
             let (kv, at) = present(&recipe, &queue).await.map_err(unknown)?;
             let key = kv.key.clone();
-            yield LeaderResponse { header: shared.header(at), kv: Some(kv) };
+            yield LeaderResponse { header: cluster.header(at), kv: Some(kv) };
             let mut events =
                 recipe.watch(key, Bytes::new(), at + 1).await.map_err(unknown)?;
             'leads: while let Some(batch) = events.next().await.map_err(unknown)? {
@@ -103,7 +103,7 @@ fn observe(
                     if event.r#type() == EventType::Delete {
                         break 'leads;
                     }
-                    yield LeaderResponse { header: shared.header(batch.revision), kv: event.kv };
+                    yield LeaderResponse { header: cluster.header(batch.revision), kv: event.kv };
                 }
             }
         }
@@ -179,12 +179,8 @@ impl Election for ElectionService {
         // The inner watch must not check too: its error would be returned as UNKNOWN.
         request.metadata_mut().remove(REQUIRE_LEADER);
         let (recipe, request) = self.recipes.of(request);
-        let leaders = observe(recipe, self.shared.clone(), request.name);
-        Ok(Response::new(Box::pin(while_led(
-            ClusterView::new(&self.shared),
-            needs_leader,
-            leaders,
-        ))))
+        let leaders = observe(recipe, self.cluster.clone(), request.name);
+        Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, leaders))))
     }
 
     async fn resign(

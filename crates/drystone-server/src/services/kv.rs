@@ -4,15 +4,18 @@
 
 pub(crate) mod wire;
 
-use crate::member::access::{Authority, Caller, split};
-use crate::member::handles::{ClusterView, RangeReader};
+use crate::auth::access::{Authority, Caller, split};
+use crate::member::cluster::Cluster;
 use crate::member::inputs::ApplyInput;
-use crate::member::shared::Shared;
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
 use crate::observability::metrics::Kind;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
 use crate::range::streamed::{self, RangeReply};
-use crate::services::checks::{needs_leader, while_led};
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
+use crate::services::checks::{needs_leader, until_leaderless};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, InternalRaftRequest, PutRequest,
@@ -33,20 +36,27 @@ use tonic::{Request, Response, Status};
 /// Serves `etcdserverpb.KV`.
 #[derive(Clone, Debug)]
 pub(crate) struct KvService {
-    shared: Arc<Shared>,
-    reader: RangeReader,
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
+    authorizer: Arc<Authorizer>,
 }
 
 impl KvService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { reader: RangeReader::new(&shared), shared }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            reader: services.reader.clone(),
+            proposer: services.proposer.clone(),
+            authorizer: services.authorizer.clone(),
+        }
     }
 
     /// Waits until this member has applied everything that was acknowledged before.
     async fn confirm_read(&self, caller: &Caller) -> Result<(), EtcdError> {
         match caller.reads() {
-            Some(batch) => self.shared.confirm_read_in(batch).await?,
-            None => Box::pin(self.shared.confirm_read()).await?,
+            Some(batch) => self.reader.confirm_read_in(batch).await?,
+            None => Box::pin(self.reader.confirm_read()).await?,
         }
         if let Some(record) = caller.record() {
             record.confirmed();
@@ -61,7 +71,7 @@ impl KvService {
         request: RangeRequest,
     ) -> Result<(RangeQuery, Authority), Status> {
         let serializable = request.serializable;
-        if !serializable && self.shared.status.is_learner.load(Ordering::Acquire) {
+        if !serializable && self.cluster.status.is_learner.load(Ordering::Acquire) {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
         let query = convert::range(request.clone());
@@ -69,7 +79,7 @@ impl KvService {
         if !serializable {
             self.confirm_read(caller).await?;
         }
-        let (_, authority) = self.shared.authorize(caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
         Ok((query, authority))
     }
 
@@ -102,9 +112,9 @@ impl KvService {
 
     /// Records the duration of a read until its response, or the first page of it, is ready.
     fn note_read(&self, kind: Kind, success: bool, began: Instant) {
-        self.shared.metrics.requests.answered(kind, success, began);
+        self.cluster.metrics.requests.answered(kind, success, began);
         if success && kind == Kind::RANGE {
-            self.shared.metrics.apply.range();
+            self.cluster.metrics.apply.range();
         }
     }
 
@@ -115,14 +125,18 @@ impl KvService {
         write: &InternalRaftRequest,
         wrong: validate::InvalidRequest,
     ) -> Status {
-        if self.shared.has_room(write) { invalid(wrong) } else { EtcdError::NoSpace.into() }
+        if self.proposer.has_room(write) { invalid(wrong) } else { EtcdError::NoSpace.into() }
     }
 
     /// Waits until this member has removed all compacted revisions. That can take minutes, so there
     /// is no timeout but the caller's.
     async fn swept(&self, _: &Authority) -> Result<(), EtcdError> {
         let (reply, swept) = oneshot::channel();
-        self.shared.apply.send(ApplyInput::Swept(reply)).map_err(|_| EtcdError::Stopped)?;
+        self.proposer
+            .consensus
+            .apply
+            .send(ApplyInput::Swept(reply))
+            .map_err(|_| EtcdError::Stopped)?;
         swept.await.map_err(|_| EtcdError::Stopped)
     }
 
@@ -135,12 +149,12 @@ impl KvService {
             let put = InternalRaftRequest { put: Some(request), ..Default::default() };
             return Err(self.invalid_write(&put, wrong));
         }
-        let authorized = self.shared.authorize_change(caller, request).await?;
+        let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let proposal = InternalRaftRequest { put: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, proposal).await? {
             Answer::Put(mut response) => {
-                self.shared.complete(&mut response.header);
+                self.cluster.complete(&mut response.header);
                 Ok(response)
             }
             other => Err(unexpected(&other)),
@@ -153,12 +167,12 @@ impl KvService {
         request: DeleteRangeRequest,
     ) -> Result<raw::DeleteRangeResponse, Status> {
         validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
-        let authorized = self.shared.authorize_change(caller, request).await?;
+        let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let proposal = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, proposal).await? {
             Answer::DeleteRange(mut response) => {
-                self.shared.complete(&mut response.header);
+                self.cluster.complete(&mut response.header);
                 Ok(response)
             }
             other => Err(unexpected(&other)),
@@ -175,7 +189,7 @@ impl KvService {
             return Err(EtcdError::TooManyOps.into());
         }
         let txn = convert::txn(request.clone());
-        if let Err(wrong) = validate::txn(&txn, self.shared.config.max_txn_ops) {
+        if let Err(wrong) = validate::txn(&txn, self.cluster.config.max_txn_ops) {
             let txn = InternalRaftRequest { txn: Some(request), ..Default::default() };
             return Err(self.invalid_write(&txn, wrong));
         }
@@ -184,17 +198,17 @@ impl KvService {
             let answer = Box::pin(self.read_only_txn(caller, request, txn)).await;
             self.note_read(Kind::READ_ONLY_TXN, answer.is_ok(), began);
             if let Ok(response) = &answer {
-                self.shared.metrics.apply.read_only_txn(response);
+                self.cluster.metrics.apply.read_only_txn(response);
             }
             return answer;
         }
         drop(txn);
-        let authorized = self.shared.authorize_change(caller, request).await?;
+        let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, proposal).await? {
             Answer::Txn(mut response) => {
-                self.shared.complete(&mut response.header);
+                self.cluster.complete(&mut response.header);
                 Ok(response)
             }
             other => Err(unexpected(&other)),
@@ -210,12 +224,12 @@ impl KvService {
         if !all_serializable(&request) {
             self.confirm_read(caller).await?;
         }
-        let (_, authority) = self.shared.authorize(caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
         let read = |read: Admitted<'_>, txn| read.snapshot.txn_read_only(&txn).map_err(read_error);
         let outcome =
             admit::run(&self.reader, (caller, authority), txn, Cost::of_txn, read).await?;
         let mut response = convert::txn_response(outcome);
-        self.shared.complete(&mut response.header);
+        self.cluster.complete(&mut response.header);
         Ok(response)
     }
 }
@@ -273,10 +287,10 @@ impl Kv for KvService {
         if !serializable {
             self.confirm_read(&caller).await?;
         }
-        let (_, authority) = self.shared.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
         let chunks =
             crate::range::chunks::stream(self.reader.clone(), (&caller, authority), query).await?;
-        Ok(Response::new(Box::pin(while_led(ClusterView::new(&self.shared), needs_leader, chunks))))
+        Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, chunks))))
     }
 
     async fn put(
@@ -308,11 +322,11 @@ impl Kv for KvService {
         request: Request<CompactionRequest>,
     ) -> Result<Response<CompactionResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         let physical = request.physical;
         let proposal = InternalRaftRequest { compaction: Some(request), ..Default::default() };
-        let answer = self.shared.propose(&authority, proposal).await;
+        let answer = self.proposer.propose(&authority, proposal).await;
         // As in etcd this also waits if the revision is compacted already: scripts that retry after
         // an error then return when the first compaction is done.
         if physical && matches!(answer, Ok(_) | Err(EtcdError::Compacted)) {
@@ -320,9 +334,9 @@ impl Kv for KvService {
         }
         match answer? {
             Answer::Compaction(mut response) => {
-                self.shared.complete(&mut response.header);
+                self.cluster.complete(&mut response.header);
                 if let Some(header) = &mut response.header {
-                    header.revision = self.shared.revision();
+                    header.revision = self.cluster.revision();
                 }
                 Ok(Response::new(response))
             }

@@ -4,11 +4,14 @@ mod renewals;
 
 pub(crate) use renewals::{renew, renew_here};
 
-use crate::member::access::{Authority, split};
-use crate::member::handles::ClusterView;
+use crate::auth::access::{Authority, split};
+use crate::member::cluster::Cluster;
 use crate::member::inputs::ApplyInput;
-use crate::member::shared::Shared;
-use crate::services::checks::{needs_leader, while_led};
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
+use crate::services::checks::{needs_leader, until_leaderless};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
@@ -32,25 +35,34 @@ const FORWARD_PAUSE: Duration = Duration::from_millis(50);
 /// Serves `etcdserverpb.Lease`.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaseService {
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
+    authorizer: Arc<Authorizer>,
 }
 
 impl LeaseService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            reader: services.reader.clone(),
+            proposer: services.proposer.clone(),
+            authorizer: services.authorizer.clone(),
+        }
     }
 }
 
 /// The remaining time of a lease on this member, which must lead.
 pub(crate) async fn time_to_live_here(
-    shared: &Shared,
+    proposer: &Proposer,
     request: &LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, EtcdError> {
-    shared.confirm_read().await?;
+    proposer.reader.confirm_read().await?;
     let id = LeaseId(request.id);
     let own = Authority::of_this_member();
-    let found = shared.ask(&own, |reply| ApplyInput::TimeToLive(id, request.keys, reply)).await??;
-    let header = shared.header(shared.revision());
+    let found =
+        proposer.ask(&own, |reply| ApplyInput::TimeToLive(id, request.keys, reply)).await??;
+    let header = proposer.cluster.header(proposer.cluster.revision());
     Ok(match found {
         Some(found) => LeaseTimeToLiveResponse {
             header,
@@ -63,8 +75,8 @@ pub(crate) async fn time_to_live_here(
     })
 }
 
-fn leads(shared: &Shared) -> bool {
-    shared.status.is_leader.load(std::sync::atomic::Ordering::Acquire)
+fn leads(cluster: &Cluster) -> bool {
+    cluster.status.is_leader.load(std::sync::atomic::Ordering::Acquire)
 }
 
 /// True for errors after which a retry, maybe with another leader, can succeed.
@@ -73,25 +85,25 @@ fn may_pass(error: EtcdError) -> bool {
 }
 
 async fn time_to_live(
-    shared: &Shared,
+    proposer: &Proposer,
     request: &LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, EtcdError> {
-    let deadline = Instant::now() + shared.config.request_timeout();
+    let deadline = Instant::now() + proposer.cluster.config.request_timeout();
     loop {
-        if leads(shared) {
-            match time_to_live_here(shared, request).await {
+        if leads(&proposer.cluster) {
+            match time_to_live_here(proposer, request).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,
             }
-        } else if let Some(url) = leader_url(shared) {
-            match shared.fetch.lease_time_to_live(&url, *request).await {
+        } else if let Some(url) = leader_url(&proposer.cluster) {
+            match proposer.cluster.fetch.lease_time_to_live(&url, *request).await {
                 Ok(mut response) => {
-                    response.header = shared.header(shared.revision());
+                    response.header = proposer.cluster.header(proposer.cluster.revision());
                     return Ok(response);
                 }
                 Err(FetchError::Refused(LeaseRefused::NotFound)) => {
                     return Ok(LeaseTimeToLiveResponse {
-                        header: shared.header(shared.revision()),
+                        header: proposer.cluster.header(proposer.cluster.revision()),
                         id: request.id,
                         ttl: -1,
                         ..Default::default()
@@ -100,13 +112,13 @@ async fn time_to_live(
                 Err(error) => tracing::debug!(%error, "failed to read a lease; retrying"),
             }
         }
-        pause(shared, deadline).await?;
+        pause(&proposer.cluster, deadline).await?;
     }
 }
 
-async fn pause(shared: &Shared, deadline: Instant) -> Result<(), EtcdError> {
+async fn pause(cluster: &Cluster, deadline: Instant) -> Result<(), EtcdError> {
     if Instant::now() >= deadline {
-        return Err(match shared.status.leader() {
+        return Err(match cluster.status.leader() {
             None => EtcdError::NoLeader,
             Some(_) => EtcdError::Timeout,
         });
@@ -115,9 +127,9 @@ async fn pause(shared: &Shared, deadline: Instant) -> Result<(), EtcdError> {
     Ok(())
 }
 
-fn leader_url(shared: &Shared) -> Option<PeerUrl> {
-    let leader = shared.status.leader()?;
-    let membership = shared.view.read().membership.clone();
+fn leader_url(cluster: &Cluster) -> Option<PeerUrl> {
+    let leader = cluster.status.leader()?;
+    let membership = cluster.view.read().membership.clone();
     membership.member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())
 }
 
@@ -128,23 +140,23 @@ impl Lease for LeaseService {
         request: Request<LeaseGrantRequest>,
     ) -> Result<Response<LeaseGrantResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (mut request, mut authority) = authorized.into_parts();
         // A certificate's common name need not be a user. Such callers may grant leases, as in
         // etcd, but the state machine accepts grants from users only (`Machine::permit_lease`).
-        let auth = self.shared.auth();
+        let auth = self.cluster.auth();
         if authority.who().is_some_and(|who| auth.user(&who.user).is_none()) {
             authority = authority.in_own_name();
         }
         let picked = request.id == 0;
         loop {
             if picked {
-                request.id = self.shared.ids.next_lease();
+                request.id = self.proposer.ids.next_lease();
             }
             let proposal = InternalRaftRequest { lease_grant: Some(request), ..Default::default() };
-            match self.shared.propose(&authority, proposal).await {
+            match self.proposer.propose(&authority, proposal).await {
                 Ok(Answer::LeaseGrant(mut response)) => {
-                    self.shared.complete(&mut response.header);
+                    self.cluster.complete(&mut response.header);
                     return Ok(Response::new(response));
                 }
                 // The server chose the id, so it retries with another one.
@@ -164,7 +176,7 @@ impl Lease for LeaseService {
         request: Request<LeaseRevokeRequest>,
     ) -> Result<Response<LeaseRevokeResponse>, Status> {
         let (caller, request) = split(request);
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         // An entry cannot name a certificate without a common name. It gets the answer that the state
         // machine gives to other names that are no users (`Machine::permit_lease`).
@@ -172,9 +184,9 @@ impl Lease for LeaseService {
             return Err(EtcdError::PermissionDenied.into());
         }
         let proposal = InternalRaftRequest { lease_revoke: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, proposal).await? {
             Answer::LeaseRevoke(mut response) => {
-                self.shared.complete(&mut response.header);
+                self.cluster.complete(&mut response.header);
                 Ok(Response::new(response))
             }
             other => Err(Status::internal(format!("unexpected result of a revoke: {other:?}"))),
@@ -190,8 +202,8 @@ impl Lease for LeaseService {
     ) -> Result<Response<Self::LeaseKeepAliveStream>, Status> {
         let needs_leader = needs_leader(request.metadata().as_ref());
         let (caller, requests) = split(request);
-        let stream = renewals::serve(self.shared.clone(), caller, requests);
-        Ok(Response::new(Box::pin(while_led(ClusterView::new(&self.shared), needs_leader, stream))))
+        let stream = renewals::serve(self.clone(), caller, requests);
+        Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, stream))))
     }
 
     async fn lease_time_to_live(
@@ -199,13 +211,12 @@ impl Lease for LeaseService {
         request: Request<LeaseTimeToLiveRequest>,
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let (caller, request) = split(request);
-        let shared = &self.shared;
-        let (request, authority) = shared.authorize(&caller, request).await?.into_parts();
-        let response = time_to_live(shared, &request).await?;
+        let (request, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let response = time_to_live(&self.proposer, &request).await?;
         if request.keys && authority.who().is_some() {
             // The keys are the leader's. So catch up with it before checking permissions for them.
-            shared.confirm_read().await?;
-            shared.allow_keys(&authority, &request, &response.keys)?;
+            self.reader.confirm_read().await?;
+            self.authorizer.allow_keys(&authority, &request, &response.keys)?;
         }
         Ok(Response::new(response))
     }
@@ -215,11 +226,12 @@ impl Lease for LeaseService {
         request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let (caller, request) = split(request);
-        let (_, authority) = self.shared.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
         let who = authority.who().cloned();
-        let leases = self.shared.ask(&authority, |reply| ApplyInput::Leases(who, reply)).await??;
+        let leases =
+            self.proposer.ask(&authority, |reply| ApplyInput::Leases(who, reply)).await??;
         Ok(Response::new(LeaseLeasesResponse {
-            header: self.shared.header(self.shared.revision()),
+            header: self.cluster.header(self.cluster.revision()),
             leases: leases.into_iter().map(|id| LeaseStatus { id: id.0 }).collect(),
         }))
     }

@@ -1,6 +1,6 @@
 //! The Lock service: mutual exclusion among the callers with one lock name.
 
-use crate::member::shared::Shared;
+use crate::services::Services;
 use crate::services::recipe::{
     CallerGone, Recipe, Recipes, delete, queue, run_to_completion, unknown,
 };
@@ -19,8 +19,8 @@ pub(crate) struct LockService {
 }
 
 impl LockService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { recipes: Recipes::new(shared) }
+    pub(crate) fn new(services: &Arc<Services>) -> Self {
+        Self { recipes: Recipes::new(services.clone()) }
     }
 }
 

@@ -1,9 +1,14 @@
 //! The Maintenance service: status, hashes, alarms, snapshots and downgrades.
 
-use crate::member::access::Authority;
-use crate::member::access::split;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::auth::access::split;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
+use crate::member::reader::Reader;
+use crate::membership::reconfigure::Reconfigurer;
 use crate::range::read_error;
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
 use crate::services::snapshot;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -34,26 +39,36 @@ const UNHASHED: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
 /// Serves `etcdserverpb.Maintenance`.
 #[derive(Clone, Debug)]
 pub(crate) struct MaintenanceService {
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
+    authorizer: Arc<Authorizer>,
+    reconfigurer: Arc<Reconfigurer>,
 }
 
 impl MaintenanceService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            reader: services.reader.clone(),
+            proposer: services.proposer.clone(),
+            authorizer: services.authorizer.clone(),
+            reconfigurer: services.reconfigurer.clone(),
+        }
     }
 
     fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
-        if self.shared.status.leader().is_none() {
+        if self.cluster.status.leader().is_none() {
             errors.push(EtcdError::NoLeader.message().to_owned());
         }
-        if let Some(quarantine) = self.shared.quarantine.get() {
+        if let Some(quarantine) = self.cluster.quarantine.get() {
             errors.push(format!(
                 "quarantined: differs from the majority from revision {} on",
                 quarantine.revision
             ));
         }
-        let alarms = self.shared.view.read().alarms.clone();
+        let alarms = self.cluster.view.read().alarms.clone();
         errors.extend(
             alarms
                 .list(None)
@@ -65,16 +80,16 @@ impl MaintenanceService {
 
 /// Frees the space of deleted revisions, if there is much. The member serves meanwhile, and the
 /// purge goes on if the caller gives up.
-async fn defragment(shared: &Shared) -> Result<(), BackendError> {
+async fn defragment(cluster: &Cluster) -> Result<(), BackendError> {
     // Not held, because a snapshot of the leader may replace the store.
-    let backend = || shared.view.read().backend(&Authority::of_this_member()).clone();
+    let backend = || cluster.view.read().backend(&Authority::of_this_member()).clone();
     let purged = async || {
         while backend().is_purging() {
             tokio::time::sleep(PURGE_POLL).await;
         }
     };
     purged().await;
-    let (allocated_bytes, live_bytes) = shared.db_bytes();
+    let (allocated_bytes, live_bytes) = cluster.db_bytes();
     if allocated_bytes - live_bytes >= UNUSED_BYTES_MIN.max(live_bytes / LIVE_PER_UNUSED_MAX) {
         // The largest size, so that the engine does not find it too small.
         backend().purge(Garbage::new(Vec::new(), vec![u8::MAX], u64::MAX, |_| false))?;
@@ -82,7 +97,7 @@ async fn defragment(shared: &Shared) -> Result<(), BackendError> {
     }
     tracing::info!(
         "previous-db-size-bytes" = allocated_bytes,
-        "current-db-size-bytes" = shared.db_bytes().0,
+        "current-db-size-bytes" = cluster.db_bytes().0,
         "finished defragmenting directory"
     );
     Ok(())
@@ -111,25 +126,25 @@ impl Maintenance for MaintenanceService {
         &self,
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
-        let shared = &self.shared;
         let (caller, request) = split(request);
-        shared.authorize(&caller, request).await?;
-        let membership = shared.view.read().membership.clone();
-        let is_learner = membership.member(shared.member).is_some_and(|member| member.is_learner);
-        let (allocated_bytes, in_use_bytes) = shared.db_bytes();
+        let cluster = &self.cluster;
+        self.authorizer.authorize(&caller, request).await?;
+        let membership = cluster.view.read().membership.clone();
+        let is_learner = membership.member(cluster.member).is_some_and(|member| member.is_learner);
+        let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
         Ok(Response::new(StatusResponse {
-            header: shared.header(shared.revision()),
+            header: cluster.header(cluster.revision()),
             version: crate::ETCD_VERSION.to_owned(),
             db_size: i64::try_from(allocated_bytes).unwrap_or(i64::MAX),
-            leader: shared.status.leader.load(Ordering::Acquire),
-            raft_index: shared.status.committed.load(Ordering::Acquire),
-            raft_term: shared.status.applied_term.load(Ordering::Acquire),
-            raft_applied_index: shared.status.applied.load(Ordering::Acquire),
+            leader: cluster.status.leader.load(Ordering::Acquire),
+            raft_index: cluster.status.committed.load(Ordering::Acquire),
+            raft_term: cluster.status.applied_term.load(Ordering::Acquire),
+            raft_applied_index: cluster.status.applied.load(Ordering::Acquire),
             errors: self.errors(),
             db_size_in_use: i64::try_from(in_use_bytes).unwrap_or(i64::MAX),
             is_learner,
             storage_version: drystone_datadir::version::storage(&membership).unwrap_or_default(),
-            db_size_quota: shared.config.quota_backend_bytes,
+            db_size_quota: cluster.config.quota_backend_bytes,
             downgrade_info: Some(DowngradeInfo {
                 enabled: membership.downgrade().enabled,
                 target_version: membership.downgrade().target.clone(),
@@ -139,10 +154,10 @@ impl Maintenance for MaintenanceService {
 
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let (caller, request) = split(request);
-        let (_, authority) = self.shared.authorize(&caller, request).await?.into_parts();
-        let backend = self.shared.view.read().backend(&authority).clone();
-        let metrics = self.shared.metrics.clone();
-        let permit = self.shared.hashing.clone().acquire_owned().await;
+        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let backend = self.cluster.view.read().backend(&authority).clone();
+        let metrics = self.cluster.metrics.clone();
+        let permit = self.reader.hashing.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
         let hashed = tokio::task::spawn_blocking(move || {
             let _permit = permit;
@@ -152,7 +167,7 @@ impl Maintenance for MaintenanceService {
             .await
             .map_err(|_| Status::from(EtcdError::Stopped))?
             .map_err(|error| Status::internal(error.to_string()))?;
-        let header = self.shared.header(self.shared.revision());
+        let header = self.cluster.header(self.cluster.revision());
         Ok(Response::new(HashResponse { header, hash }))
     }
 
@@ -162,10 +177,10 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<HashKvResponse>, Status> {
         let (caller, request) = split(request);
         let (HashKvRequest { revision }, authority) =
-            self.shared.authorize(&caller, request).await?.into_parts();
-        let snapshot = self.shared.snapshot(&authority)?;
-        let header = self.shared.header(snapshot.revision());
-        let hash = crate::integrity::corrupt::hash(&self.shared, snapshot, revision).await?;
+            self.authorizer.authorize(&caller, request).await?.into_parts();
+        let snapshot = self.reader.snapshot(&authority)?;
+        let header = self.cluster.header(snapshot.revision());
+        let hash = crate::integrity::corrupt::hash(&self.reader, snapshot, revision).await?;
         let hash = hash.map_err(read_error)?;
         Ok(Response::new(HashKvResponse {
             header,
@@ -187,7 +202,7 @@ impl Maintenance for MaintenanceService {
                 request.action
             )));
         }
-        let authorized = self.shared.authorize_change(&caller, request).await?;
+        let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, mut authority) = authorized.into_parts();
         // A certificate without a common name may list alarms, but an entry cannot name it.
         let is_nameless = authority.who().is_some_and(|who| who.user.is_empty());
@@ -195,9 +210,9 @@ impl Maintenance for MaintenanceService {
             authority = authority.in_own_name();
         }
         let proposal = InternalRaftRequest { alarm: Some(request), ..Default::default() };
-        match self.shared.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, proposal).await? {
             Answer::Alarm(mut response) => {
-                self.shared.complete(&mut response.header);
+                self.cluster.complete(&mut response.header);
                 Ok(Response::new(response))
             }
             other => Err(Status::internal(format!("unexpected result of an alarm: {other:?}"))),
@@ -210,8 +225,8 @@ impl Maintenance for MaintenanceService {
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
         let (caller, request) = split(request);
-        self.shared.authorize(&caller, request).await?;
-        defragment(&self.shared).await.map_err(|error| Status::internal(error.to_string()))?;
+        self.authorizer.authorize(&caller, request).await?;
+        defragment(&self.cluster).await.map_err(|error| Status::internal(error.to_string()))?;
         Ok(Response::new(DefragmentResponse::default()))
     }
 
@@ -222,14 +237,14 @@ impl Maintenance for MaintenanceService {
         request: Request<SnapshotRequest>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
         let (caller, request) = split(request);
-        let (_, authority) = self.shared.authorize(&caller, request).await?.into_parts();
+        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
         // Wait for other downloads: several backup tools may start at the same minute.
-        let permit = self.shared.downloads.clone().acquire_owned().await;
+        let permit = self.reader.downloads.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;
         let (out, stream) = snapshot::channel();
-        let shared = self.shared.clone();
+        let cluster = self.cluster.clone();
         tokio::task::spawn_blocking(move || {
-            snapshot::stream(&shared, &authority, &out);
+            snapshot::stream(&cluster, &authority, &out);
             drop(permit);
         });
         Ok(Response::new(ReceiverStream::new(stream)))
@@ -240,8 +255,8 @@ impl Maintenance for MaintenanceService {
         request: Request<MoveLeaderRequest>,
     ) -> Result<Response<MoveLeaderResponse>, Status> {
         let (caller, request) = split(request);
-        let (request, authority) = self.shared.authorize(&caller, request).await?.into_parts();
-        self.shared.move_leader(&authority, MemberId(request.target_id)).await?;
+        let (request, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        self.reconfigurer.move_leader(&authority, MemberId(request.target_id)).await?;
         Ok(Response::new(MoveLeaderResponse { header: None }))
     }
 
@@ -250,8 +265,8 @@ impl Maintenance for MaintenanceService {
         request: Request<DowngradeRequest>,
     ) -> Result<Response<DowngradeResponse>, Status> {
         let (caller, request) = split(request);
-        let request = self.shared.authorize_change(&caller, request).await?;
-        let response = crate::services::downgrade::serve(&self.shared, request).await?;
+        let request = self.authorizer.authorize_change(&caller, request).await?;
+        let response = crate::services::downgrade::serve(&self.proposer, request).await?;
         Ok(Response::new(response))
     }
 }

@@ -4,7 +4,7 @@
 //! clients of these services and clients that run the recipes themselves exclude each other. All
 //! inner calls use the caller's credentials and permissions.
 
-use crate::member::shared::Shared;
+use crate::services::Services;
 use crate::services::kv::KvService;
 use crate::services::lease::{LeaseService, renew};
 use crate::services::watch::WatchService;
@@ -40,25 +40,25 @@ const SESSION_RENEWAL: Duration = Duration::from_secs(20);
 /// Makes a [`Recipe`] for each caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Recipes {
-    shared: Arc<Shared>,
+    services: Arc<Services>,
 }
 
 impl Recipes {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: Arc<Services>) -> Self {
+        Self { services }
     }
 
     /// A recipe with the credentials of a request, and the request's message.
     pub(crate) fn of<T>(&self, request: Request<T>) -> (Recipe, T) {
         let (metadata, extensions, message) = request.into_parts();
-        (Recipe { shared: self.shared.clone(), metadata, extensions }, message)
+        (Recipe { services: self.services.clone(), metadata, extensions }, message)
     }
 }
 
 /// The inner calls of a recipe, with the caller's credentials.
 #[derive(Clone, Debug)]
 pub(crate) struct Recipe {
-    shared: Arc<Shared>,
+    services: Arc<Services>,
     metadata: MetadataMap,
     extensions: Extensions,
 }
@@ -174,7 +174,7 @@ impl Recipe {
     }
 
     fn kv(&self) -> KvService {
-        KvService::new(self.shared.clone())
+        KvService::new(&self.services)
     }
 
     pub(crate) async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
@@ -210,7 +210,7 @@ impl Recipe {
             return Ok(Session { lease, ours: false });
         }
         let grant = self.asks(LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: 0 });
-        let granted = LeaseService::new(self.shared.clone()).lease_grant(grant).await?;
+        let granted = LeaseService::new(&self.services).lease_grant(grant).await?;
         Ok(Session { lease: granted.into_inner().id, ours: true })
     }
 
@@ -271,7 +271,7 @@ impl Recipe {
     pub(crate) async fn leave(&self, claim: &Claim) {
         if claim.session.ours {
             let revoke = self.asks(LeaseRevokeRequest { id: claim.session.lease });
-            let revoked = LeaseService::new(self.shared.clone()).lease_revoke(revoke).await;
+            let revoked = LeaseService::new(&self.services).lease_revoke(revoke).await;
             if let Err(error) = revoked {
                 tracing::debug!(%error, "failed to revoke the lease of a cancelled lock or election");
             }
@@ -322,7 +322,7 @@ impl Recipe {
         }
         loop {
             tokio::time::sleep(SESSION_RENEWAL).await;
-            match renew(&self.shared, LeaseId(session.lease)).await {
+            match renew(&self.services.proposer, LeaseId(session.lease)).await {
                 Ok(None) => return EtcdError::SessionExpired,
                 Ok(Some(_)) => {}
                 Err(error) => {
@@ -343,7 +343,7 @@ impl Recipe {
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(Ok(create)).chain(tokio_stream::pending());
         let responses =
-            WatchService::new(self.shared.clone()).open(self.asks(Box::pin(requests))).await?;
+            WatchService::new(&self.services).open(self.asks(Box::pin(requests))).await?;
         Ok(WatchedQueue { responses })
     }
 

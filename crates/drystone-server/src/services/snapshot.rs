@@ -1,8 +1,8 @@
 //! Maintenance.Snapshot: a snapshot in etcd's format, or an archive in Drystone's own.
 
-use crate::member::access::Authority;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
-use crate::member::shared::Shared;
 use crate::services::checkpoint_archive;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::SnapshotResponse;
@@ -16,8 +16,6 @@ use tonic::Status;
 pub(crate) const MESSAGE_BYTES: usize = 32 << 10;
 /// Messages that may wait for a client.
 const WAITING_MAX: usize = 8;
-/// Concurrent downloads. Each one occupies a blocking thread until its client is done.
-pub(crate) const DOWNLOADS_MAX: usize = 2;
 
 /// An item of the stream.
 pub(crate) type Item = Result<SnapshotResponse, Status>;
@@ -29,11 +27,11 @@ pub(crate) fn channel() -> (mpsc::Sender<Item>, mpsc::Receiver<Item>) {
 
 /// Streams a snapshot. Blocks on the disk and on the client. A failure ends the stream with an
 /// error.
-pub(crate) fn stream(shared: &Shared, authority: &Authority, out: &mpsc::Sender<Item>) {
-    let outcome = if shared.config.native_snapshot {
-        checkpoint_archive::send(shared, authority, out)
+pub(crate) fn stream(cluster: &Cluster, authority: &Authority, out: &mpsc::Sender<Item>) {
+    let outcome = if cluster.config.native_snapshot {
+        checkpoint_archive::send(cluster, authority, out)
     } else {
-        send(shared, authority, out)
+        send(cluster, authority, out)
     };
     match outcome {
         Ok(Outcome::Complete { bytes }) => {
@@ -51,16 +49,16 @@ pub(crate) fn stream(shared: &Shared, authority: &Authority, out: &mpsc::Sender<
 
 /// Streams what the store contains now as etcd's database.
 fn send(
-    shared: &Shared,
+    cluster: &Cluster,
     authority: &Authority,
     out: &mpsc::Sender<Item>,
 ) -> anyhow::Result<Outcome> {
     let (view, version) = {
-        let member = shared.view.read();
+        let member = cluster.view.read();
         let version = drystone_datadir::version::storage(&member.membership);
         (member.backend(authority).view()?, version)
     };
-    let view = PacedView::new(&*view, shared);
+    let view = PacedView::new(&*view, cluster);
     let export = Export::plan(&view, version.as_deref())?;
     let version = version.unwrap_or_default();
     let mut messages = Messages::new(out, export.database_bytes(), &version);

@@ -5,9 +5,8 @@
 
 use crate::limits::deadline::{Deadline, DeadlineLayer};
 use crate::limits::memory::MemoryLimit;
-use crate::member::handles::ClusterView;
-use crate::member::shared::Shared;
 use crate::observability::calls::{CallObserver, CallObserverLayer};
+use crate::services::Services;
 use crate::services::auth::AuthService;
 use crate::services::checks::{CallChecks, CallChecksLayer};
 use crate::services::cluster::ClusterService;
@@ -48,10 +47,10 @@ pub(crate) type Grpc = GzipService<
 >;
 
 /// The services of this member.
-pub(crate) fn grpc(shared: &Arc<Shared>) -> Grpc {
-    let receive_max = shared.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
+pub(crate) fn grpc(services: &Arc<Services>) -> Grpc {
+    let receive_max = services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
     let send_max = drystone_api::limits::RESPONSE_BYTES_MAX;
-    let kv = KvService::new(shared.clone());
+    let kv = KvService::new(services);
     macro_rules! sized {
         ($server:expr) => {
             $server.max_decoding_message_size(receive_max).max_encoding_message_size(send_max)
@@ -59,25 +58,25 @@ pub(crate) fn grpc(shared: &Arc<Shared>) -> Grpc {
     }
     let range = PiecewiseRange::new(sized!(KvServer::new(kv.clone())), kv, receive_max);
     let routes = Routes::new(range)
-        .add_service(WatchWire::new(WatchService::new(shared.clone()), receive_max))
-        .add_service(sized!(LeaseServer::new(LeaseService::new(shared.clone()))))
-        .add_service(sized!(LockServer::new(LockService::new(shared.clone()))))
-        .add_service(sized!(ElectionServer::new(ElectionService::new(shared.clone()))))
-        .add_service(sized!(ClusterServer::new(ClusterService::new(shared.clone()))))
-        .add_service(sized!(MaintenanceServer::new(MaintenanceService::new(shared.clone()))))
-        .add_service(sized!(AuthServer::new(AuthService::new(shared.clone()))))
+        .add_service(WatchWire::new(WatchService::new(services), receive_max))
+        .add_service(sized!(LeaseServer::new(LeaseService::new(services))))
+        .add_service(sized!(LockServer::new(LockService::new(services))))
+        .add_service(sized!(ElectionServer::new(ElectionService::new(services))))
+        .add_service(sized!(ClusterServer::new(ClusterService::new(services))))
+        .add_service(sized!(MaintenanceServer::new(MaintenanceService::new(services))))
+        .add_service(sized!(AuthServer::new(AuthService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.
     let whole = WholeMessages { inner: routes, bytes_max: receive_max };
-    let limited = shared.memory_limit.clone().layer(whole);
-    let checked = CallChecksLayer::new(ClusterView::new(shared)).layer(limited);
+    let limited = services.memory_limit.clone().layer(whole);
+    let checked = CallChecksLayer::new(services.cluster.clone()).layer(limited);
     let with_deadline = DeadlineLayer.layer(checked);
-    let shutdown = ShutdownLayer(shared.closing.clone()).layer(with_deadline);
+    let shutdown = ShutdownLayer(services.cluster.closing.clone()).layer(with_deadline);
     let go_texts: fn(Response<Body>) -> Response<Body> = crate::services::texts::go_texts;
     // Around all layers that may refuse a call, so that refused calls are observed too.
     let observed =
-        CallObserverLayer(shared.observers.clone()).layer(MapResponse::new(shutdown, go_texts));
-    GzipLayer { request_bytes_max: receive_max, memory_limit: shared.memory_limit.clone() }
+        CallObserverLayer(services.observers.clone()).layer(MapResponse::new(shutdown, go_texts));
+    GzipLayer { request_bytes_max: receive_max, memory_limit: services.memory_limit.clone() }
         .layer(observed)
 }

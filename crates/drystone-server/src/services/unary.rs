@@ -5,16 +5,15 @@
 //! Deadline, memory limit and observers apply as in the layers. Every other call goes through the
 //! layers, which have the errors for it.
 
+use crate::auth::access::Caller;
 use crate::limits::connection::ConnectionInfo;
 use crate::limits::memory::{Reservation, counted_response, head_bytes};
-use crate::member::access::Caller;
-use crate::member::handles::ClusterView;
-use crate::member::read_batch::ReadBatch;
-use crate::member::shared::Shared;
+use crate::limits::read_batch::ReadBatch;
 use crate::observability::calls::CallEnd;
 use crate::observability::metrics::CallCounters;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::range::streamed::RangeReply;
+use crate::services::Services;
 use crate::services::checks::CallRules;
 use crate::services::framing;
 use crate::services::kv::{KvService, wire};
@@ -69,15 +68,14 @@ pub(crate) struct UnaryRoute {
 
 /// Starts the unary calls of one connection.
 pub(crate) struct UnaryService {
-    shared: Arc<Shared>,
-    cluster: ClusterView,
+    services: Arc<Services>,
     connection: ConnectionInfo,
     reads: Arc<ReadBatch>,
 }
 
 impl UnaryService {
-    pub(crate) fn new(shared: Arc<Shared>, connection: ConnectionInfo) -> Self {
-        Self { cluster: ClusterView::new(&shared), shared, connection, reads: Arc::default() }
+    pub(crate) fn new(services: Arc<Services>, connection: ConnectionInfo) -> Self {
+        Self { services, connection, reads: Arc::default() }
     }
 
     /// The route of gRPC requests with these headers, if they are served here.
@@ -104,10 +102,10 @@ impl UnaryService {
         let metadata = MetadataMap::from_headers(head.headers);
         Some(Arc::new(UnaryRoute {
             method,
-            kv: KvService::new(self.shared.clone()),
+            kv: KvService::new(&self.services),
             caller: Caller::of(&metadata, &head.extensions),
             rules: CallRules::of(head.uri.path(), metadata.as_ref()),
-            counters: self.shared.observers.calls.counters(head.uri.path(), metadata.as_ref())?,
+            counters: self.services.observers.calls.counters(head.uri.path(), metadata.as_ref())?,
             head_bytes,
             request_headers: metadata.into_headers(),
             response_headers,
@@ -121,16 +119,17 @@ impl UnaryService {
         timeout: Option<Duration>,
         body: &Bytes,
     ) -> Option<BoxFuture<'static, Reply>> {
-        route.rules.check(&self.cluster).ok()?;
+        route.rules.check(&self.services.cluster).ok()?;
         if FRAME_HEADER_BYTES + framing::length(body)? != body.len() {
             return None;
         }
         let memory =
-            self.shared.memory_limit.reserve(&self.connection, route.head_bytes + body.len())?;
+            self.services.memory_limit.reserve(&self.connection, route.head_bytes + body.len())?;
         // Each method has a future of its own, which is no larger than that method needs.
         macro_rules! start {
             ($method:ident) => {{
-                let request = framing::decode(body, self.shared.config.max_request_bytes).ok()?;
+                let request =
+                    framing::decode(body, self.services.cluster.config.max_request_bytes).ok()?;
                 let (route, (caller, end)) = (route.clone(), self.begin(route, body, &memory));
                 Some(Box::pin(async move {
                     let output = std::pin::pin!(route.$method(&caller, request));
@@ -159,8 +158,12 @@ impl UnaryService {
         memory: &Arc<Reservation>,
     ) -> (Caller, CallEnd) {
         let peer = self.connection.peer.address;
-        let end =
-            self.shared.observers.begin(&route.counters, peer, &route.request_headers, Some(body));
+        let end = self.services.observers.begin(
+            &route.counters,
+            peer,
+            &route.request_headers,
+            Some(body),
+        );
         let reads = ReadBatch::join(&mut self.reads);
         (route.caller.for_call(end.record().clone(), reads, memory.clone()), end)
     }

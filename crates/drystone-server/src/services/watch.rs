@@ -4,12 +4,13 @@ mod wire;
 
 pub(crate) use wire::Wire;
 
-use crate::member::access::{Caller, cancel_reason};
-use crate::member::handles::ClusterView;
-use crate::member::hub::{Command, Piece, PieceReceiver, pieces};
-use crate::member::shared::Shared;
+use crate::auth::access::{Caller, cancel_reason};
+use crate::member::cluster::Cluster;
+use crate::member::hub::{Command, HubHandle, Piece, PieceReceiver, pieces};
 use crate::observability::metrics::Sent;
-use crate::services::checks::{needs_leader, while_led};
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
+use crate::services::checks::{needs_leader, until_leaderless};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
@@ -29,25 +30,31 @@ const LOGIN_ENDED: &str = "the password of the user was changed; log in again to
 /// Serves `etcdserverpb.Watch`; [`Wire`] is its gRPC side.
 #[derive(Clone, Debug)]
 pub(crate) struct WatchService {
-    shared: Arc<Shared>,
+    cluster: Arc<Cluster>,
+    authorizer: Arc<Authorizer>,
+    hub: HubHandle,
 }
 
 impl WatchService {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            authorizer: services.authorizer.clone(),
+            hub: services.hub.clone(),
+        }
     }
 }
 
 /// Closes the stream in the hub on drop.
 struct OpenStream {
-    shared: Arc<Shared>,
+    service: WatchService,
     id: StreamId,
 }
 
 impl Drop for OpenStream {
     fn drop(&mut self) {
-        if let Err(command) = self.shared.hub.try_send(Command::Close(self.id)) {
-            let hub = self.shared.hub.clone();
+        if let Err(command) = self.service.hub.try_send(Command::Close(self.id)) {
+            let hub = self.service.hub.clone();
             tokio::spawn(async move { hub.send(command).await });
         }
     }
@@ -65,13 +72,13 @@ impl WatchService {
         let caller = Caller::of(request.metadata(), request.extensions());
         let (outlet, responses) = pieces();
         let (reply, opened) = oneshot::channel();
-        if !self.shared.hub.send(Command::Open(outlet, reply)).await {
+        if !self.hub.send(Command::Open(outlet, reply)).await {
             return Err(EtcdError::Stopped.into());
         }
         let id = opened.await.map_err(|_| Status::from(EtcdError::Stopped))?;
-        let open = OpenStream { shared: self.shared.clone(), id };
+        let open = OpenStream { service: self.clone(), id };
         let responses = serve(open, caller, request.into_inner(), responses);
-        Ok(Box::pin(while_led(ClusterView::new(&self.shared), needs_leader, responses)))
+        Ok(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, responses)))
     }
 }
 
@@ -84,7 +91,7 @@ fn serve(
     // This polls the layers of the request's body only when they were woken, not for each response.
     let mut requests = futures::stream::select_all([requests]);
     async_stream::stream! {
-        let shared = open.shared.clone();
+        let WatchService { cluster, authorizer, hub } = open.service.clone();
         let mut reading = true;
         loop {
             tokio::select! {
@@ -97,28 +104,28 @@ fn serve(
                         return;
                     };
                     // The hub sends no more without this message, so it must not be dropped.
-                    if responses.is_awaited() && !shared.hub.send(Command::Drained(open.id)).await {
+                    if responses.is_awaited() && !hub.send(Command::Drained(open.id)).await {
                         yield Err(EtcdError::Stopped.into());
                         return;
                     }
-                    if shared.quarantine.get().is_some() {
+                    if cluster.quarantine.get().is_some() {
                         yield Err(EtcdError::Corrupt.into());
                         return;
                     }
                     let Piece { responses, held } = piece;
                     let (sent, began) = (Sent::of(&responses), Instant::now());
                     for response in responses {
-                        let header = shared.header(response.header_revision);
+                        let header = cluster.header(response.header_revision);
                         yield Ok(watch_response(response, header));
                     }
                     // The stream continues here when the transport requests the next response.
-                    shared.metrics.watches.sent(sent, began);
+                    cluster.metrics.watches.sent(sent, began);
                     drop(held);
                 }
                 request = requests.next(), if reading => match request {
                     Some(Ok(request)) => {
-                        if let Some(command) = command(&shared, &caller, open.id, request).await
-                            && !shared.hub.send(command).await
+                        if let Some(command) = command(&authorizer, &caller, open.id, request).await
+                            && !hub.send(command).await
                         {
                             yield Err(EtcdError::Stopped.into());
                             return;
@@ -129,7 +136,7 @@ fn serve(
                     None => reading = false,
                     Some(Err(broken)) => {
                         if broken.code() != Code::Cancelled {
-                            shared.metrics.stream_broke("watch");
+                            cluster.metrics.stream_broke("watch");
                         }
                         return;
                     }
@@ -141,7 +148,7 @@ fn serve(
 
 /// The hub's command for a request; `None` for an empty request.
 async fn command(
-    shared: &Shared,
+    authorizer: &Authorizer,
     caller: &Caller,
     stream: StreamId,
     request: WatchRequest,
@@ -152,7 +159,7 @@ async fn command(
             Some(Command::Refuse(stream, EtcdError::Compacted.message().to_owned()))
         }
         RequestUnion::CreateRequest(request) => {
-            Some(match shared.authorize(caller, request).await {
+            Some(match authorizer.authorize(caller, request).await {
                 Ok(create) => Command::Create(stream, Box::new(create)),
                 Err(error) => Command::Refuse(stream, cancel_reason(error)),
             })

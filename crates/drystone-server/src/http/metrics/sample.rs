@@ -1,29 +1,31 @@
 //! Metrics that are sampled from the server's state for each scrape.
 
-use crate::member::access::Authority;
-use crate::member::shared::Shared;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
 use crate::observability::metrics::{peers, process};
+use crate::services::Services;
 use drystone_metrics::Registry;
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
 /// Updates all sampled metrics. May take milliseconds, and reads small files.
-pub(super) fn sample(shared: &Shared) {
-    let metrics = &shared.metrics;
+pub(super) fn sample(services: &Services) {
+    let metrics = &services.cluster.metrics;
     let registry = &*metrics.registry;
-    member(shared, registry);
-    raft(shared, registry);
-    queues(shared, registry);
-    keys(shared, registry);
-    cluster(shared, registry);
+    member(&services.cluster, registry);
+    raft(&services.proposer, registry);
+    queues(services, registry);
+    keys(&services.cluster, registry);
+    cluster(&services.cluster, registry);
     #[cfg(feature = "rocksdb")]
     engine(metrics, registry);
-    if let Some(transport) = shared.transport.get() {
+    if let Some(transport) = services.cluster.transport.get() {
         for peer in transport.peers() {
-            peers::sample(registry, shared.member, &peer);
+            peers::sample(registry, services.cluster.member, &peer);
         }
     }
-    certificates(shared, registry);
+    certificates(services, registry);
     process::sample(registry);
 }
 
@@ -44,37 +46,37 @@ fn size(registry: &Registry, name: &'static str, value: usize) {
     number(registry, name, value as u64);
 }
 
-fn member(shared: &Shared, registry: &Registry) {
-    let status = &shared.status;
+fn member(cluster: &Cluster, registry: &Registry) {
+    let status = &cluster.status;
     flag(registry, "etcd_server_has_leader", status.leader().is_some());
     flag(registry, "etcd_server_is_leader", status.is_leader.load(Ordering::Acquire));
     flag(registry, "etcd_server_is_learner", status.is_learner.load(Ordering::Acquire));
     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
-    let quota = shared.config.quota_backend_bytes as f64;
+    let quota = cluster.config.quota_backend_bytes as f64;
     level(registry, "etcd_server_quota_backend_bytes", quota);
     for (name, label) in [
         ("etcd_server_version", crate::ETCD_VERSION),
         ("etcd_server_go_version", process::COMPILER),
-        ("etcd_server_id", &*shared.member.to_string()),
+        ("etcd_server_id", &*cluster.member.to_string()),
         ("drystone_build_info", env!("CARGO_PKG_VERSION")),
     ] {
         registry.gauge(name, &[label]).set(1.0);
     }
-    for feature in &shared.config.features {
+    for feature in &cluster.config.features {
         let labels = [feature.name, feature.stage];
         let open = f64::from(u8::from(feature.open));
         registry.gauge("etcd_server_feature_enabled", &labels).set(open);
     }
-    flag(registry, "drystone_stopping", shared.stopping.load(Ordering::Acquire));
-    number(registry, "drystone_feature_level", shared.membership().feature_level().0.into());
-    let quarantine = shared.quarantine.get().map_or(0, |quarantine| quarantine.revision);
-    flag(registry, "drystone_digest_set_aside", shared.quarantine.get().is_some());
+    flag(registry, "drystone_stopping", cluster.stopping.load(Ordering::Acquire));
+    number(registry, "drystone_feature_level", cluster.membership().feature_level().0.into());
+    let quarantine = cluster.quarantine.get().map_or(0, |quarantine| quarantine.revision);
+    flag(registry, "drystone_digest_set_aside", cluster.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();
     number(registry, "drystone_digest_differing_revision", revision);
 }
 
-fn certificates(shared: &Shared, registry: &Registry) {
-    let Some(listeners) = shared.listeners.get() else { return };
+fn certificates(services: &Services, registry: &Registry) {
+    let Some(listeners) = services.listeners.get() else { return };
     for (endpoint, expiry) in listeners.expiries() {
         let used = format!("{endpoint}_{}", expiry.of);
         let ends = expiry.at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
@@ -82,38 +84,39 @@ fn certificates(shared: &Shared, registry: &Registry) {
     }
 }
 
-fn raft(shared: &Shared, registry: &Registry) {
+fn raft(proposer: &Proposer, registry: &Registry) {
     let load = |number: &std::sync::atomic::AtomicU64| number.load(Ordering::Acquire);
-    let status = &shared.status;
+    let status = &proposer.cluster.status;
     // Read `applied` first, so that it is never ahead of `committed`.
     let applied = load(&status.applied);
     let committed = load(&status.committed).max(applied);
     number(registry, "etcd_server_proposals_committed_total", committed);
     number(registry, "etcd_server_proposals_applied_total", applied);
-    size(registry, "etcd_server_proposals_pending", shared.waiters.len());
-    size(registry, "drystone_waiters", shared.waiters.len());
+    size(registry, "etcd_server_proposals_pending", proposer.consensus.waiters.len());
+    size(registry, "drystone_waiters", proposer.consensus.waiters.len());
     number(registry, "drystone_apply_lag_entries", committed - applied);
     number(registry, "drystone_raft_term", load(&status.term));
     number(registry, "drystone_flushed_index", load(&status.flushed));
 }
 
-fn queues(shared: &Shared, registry: &Registry) {
-    size(registry, "drystone_inbox_depth", shared.inbox.len());
+fn queues(services: &Services, registry: &Registry) {
+    size(registry, "drystone_inbox_depth", services.proposer.consensus.inbox.len());
     size(registry, "drystone_inbox_depth_max", crate::member::inbox::INBOX_MAX);
-    size(registry, "drystone_apply_queue_depth", shared.apply.len());
-    let (bytes, bytes_max) = shared.memory_limit.bytes();
+    size(registry, "drystone_apply_queue_depth", services.proposer.consensus.apply.len());
+    let (bytes, bytes_max) = services.memory_limit.bytes();
     size(registry, "drystone_request_bytes", bytes);
     size(registry, "drystone_request_bytes_max", bytes_max);
-    let (reading, waiting) = shared.range_pool.load();
+    let (reading, waiting) = services.reader.range_pool.load();
     size(registry, "drystone_lists_reading", reading);
     size(registry, "drystone_lists_waiting", waiting);
-    let downloads = crate::services::snapshot::DOWNLOADS_MAX - shared.downloads.available_permits();
+    let downloads =
+        crate::member::reader::DOWNLOADS_MAX - services.reader.downloads.available_permits();
     size(registry, "drystone_snapshot_downloads", downloads);
 }
 
-fn keys(shared: &Shared, registry: &Registry) {
+fn keys(cluster: &Cluster, registry: &Registry) {
     let own = Authority::of_this_member();
-    let reader = shared.view.read().reader(&own).clone();
+    let reader = cluster.view.read().reader(&own).clone();
     let snapshot = reader.snapshot();
     size(registry, "etcd_debugging_mvcc_keys_total", snapshot.keys());
     for (name, revision) in [
@@ -123,21 +126,21 @@ fn keys(shared: &Shared, registry: &Registry) {
         #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
         level(registry, name, revision as f64);
     }
-    number(registry, "etcd_debugging_auth_revision", shared.auth().revision());
-    let (allocated_bytes, in_use_bytes) = shared.db_bytes();
+    number(registry, "etcd_debugging_auth_revision", cluster.auth().revision());
+    let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
     number(registry, "etcd_mvcc_db_total_size_in_bytes", allocated_bytes);
     number(registry, "etcd_mvcc_db_total_size_in_use_in_bytes", in_use_bytes);
-    number(registry, "drystone_live_bytes", shared.status.live_bytes.load(Ordering::Acquire));
+    number(registry, "drystone_live_bytes", cluster.status.live_bytes.load(Ordering::Acquire));
     size(registry, "drystone_value_cache_bytes", reader.cached_bytes());
-    size(registry, "drystone_value_cache_bytes_max", shared.config.value_cache_bytes);
+    size(registry, "drystone_value_cache_bytes_max", cluster.config.value_cache_bytes);
 }
 
-fn cluster(shared: &Shared, registry: &Registry) {
+fn cluster(cluster: &Cluster, registry: &Registry) {
     let (membership, alarms) = {
-        let view = shared.view.read();
+        let view = cluster.view.read();
         (view.membership.clone(), view.alarms.clone())
     };
-    let mut shown = shared.metrics.shown.lock();
+    let mut shown = cluster.metrics.shown.lock();
     let keep = |name, labels: Vec<String>, now: &mut BTreeSet<(&'static str, Vec<String>)>| {
         registry.gauge(name, &labels.iter().map(String::as_str).collect::<Vec<_>>()).set(1.0);
         now.insert((name, labels));
@@ -154,7 +157,7 @@ fn cluster(shared: &Shared, registry: &Registry) {
         let labels = vec![member.to_string(), alarm.name().to_owned()];
         keep("etcd_debugging_server_alarms", labels, &mut now);
     }
-    let local = shared.member.to_string();
+    let local = cluster.member.to_string();
     let (mut voters, mut learners) = (0, 0);
     for member in membership.members() {
         if member.is_learner {

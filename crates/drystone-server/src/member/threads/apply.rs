@@ -3,9 +3,13 @@
 
 use super::load::Load;
 use super::{fatal, release, send};
+use crate::auth::tokens::Tokens;
+use crate::member::checkpoint;
+use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
 use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
-use crate::member::shared::Shared;
+use crate::member::proposer::Proposer;
+use crate::member::snapshots::Received;
 use crate::member::view::View;
 use crate::observability::metrics::Batch;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
@@ -15,14 +19,14 @@ use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
 use drystone_machine::FeatureLevel;
 use drystone_machine::quota::QuotaMonitor;
-use drystone_machine::{Alarm, Answer, Call, MachineError, TokenChange};
+use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
 use drystone_member::Applier;
 use drystone_member::Decision;
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
 use drystone_raft::{ConfChange, SnapshotMeta};
-use drystone_types::{Applied, LeaseId, LogIndex, RevisionEvents};
+use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -40,48 +44,57 @@ const INSTALL_PAUSE: Duration = Duration::from_millis(1);
 
 /// The apply thread: it runs the apply loop.
 pub(crate) struct ApplyThread {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) apply: ApplyLoop<Oneshot>,
+    cluster: Arc<Cluster>,
+    proposer: Arc<Proposer>,
+    apply: ApplyLoop<Oneshot>,
     inputs: Receiver<ApplyInput>,
-    flush: Sender<()>,
-    hub: HubHandle,
-    open_store: OpenStore,
+    links: ApplyLinks,
     /// When the current compaction began.
     compaction_began: Option<Instant>,
     quota: QuotaMonitor,
     next_quota_check: Duration,
 }
 
+/// The other parts of the server that the apply thread uses.
+pub(crate) struct ApplyLinks {
+    pub(crate) flush: Sender<()>,
+    pub(crate) hub: HubHandle,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) received: Received,
+    pub(crate) open_store: OpenStore,
+    pub(crate) on_applied: Option<OnApplied>,
+}
+
 /// Opens the store in a folder.
-pub(crate) type OpenStore = Box<dyn Fn(&Path) -> anyhow::Result<Arc<dyn Backend>> + Send>;
+type OpenStore = Box<dyn Fn(&Path) -> anyhow::Result<Arc<dyn Backend>> + Send>;
+/// Takes the entries that a machine has just applied.
+pub(crate) type OnApplied = Box<dyn Fn(&[Entry], &Machine) + Send>;
 
 impl ApplyThread {
     pub(crate) fn new(
-        shared: Arc<Shared>,
+        proposer: Arc<Proposer>,
         applier: Applier<ReadToken>,
         inputs: Receiver<ApplyInput>,
-        flush: Sender<()>,
-        hub: HubHandle,
-        open_store: OpenStore,
+        links: ApplyLinks,
     ) -> Self {
+        let cluster = proposer.cluster.clone();
         // Puts wait for a step, so a batch is divided into short ones at the same rate.
-        let steps = (shared.config.compaction_batch_revisions / SWEEP_STEP_REVISIONS).max(1);
+        let steps = (cluster.config.compaction_batch_revisions / SWEEP_STEP_REVISIONS).max(1);
         let config = ApplyLoopConfig {
-            sweep_revisions: shared.config.compaction_batch_revisions / steps,
-            sweep_pause: shared.config.compaction_sleep.div_f64(steps as f64),
+            sweep_revisions: cluster.config.compaction_batch_revisions / steps,
+            sweep_pause: cluster.config.compaction_sleep.div_f64(steps as f64),
             ..ApplyLoopConfig::default()
         };
-        let now = shared.now();
+        let now = cluster.now();
         Self {
             apply: ApplyLoop::new(config, applier, now),
             inputs,
-            flush,
-            hub,
-            open_store,
+            links,
             compaction_began: None,
-            quota: QuotaMonitor::new(shared.config.quota()),
+            quota: QuotaMonitor::new(cluster.config.quota()),
             next_quota_check: now,
-            shared,
+            cluster,
+            proposer,
         }
     }
 
@@ -89,7 +102,7 @@ impl ApplyThread {
     pub(crate) fn run(mut self) {
         let (mut load, mut next) = (Load::new(), None);
         loop {
-            let now = self.shared.now();
+            let now = self.cluster.now();
             if now >= self.next_quota_check {
                 self.next_quota_check = now + QUOTA_CHECK_INTERVAL;
                 self.check_quota();
@@ -98,14 +111,14 @@ impl ApplyThread {
             let commands = self.apply.lease_commands(now).into_iter();
             for command in commands.filter(|command| is_proposed(&command.decision, level)) {
                 // If the inbox is full, the lessor repeats the command after a pause.
-                if self.shared.inbox.try_send(Input::Lead(command)).is_err() {
+                if self.proposer.consensus.inbox.try_send(Input::Lead(command)).is_err() {
                     break;
                 }
             }
             if self.apply.is_sweep_due(now) {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
-            let committed = self.shared.status.committed.load(Ordering::Acquire);
+            let committed = self.cluster.status.committed.load(Ordering::Acquire);
             let receive = || load.receive(committed, &self.inputs, self.apply.wait(now));
             match next.take().map_or_else(receive, Ok) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
@@ -118,11 +131,11 @@ impl ApplyThread {
     }
 
     fn answer_lease_batches(&mut self) {
-        let batches = std::mem::take(&mut *self.shared.lease_batches.lock());
+        let batches = std::mem::take(&mut *self.proposer.lease_batches.lock());
         for batch in batches {
             match batch {
                 LeaseBatch::Renew(ids, reply) => {
-                    let now = self.shared.now();
+                    let now = self.cluster.now();
                     let renew = |id| self.apply.renew(LeaseId(id), now);
                     send(reply, ids.into_iter().map(renew).collect());
                 }
@@ -140,7 +153,7 @@ impl ApplyThread {
     /// Handles an input, and the entries that are queued behind it, so that they share a batch.
     /// Returns the input after these, which must wait until they are applied.
     fn take(&mut self, input: ApplyInput) -> Option<ApplyInput> {
-        let now = self.shared.now();
+        let now = self.cluster.now();
         if let Some(answer) = self.apply.take(input, now) {
             self.reply(answer);
         }
@@ -155,16 +168,16 @@ impl ApplyThread {
 
     fn apply_all(&mut self) -> Result<(), MachineError> {
         while self.apply.has_work() {
-            let now = self.shared.now();
+            let now = self.cluster.now();
             let began = Instant::now();
-            let persisted = self.shared.status.persisted.load(Ordering::Acquire);
+            let persisted = self.cluster.status.persisted.load(Ordering::Acquire);
             match self.apply.advance(now, persisted)? {
                 ApplyStep::Idle => {}
                 ApplyStep::Applied(batch) => {
                     self.count(&batch, began.elapsed());
-                    if let Some(backup) = &self.shared.backup {
+                    if let Some(on_applied) = &self.links.on_applied {
                         let old = batch.entries.partition_point(|it| it.index <= batch.before);
-                        backup.applied(&self.shared, &batch.entries[old..], self.apply.machine());
+                        on_applied(&batch.entries[old..], self.apply.machine());
                     }
                     crate::wakeups::batch(|| batch.carry_out(self));
                 }
@@ -184,45 +197,53 @@ impl ApplyThread {
             ApplyAnswer::TimeToLive(reply, found) => send(reply, Ok(found)),
             ApplyAnswer::MayRenew(reply, permitted) => send(reply, permitted),
             ApplyAnswer::Leases(reply, leases) => send(reply, leases),
-            ApplyAnswer::MakeSnapshot(to) => self.make_snapshot(to),
+            ApplyAnswer::MakeSnapshot(to) => {
+                let backend = self.apply.machine().backend().clone();
+                checkpoint::start(
+                    backend,
+                    &self.cluster.layout,
+                    to,
+                    &self.proposer.consensus.apply,
+                );
+            }
             ApplyAnswer::Consensus(input) => {
-                let _ = self.shared.inbox.send(input);
+                let _ = self.proposer.consensus.inbox.send(input);
             }
         }
     }
 
     fn count(&self, batch: &AppliedBatch<Oneshot>, took: Duration) {
-        self.shared.metrics.apply.applied(&Batch {
+        self.cluster.metrics.apply.applied(&Batch {
             entries: &batch.entries,
             before: batch.before,
             outcomes: &batch.done.outcomes,
             events: &batch.done.events,
             took,
-            expected: self.shared.config.warning_apply_duration,
-            is_leader: self.shared.status.is_leader.load(Ordering::Acquire),
+            expected: self.cluster.config.warning_apply_duration,
+            is_leader: self.cluster.status.is_leader.load(Ordering::Acquire),
         });
     }
 
     /// Warns when the store is near its quota, and clears this member's NOSPACE alarm when the
     /// store is below the quota again.
     fn check_quota(&mut self) {
-        let shared = &self.shared;
+        let cluster = &self.cluster;
         // The alarm can only be cleared while there is a leader.
-        if shared.status.leader().is_none() {
+        if cluster.status.leader().is_none() {
             return;
         }
         let machine = self.apply.machine();
-        let (live_bytes, quota_bytes) = (machine.live_bytes(), shared.config.quota_backend_bytes);
-        let alarm = machine.alarms().raised_by(shared.member, Alarm::NoSpace);
-        if let Some(bytes) = shared.no_space.take_refused() {
+        let (live_bytes, quota_bytes) = (machine.live_bytes(), cluster.config.quota_backend_bytes);
+        let alarm = machine.alarms().raised_by(cluster.member, Alarm::NoSpace);
+        if let Some(bytes) = self.proposer.no_space.take_refused() {
             self.quota.refused(live_bytes, bytes);
         }
-        let check = self.quota.look(shared.now(), live_bytes, alarm);
+        let check = self.quota.look(cluster.now(), live_bytes, alarm);
         if check.warn {
             tracing::warn!(
                 live_bytes,
                 quota_bytes,
-                percent = shared.config.quota_warning_percent,
+                percent = cluster.config.quota_warning_percent,
                 "the store is near its quota: delete and compact, or raise --quota-backend-bytes"
             );
         }
@@ -233,22 +254,22 @@ impl ApplyThread {
                 "the store is below its quota again: clearing the NOSPACE alarm"
             );
             // If the proposal is refused, the next check repeats it.
-            let _ = shared.propose_own_alarm(AlarmAction::Deactivate, Alarm::NoSpace);
+            let _ = self.proposer.propose_own_alarm(AlarmAction::Deactivate, Alarm::NoSpace);
         }
     }
 
     fn note_live_bytes(&self) {
         let live_bytes = self.apply.machine().live_bytes();
-        self.shared.status.live_bytes.store(live_bytes, Ordering::Release);
+        self.cluster.status.live_bytes.store(live_bytes, Ordering::Release);
     }
 
     /// Deletes the next batch of compacted revisions.
     fn sweep(&mut self) -> Result<(), MachineError> {
         let step = Instant::now();
         let began = *self.compaction_began.get_or_insert(step);
-        let finished = self.apply.sweep(|| self.shared.now())?;
+        let finished = self.apply.sweep(|| self.cluster.now())?;
         self.note_live_bytes();
-        self.shared.metrics.apply.swept(step.elapsed(), began, finished.is_some());
+        self.cluster.metrics.apply.swept(step.elapsed(), began, finished.is_some());
         if let Some(Swept { revision, waiters }) = finished {
             self.compaction_began = None;
             let took = crate::observability::slow::go_duration(began.elapsed());
@@ -269,20 +290,20 @@ impl ApplyThread {
     fn drop_keys(&mut self, next: &Path) -> Result<(), MachineError> {
         let old = self.apply.machine().backend().clone();
         self.apply.clear()?;
-        let view = self.shared.view.read().clone().without_keys(self.apply.machine());
-        let last = std::mem::replace(&mut *self.shared.view.write(), view);
+        let view = self.cluster.view.read().clone().without_keys(self.apply.machine());
+        let last = std::mem::replace(&mut *self.cluster.view.write(), view);
         // Dropping the keys may take long, so it is done after the lock is released.
         drop(last);
-        let layout = self.shared.layout.clone();
+        let layout = self.cluster.layout.clone();
         crate::member::snapshots::remove_when_idle(old, next.to_path_buf(), layout);
         Ok(())
     }
 
     /// Replaces the store by a received snapshot, which the log has recorded.
     fn install(&mut self, snapshot: &SnapshotMeta) -> Result<(), MachineError> {
-        self.shared.metrics.installing.set(1.0);
+        self.cluster.metrics.installing.set(1.0);
         let received = {
-            let mut received = self.shared.received.lock();
+            let mut received = self.links.received.lock();
             let later = received.split_off(&snapshot.index.next());
             let found = received.remove(&snapshot.index);
             // Older snapshots are not needed any more.
@@ -298,39 +319,39 @@ impl ApplyThread {
         };
         // From now on a restart opens the new store. The old one cannot be used any more, since it
         // lacks entries that the log has dropped.
-        if let Err(error) = self.shared.layout.set_current_store(&dir) {
+        if let Err(error) = self.cluster.layout.set_current_store(&dir) {
             fail(error);
         }
         self.drop_keys(&dir)?;
-        let store = (self.open_store)(&dir).unwrap_or_else(|error| fail(error));
-        let batch = self.apply.install(store, self.shared.now())?;
+        let store = (self.links.open_store)(&dir).unwrap_or_else(|error| fail(error));
+        let batch = self.apply.install(store, self.cluster.now())?;
         let index = batch.done.applied.index;
         tracing::info!(%index, "installed a snapshot");
-        self.shared.status.flushed.store(index.0, Ordering::Release);
+        self.cluster.status.flushed.store(index.0, Ordering::Release);
         batch.carry_out(self);
-        self.shared.quarantine.store_replaced(snapshot.index);
-        self.shared.metrics.installing.set(0.0);
+        self.cluster.quarantine.store_replaced(snapshot.index);
+        self.cluster.metrics.installing.set(0.0);
         Ok(())
     }
 }
 
 impl ApplyDriver<Oneshot> for ApplyThread {
     fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
-        self.hub.publish(events, revision, compacted);
+        self.links.hub.publish(events, revision, compacted);
     }
 
     fn store_replaced(&mut self, revision: i64, compacted: i64) {
-        self.hub.replaced(revision, compacted);
+        self.links.hub.replaced(revision, compacted);
     }
 
     fn tokens_changed(&mut self, changes: Vec<TokenChange>) {
         let revision = self.apply.machine().auth().revision();
-        self.shared.tokens.change(changes, revision, self.shared.now());
+        self.links.tokens.change(changes, revision, self.cluster.now());
     }
 
     fn applied(&mut self, applied: Applied) {
         self.note_live_bytes();
-        let status = &self.shared.status;
+        let status = &self.cluster.status;
         status.applied_term.store(applied.term.0, Ordering::Release);
         status.applied.store(applied.index.0, Ordering::Release);
     }
@@ -341,29 +362,29 @@ impl ApplyDriver<Oneshot> for ApplyThread {
             fatal("this member is older than the cluster's version", &error);
         }
         let view = View::of(machine);
-        if let Some(transport) = self.shared.transport.get() {
+        if let Some(transport) = self.cluster.transport.get() {
             crate::member::transport::follow(transport, &view.membership);
         }
-        let own = self.shared.member;
+        let own = self.cluster.member;
         let is_learner = view.membership.member(own).is_some_and(|member| member.is_learner);
-        self.shared.status.is_learner.store(is_learner, Ordering::Release);
+        self.cluster.status.is_learner.store(is_learner, Ordering::Release);
         let is_removed = view.membership.is_removed(own);
-        *self.shared.view.write() = view;
-        self.shared.view_changed.notify_waiters();
+        *self.cluster.view.write() = view;
+        self.cluster.view_changed.notify_waiters();
         if is_removed {
-            self.shared.leave();
+            self.cluster.leave();
         }
     }
 
     fn membership_changed(&mut self, index: LogIndex, change: ConfChange) {
         // If the state machine refused the change, it has no id here, and its caller gets the error
         // through `answer`.
-        let waiter = self.shared.waiters.remove(&change.id).map(|(_, waiter)| waiter);
-        let _ = self.shared.inbox.send(Input::Membership(index, change, waiter));
+        let waiter = self.proposer.consensus.waiters.remove(&change.id).map(|(_, waiter)| waiter);
+        let _ = self.proposer.consensus.inbox.send(Input::Membership(index, change, waiter));
     }
 
     fn answer(&mut self, id: u64, answer: Result<Answer, EtcdError>) {
-        self.shared.answer(id, answer);
+        self.proposer.consensus.answer(id, answer);
     }
 
     fn release(&mut self, reads: Vec<ReadToken>) {
@@ -372,11 +393,11 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn flush(&mut self) {
         // If a flush is requested already, it covers these entries too.
-        let _ = self.flush.try_send(());
+        let _ = self.links.flush.try_send(());
     }
 
     fn wake_consensus(&mut self) {
-        self.shared.wake();
+        self.proposer.consensus.wake();
     }
 }
 

@@ -3,19 +3,19 @@
 use super::load::wait;
 use super::rounds::Rounds;
 use crate::member::inputs::Input;
-use crate::member::shared::Shared;
+use crate::member::threads::Consensus;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use parking_lot::{MappedMutexGuard, MutexGuard};
 
 /// How often a round with proposals yields under high load, so that more of them join it.
 const YIELDS_MAX: usize = 4;
 
-/// Runs until [`Input::Stop`]. Meanwhile the loop is in [`Shared::rounds`].
-pub(crate) fn run_member(shared: &Shared, mut rounds: Rounds, inbox: &Receiver<Input>) {
+/// Runs until [`Input::Stop`]. Meanwhile the loop is in [`Consensus::rounds`].
+pub(crate) fn run_member(consensus: &Consensus, mut rounds: Rounds, inbox: &Receiver<Input>) {
     // Apply the committed entries of the log before the first input.
-    rounds.finish(shared);
-    *shared.rounds.lock() = Some(rounds);
-    let running = Running(shared);
+    rounds.finish(consensus);
+    *consensus.rounds.lock() = Some(rounds);
+    let running = Running(consensus);
     let mut rounds = running.lock();
     loop {
         let (timeout, is_load_high) = (rounds.until_tick(), rounds.is_load_high());
@@ -24,7 +24,7 @@ pub(crate) fn run_member(shared: &Shared, mut rounds: Rounds, inbox: &Receiver<I
         rounds = running.lock();
         let mut has_proposals = match first {
             Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-            Ok(input) => rounds.take(shared, input),
+            Ok(input) => rounds.take(consensus, input),
             Err(RecvTimeoutError::Timeout) => false,
         };
         let mut yields = if is_load_high { YIELDS_MAX } else { 0 };
@@ -33,7 +33,7 @@ pub(crate) fn run_member(shared: &Shared, mut rounds: Rounds, inbox: &Receiver<I
         while !rounds.is_full() {
             match inbox.try_recv() {
                 Ok(Input::Stop) => return,
-                Ok(input) => has_proposals |= rounds.take(shared, input),
+                Ok(input) => has_proposals |= rounds.take(consensus, input),
                 Err(_) if has_proposals && yields > 0 => {
                     yields -= 1;
                     std::thread::yield_now();
@@ -41,12 +41,12 @@ pub(crate) fn run_member(shared: &Shared, mut rounds: Rounds, inbox: &Receiver<I
                 Err(_) => break,
             }
         }
-        rounds.finish(shared);
+        rounds.finish(consensus);
     }
 }
 
 /// Stops the loop when it is dropped, also by a panic. The log's thread waits for that.
-struct Running<'a>(&'a Shared);
+struct Running<'a>(&'a Consensus);
 
 impl Running<'_> {
     fn lock(&self) -> MappedMutexGuard<'_, Rounds> {

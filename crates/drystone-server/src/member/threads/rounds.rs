@@ -6,9 +6,11 @@
 
 use super::load::Load;
 use super::{fatal, release, send};
-use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken};
-use crate::member::shared::Shared;
+use crate::member::cluster::Cluster;
+use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken, Reply};
 use crossbeam_channel::Sender;
+use dashmap::DashMap;
+use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_member::drive::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
@@ -16,6 +18,8 @@ use drystone_member::drive::{
 use drystone_member::{Leadership, Node};
 use drystone_raft::{Message, StepError};
 use drystone_types::LogIndex;
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -26,7 +30,7 @@ const DIRECT_PROPOSALS_MAX: usize = 4;
 /// The consensus loop. Only the member's thread waits for its lock; the others try it.
 #[derive(Debug)]
 pub(crate) struct Rounds {
-    consensus: ConsensusLoop<Oneshot>,
+    core: ConsensusLoop<Oneshot>,
     log: Sender<LogInput>,
     /// Origin of the loop's time. This is real time, not the runtime's clock, which tests may
     /// pause: the other members' election timeouts go on meanwhile.
@@ -37,18 +41,18 @@ pub(crate) struct Rounds {
 }
 
 impl Rounds {
-    pub(crate) fn new(shared: &Shared, node: Node<ReadToken>, log: Sender<LogInput>) -> Self {
-        let tick = shared.config.heartbeat_interval;
+    pub(crate) fn new(cluster: &Cluster, node: Node<ReadToken>, log: Sender<LogInput>) -> Self {
+        let tick = cluster.config.heartbeat_interval;
         let config = ConsensusLoopConfig {
-            campaign_alone: shared.config.initial_election_tick_advance,
+            campaign_alone: cluster.config.initial_election_tick_advance,
             ..ConsensusLoopConfig::new(tick)
         };
-        let consensus = ConsensusLoop::new(config, node, tick);
-        Self { consensus, log, origin: Instant::now(), load: Load::new(), direct_proposals: 0 }
+        let core = ConsensusLoop::new(config, node, tick);
+        Self { core, log, origin: Instant::now(), load: Load::new(), direct_proposals: 0 }
     }
 
     pub(super) fn until_tick(&self) -> Duration {
-        self.consensus.next_tick().saturating_sub(self.origin.elapsed())
+        self.core.next_tick().saturating_sub(self.origin.elapsed())
     }
 
     pub(super) fn is_load_high(&self) -> bool {
@@ -57,52 +61,85 @@ impl Rounds {
 
     /// Whether the current round has enough inputs.
     pub(super) fn is_full(&self) -> bool {
-        self.consensus.is_full()
+        self.core.is_full()
     }
 
     /// Adds an input to the current round. Returns whether it was a proposal.
-    pub(super) fn take(&mut self, shared: &Shared, input: Input) -> bool {
+    pub(super) fn take(&mut self, consensus: &Consensus, input: Input) -> bool {
         let is_proposal = matches!(input, Input::Propose { .. });
-        if let Err(error) = self.consensus.take(input) {
-            exit_unless_harmless(shared, &error);
+        if let Err(error) = self.core.take(input) {
+            exit_unless_harmless(consensus, &error);
         }
         is_proposal
     }
 
     /// Ends the current round, and carries out its effects.
-    pub(super) fn finish(&mut self, shared: &Shared) {
-        let status = &shared.status;
+    pub(super) fn finish(&mut self, consensus: &Consensus) {
+        let status = &consensus.cluster.status;
         if status.should_campaign.swap(false, Ordering::AcqRel) {
-            self.consensus.campaign();
+            self.core.campaign();
         }
         // The other threads have stored these counters. A stale value only delays a step.
         let progress = Progress {
             persisted: status.persisted.load(Ordering::Acquire),
             applied: LogIndex(status.applied.load(Ordering::Acquire)),
             flushed: LogIndex(status.flushed.load(Ordering::Acquire)),
-            is_quarantined: shared.quarantine.get().is_some(),
+            is_quarantined: consensus.cluster.quarantine.get().is_some(),
         };
-        if progress.persisted > self.consensus.reported().persisted {
+        if progress.persisted > self.core.reported().persisted {
             self.direct_proposals = 0;
         }
-        let (now, is_waiting) = (Instant::now(), |id| shared.waiters.contains_key(&id));
-        let round = self.consensus.finish_round(now - self.origin, progress, is_waiting);
+        let (now, is_waiting) = (Instant::now(), |id| consensus.waiters.contains_key(&id));
+        let round = self.core.finish_round(now - self.origin, progress, is_waiting);
         if round.is_heartbeat_late {
-            shared.metrics.late_ticks.increment(1);
+            consensus.cluster.metrics.late_ticks.increment(1);
         }
-        round.carry_out(&mut Driver { shared, log: &self.log });
+        round.carry_out(&mut Driver { consensus, log: &self.log });
         self.load.update(status.committed.load(Ordering::Acquire), now);
     }
 
     /// Ends the loop, and with it the log's inputs.
     pub(super) fn stop(self) {
-        if let Some(last) = self.consensus.stop() {
+        if let Some(last) = self.core.stop() {
             let _ = self.log.send(last);
         }
     }
 }
 
-impl Shared {
+/// The consensus loop and its queues, as other threads reach them.
+#[derive(Debug)]
+pub(crate) struct Consensus {
+    pub(super) cluster: Arc<Cluster>,
+    pub(crate) inbox: Sender<Input>,
+    pub(crate) apply: Sender<ApplyInput>,
+    /// Requests that wait for the result of their proposal, by its id.
+    pub(crate) waiters: DashMap<u64, Reply>,
+    /// The loop, while the member's thread runs.
+    pub(super) rounds: Mutex<Option<Rounds>>,
+}
+
+impl Consensus {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        inbox: Sender<Input>,
+        apply: Sender<ApplyInput>,
+    ) -> Self {
+        Self { cluster, inbox, apply, waiters: DashMap::new(), rounds: Mutex::new(None) }
+    }
+
+    /// Wakes the member's thread after a counter changed.
+    pub(crate) fn wake(&self) {
+        // A full inbox keeps the thread awake anyway.
+        let _ = self.inbox.try_send(Input::Wake);
+    }
+
+    /// Sends the result of a proposal to its waiter, if there is one.
+    pub(crate) fn answer(&self, id: u64, answer: Result<Answer, EtcdError>) {
+        if let Some((_, waiter)) = self.waiters.remove(&id) {
+            let _ = waiter.send(answer);
+        }
+    }
+
     /// Runs a round for a proposal on this thread. Returns the proposal if it must go to the inbox.
     pub(crate) fn try_propose_directly(&self, proposal: Input) -> Option<Input> {
         let mut proposal = Some(proposal);
@@ -118,7 +155,7 @@ impl Shared {
         proposal
     }
 
-    /// As [`Shared::wake`], but runs the round on this thread if it may.
+    /// As [`Self::wake`], but runs the round on this thread if it may.
     pub(super) fn run_round_or_wake(&self) {
         if self.with_idle_rounds(|rounds| rounds.finish(self)).is_none() {
             self.wake();
@@ -140,7 +177,7 @@ impl Shared {
 }
 
 /// Ends the process after a message which shows that this member must not run.
-fn exit_unless_harmless(shared: &Shared, error: &StepError) {
+fn exit_unless_harmless(consensus: &Consensus, error: &StepError) {
     let StepError::UnknownLeader { leader, .. } = error else {
         fatal(
             "two processes run from copies of one data directory: keep one of them, and remove the \
@@ -149,11 +186,11 @@ fn exit_unless_harmless(shared: &Shared, error: &StepError) {
         )
     };
     // It may have been sent before that member was removed.
-    if shared.view.read().membership.is_removed(*leader) {
+    if consensus.cluster.view.read().membership.is_removed(*leader) {
         return;
     }
     // Without the mark, each restart would acknowledge writes alone until the next heartbeat.
-    if let Err(error) = shared.layout.set_stale(*leader) {
+    if let Err(error) = consensus.cluster.layout.set_stale(*leader) {
         tracing::error!(error = format!("{error:#}"), "cannot mark the data directory as stale");
     }
     fatal("this member's id has run before, in a cluster that is still running", error)
@@ -161,14 +198,14 @@ fn exit_unless_harmless(shared: &Shared, error: &StepError) {
 
 /// Passes the effects of a round to the other threads and to the requests that wait.
 struct Driver<'a> {
-    shared: &'a Shared,
+    consensus: &'a Consensus,
     log: &'a Sender<LogInput>,
 }
 
 impl ConsensusDriver<Oneshot> for Driver<'_> {
     fn answer(&mut self, answer: ConsensusAnswer<Oneshot>) {
         match answer {
-            ConsensusAnswer::Refused(id, error) => self.shared.answer(id, Err(error)),
+            ConsensusAnswer::Refused(id, error) => self.consensus.answer(id, Err(error)),
             ConsensusAnswer::ReadRefused(read, error) => send(read, Err(error)),
             ConsensusAnswer::Membership { counted, reply, .. } => {
                 if let Err(error) = counted {
@@ -191,14 +228,15 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     }
 
     fn leadership_changed(&mut self, leadership: Leadership) {
-        let status = &self.shared.status;
+        let status = &self.consensus.cluster.status;
         let leader = leadership.leader.0;
         if status.leader.swap(leader, Ordering::AcqRel) != leader {
             tracing::info!(leader = %leadership.leader, term = %leadership.term, "leader changed");
             if leader != 0 {
-                let now = u64::try_from(self.shared.now().as_millis()).unwrap_or(u64::MAX);
+                let now =
+                    u64::try_from(self.consensus.cluster.now().as_millis()).unwrap_or(u64::MAX);
                 status.elected_millis.store(now, Ordering::Release);
-                self.shared.metrics.leader_changes.increment(1);
+                self.consensus.cluster.metrics.leader_changes.increment(1);
             }
         }
         status.term.store(leadership.term.0, Ordering::Release);
@@ -206,15 +244,15 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     }
 
     fn committed(&mut self, index: LogIndex) {
-        self.shared.status.committed.store(index.0, Ordering::Release);
+        self.consensus.cluster.status.committed.store(index.0, Ordering::Release);
     }
 
     fn applied(&self) -> LogIndex {
-        LogIndex(self.shared.status.applied.load(Ordering::Acquire))
+        LogIndex(self.consensus.cluster.status.applied.load(Ordering::Acquire))
     }
 
     fn send(&mut self, messages: Vec<Message>) {
-        if let Some(transport) = self.shared.transport.get() {
+        if let Some(transport) = self.consensus.cluster.transport.get() {
             transport.send(messages);
         }
     }
@@ -226,7 +264,7 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
 
     fn apply(&mut self, input: ApplyInput) {
         // This fails only during a stop. The next start applies the entries from the log.
-        let _ = self.shared.apply.send(input);
+        let _ = self.consensus.apply.send(input);
     }
 
     fn release(&mut self, reads: Vec<ReadToken>) {

@@ -5,7 +5,7 @@
 //! from pairs that are encoded in the store's cache already, or, for large ranges, from pages that
 //! are read one after the other. The bytes are the same as those of the generated service.
 
-use crate::member::access::split;
+use crate::auth::access::split;
 use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, of_streamed, ok_trailers};
 use crate::range::streamed::RangeReply;
 use crate::services::framing;

@@ -1,11 +1,12 @@
 //! Renewals of leases. Those that have arrived on a stream form a batch, which takes one check of
 //! permissions, one forward to the leader and one confirmation of its leadership.
 
-use super::{leader_url, leads, may_pass, pause};
-use crate::member::access::{Authority, Caller};
+use super::{LeaseService, leader_url, leads, may_pass, pause};
+use crate::auth::access::{Authority, Caller};
 use crate::member::inbox::Class;
 use crate::member::inputs::{ApplyInput, LeaseBatch};
-use crate::member::shared::Shared;
+use crate::member::proposer::Proposer;
+use crate::services::authorizer::Authorizer;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest,
@@ -16,7 +17,6 @@ use drystone_peer::RENEWALS_MAX;
 use drystone_types::LeaseId;
 use futures::stream::{Stream, StreamExt as _};
 use std::future::ready;
-use std::sync::Arc;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::{Code, Status, Streaming};
@@ -28,11 +28,11 @@ const CHECKPOINT_BYTES: usize = 32;
 
 /// Answers the requests of a stream in their order. The first error ends it.
 pub(super) fn serve(
-    shared: Arc<Shared>,
+    LeaseService { proposer, authorizer, .. }: LeaseService,
     caller: Caller,
     requests: Streaming<LeaseKeepAliveRequest>,
 ) -> impl Stream<Item = Result<LeaseKeepAliveResponse, Status>> + Send {
-    let metrics = shared.metrics.clone();
+    let metrics = proposer.cluster.metrics.clone();
     let ids = requests.scan((), move |(), request| {
         if request.as_ref().is_err_and(|broken| broken.code() != Code::Cancelled) {
             metrics.stream_broke("lease-keepalive");
@@ -40,12 +40,12 @@ pub(super) fn serve(
         ready(request.ok().map(|request| request.id))
     });
     let answer = move |mut ids: Vec<i64>| {
-        let (shared, caller) = (shared.clone(), caller.clone());
+        let (proposer, authorizer, caller) = (proposer.clone(), authorizer.clone(), caller.clone());
         async move {
             // The header has the revision of the contacted member before the renewal, as in etcd.
-            let header = shared.header(shared.revision());
-            let denied = keep_permitted(&shared, &caller, &mut ids).await.err();
-            let (ttls, error) = match renew_all(&shared, &ids).await {
+            let header = proposer.cluster.header(proposer.cluster.revision());
+            let denied = keep_permitted(&authorizer, &proposer, &caller, &mut ids).await.err();
+            let (ttls, error) = match renew_all(&proposer, &ids).await {
                 Ok(ttls) => (ttls, denied),
                 Err(error) => (Vec::new(), Some(error)),
             };
@@ -70,16 +70,17 @@ pub(super) fn serve(
 /// Cuts `ids` off at the first lease that the caller may not renew, and says why. It must be allowed
 /// to write all keys that are attached to a lease.
 async fn keep_permitted(
-    shared: &Shared,
+    authorizer: &Authorizer,
+    proposer: &Proposer,
     caller: &Caller,
     ids: &mut Vec<i64>,
 ) -> Result<(), EtcdError> {
     let denial = async {
         // This check does not depend on the lease.
-        let authorized = shared.authorize(caller, LeaseKeepAliveRequest::default()).await?;
+        let authorized = authorizer.authorize(caller, LeaseKeepAliveRequest::default()).await?;
         let (_, authority) = authorized.into_parts();
         let Some(who) = authority.who().cloned() else { return Ok(None) };
-        ask(shared, &authority, |reply| LeaseBatch::MayRenew(ids.clone(), who, reply)).await
+        ask(proposer, &authority, |reply| LeaseBatch::MayRenew(ids.clone(), who, reply)).await
     };
     let Some((at, error)) = denial.await.unwrap_or_else(|error| Some((0, error))) else {
         return Ok(());
@@ -89,48 +90,52 @@ async fn keep_permitted(
 }
 
 /// Renews a lease on the leader, which may be another member. `None` for an unknown lease.
-pub(crate) async fn renew(shared: &Shared, id: LeaseId) -> Result<Option<i64>, EtcdError> {
-    Ok(renew_all(shared, &[id.0]).await?.pop().filter(|ttl| *ttl > 0))
+pub(crate) async fn renew(proposer: &Proposer, id: LeaseId) -> Result<Option<i64>, EtcdError> {
+    Ok(renew_all(proposer, &[id.0]).await?.pop().filter(|ttl| *ttl > 0))
 }
 
 /// [`renew_here`] on the leader, which may be another member.
-async fn renew_all(shared: &Shared, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
+async fn renew_all(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
     if ids.is_empty() {
         return Ok(Vec::new());
     }
-    let deadline = Instant::now() + shared.config.request_timeout();
+    let deadline = Instant::now() + proposer.cluster.config.request_timeout();
     loop {
-        if leads(shared) {
-            match renew_here(shared, ids).await {
+        if leads(&proposer.cluster) {
+            match renew_here(proposer, ids).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,
             }
-        } else if let Some(url) = leader_url(shared) {
-            match shared.fetch.renew_leases(&url, ids).await {
+        } else if let Some(url) = leader_url(&proposer.cluster) {
+            match proposer.cluster.fetch.renew_leases(&url, ids).await {
                 Ok(ttls) => return Ok(ttls),
                 Err(error) => tracing::debug!(%error, "failed to renew leases; retrying"),
             }
         }
-        pause(shared, deadline).await?;
+        pause(&proposer.cluster, deadline).await?;
     }
 }
 
 /// Renews leases on this member, which must lead. Returns the TTL of each, or 0 for an unknown one.
-pub(crate) async fn renew_here(shared: &Shared, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
+pub(crate) async fn renew_here(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdError> {
     let own = &Authority::of_this_member();
     // Confirm leadership after the requests arrived: a deposed leader must not renew leases.
-    shared.confirm_read_as(Class::Lease).await?;
+    proposer.reader.confirm_read_as(Class::Lease).await?;
     let reset_clocks =
-        || async { ask(shared, own, |reply| LeaseBatch::Renew(ids.to_vec(), reply)).await? };
+        || async { ask(proposer, own, |reply| LeaseBatch::Renew(ids.to_vec(), reply)).await? };
     let log = |mut checkpoints: Vec<LeaseCheckpoint>| async move {
         // The next round finds the others again.
-        checkpoints.truncate((shared.config.max_request_bytes / CHECKPOINT_BYTES).max(1));
+        checkpoints.truncate((proposer.cluster.config.max_request_bytes / CHECKPOINT_BYTES).max(1));
         let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
         let proposal = InternalRaftRequest { lease_checkpoint, ..Default::default() };
-        shared.propose(own, proposal).await.map(drop)
+        proposer.propose(own, proposal).await.map(drop)
     };
     let ttls = renew_and_log(ids, reset_clocks, log).await?;
-    shared.metrics.leases_renewed.increment(ttls.iter().filter(|ttl| **ttl > 0).count() as u64);
+    proposer
+        .cluster
+        .metrics
+        .leases_renewed
+        .increment(ttls.iter().filter(|ttl| **ttl > 0).count() as u64);
     Ok(ttls)
 }
 
@@ -165,15 +170,15 @@ where
 
 /// Passes a batch to the apply thread and waits for its reply.
 async fn ask<T>(
-    shared: &Shared,
+    proposer: &Proposer,
     authority: &Authority,
     batch: impl FnOnce(oneshot::Sender<T>) -> LeaseBatch,
 ) -> Result<T, EtcdError> {
     let wake = |reply| {
-        shared.lease_batches.lock().push(batch(reply));
+        proposer.lease_batches.lock().push(batch(reply));
         ApplyInput::Work(Vec::new())
     };
-    shared.ask(authority, wake).await
+    proposer.ask(authority, wake).await
 }
 
 #[cfg(test)]

@@ -1,44 +1,33 @@
-//! The state that all parts of a running server share.
+//! A member's state in its cluster.
 
-use crate::limits::memory::MemoryLimitLayer;
-use crate::limits::pool::Pool;
-use crate::member::access::Authority;
-use crate::member::alarm::AlarmGuard;
-use crate::member::backup::BackupState;
-use crate::member::hub::HubHandle;
-use crate::member::ids::Ids;
-use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Reply};
-use crate::member::passwords::Passwords;
+use crate::auth::access::Authority;
 use crate::member::quarantine::QuarantineState;
-use crate::member::threads::Rounds;
-use crate::member::tokens::Tokens;
 use crate::member::view::View;
-use crate::member::writes::WriteQueues;
-use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
-use crossbeam_channel::Sender;
-use dashmap::DashMap;
-use drystone_api::etcdserverpb::ResponseHeader;
+use drystone_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
+use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;
 use drystone_backend::Size;
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_peer::{Fetch, Transport};
-use drystone_types::{ClusterId, LogIndex, MemberId};
-use parking_lot::{Mutex, RwLock};
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use drystone_machine::{Machine, Member, Membership};
+use drystone_peer::{Fetch, PeerUrl, Transport};
+use drystone_types::{Applied, ClusterId, MemberId};
+use parking_lot::RwLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
+
+/// Pause between two checks of the leader.
+const LEADER_PAUSE: Duration = Duration::from_millis(10);
 
 /// Raft's progress and leadership. One thread writes each number, all may read them.
 #[derive(Debug, Default)]
 pub(crate) struct Status {
     pub(crate) leader: AtomicU64,
-    /// When the current leader was first seen, in [`Shared::now`]'s time.
+    /// When the current leader was first seen, in [`Cluster::now`]'s time.
     pub(crate) elected_millis: AtomicU64,
     pub(crate) term: AtomicU64,
     pub(crate) is_leader: AtomicBool,
@@ -64,71 +53,77 @@ impl Status {
     }
 }
 
-/// The shared state of a running server.
+/// What a member knows of itself and of its cluster.
 #[derive(Debug)]
-pub(crate) struct Shared {
-    pub(crate) config: Config,
-    pub(crate) cluster: ClusterId,
+pub(crate) struct Cluster {
+    pub(crate) id: ClusterId,
     pub(crate) member: MemberId,
-    pub(crate) ids: Ids,
+    pub(crate) config: Config,
+    pub(crate) layout: Layout,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) status: Status,
     pub(crate) view: Arc<RwLock<View>>,
     /// Notified each time `view` was replaced.
     pub(crate) view_changed: Notify,
-    /// Requests that wait for the result of their proposal, by its id.
-    pub(crate) waiters: DashMap<u64, Reply>,
-    pub(crate) inbox: Sender<Input>,
-    /// The consensus loop, while the member's thread runs.
-    pub(crate) rounds: Mutex<Option<Rounds>>,
-    pub(crate) apply: Sender<ApplyInput>,
-    /// Taken by the apply thread after each of its inputs.
-    pub(crate) lease_batches: Mutex<Vec<LeaseBatch>>,
-    pub(crate) hub: HubHandle,
-    pub(crate) layout: Layout,
-    /// Continuous backup, if it is on.
-    pub(crate) backup: Option<BackupState>,
-    /// Received snapshots that wait to be installed, by index.
-    pub(crate) received: Mutex<BTreeMap<LogIndex, PathBuf>>,
     /// Set once at start, before any message is sent.
     pub(crate) transport: OnceLock<Transport>,
-    /// TLS of the listeners; unset if connections do not come from the configured URLs.
-    pub(crate) listeners: OnceLock<drystone_config::Listeners>,
     pub(crate) fetch: Fetch,
     /// Origin of the monotonic time of leases and watches. It is the runtime's clock, so that
     /// tests can pause and advance it.
     pub(crate) origin: Instant,
     /// Whether this member must not serve clients, because its data differs from the majority's.
     pub(crate) quarantine: QuarantineState,
-    /// Held while the whole store is hashed: one hash at a time.
-    pub(crate) hashing: Arc<Semaphore>,
-    /// Limits how many clients may download a snapshot at a time.
-    pub(crate) downloads: Arc<Semaphore>,
-    /// Raises the NOSPACE alarm.
-    pub(crate) no_space: AlarmGuard,
-    pub(crate) tokens: Arc<Tokens>,
-    pub(crate) passwords: Passwords,
-    /// True once this member accepts no proposals any more.
-    pub(crate) stopping: AtomicBool,
-    /// True once shutdown began: no new connections or long calls, open calls are still answered.
-    pub(crate) closing: Arc<watch::Sender<bool>>,
-    /// Held while a member that lost its data is replaced: one at a time.
-    pub(crate) replacing: tokio::sync::Mutex<()>,
-    /// Limits the memory that requests and responses take.
-    pub(crate) memory_limit: MemoryLimitLayer,
-    /// Access log, traces and metrics of calls.
-    pub(crate) observers: Arc<Observers>,
-    pub(crate) metrics: Arc<Metrics>,
-    /// Runs large range reads.
-    pub(crate) range_pool: Pool,
-    /// Where writes of clients wait for their turn.
-    pub(crate) writes: WriteQueues,
-    /// True once this member is known to have been removed from the cluster.
-    pub(crate) left: watch::Sender<bool>,
     /// True once this member is published to the cluster and serves clients.
     pub(crate) ready: watch::Sender<bool>,
+    /// True once shutdown began: no new connections or long calls, open calls are still answered.
+    pub(crate) closing: Arc<watch::Sender<bool>>,
+    /// True once this member accepts no proposals any more.
+    pub(crate) stopping: AtomicBool,
+    /// True once this member is known to have been removed from the cluster.
+    pub(crate) left: watch::Sender<bool>,
 }
 
-impl Shared {
+impl Cluster {
+    /// The state of a member whose `machine` has applied the log up to `applied`.
+    pub(crate) fn open(
+        (id, member): (ClusterId, MemberId),
+        config: Config,
+        layout: Layout,
+        metrics: Arc<Metrics>,
+        (machine, applied): (&Machine, Applied),
+        fetch: Fetch,
+    ) -> anyhow::Result<Self> {
+        let status = Status {
+            applied: applied.index.0.into(),
+            applied_term: applied.term.0.into(),
+            flushed: applied.index.0.into(),
+            live_bytes: machine.live_bytes().into(),
+            ..Status::default()
+        };
+        Ok(Self {
+            quarantine: QuarantineState::open(&layout)?,
+            id,
+            member,
+            config,
+            layout,
+            metrics,
+            status,
+            view: Arc::new(RwLock::new(View::of(machine))),
+            view_changed: Notify::new(),
+            transport: OnceLock::new(),
+            fetch,
+            origin: Instant::now(),
+            ready: watch::Sender::new(false),
+            closing: Arc::new(watch::Sender::new(false)),
+            stopping: AtomicBool::new(false),
+            left: watch::Sender::new(false),
+        })
+    }
+
+    pub(crate) fn has_leader(&self) -> bool {
+        self.status.leader().is_some()
+    }
+
     /// Time since the server's own origin.
     pub(crate) fn now(&self) -> Duration {
         self.origin.elapsed()
@@ -165,7 +160,7 @@ impl Shared {
     /// A response's header.
     pub(crate) fn header(&self, revision: i64) -> Option<ResponseHeader> {
         Some(ResponseHeader {
-            cluster_id: self.cluster.0,
+            cluster_id: self.id.0,
             member_id: self.member.0,
             revision,
             raft_term: self.status.applied_term.load(Ordering::Acquire),
@@ -175,10 +170,58 @@ impl Shared {
     /// Completes the header of a response that the state machine made.
     pub(crate) fn complete(&self, header: &mut Option<ResponseHeader>) {
         if let Some(header) = header {
-            header.cluster_id = self.cluster.0;
+            header.cluster_id = self.id.0;
             header.member_id = self.member.0;
             header.raft_term = self.status.applied_term.load(Ordering::Acquire);
         }
+    }
+
+    /// Waits until the leader is one that is `wanted`; false after `limit`.
+    pub(crate) async fn leader_becomes(
+        &self,
+        limit: Duration,
+        wanted: impl Fn(Option<MemberId>) -> bool,
+    ) -> bool {
+        let seen = async {
+            while !wanted(self.status.leader()) {
+                tokio::time::sleep(LEADER_PAUSE).await;
+            }
+        };
+        tokio::time::timeout(limit, seen).await.is_ok()
+    }
+
+    /// The command that publishes this member's name and client URLs.
+    pub(crate) fn own_attributes(&self) -> InternalRaftRequest {
+        let (name, client_urls) = (&self.config.name, &self.config.advertise_client_urls);
+        let set = ClusterMemberAttrSetRequest {
+            member_id: self.member.0,
+            member_attributes: Some(Attributes {
+                name: name.clone(),
+                client_urls: client_urls.clone(),
+            }),
+        };
+        InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() }
+    }
+
+    /// All members by ascending id.
+    pub(crate) fn members(&self) -> Vec<Member> {
+        self.membership().members().cloned().collect()
+    }
+
+    pub(crate) fn membership(&self) -> Arc<Membership> {
+        self.view.read().membership.clone()
+    }
+
+    pub(crate) fn leader_urls(&self) -> Vec<PeerUrl> {
+        let membership = self.membership();
+        let leader = self.status.leader().and_then(|leader| membership.member(leader));
+        let urls = leader.filter(|leader| leader.id != self.member.0).map(|l| &l.peer_urls);
+        urls.into_iter().flatten().filter_map(|url| url.parse().ok()).collect()
+    }
+
+    /// Since when this member has been connected to another one.
+    pub(crate) fn connected_since(&self, id: MemberId) -> Option<std::time::Instant> {
+        self.transport.get()?.peer(id)?.active_since
     }
 
     /// Begins to shut down because this member was removed from the cluster.

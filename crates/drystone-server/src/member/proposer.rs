@@ -1,24 +1,36 @@
-//! Proposals and linearizable reads.
+//! Proposals, and other requests to the member's threads.
 
+use crate::auth::access::Authority;
 use crate::limits::fair::{ClientId, Permit};
-use crate::member::access::Authority;
+use crate::member::alarm::AlarmGuard;
+use crate::member::cluster::Cluster;
+use crate::member::ids::Ids;
 use crate::member::inbox::{self, Class};
-use crate::member::inputs::{ApplyInput, Input, Reply};
-use crate::member::read_batch::ReadBatch;
-use crate::member::shared::Shared;
+use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Reply};
+use crate::member::reader::Reader;
+use crate::member::threads::Consensus;
+use crate::member::timeout::timeout_error;
+use crate::member::writes::WriteQueues;
 use crate::observability::metrics::{Kind, kind_of};
 use bytes::Bytes;
+use crossbeam_channel::Sender;
 use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
-use drystone_machine::{Alarm, Answer, EntrySettings, header, quota};
+use drystone_machine::{Alarm, Answer, Change, EntrySettings, header, quota};
+use parking_lot::Mutex;
 use prost::Message as _;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+/// Timeout for a change of membership if its caller sets none. etcd has no timeout.
+const CHANGE_MAX: Duration = Duration::from_secs(60);
+
 /// Removes a waiter from the table when its request is dropped.
-pub(crate) struct WaiterGuard<'a> {
+struct WaiterGuard<'a> {
     waiters: &'a DashMap<u64, Reply>,
     id: u64,
 }
@@ -29,11 +41,36 @@ impl Drop for WaiterGuard<'_> {
     }
 }
 
-impl Shared {
-    /// Wakes the member's thread after a counter changed.
-    pub(crate) fn wake(&self) {
-        // A full inbox keeps the thread awake anyway.
-        let _ = self.inbox.try_send(Input::Wake);
+/// Proposes commands, and asks the member's threads.
+#[derive(Debug)]
+pub(crate) struct Proposer {
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) reader: Arc<Reader>,
+    pub(crate) consensus: Consensus,
+    pub(crate) ids: Ids,
+    /// Taken by the apply thread after each of its inputs.
+    pub(crate) lease_batches: Mutex<Vec<LeaseBatch>>,
+    /// Raises the NOSPACE alarm.
+    pub(super) no_space: AlarmGuard,
+    /// Where writes of clients wait for their turn.
+    writes: WriteQueues,
+}
+
+impl Proposer {
+    pub(crate) fn new(
+        cluster: Arc<Cluster>,
+        inbox: Sender<Input>,
+        apply: Sender<ApplyInput>,
+    ) -> Self {
+        Self {
+            reader: Arc::new(Reader::new(cluster.clone(), inbox.clone())),
+            consensus: Consensus::new(cluster.clone(), inbox, apply),
+            ids: Ids::new(cluster.member, SystemTime::now()),
+            lease_batches: Mutex::default(),
+            no_space: AlarmGuard::default(),
+            writes: WriteQueues::new(),
+            cluster,
+        }
     }
 
     /// Proposes a command and waits until this member has applied it.
@@ -48,7 +85,7 @@ impl Shared {
         self.propose_extended(authority, request, Vec::new())
     }
 
-    /// [`Shared::propose`] with encoded fields of Drystone's own behind the command.
+    /// [`Self::propose`] with encoded fields of Drystone's own behind the command.
     pub(crate) fn propose_extended(
         &self,
         authority: &Authority,
@@ -61,8 +98,8 @@ impl Shared {
         request.header = Some(header(id, authority.who()));
         let class = Class::of(&request);
         let admitted = self.admit(&request).map(|()| {
-            let ttl_seconds_min = self.config.lease_ttl_seconds_min();
-            let settings = EntrySettings::new(self.config.learners_max, ttl_seconds_min);
+            let ttl_seconds_min = self.cluster.config.lease_ttl_seconds_min();
+            let settings = EntrySettings::new(self.cluster.config.learners_max, ttl_seconds_min);
             let mut data = settings.encode(&request);
             data.append(&mut extension);
             data
@@ -73,7 +110,7 @@ impl Shared {
         let record = authority.record().cloned();
         async move {
             let answer = self.propose_encoded(id, class, client, admitted).await;
-            self.metrics.requests.proposed(kind, &answer, began);
+            self.cluster.metrics.requests.proposed(kind, &answer, began);
             if let Some(record) = record {
                 record.proposed(began, std::time::Instant::now());
             }
@@ -96,10 +133,10 @@ impl Shared {
             }
             admitted => admitted?,
         };
-        if data.len() > self.config.max_request_bytes {
+        if data.len() > self.cluster.config.max_request_bytes {
             return Err(EtcdError::RequestTooLarge);
         }
-        let timeout = self.config.request_timeout();
+        let timeout = self.cluster.config.request_timeout();
         let mut permit = match class {
             Class::Lease => None,
             Class::Client => {
@@ -113,7 +150,7 @@ impl Shared {
         let deadline = began + timeout;
         loop {
             match self.propose_once(id, class, data.clone(), &mut permit, deadline).await {
-                Err(EtcdError::Timeout) => return Err(self.timeout_error(began)),
+                Err(EtcdError::Timeout) => return Err(timeout_error(&self.cluster, began)),
                 // It did not enter the log, so it can be proposed again.
                 Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
                 answer => return answer,
@@ -131,17 +168,17 @@ impl Shared {
         permit: &mut Option<Permit>,
         deadline: Instant,
     ) -> Result<Answer, EtcdError> {
-        let committed = self.status.committed.load(Ordering::Acquire);
-        let applied = self.status.applied.load(Ordering::Acquire);
+        let committed = self.cluster.status.committed.load(Ordering::Acquire);
+        let applied = self.cluster.status.applied.load(Ordering::Acquire);
         if committed.saturating_sub(applied) > class.lag_max() {
             return Err(EtcdError::RequestTooManyRequests);
         }
         let (_guard, mut answer) = self.register_waiter(id);
-        if let Some(proposal) = self.try_propose_directly(Input::Propose { id, data }) {
-            inbox::offer(&self.inbox, class, proposal)?;
+        if let Some(proposal) = self.consensus.try_propose_directly(Input::Propose { id, data }) {
+            inbox::offer(&self.consensus.inbox, class, proposal)?;
         }
         // A proposal that was lost with its leader must not hold up others until it times out.
-        let mut until = deadline.min(Instant::now() + self.config.election_timeout());
+        let mut until = deadline.min(Instant::now() + self.cluster.config.election_timeout());
         loop {
             match tokio::time::timeout_at(until, &mut answer).await {
                 Ok(answer) => return answer.unwrap_or(Err(EtcdError::Stopped)),
@@ -151,63 +188,37 @@ impl Shared {
         }
     }
 
+    /// Proposes a change of membership, and waits until raft has adopted it here. The entry has no
+    /// identity, since the state machine does not check permissions for it.
+    ///
+    /// # Errors
+    /// Why the change was refused; after a timeout it may still be applied.
+    pub(crate) async fn change_membership(
+        &self,
+        _: &Authority,
+        change: Change,
+    ) -> Result<(), EtcdError> {
+        if self.cluster.stopping.load(Ordering::Acquire) {
+            return Err(EtcdError::Stopped);
+        }
+        let id = self.ids.next();
+        let (_guard, answer) = self.register_waiter(id);
+        self.send(Input::Change { id, change })?;
+        match tokio::time::timeout(CHANGE_MAX, answer).await {
+            Ok(Ok(answer)) => answer.map(|_| ()),
+            Ok(Err(_)) => Err(EtcdError::Stopped),
+            Err(_) => Err(EtcdError::Timeout),
+        }
+    }
+
     /// Registers a waiter for the result of the proposal with this id, until the guard is dropped.
-    pub(crate) fn register_waiter(
+    fn register_waiter(
         &self,
         id: u64,
     ) -> (WaiterGuard<'_>, oneshot::Receiver<Result<Answer, EtcdError>>) {
         let (reply, answer) = oneshot::channel();
-        self.waiters.insert(id, reply);
-        (WaiterGuard { waiters: &self.waiters, id }, answer)
-    }
-
-    /// Sends the result of a proposal to its waiter, if there is one.
-    pub(crate) fn answer(&self, id: u64, answer: Result<Answer, EtcdError>) {
-        if let Some((_, waiter)) = self.waiters.remove(&id) {
-            let _ = waiter.send(answer);
-        }
-    }
-
-    /// Waits until everything that any member acknowledged before this call is applied here.
-    pub(crate) async fn confirm_read(&self) -> Result<(), EtcdError> {
-        self.confirm_read_as(Class::Client).await
-    }
-
-    /// [`Shared::confirm_read`] with the priority of a class.
-    pub(crate) async fn confirm_read_as(&self, class: Class) -> Result<(), EtcdError> {
-        let began = std::time::Instant::now();
-        let outcome = self.confirm(class).await;
-        self.metrics.requests.read_confirmed(outcome, began);
-        outcome
-    }
-
-    /// [`Shared::confirm_read`] for a read of a batch.
-    pub(crate) async fn confirm_read_in(&self, batch: &ReadBatch) -> Result<(), EtcdError> {
-        let began = std::time::Instant::now();
-        // Boxed, so that only the first read of a batch needs the memory.
-        let outcome = batch.confirm(|| Box::pin(self.confirm(Class::Client))).await;
-        self.metrics.requests.read_confirmed(outcome, began);
-        outcome
-    }
-
-    async fn confirm(&self, class: Class) -> Result<(), EtcdError> {
-        let deadline = Instant::now() + self.config.request_timeout();
-        loop {
-            match self.confirm_once(class, deadline).await {
-                Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
-                outcome => return outcome,
-            }
-        }
-    }
-
-    async fn confirm_once(&self, class: Class, deadline: Instant) -> Result<(), EtcdError> {
-        let (token, confirmed) = oneshot::channel();
-        inbox::offer(&self.inbox, class, Input::Read(token))?;
-        match tokio::time::timeout_at(deadline, confirmed).await {
-            Ok(Ok(result)) => result,
-            Ok(Err(_)) => Err(EtcdError::Stopped),
-            Err(_) => Err(EtcdError::Timeout),
-        }
+        self.consensus.waiters.insert(id, reply);
+        (WaiterGuard { waiters: &self.consensus.waiters, id }, answer)
     }
 
     /// Sends a request to the apply thread and waits for its reply.
@@ -217,8 +228,8 @@ impl Shared {
         question: impl FnOnce(oneshot::Sender<T>) -> ApplyInput,
     ) -> Result<T, EtcdError> {
         let (reply, answer) = oneshot::channel();
-        self.apply.send(question(reply)).map_err(|_| EtcdError::Stopped)?;
-        match tokio::time::timeout(self.config.request_timeout(), answer).await {
+        self.consensus.apply.send(question(reply)).map_err(|_| EtcdError::Stopped)?;
+        match tokio::time::timeout(self.cluster.config.request_timeout(), answer).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(_)) => Err(EtcdError::Stopped),
             Err(_) => Err(EtcdError::Timeout),
@@ -227,12 +238,12 @@ impl Shared {
 
     /// Sends a client's input to the member's thread.
     pub(crate) fn send(&self, input: Input) -> Result<(), EtcdError> {
-        inbox::offer(&self.inbox, Class::Client, input)
+        inbox::offer(&self.consensus.inbox, Class::Client, input)
     }
 
     /// Refuses a command before it is proposed, if the member stops or the store is full.
     fn admit(&self, request: &InternalRaftRequest) -> Result<(), EtcdError> {
-        if self.stopping.load(Ordering::Acquire) {
+        if self.cluster.stopping.load(Ordering::Acquire) {
             return Err(EtcdError::Stopped);
         }
         if self.has_room(request) {
@@ -244,8 +255,8 @@ impl Shared {
 
     /// Whether the quota allows what a command adds.
     pub(crate) fn has_room(&self, request: &InternalRaftRequest) -> bool {
-        let live = self.status.live_bytes.load(Ordering::Acquire);
-        self.config.quota().admits(live, quota::cost(request))
+        let live = self.cluster.status.live_bytes.load(Ordering::Acquire);
+        self.cluster.config.quota().admits(live, quota::cost(request))
     }
 
     /// Raises the alarm that stops writes on every member, and waits until it is applied here: a
@@ -253,18 +264,18 @@ impl Shared {
     async fn raise_no_space(&self) {
         let propose = || {
             tracing::warn!(
-                live_bytes = self.status.live_bytes.load(Ordering::Acquire),
-                quota_bytes = self.config.quota_backend_bytes,
+                live_bytes = self.cluster.status.live_bytes.load(Ordering::Acquire),
+                quota_bytes = self.cluster.config.quota_backend_bytes,
                 "the store is at its quota: raising the NOSPACE alarm"
             );
             self.propose_own_alarm(AlarmAction::Activate, Alarm::NoSpace)
         };
-        let (limit, changed) = (self.config.request_timeout(), &self.view_changed);
+        let (limit, changed) = (self.cluster.config.request_timeout(), &self.cluster.view_changed);
         self.no_space.raise(limit, changed, || self.raised_no_space(), propose).await;
     }
 
     fn raised_no_space(&self) -> bool {
-        self.view.read().alarms.raised_by(self.member, Alarm::NoSpace).is_some()
+        self.cluster.view.read().alarms.raised_by(self.cluster.member, Alarm::NoSpace).is_some()
     }
 
     /// Proposes a change of this member's own alarm without waiting for the result.
@@ -277,7 +288,7 @@ impl Shared {
             header: Some(header(0, Authority::of_this_member().who())),
             alarm: Some(AlarmRequest {
                 action: action as i32,
-                member_id: self.member.0,
+                member_id: self.cluster.member.0,
                 alarm: alarm.number(),
             }),
             ..InternalRaftRequest::default()

@@ -1,30 +1,27 @@
 //! Authentication and authorization: the only way from a request to the store.
 //!
 //! Proposals, snapshots, requests to the apply thread and watchers all need an [`Authority`]. Only
-//! two functions make one: [`Shared::authorize`], which checks the caller's permissions for the
+//! two functions make one: [`check`], which checks the caller's permissions for the
 //! request, and [`Authority::of_this_member`], for actions of the member itself.
 //!
 //! The check here keeps requests out of the log that would be refused anyway, and protects reads,
 //! which never enter it. A proposal is checked again by the state machine when it is applied.
 
+use crate::auth::tokens::TokenOwner;
 use crate::limits::connection::ConnectionInfo;
 use crate::limits::fair::ClientId;
 use crate::limits::memory::Reservation;
-use crate::member::read_batch::ReadBatch;
-use crate::member::shared::Shared;
-use crate::member::tokens::TokenOwner;
+use crate::limits::read_batch::ReadBatch;
 use crate::observability::calls::Record;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
-use drystone_auth::{Auth, Identity, Need, token_index};
+use drystone_auth::{Auth, Identity, Need};
 use drystone_machine::{Attachments, Call, NoAttachments, convert, needs};
 use drystone_peer::PassedOn;
 use drystone_types::LeaseId;
-use prost::Message;
 use std::fmt;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use tonic::metadata::MetadataMap;
 use tonic::{Extensions, Request};
 
@@ -117,6 +114,10 @@ impl Caller {
         let PassedOn { token, common_name } = passed_on;
         let common_name = common_name.map(Into::into);
         Self { token: token.as_deref().map(strip), common_name, ..Self::default() }
+    }
+
+    pub(crate) fn token(&self) -> Option<&str> {
+        self.token.as_deref()
     }
 
     /// The call's record, if it came from a client.
@@ -278,7 +279,7 @@ impl Authority {
     ///
     /// # Errors
     /// [`EtcdError::AuthOldRevision`] when users, roles or permissions have changed.
-    fn holds(&self, auth: &Auth) -> Result<(), EtcdError> {
+    pub(crate) fn holds(&self, auth: &Auth) -> Result<(), EtcdError> {
         let holds = match self.auth_state {
             AuthState::ThisMember => true,
             AuthState::AuthOff => !auth.is_enabled(),
@@ -296,6 +297,10 @@ pub(crate) struct Authorized<T> {
 }
 
 impl<T> Authorized<T> {
+    pub(crate) fn new(request: T, authority: Authority) -> Self {
+        Self { request, authority }
+    }
+
     /// The request and the permission.
     pub(crate) fn into_parts(self) -> (T, Authority) {
         (self.request, self.authority)
@@ -382,141 +387,37 @@ fn identify(
     Ok(Some(Identity { user: name.to_owned(), revision: auth_revision }))
 }
 
-impl Shared {
-    /// Authenticates the caller and checks its permissions for `request`, as this member has
-    /// applied them. Keys attached to leases are not known here: callers that return or renew a
-    /// lease check again with its keys.
-    ///
-    /// # Errors
-    /// [`EtcdError::InvalidAuthToken`] for an invalid token, or why the request is denied.
-    pub(crate) async fn authorize<T: ClientRequest>(
-        &self,
-        caller: &Caller,
-        request: T,
-    ) -> Result<Authorized<T>, EtcdError> {
-        let authority = match self.check(caller, &request) {
-            Ok(authority) => authority,
-            Err(error) => {
-                Box::pin(self.await_token(caller, error)).await?;
-                self.check(caller, &request)?
-            }
-        };
-        Ok(Authorized { request, authority })
+/// Authenticates the caller, and checks its permissions for `request`. `read` finds the owner of a token.
+pub(crate) fn check(
+    auth: &Auth,
+    caller: &Caller,
+    request: &impl ClientRequest,
+    read: impl FnOnce(&str) -> Option<TokenOwner>,
+) -> Result<Authority, EtcdError> {
+    let who = identify(auth, caller, read)?;
+    if let (Some(record), Some(who)) = (&caller.record, &who)
+        && !who.user.is_empty()
+    {
+        record.authenticated(&who.user);
     }
-
-    /// [`Shared::authorize`] for proposals. Before it denies a request it waits until this member
-    /// has applied everything that was acknowledged, so that no request is denied because this
-    /// member lags.
-    ///
-    /// # Errors
-    /// As [`Shared::authorize`], and those of a linearizable read.
-    pub(crate) async fn authorize_change<T: ClientRequest + Message>(
-        &self,
-        caller: &Caller,
-        request: T,
-    ) -> Result<Authorized<T>, EtcdError> {
-        let authority = match self.check(caller, &request) {
-            Ok(authority) => authority,
-            // etcd checks permissions when it applies a request. So the errors for a large request
-            // and for a missing leader come before the permission error.
-            Err(EtcdError::PermissionDenied)
-                if request.encoded_len() > self.config.max_request_bytes =>
-            {
-                return Err(EtcdError::RequestTooLarge);
-            }
-            Err(_) => {
-                Box::pin(self.confirm_read()).await.map_err(|error| match error {
-                    EtcdError::Timeout if self.status.leader().is_none() => {
-                        EtcdError::ContextDeadlineExceeded
-                    }
-                    error => error,
-                })?;
-                self.check(caller, &request)?
-            }
-        };
-        Ok(Authorized { request, authority })
-    }
-
-    fn check(&self, caller: &Caller, request: &impl ClientRequest) -> Result<Authority, EtcdError> {
-        let auth = self.auth();
-        let who = identify(&auth, caller, |token| self.tokens.read(token, self.now()))?;
-        if let (Some(record), Some(who)) = (&caller.record, &who)
-            && !who.user.is_empty()
-        {
-            record.authenticated(&who.user);
+    decide(auth, who.as_ref(), &request.call(), &NoAttachments)?;
+    let mut password_hash = None;
+    if let Some(who) = who.as_ref().filter(|_| caller.token.is_some()) {
+        check_login(auth, who, &request.call())?;
+        if let Call::WatchCreate(_) = request.call() {
+            let user = auth.user(&who.user);
+            password_hash = user.map(|user| Bytes::copy_from_slice(user.password_hash()));
         }
-        decide(&auth, who.as_ref(), &request.call(), &NoAttachments)?;
-        let mut password_hash = None;
-        if let Some(who) = who.as_ref().filter(|_| caller.token.is_some()) {
-            check_login(&auth, who, &request.call())?;
-            if let Call::WatchCreate(_) = request.call() {
-                let user = auth.user(&who.user);
-                password_hash = user.map(|user| Bytes::copy_from_slice(user.password_hash()));
-            }
-        }
-        let auth_state = if auth.is_enabled() {
-            AuthState::Revision(auth.revision())
-        } else {
-            AuthState::AuthOff
-        };
-        Ok(Authority {
-            who,
-            password_hash,
-            auth_state,
-            record: caller.record.clone(),
-            client: caller.client,
-        })
     }
-
-    /// If the token is unknown because this member may not have applied its login yet, waits for
-    /// that. Otherwise returns `error`.
-    async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
-        let index = caller.token.as_deref().and_then(token_index);
-        let applied = self.status.applied.load(Ordering::Acquire);
-        if error != EtcdError::InvalidAuthToken || index.is_none_or(|index| index < applied) {
-            return Err(error);
-        }
-        self.confirm_read().await
-    }
-
-    /// A snapshot of the keys for an authorized read.
-    ///
-    /// # Errors
-    /// [`EtcdError::AuthOldRevision`] when permissions changed since the read was authorized;
-    /// [`EtcdError::TimeoutWaitAppliedIndex`], which clients try again, while a snapshot is
-    /// installed.
-    pub(crate) fn snapshot(
-        &self,
-        authority: &Authority,
-    ) -> Result<drystone_mvcc::Snapshot, EtcdError> {
-        if self.quarantine.get().is_some() {
-            return Err(EtcdError::Corrupt);
-        }
-        // The state machine publishes permissions before keys, so they are checked after the
-        // snapshot was taken.
-        let snapshot = {
-            let view = self.view.read();
-            if !view.has_keys() {
-                return Err(EtcdError::TimeoutWaitAppliedIndex);
-            }
-            view.reader(authority).snapshot()
-        };
-        authority.holds(&self.auth())?;
-        Ok(snapshot)
-    }
-
-    /// Checks that the caller may read or change the keys of a lease.
-    ///
-    /// # Errors
-    /// Why not.
-    pub(crate) fn allow_keys(
-        &self,
-        authority: &Authority,
-        request: &impl ClientRequest,
-        keys: &[Bytes],
-    ) -> Result<(), EtcdError> {
-        decide(&self.auth(), authority.who(), &request.call(), &AttachedKeys(keys))
-    }
+    let auth_state =
+        if auth.is_enabled() { AuthState::Revision(auth.revision()) } else { AuthState::AuthOff };
+    Ok(Authority {
+        who,
+        password_hash,
+        auth_state,
+        record: caller.record.clone(),
+        client: caller.client,
+    })
 }
 
 /// Why a watcher is refused, as Go's gRPC formats errors: clients search for these texts. All other

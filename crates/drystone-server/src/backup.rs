@@ -1,15 +1,15 @@
 //! Continuous backup (`--backup-url`): gives [`drystone_archive::archive`] this member's clocks, log and
 //! store.
 
-use crate::member::access::Authority;
+use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
-use crate::member::shared::Shared;
+use crate::member::reader::Reader;
 use drystone_archive::{
     Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Now, Recent, Report, Settings,
     Source,
 };
 use drystone_backend::applied_of;
-use drystone_config::Config;
 use drystone_machine::{HistoryId, Machine};
 use drystone_member::LogReader;
 use drystone_types::{Entry, LogIndex, Term};
@@ -26,34 +26,30 @@ const TRAILER_BYTES: u64 = 32;
 
 /// What the archiver, the apply thread and the log share.
 #[derive(Debug)]
-pub(crate) struct BackupState {
+pub(crate) struct Backup {
+    reader: Arc<Reader>,
     archive: Archive,
-    recent: Arc<Recent>,
-    log: Arc<Mutex<Option<LogReader>>>,
+    recent: Recent,
+    log: Arc<Mutex<LogReader>>,
     /// Set while the archiver runs.
     flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
 }
 
-impl BackupState {
+impl Backup {
     /// `None` if backup is off.
-    pub(crate) fn open(config: &Config) -> anyhow::Result<Option<Self>> {
-        let Some(backup) = &config.backup else { return Ok(None) };
+    pub(crate) fn open(reader: &Arc<Reader>, log: LogReader) -> anyhow::Result<Option<Self>> {
+        let Some(backup) = &reader.cluster.config.backup else { return Ok(None) };
         let key = backup.key_file.as_deref().map(Key::read).transpose()?;
         let archive = Archive::create(&backup.url, key, Archive::environment())?;
-        let (recent, log) = Default::default();
-        Ok(Some(Self { archive, recent, log, flushes: Mutex::default() }))
-    }
-
-    /// Sets the log from which older entries are read.
-    pub(crate) fn read_from(&self, log: LogReader) {
-        *self.log.lock() = Some(log);
+        let (recent, log) = (Recent::default(), Arc::new(Mutex::new(log)));
+        Ok(Some(Self { reader: reader.clone(), archive, recent, log, flushes: Mutex::default() }))
     }
 
     /// Takes entries that `machine` has just applied.
-    pub(crate) fn applied(&self, shared: &Shared, entries: &[Entry], machine: &Machine) {
+    pub(crate) fn push(&self, entries: &[Entry], machine: &Machine) {
         let reader = machine.reader();
         let mark = reader.digests_at(&[reader.revision()]).pop().unwrap_or_default();
-        self.recent.push(entries, Applied::new(now(shared), leader_term(shared), mark));
+        self.recent.push(entries, Applied::new(self.now(), self.leader_term(), mark));
     }
 
     /// Archives what is applied, before the leader hands over: the others may be stopping too.
@@ -67,40 +63,35 @@ impl BackupState {
 }
 
 /// Archives until `stop` is set, and then once more.
-pub(crate) async fn archive(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn archive(
+    cluster: Arc<Cluster>,
+    backup: Option<Arc<Backup>>,
+    mut stop: watch::Receiver<bool>,
+) {
     // All metrics are there from the start, also without an archive.
-    publish(&shared, &Report::default());
-    let (Some(backup), Some(flags)) = (&shared.backup, &shared.config.backup) else { return };
-    let mut config = drystone_archive::Config::new(shared.cluster, flags.interval);
+    publish(&cluster, &Report::default());
+    let (Some(backup), Some(flags)) = (backup, &cluster.config.backup) else { return };
+    let mut config = drystone_archive::Config::new(cluster.id, flags.interval);
     (config.base_interval, config.retention) = (flags.base_interval, flags.retention);
     config.seed = rand::random();
     config.settings = Settings {
-        lease_ttl_seconds_min: shared.config.lease_ttl_seconds_min(),
-        learners_max: shared.config.learners_max as u64,
+        lease_ttl_seconds_min: cluster.config.lease_ttl_seconds_min(),
+        learners_max: cluster.config.learners_max as u64,
     };
     let (flush, flushes) = mpsc::channel(1);
     *backup.flushes.lock() = Some(flush);
-    let (recent, log) = (backup.recent.clone(), backup.log.clone());
-    let member = Arc::new(Member { shared: shared.clone(), recent, log });
     let end = async {
         let _ = stop.changed().await;
         backup.flushes.lock().take();
     };
-    tokio::join!(drystone_archive::archive(backup.archive.clone(), member, config, flushes), end);
+    tokio::join!(
+        drystone_archive::archive(backup.archive.clone(), backup.clone(), config, flushes),
+        end
+    );
 }
 
-fn now(shared: &Shared) -> Now {
-    let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or_default();
-    Now::new(ms(UNIX_EPOCH.elapsed().unwrap_or_default()), ms(shared.now()))
-}
-
-fn leader_term(shared: &Shared) -> Option<Term> {
-    let term = Term(shared.status.term.load(Ordering::Acquire));
-    shared.status.is_leader.load(Ordering::Acquire).then_some(term)
-}
-
-fn publish(shared: &Shared, report: &Report) {
-    let registry = &shared.metrics.registry;
+fn publish(cluster: &Cluster, report: &Report) {
+    let registry = &cluster.metrics.registry;
     for (name, time) in [
         ("drystone_backup_lag_seconds", report.lag),
         ("drystone_backup_base_seconds", Duration::from_millis(report.base_ms)),
@@ -112,27 +103,24 @@ fn publish(shared: &Shared, report: &Report) {
     registry.counter("drystone_backup_failures_total", &[]).absolute(report.failures);
 }
 
-struct Member {
-    shared: Arc<Shared>,
-    recent: Arc<Recent>,
-    log: Arc<Mutex<Option<LogReader>>>,
-}
-
-impl Source for Member {
+impl Source for Backup {
     fn now(&self) -> Now {
-        now(&self.shared)
+        let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or_default();
+        Now::new(ms(UNIX_EPOCH.elapsed().unwrap_or_default()), ms(self.reader.cluster.now()))
     }
 
     fn applied(&self) -> LogIndex {
-        LogIndex(self.shared.status.applied.load(Ordering::Acquire))
+        LogIndex(self.reader.cluster.status.applied.load(Ordering::Acquire))
     }
 
     fn leader_term(&self) -> Option<Term> {
-        leader_term(&self.shared)
+        let status = &self.reader.cluster.status;
+        let term = Term(status.term.load(Ordering::Acquire));
+        status.is_leader.load(Ordering::Acquire).then_some(term)
     }
 
     fn history(&self) -> HistoryId {
-        self.shared.membership().history()
+        self.reader.cluster.membership().history()
     }
 
     fn recent(&self) -> &Recent {
@@ -140,19 +128,19 @@ impl Source for Member {
     }
 
     async fn confirm(&self) -> bool {
-        self.shared.confirm_read().await.is_ok()
+        self.reader.confirm_read().await.is_ok()
     }
 
     async fn committed(&self, first: LogIndex, last: LogIndex) -> Vec<Entry> {
         let log = self.log.clone();
-        let read = move || log.lock().as_mut().map(|log| log.committed(first, last));
-        self.compute(read).await.flatten().unwrap_or_default()
+        let read = move || log.lock().committed(first, last);
+        self.compute(read).await.unwrap_or_default()
     }
 
     async fn view(&self) -> Result<(BaseName, Export), Cause> {
-        let shared = self.shared.clone();
+        let cluster = self.reader.cluster.clone();
         let (view, version) = {
-            let member = shared.view.read();
+            let member = cluster.view.read();
             let version = drystone_datadir::version::storage(&member.membership);
             (member.backend(&Authority::of_this_member()).view()?, version)
         };
@@ -162,10 +150,10 @@ impl Source for Member {
         while self.applied() < applied.index {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let (revision, time_ms) = (shared.revision(), self.now().wall_ms);
+        let (revision, time_ms) = (cluster.revision(), self.now().wall_ms);
         let name = BaseName { index: applied.index, revision, time_ms, term: applied.term };
         let export = move |writer: ImageWriter| {
-            let view = PacedView::new(&*view, &shared);
+            let view = PacedView::new(&*view, &cluster);
             let export = drystone_snapshot::Export::plan(&view, version.as_deref())?;
             writer
                 .write(export.database_bytes() + TRAILER_BYTES, |out| Ok(export.write(&view, out)?))
@@ -181,6 +169,6 @@ impl Source for Member {
     }
 
     fn report(&self, report: &Report) {
-        publish(&self.shared, report);
+        publish(&self.reader.cluster, report);
     }
 }

@@ -1,0 +1,114 @@
+//! Reads: their confirmation by the leader, and snapshots of the keys.
+
+use crate::auth::access::Authority;
+use crate::limits::pool::Pool;
+use crate::limits::read_batch::ReadBatch;
+use crate::member::cluster::Cluster;
+use crate::member::inbox::{self, Class};
+use crate::member::inputs::Input;
+use crossbeam_channel::Sender;
+use drystone_api::errors::EtcdError;
+use drystone_mvcc::Snapshot;
+use std::sync::Arc;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::Instant;
+
+/// Upper bound on concurrent large reads, for machines with many processors.
+const READING_THREADS_MAX: usize = 8;
+/// Concurrent downloads. Each one occupies a blocking thread until its client is done.
+pub(crate) const DOWNLOADS_MAX: usize = 2;
+
+/// Reads the store of this member.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    pub(crate) cluster: Arc<Cluster>,
+    inbox: Sender<Input>,
+    /// Runs large range reads.
+    pub(crate) range_pool: Pool,
+    /// Held while the whole store is hashed: one hash at a time.
+    pub(crate) hashing: Arc<Semaphore>,
+    /// Limits how many clients may download a snapshot at a time.
+    pub(crate) downloads: Arc<Semaphore>,
+}
+
+impl Reader {
+    pub(crate) fn new(cluster: Arc<Cluster>, inbox: Sender<Input>) -> Self {
+        Self {
+            cluster,
+            inbox,
+            range_pool: Pool::new(1..=READING_THREADS_MAX),
+            hashing: Arc::new(Semaphore::new(1)),
+            downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
+        }
+    }
+
+    /// Waits until everything that any member acknowledged before this call is applied here.
+    pub(crate) async fn confirm_read(&self) -> Result<(), EtcdError> {
+        self.confirm_read_as(Class::Client).await
+    }
+
+    /// [`Self::confirm_read`] with the priority of a class.
+    pub(crate) async fn confirm_read_as(&self, class: Class) -> Result<(), EtcdError> {
+        let began = std::time::Instant::now();
+        let outcome = self.confirm(class).await;
+        self.cluster.metrics.requests.read_confirmed(outcome, began);
+        outcome
+    }
+
+    /// [`Self::confirm_read`] for a read of a batch.
+    pub(crate) async fn confirm_read_in(&self, batch: &ReadBatch) -> Result<(), EtcdError> {
+        let began = std::time::Instant::now();
+        // Boxed, so that only the first read of a batch needs the memory.
+        let outcome = batch.confirm(|| Box::pin(self.confirm(Class::Client))).await;
+        self.cluster.metrics.requests.read_confirmed(outcome, began);
+        outcome
+    }
+
+    async fn confirm(&self, class: Class) -> Result<(), EtcdError> {
+        let deadline = Instant::now() + self.cluster.config.request_timeout();
+        loop {
+            match self.confirm_once(class, deadline).await {
+                Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn confirm_once(&self, class: Class, deadline: Instant) -> Result<(), EtcdError> {
+        let (token, confirmed) = oneshot::channel();
+        inbox::offer(&self.inbox, class, Input::Read(token))?;
+        match tokio::time::timeout_at(deadline, confirmed).await {
+            Ok(Ok(result)) => result,
+            Ok(Err(_)) => Err(EtcdError::Stopped),
+            Err(_) => Err(EtcdError::Timeout),
+        }
+    }
+
+    /// A snapshot of the keys for an authorized read.
+    ///
+    /// # Errors
+    /// [`EtcdError::AuthOldRevision`] when permissions changed since the read was authorized;
+    /// [`EtcdError::TimeoutWaitAppliedIndex`], which clients try again, while a snapshot is
+    /// installed.
+    pub(crate) fn snapshot(&self, authority: &Authority) -> Result<Snapshot, EtcdError> {
+        if self.cluster.quarantine.get().is_some() {
+            return Err(EtcdError::Corrupt);
+        }
+        // The state machine publishes permissions before keys, so they are checked after the
+        // snapshot was taken.
+        let snapshot = {
+            let view = self.cluster.view.read();
+            if !view.has_keys() {
+                return Err(EtcdError::TimeoutWaitAppliedIndex);
+            }
+            view.reader(authority).snapshot()
+        };
+        authority.holds(&self.cluster.auth())?;
+        Ok(snapshot)
+    }
+
+    /// A snapshot for the rest of a read whose revision the caller was allowed to read.
+    pub(crate) fn snapshot_for_rest(&self, authority: &Authority) -> Snapshot {
+        self.cluster.view.read().reader(authority).snapshot()
+    }
+}

@@ -1,0 +1,120 @@
+//! The check of permissions with which every call begins.
+
+use crate::auth::access::{
+    AttachedKeys, Authority, Authorized, Caller, ClientRequest, check, decide,
+};
+use crate::auth::passwords::Passwords;
+use crate::auth::tokens::Tokens;
+use crate::member::cluster::Cluster;
+use crate::member::reader::Reader;
+use bytes::Bytes;
+use drystone_api::errors::EtcdError;
+use drystone_auth::token_index;
+use prost::Message;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+/// Makes the [`Authority`] that a service needs to read or propose.
+#[derive(Debug)]
+pub(crate) struct Authorizer {
+    cluster: Arc<Cluster>,
+    reader: Arc<Reader>,
+    pub(crate) tokens: Arc<Tokens>,
+    pub(crate) passwords: Passwords,
+}
+
+impl Authorizer {
+    pub(crate) fn open(reader: Arc<Reader>) -> anyhow::Result<Self> {
+        let config = &reader.cluster.config;
+        Ok(Self {
+            tokens: Arc::new(Tokens::open(&config.auth_token, config.auth_token_ttl)?),
+            passwords: Passwords::new(config.bcrypt_cost),
+            cluster: reader.cluster.clone(),
+            reader,
+        })
+    }
+
+    /// Authenticates the caller and checks its permissions for `request`, as this member has
+    /// applied them. Keys attached to leases are not known here: callers that return or renew a
+    /// lease check again with its keys.
+    ///
+    /// # Errors
+    /// [`EtcdError::InvalidAuthToken`] for an invalid token, or why the request is denied.
+    pub(crate) async fn authorize<T: ClientRequest>(
+        &self,
+        caller: &Caller,
+        request: T,
+    ) -> Result<Authorized<T>, EtcdError> {
+        let authority = match self.check(caller, &request) {
+            Ok(authority) => authority,
+            Err(error) => {
+                Box::pin(self.await_token(caller, error)).await?;
+                self.check(caller, &request)?
+            }
+        };
+        Ok(Authorized::new(request, authority))
+    }
+
+    /// [`Self::authorize`] for proposals. Before it denies a request it waits until this member
+    /// has applied everything that was acknowledged, so that no request is denied because this
+    /// member lags.
+    ///
+    /// # Errors
+    /// As [`Self::authorize`], and those of a linearizable read.
+    pub(crate) async fn authorize_change<T: ClientRequest + Message>(
+        &self,
+        caller: &Caller,
+        request: T,
+    ) -> Result<Authorized<T>, EtcdError> {
+        let authority = match self.check(caller, &request) {
+            Ok(authority) => authority,
+            // etcd checks permissions when it applies a request. So the errors for a large request
+            // and for a missing leader come before the permission error.
+            Err(EtcdError::PermissionDenied)
+                if request.encoded_len() > self.cluster.config.max_request_bytes =>
+            {
+                return Err(EtcdError::RequestTooLarge);
+            }
+            Err(_) => {
+                Box::pin(self.reader.confirm_read()).await.map_err(|error| match error {
+                    EtcdError::Timeout if self.cluster.status.leader().is_none() => {
+                        EtcdError::ContextDeadlineExceeded
+                    }
+                    error => error,
+                })?;
+                self.check(caller, &request)?
+            }
+        };
+        Ok(Authorized::new(request, authority))
+    }
+
+    fn check(&self, caller: &Caller, request: &impl ClientRequest) -> Result<Authority, EtcdError> {
+        check(&self.cluster.auth(), caller, request, |token| {
+            self.tokens.read(token, self.cluster.now())
+        })
+    }
+
+    /// If the token is unknown because this member may not have applied its login yet, waits for
+    /// that. Otherwise returns `error`.
+    async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
+        let index = caller.token().and_then(token_index);
+        let applied = self.cluster.status.applied.load(Ordering::Acquire);
+        if error != EtcdError::InvalidAuthToken || index.is_none_or(|index| index < applied) {
+            return Err(error);
+        }
+        self.reader.confirm_read().await
+    }
+
+    /// Checks that the caller may read or change the keys of a lease.
+    ///
+    /// # Errors
+    /// Why not.
+    pub(crate) fn allow_keys(
+        &self,
+        authority: &Authority,
+        request: &impl ClientRequest,
+        keys: &[Bytes],
+    ) -> Result<(), EtcdError> {
+        decide(&self.cluster.auth(), authority.who(), &request.call(), &AttachedKeys(keys))
+    }
+}
