@@ -14,6 +14,7 @@
 
 mod apply;
 mod consensus;
+mod load;
 mod log;
 mod watch;
 
@@ -24,6 +25,7 @@ pub use apply::{
 pub use consensus::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, Input, Progress, Round,
 };
+pub use load::{CommitRate, HubPause, SyncDelay};
 pub use log::{LogInput, LogLoop, LogLoopConfig};
 pub use watch::{Room, WATCH_TICK, WatchDriver, WatchLoop};
 

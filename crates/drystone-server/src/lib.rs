@@ -5,9 +5,9 @@
 //! restores the member in the data directory or creates a new one, runs it, and stops it again.
 //! [`run`] does all of that for a program.
 //!
-//! The parts of `drystone-member` and the watch hub run on threads of their own (`member/`), the
-//! services (`services/`) on tokio's workers. They share the state in `member/shared.rs` and
-//! communicate by channels that carry batches.
+//! The loops of `drystone-member` and the watch hub run on threads of their own (`member/`), the
+//! services (`services/`) on tokio's workers. A service reaches the member only through the handles
+//! that `member.rs` lists.
 //!
 //! # What it is not
 //! It has no logic for consensus, keys, leases or watchers: that is in the crates below. A worker

@@ -23,4 +23,5 @@ pub(crate) mod threads;
 pub(crate) mod timeout;
 pub(crate) mod transport;
 pub(crate) mod view;
+mod wait;
 pub(crate) mod writes;

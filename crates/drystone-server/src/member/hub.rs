@@ -2,21 +2,19 @@
 //!
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
-mod pace;
-
 use crate::auth::access::{Authority, Authorized, cancel_reason};
-use crate::member::threads::receive;
 use crate::member::view::View;
+use crate::member::wait::receive;
 use crate::observability::metrics::{Metrics, PendingResponses};
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_auth::Auth;
+use drystone_member::drive::HubPause;
 use drystone_member::drive::{Room, WATCH_TICK, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Response, Stats, StreamId, WatchId};
-use pace::Pace;
 use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -164,7 +162,7 @@ impl HubThread {
 
     /// Runs until [`Command::Stop`].
     pub(crate) fn run(mut self) {
-        let (mut is_busy, mut pace) = (false, Pace::default());
+        let (mut is_busy, mut pause) = (false, HubPause::default());
         loop {
             if is_busy {
                 // Catching up may take long: let threads with shorter work run first.
@@ -199,7 +197,7 @@ impl HubThread {
                 for waiter in self.idle_waiters.drain(..) {
                     let _ = waiter.send(stats);
                 }
-                std::thread::sleep(pace.pause(responses, self.origin.elapsed()));
+                std::thread::sleep(pause.after(responses, self.origin.elapsed()));
             }
         }
     }

@@ -7,27 +7,23 @@
 
 mod apply;
 mod consensus;
-mod delay;
-mod load;
 mod rounds;
 
 pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
 pub(crate) use consensus::run_member;
-pub(super) use load::receive;
 pub(crate) use rounds::{Consensus, Rounds};
 
 use crate::auth::access::Authority;
 use crate::member::inputs::{Input, ReadToken};
+use crate::member::wait::{log_batch, wait};
 use crossbeam_channel::{Receiver, RecvTimeoutError};
-use delay::SyncDelay;
-use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
+use drystone_member::drive::{CommitRate, LogInput, LogLoop, LogLoopConfig, SyncDelay};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
-use load::Load;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
@@ -60,11 +56,12 @@ pub(crate) fn run_log(consensus: &Consensus, log: LogWriter, inputs: &Receiver<L
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(Mutex::new(log.reader()));
     let mut log = LogLoop::new(log, LogLoopConfig::default());
-    let (mut load, mut delay) = (Load::new(), SyncDelay::new());
+    let (mut rate, mut delay, origin) =
+        (CommitRate::default(), SyncDelay::default(), Instant::now());
     loop {
         let committed = consensus.cluster.status.committed.load(Ordering::Acquire);
-        let first = match load.receive(committed, inputs, log.idle_pause().unwrap_or(Duration::MAX))
-        {
+        rate.update(committed, origin.elapsed());
+        let first = match wait(inputs, log.idle_pause().unwrap_or(Duration::MAX), rate.is_high()) {
             Ok(first) => first,
             Err(RecvTimeoutError::Timeout) => {
                 // Idle time is used to prepare the next segment, and to mark the last batch as
@@ -76,7 +73,7 @@ pub(crate) fn run_log(consensus: &Consensus, log: LogWriter, inputs: &Receiver<L
             Err(RecvTimeoutError::Disconnected) => break,
         };
         let work = consensus.cluster.metrics.log.work.mark();
-        let batch = delay.batch(first, inputs, load.is_high());
+        let batch = log_batch(first, inputs, (&mut delay, origin), rate.is_high());
         let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));

@@ -1,7 +1,6 @@
 //! The apply thread: applies committed entries to the store, and sends the results to the requests
 //! that wait for them.
 
-use super::load::Load;
 use super::{fatal, release, send};
 use crate::auth::tokens::Tokens;
 use crate::member::checkpoint;
@@ -11,6 +10,7 @@ use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
 use crate::member::snapshots::Received;
 use crate::member::view::View;
+use crate::member::wait::wait;
 use crate::observability::metrics::Batch;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_api::errors::EtcdError;
@@ -23,7 +23,8 @@ use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
 use drystone_member::Applier;
 use drystone_member::Decision;
 use drystone_member::drive::{
-    AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
+    AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, CommitRate,
+    Swept,
 };
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
@@ -100,7 +101,7 @@ impl ApplyThread {
 
     /// Runs until [`ApplyInput::Stop`].
     pub(crate) fn run(mut self) {
-        let (mut load, mut next) = (Load::new(), None);
+        let (mut rate, origin, mut next) = (CommitRate::default(), Instant::now(), None);
         loop {
             let now = self.cluster.now();
             if now >= self.next_quota_check {
@@ -119,7 +120,10 @@ impl ApplyThread {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
             let committed = self.cluster.status.committed.load(Ordering::Acquire);
-            let receive = || load.receive(committed, &self.inputs, self.apply.wait(now));
+            let receive = || {
+                rate.update(committed, origin.elapsed());
+                wait(&self.inputs, self.apply.wait(now), rate.is_high())
+            };
             match next.take().map_or_else(receive, Ok) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
                 Ok(input) => next = self.take(input),

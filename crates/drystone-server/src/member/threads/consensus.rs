@@ -1,9 +1,9 @@
 //! The member's thread: runs the rounds of raft for the inputs of its inbox, and for ticks.
 
-use super::load::wait;
 use super::rounds::Rounds;
 use crate::member::inputs::Input;
 use crate::member::threads::Consensus;
+use crate::member::wait::wait;
 use crossbeam_channel::{Receiver, RecvTimeoutError};
 use parking_lot::{MappedMutexGuard, MutexGuard};
 

@@ -4,7 +4,6 @@
 //! than a short round, and a write would wake it twice. So under low load a worker runs the round of
 //! its proposal, and the log's thread that of its sync, if no other round is running or due.
 
-use super::load::Load;
 use super::{fatal, release, send};
 use crate::member::cluster::Cluster;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken, Reply};
@@ -13,7 +12,8 @@ use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_member::drive::{
-    ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
+    CommitRate, ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput,
+    Progress,
 };
 use drystone_member::{Leadership, Node};
 use drystone_raft::{Message, StepError};
@@ -35,7 +35,7 @@ pub(crate) struct Rounds {
     /// Origin of the loop's time. This is real time, not the runtime's clock, which tests may
     /// pause: the other members' election timeouts go on meanwhile.
     origin: Instant,
-    load: Load,
+    load: CommitRate,
     /// Proposals since the last sync that had a round of their own.
     direct_proposals: usize,
 }
@@ -48,7 +48,7 @@ impl Rounds {
             ..ConsensusLoopConfig::new(tick)
         };
         let core = ConsensusLoop::new(config, node, tick);
-        Self { core, log, origin: Instant::now(), load: Load::new(), direct_proposals: 0 }
+        Self { core, log, origin: Instant::now(), load: CommitRate::default(), direct_proposals: 0 }
     }
 
     pub(super) fn until_tick(&self) -> Duration {
@@ -89,8 +89,8 @@ impl Rounds {
         if progress.persisted > self.core.reported().persisted {
             self.direct_proposals = 0;
         }
-        let (now, is_waiting) = (Instant::now(), |id| consensus.waiters.contains_key(&id));
-        let round = self.core.finish_round(now - self.origin, progress, is_waiting);
+        let (now, is_waiting) = (self.origin.elapsed(), |id| consensus.waiters.contains_key(&id));
+        let round = self.core.finish_round(now, progress, is_waiting);
         if round.is_heartbeat_late {
             consensus.cluster.metrics.late_ticks.increment(1);
         }

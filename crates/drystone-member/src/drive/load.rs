@@ -1,0 +1,169 @@
+//! How the loops trade latency for fewer wake-ups under high load. All times are since any one origin.
+
+use std::time::Duration;
+
+/// The load is high above one entry in this time, which is 10,000 a second. So waits under high load
+/// cannot slow a member down below that rate.
+const PER_ENTRY: Duration = Duration::from_micros(100);
+/// Each entry adds [`PER_ENTRY`] to the bucket, which drains in real time. The load is high above the
+/// first level, and the bucket is full at the second.
+const SURPLUS_MIN: Duration = Duration::from_millis(10);
+const SURPLUS_MAX: Duration = Duration::from_millis(30);
+
+/// A batch of the log with so many entries does not wait.
+const ENTRIES_ENOUGH: usize = 64;
+/// The most that a delay adds to the latency of a write.
+const DELAY_MAX: Duration = Duration::from_millis(3);
+/// Too few clients cannot fill a batch. So a time without delays follows a delay that ends with too
+/// few entries. It doubles each time, up to this.
+const BACKOFF_MAX: Duration = Duration::from_millis(500);
+
+/// The hub does not pause up to one response in this time, which is 100,000 a second.
+const PER_RESPONSE: Duration = Duration::from_micros(10);
+/// The responses of this much time may be sent at once.
+const BURST: Duration = Duration::from_millis(50);
+/// The most that a pause adds to the latency of an event.
+const PAUSE_MAX: Duration = Duration::from_millis(10);
+
+/// Whether the load is high: a leaky bucket of committed entries.
+#[derive(Debug, Default)]
+pub struct CommitRate {
+    committed: u64,
+    /// When the bucket is empty again.
+    empty_at: Duration,
+    is_high: bool,
+}
+
+impl CommitRate {
+    /// The result of the last update.
+    #[must_use]
+    pub fn is_high(&self) -> bool {
+        self.is_high
+    }
+
+    /// Takes the member's commit index.
+    pub fn update(&mut self, committed: u64, now: Duration) {
+        let entries = committed.saturating_sub(std::mem::replace(&mut self.committed, committed));
+        let added = PER_ENTRY * u32::try_from(entries).unwrap_or(u32::MAX);
+        self.empty_at = (self.empty_at.max(now) + added).min(now + SURPLUS_MAX);
+        self.is_high = self.empty_at > now + SURPLUS_MIN;
+    }
+}
+
+/// Delays a sync of the log under high load, until it has enough entries.
+///
+/// On a fast disk few entries arrive during one sync. Each sync wakes four threads and writes the
+/// log's last page again.
+#[derive(Debug, Default)]
+pub struct SyncDelay {
+    deadline: Option<Duration>,
+    entries: usize,
+    backoff: Duration,
+    off_until: Duration,
+}
+
+impl SyncDelay {
+    /// Begins a batch whose first input has so many entries.
+    pub fn begin(&mut self, entries: usize, is_load_high: bool, now: Duration) {
+        let may_wait = is_load_high && entries > 0 && now >= self.off_until;
+        (self.deadline, self.entries) = (may_wait.then(|| now + DELAY_MAX), 0);
+        self.add(entries);
+    }
+
+    /// Until when the batch waits for its next input. `None`: it takes only those that are queued.
+    #[must_use]
+    pub fn deadline(&self) -> Option<Duration> {
+        self.deadline
+    }
+
+    /// The batch got more entries.
+    pub fn add(&mut self, entries: usize) {
+        self.entries += entries;
+        if self.entries >= ENTRIES_ENOUGH && self.deadline.take().is_some() {
+            self.backoff = Duration::ZERO;
+        }
+    }
+
+    /// No input came before the deadline.
+    pub fn expired(&mut self, now: Duration) {
+        self.deadline = None;
+        self.backoff = (2 * self.backoff).clamp(DELAY_MAX, BACKOFF_MAX);
+        self.off_until = now + self.backoff;
+    }
+}
+
+/// Pauses the watch hub while it sends very many responses: a token bucket of responses.
+///
+/// A response costs the server and the client several times as much as one more event in it. The
+/// events that arrive during a pause share one response for each watcher.
+#[derive(Debug, Default)]
+pub struct HubPause {
+    /// When the bucket is full again.
+    full_at: Duration,
+}
+
+impl HubPause {
+    /// The pause after so many responses with events.
+    pub fn after(&mut self, responses: usize, now: Duration) -> Duration {
+        let cost = PER_RESPONSE * u32::try_from(responses).unwrap_or(u32::MAX);
+        self.full_at = (self.full_at.max(now) + cost).min(now + BURST + PAUSE_MAX);
+        self.full_at.saturating_sub(now + BURST)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_lasting_high_rate_is_high_load() {
+        let (mut rate, mut committed, mut now) = (CommitRate::default(), 0, Duration::ZERO);
+        let mut run = |rounds, millis, entries| {
+            let round = |_| {
+                (now, committed) = (now + Duration::from_millis(millis), committed + entries);
+                rate.update(committed, now);
+                rate.is_high()
+            };
+            (0..rounds).map(round).filter(|is_high| *is_high).count()
+        };
+        assert_eq!(run(1_000, 1, 9), 0);
+        assert_eq!(run(1_000, 8, 64), 0);
+        assert_eq!(run(1_000, 1, 40), 999);
+        assert_eq!(run(1_000, 1, 0), 19);
+    }
+
+    #[test]
+    fn delays_that_do_not_fill_a_batch_become_rare() {
+        let (mut delay, mut now) = (SyncDelay::default(), Duration::ZERO);
+        let mut waits_at = |now, entries| {
+            delay.begin(1, true, now);
+            let waits = delay.deadline().is_some();
+            delay.add(entries);
+            if delay.deadline().is_some() {
+                delay.expired(now);
+            }
+            waits
+        };
+        for _ in 0..9 {
+            now += BACKOFF_MAX;
+            assert!(waits_at(now, 0));
+        }
+        assert!(!waits_at(now + BACKOFF_MAX - DELAY_MAX, 0));
+        // One full batch ends the backoff.
+        now += BACKOFF_MAX;
+        assert!(waits_at(now, ENTRIES_ENOUGH) && waits_at(now, 0));
+        assert!(!waits_at(now, 0) && waits_at(now + DELAY_MAX, 0));
+    }
+
+    #[test]
+    fn only_a_lasting_high_rate_is_paused() {
+        let (mut pause, millis) = (HubPause::default(), Duration::from_millis);
+        for now in 0..1_000 {
+            assert_eq!(pause.after(100, millis(now)), Duration::ZERO);
+        }
+        assert_eq!(pause.after(5_000, millis(1_000)), Duration::ZERO);
+        assert_eq!(pause.after(200, millis(1_000)), millis(2));
+        assert_eq!(pause.after(usize::MAX, millis(1_002)), millis(10));
+        assert_eq!(pause.after(0, millis(1_012)), Duration::ZERO);
+    }
+}
