@@ -1,8 +1,9 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::Step;
-use crate::{codegen, etcd, layers, prerequisites, sim};
+use crate::{codegen, etcd, layers, prerequisites, sim, tools};
 use std::path::Path;
+use std::process::Command;
 
 /// Arguments of `cargo xtask ci`.
 #[derive(clap::Args)]
@@ -12,60 +13,73 @@ pub(crate) struct CiArgs {
     without_tests: bool,
 }
 
-/// Crates whose tests need neither RocksDB nor tokio, so that they build in a minute.
-const CORE: &[&str] = &[
-    "drystone-types",
-    "drystone-probe",
-    "drystone-backend",
-    "drystone-mvcc",
-    "drystone-lease",
-    "drystone-watch",
-    "drystone-raft",
-    "drystone-wal",
-    "drystone-bolt",
-    "drystone-http2",
-];
-
-/// Installs prerequisites, then runs every test and a short simulation.
-pub(crate) fn test(root: &Path) -> anyhow::Result<()> {
-    prerequisites::build(root)?;
-    // The core's tests come first: they report a mistake before the rest is compiled.
-    let mut core = Step::cargo(root).args("test --lib --tests --examples");
-    for package in CORE {
-        core = core.arg("--package").arg(package);
-    }
-    core.run()?;
-    prerequisites::compare(root)?;
-    // One build for all others: another selection of packages has other features of the crates that
-    // they share. The comparison with etcd runs the binary, which the tests of its own package make
-    // cargo build. Benches are left out: run as tests they would fill stores of a million keys.
-    let mut others = etcd::first(Step::cargo(root), root);
-    others = others.args("test --workspace --lib --bins --tests --examples");
-    for package in CORE {
-        others = others.arg("--exclude").arg(package);
-    }
-    others.env("DRYSTONE_PYTHON_TESTS", "1").run()?;
-    Step::cargo(root)
-        .args("test --package drystone-conformance --features etcd-client --test etcd_client")
-        .run()?;
-    Step::cargo(root).args("test --workspace --doc").run()?;
-    sim::share(root)
+/// Arguments of `cargo xtask test`.
+#[derive(clap::Args, Default)]
+pub(crate) struct TestArgs {
+    /// Run every slow test, the tests with the crate `etcd-client`, 1,500 seeds of the simulator and
+    /// its mutants.
+    #[arg(long)]
+    all: bool,
 }
 
-/// Runs all checks of CI: formatting, lints, layers, generated code, docs and tests. Changes no
-/// file of the repository.
+/// The slow tests are divided into so many shares.
+const SHARES: u32 = 8;
+
+/// Installs prerequisites, then runs the tests. `.config/nextest.toml` lists the slow ones.
+pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
+    prerequisites::compare(root)?;
+    let nextest = tools::ensure(root, tools::NEXTEST)?;
+    // Always the whole workspace: another selection of packages has other features of the crates that
+    // they share, and compiles them again. Benches are left out: run as tests they would fill stores of
+    // a million keys.
+    let run = || {
+        let step = Step::like_cargo(root, &nextest).env("DRYSTONE_PYTHON_TESTS", "1");
+        etcd::first(step, root).args("nextest run --workspace --lib --bins --tests --examples")
+    };
+    if args.all {
+        run().arg("--ignore-default-filter").run()?;
+    } else {
+        run().run()?;
+        let slow = run().args("--ignore-default-filter --no-tests pass --filterset");
+        slow.arg("not default()")
+            .arg(format!("--partition=slice:{}/{SHARES}", share(root)))
+            .run()?;
+    }
+    Step::cargo(root).args("test --workspace --doc").run()?;
+    if args.all {
+        etcd::first(Step::cargo(root), root)
+            .args("test --package drystone-conformance --features etcd-client --test etcd_client")
+            .run()?;
+        sim::share(root)?;
+    }
+    Ok(())
+}
+
+/// The share of the slow tests that this commit runs, from 1.
+fn share(root: &Path) -> u32 {
+    let output = Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root).output();
+    let first = output.ok().and_then(|output| char::from(*output.stdout.first()?).to_digit(16));
+    first.unwrap_or_default() % SHARES + 1
+}
+
+/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, fuzz targets, docs
+/// and tests. Changes no file of the repository.
 pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
     check_go(root)?;
     layers::run(root)?;
     codegen::check(root)?;
+    // Advisories need the network: the nightly workflow checks them.
+    let deny = Step::like_cargo(root, &tools::ensure(root, tools::DENY)?);
+    deny.args("--log-level error check bans licenses sources").run()?;
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
+    Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
     Step::cargo(root)
         .args("doc --workspace --no-deps --document-private-items")
         .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links")
         .run()?;
-    if args.without_tests { Ok(()) } else { test(root) }
+    if args.without_tests { Ok(()) } else { test(&TestArgs::default(), root) }
 }
 
 /// Formatting and lints of the Go programs that tests build.

@@ -15,6 +15,7 @@ mod process;
 mod programs;
 mod rocksdb;
 mod sim;
+mod tools;
 mod unpacked;
 mod up;
 
@@ -55,8 +56,8 @@ enum Verb {
     Outside,
     /// Check that the libraries can be packaged, and that they keep the public items of a release.
     Semver(libraries::SemverArgs),
-    /// Check prerequisites, then run every test.
-    Test,
+    /// Check prerequisites, then run the tests; with --all, every slow one too.
+    Test(checks::TestArgs),
     /// Run all checks of CI: formatting, lints, layers, generated code, docs and tests.
     Ci(checks::CiArgs),
     /// Regenerate code, apply clippy's suggestions, and format.
@@ -79,7 +80,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),
         Verb::Semver(args) => libraries::semver(&args, &root),
-        Verb::Test => checks::test(&root),
+        Verb::Test(args) => checks::test(&args, &root),
         Verb::Ci(args) => checks::ci(&args, &root),
         Verb::Fix => checks::fix(&root),
         Verb::Layers => layers::run(&root),

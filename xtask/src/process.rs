@@ -23,8 +23,12 @@ impl Step {
     pub(crate) fn cargo(root: &Path) -> Self {
         // The cargo that runs this task, to keep the selected toolchain.
         let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-        let mut step = Self::new(root, &cargo);
-        step.args = vec!["cargo".to_owned()];
+        Self { args: vec!["cargo".to_owned()], ..Self::like_cargo(root, &cargo) }
+    }
+
+    /// A step of a program that may call cargo.
+    pub(crate) fn like_cargo(root: &Path, program: &str) -> Self {
+        let mut step = Self::new(root, program);
         if let Some(folder) = rocksdb::folder() {
             step.command.env(rocksdb::LIB_DIR, folder);
         }

@@ -13,7 +13,7 @@ pub(crate) fn run(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     call(root, &args)
 }
 
-/// A short simulation, for every run of the tests.
+/// A short simulation, for `cargo xtask test --all`.
 pub(crate) fn share(root: &Path) -> anyhow::Result<()> {
     call(root, &["--runs", "1500"])?;
     call(root, &["--repeat", "20"])?;
