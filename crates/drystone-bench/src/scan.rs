@@ -2,6 +2,7 @@
 //! benchmark does not measure its own decoding.
 
 use bytes::Bytes;
+use drystone_types::varint;
 
 /// A response that is only partly read.
 pub(crate) trait Scan: Default + Send + Sync + 'static {
@@ -188,12 +189,12 @@ impl<'a> Iterator for Fields<'a> {
 
 impl<'a> Fields<'a> {
     fn field(&mut self) -> Option<(u64, Value<'a>)> {
-        let key = self.varint()?;
+        let key = varint::take_truncating(&mut self.0)?;
         let value = match key & 7 {
-            0 => Value::Number(self.varint()?),
+            0 => Value::Number(varint::take_truncating(&mut self.0)?),
             1 => self.take(8).map(|_| Value::Fixed)?,
             2 => {
-                let len = usize::try_from(self.varint()?).ok()?;
+                let len = usize::try_from(varint::take_truncating(&mut self.0)?).ok()?;
                 Value::Bytes(self.take(len)?)
             }
             5 => self.take(4).map(|_| Value::Fixed)?,
@@ -206,19 +207,6 @@ impl<'a> Fields<'a> {
         let (taken, rest) = self.0.split_at_checked(len)?;
         self.0 = rest;
         Some(taken)
-    }
-
-    fn varint(&mut self) -> Option<u64> {
-        let mut value = 0;
-        for shift in (0..64).step_by(7) {
-            let (&byte, rest) = self.0.split_first()?;
-            self.0 = rest;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Some(value);
-            }
-        }
-        None
     }
 }
 

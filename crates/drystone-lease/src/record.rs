@@ -1,7 +1,7 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
-use drystone_types::LeaseId;
+use drystone_types::{LeaseId, varint};
 
 const ID: u64 = 1;
 const TTL: u64 = 2;
@@ -32,8 +32,8 @@ impl Record {
             [(ID, self.id.0), (TTL, self.ttl_seconds), (REMAINING_TTL, self.remaining_seconds)];
         for (number, value) in fields {
             if value != 0 {
-                write_varint(&mut out, number << 3 | WIRE_VARINT);
-                write_varint(&mut out, value.cast_unsigned());
+                varint::put(&mut out, number << 3 | WIRE_VARINT);
+                varint::put(&mut out, value.cast_unsigned());
             }
         }
         out
@@ -47,7 +47,8 @@ impl Record {
         let mut fields = [0_i64; 3];
         let mut rest = value;
         while !rest.is_empty() {
-            let tag = read_varint(&mut rest).ok_or_else(|| corrupt("a field's tag is cut"))?;
+            let tag = varint::take_truncating(&mut rest)
+                .ok_or_else(|| corrupt("a field's tag is cut"))?;
             let (number, wire) = (tag >> 3, tag & 7);
             let number = match (number, wire) {
                 (ID, WIRE_VARINT) => 0,
@@ -58,7 +59,8 @@ impl Record {
                     continue;
                 }
             };
-            let value = read_varint(&mut rest).ok_or_else(|| corrupt("a number is cut"))?;
+            let value =
+                varint::take_truncating(&mut rest).ok_or_else(|| corrupt("a number is cut"))?;
             fields[number] = value.cast_signed();
         }
         if fields[0] != id.0 || id.is_none() {
@@ -68,39 +70,14 @@ impl Record {
     }
 }
 
-fn write_varint(out: &mut Vec<u8>, mut value: u64) {
-    loop {
-        let [low, ..] = value.to_le_bytes();
-        value >>= 7;
-        if value == 0 {
-            out.push(low & 0x7f);
-            return;
-        }
-        out.push(low | 0x80);
-    }
-}
-
-fn read_varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let (&byte, tail) = rest.split_first()?;
-        *rest = tail;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
-}
-
 fn skip(rest: &mut &[u8], wire: u64) -> Option<()> {
     let bytes = match wire {
         WIRE_VARINT => {
-            read_varint(rest)?;
+            varint::take_truncating(rest)?;
             0
         }
         WIRE_FIXED64 => 8,
-        WIRE_BYTES => usize::try_from(read_varint(rest)?).ok()?,
+        WIRE_BYTES => usize::try_from(varint::take_truncating(rest)?).ok()?,
         WIRE_FIXED32 => 4,
         _ => return None,
     };

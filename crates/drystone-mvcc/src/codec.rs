@@ -5,6 +5,7 @@
 //! been written by something else.
 
 use bytes::Bytes;
+use drystone_types::varint;
 use std::ops::Range;
 
 #[cfg(test)]
@@ -16,8 +17,6 @@ const TAG_MOD: u8 = 0x18;
 const TAG_VERSION: u8 = 0x20;
 const TAG_VALUE: u8 = 0x2a;
 const TAG_LEASE: u8 = 0x30;
-/// The most bytes a varint of 64 bits takes.
-const VARINT_BYTES_MAX: usize = 10;
 
 /// Bytes that are no encoded `mvccpb.KeyValue`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -121,7 +120,7 @@ pub(crate) fn encode(key: &[u8], numbers: Numbers, value: &[u8]) -> Bytes {
     let mut length = chunk_length(key) + chunk_length(value);
     for number in [create_revision, mod_revision, version, lease] {
         if number != 0 {
-            length += 1 + varint_length(number.cast_unsigned());
+            length += 1 + varint::length(number.cast_unsigned());
         }
     }
     let mut out = Vec::with_capacity(length);
@@ -156,19 +155,14 @@ pub(crate) fn shared_key(pair: &Bytes, key: &[u8]) -> Bytes {
 fn chunk_length(chunk: &[u8]) -> usize {
     match chunk.len() {
         0 => 0,
-        length => 1 + varint_length(length as u64) + length,
+        length => 1 + varint::length(length as u64) + length,
     }
-}
-
-fn varint_length(number: u64) -> usize {
-    let bits = (u64::BITS - (number | 1).leading_zeros()) as usize;
-    bits.div_ceil(7)
 }
 
 fn put_chunk(out: &mut Vec<u8>, tag: u8, chunk: &[u8]) {
     if !chunk.is_empty() {
         out.push(tag);
-        put_varint(out, chunk.len() as u64);
+        varint::put(out, chunk.len() as u64);
         out.extend_from_slice(chunk);
     }
 }
@@ -176,31 +170,15 @@ fn put_chunk(out: &mut Vec<u8>, tag: u8, chunk: &[u8]) {
 fn put_number(out: &mut Vec<u8>, tag: u8, number: i64) {
     if number != 0 {
         out.push(tag);
-        put_varint(out, number.cast_unsigned());
+        varint::put(out, number.cast_unsigned());
     }
-}
-
-fn put_varint(out: &mut Vec<u8>, mut number: u64) {
-    while number >= 0x80 {
-        out.push((number & 0x7f) as u8 | 0x80);
-        number >>= 7;
-    }
-    out.push((number & 0x7f) as u8);
 }
 
 fn varint(bytes: &[u8], at: &mut usize) -> Result<u64, DecodeError> {
-    let mut number = 0u64;
-    for (place, byte) in bytes[*at..].iter().take(VARINT_BYTES_MAX).enumerate() {
-        if place == VARINT_BYTES_MAX - 1 && *byte > 1 {
-            return Err(DecodeError);
-        }
-        number |= u64::from(byte & 0x7f) << (7 * place);
-        if byte & 0x80 == 0 {
-            *at += place + 1;
-            return Ok(number);
-        }
-    }
-    Err(DecodeError)
+    let mut rest = &bytes[*at..];
+    let number = varint::take(&mut rest).ok_or(DecodeError)?;
+    *at = bytes.len() - rest.len();
+    Ok(number)
 }
 
 fn chunk(bytes: &[u8], at: &mut usize) -> Result<Range<usize>, DecodeError> {

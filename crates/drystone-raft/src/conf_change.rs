@@ -2,7 +2,7 @@
 
 use crate::error::{ConfChangeError, MembershipError};
 use bytes::Bytes;
-use drystone_types::{ConfState, MemberId};
+use drystone_types::{ConfState, MemberId, varint};
 
 /// The most members of a configuration. Bounds the cost of a message, far above what a quorum can
 /// serve.
@@ -73,13 +73,13 @@ impl ConfChange {
             [(KEY_ID, self.id), (KEY_KIND, self.kind as u64), (KEY_MEMBER, self.member.0)]
         {
             if value != 0 {
-                put_varint(&mut out, key);
-                put_varint(&mut out, value);
+                varint::put(&mut out, key);
+                varint::put(&mut out, value);
             }
         }
         if !self.context.is_empty() {
-            put_varint(&mut out, KEY_CONTEXT);
-            put_varint(&mut out, self.context.len() as u64);
+            varint::put(&mut out, KEY_CONTEXT);
+            varint::put(&mut out, self.context.len() as u64);
             out.extend_from_slice(&self.context);
         }
         out.into()
@@ -127,29 +127,11 @@ impl ConfChange {
     }
 }
 
-fn put_varint(out: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
-    }
-    out.push((value & 0x7f) as u8);
-}
-
 fn take_varint(data: &[u8], at: &mut usize) -> Option<u64> {
-    let mut value = 0_u64;
-    for shift in (0..70).step_by(7) {
-        let byte = *data.get(*at)?;
-        *at += 1;
-        let bits = u64::from(byte & 0x7f);
-        if shift == 63 && bits > 1 {
-            return None;
-        }
-        value |= bits << shift;
-        if byte & 0x80 == 0 {
-            return Some(value);
-        }
-    }
-    None
+    let mut rest = data.get(*at..)?;
+    let value = varint::take(&mut rest)?;
+    *at = data.len() - rest.len();
+    Some(value)
 }
 
 fn skip(data: &[u8], at: &mut usize, len: u64) -> Option<()> {

@@ -5,7 +5,7 @@
 //! in a store, which keys a range holds. Everything here is a value; nothing owns a resource.
 //!
 //! # What it is not
-//! It has no I/O, no clock, no randomness and no protobuf. Wire messages live in `drystone-api`;
+//! It has no I/O, no clock, no randomness and no protobuf messages. Those live in `drystone-api`;
 //! the crates that use both convert between them.
 //!
 //! # Example
@@ -35,6 +35,7 @@ mod resolver;
 mod revision;
 pub mod text;
 pub mod url;
+pub mod varint;
 
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};

@@ -2,7 +2,7 @@
 
 use crate::{History, HistoryError};
 use bytes::Bytes;
-use drystone_types::{Event, EventKind, Revision, RevisionEvents};
+use drystone_types::{Event, EventKind, Revision, RevisionEvents, varint};
 
 const TAG_TYPE: u8 = 0x08;
 const TAG_KV: u8 = 0x12;
@@ -94,12 +94,7 @@ fn encode(event: &Event, prev: Option<&Bytes>) -> Bytes {
 
 fn field(out: &mut Vec<u8>, tag: u8, bytes: &[u8]) {
     out.push(tag);
-    let mut length = bytes.len();
-    while length >= 0x80 {
-        out.push(length.to_le_bytes()[0] | 0x80);
-        length >>= 7;
-    }
-    out.push(length.to_le_bytes()[0]);
+    varint::put(out, bytes.len() as u64);
     out.extend_from_slice(bytes);
 }
 

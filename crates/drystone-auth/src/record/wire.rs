@@ -1,5 +1,7 @@
 //! The subset of protobuf's encoding that the records need.
 
+use drystone_types::varint;
+
 const VARINT: u64 = 0;
 const FIXED64: u64 = 1;
 const BYTES: u64 = 2;
@@ -13,8 +15,8 @@ pub(super) struct Writer(pub(super) Vec<u8>);
 impl Writer {
     pub(super) fn number(&mut self, field: u64, value: u64) {
         if value != 0 {
-            self.varint(field << 3 | VARINT);
-            self.varint(value);
+            varint::put(&mut self.0, field << 3 | VARINT);
+            varint::put(&mut self.0, value);
         }
     }
 
@@ -26,21 +28,9 @@ impl Writer {
 
     /// An element of a repeated field, or a message, which are written even when empty.
     pub(super) fn element(&mut self, field: u64, value: &[u8]) {
-        self.varint(field << 3 | BYTES);
-        self.varint(value.len() as u64);
+        varint::put(&mut self.0, field << 3 | BYTES);
+        varint::put(&mut self.0, value.len() as u64);
         self.0.extend_from_slice(value);
-    }
-
-    fn varint(&mut self, mut value: u64) {
-        loop {
-            let [low, ..] = value.to_le_bytes();
-            value >>= 7;
-            if value == 0 {
-                self.0.push(low & 0x7f);
-                return;
-            }
-            self.0.push(low | 0x80);
-        }
     }
 }
 
@@ -87,16 +77,8 @@ impl<'a> Reader<'a> {
     }
 
     fn varint(&mut self) -> Result<u64, &'static str> {
-        let mut value = 0_u64;
-        for shift in (0..64).step_by(7) {
-            let (&byte, tail) = self.0.split_first().ok_or(CUT)?;
-            self.0 = tail;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err("a number is too long")
+        let error = if self.0.len() < varint::BYTES_MAX { CUT } else { "a number is too long" };
+        varint::take_truncating(&mut self.0).ok_or(error)
     }
 }
 

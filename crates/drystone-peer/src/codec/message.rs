@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use drystone_api::raftpb;
 use drystone_raft::{Message, MessageKind, SnapshotMeta};
-use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
+use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term, varint};
 use prost::Message as _;
 
 /// Entries that a message may have regardless of its length: proposals and reads have neither term
@@ -234,14 +234,5 @@ fn check_entry_count(bytes: &[u8]) -> Result<(), MessageError> {
 }
 
 fn take_varint(bytes: &mut &[u8]) -> Result<u64, MessageError> {
-    let mut value = 0_u64;
-    for shift in (0..70).step_by(7) {
-        let (first, rest) = bytes.split_first().ok_or(MessageError::BrokenField)?;
-        *bytes = rest;
-        value |= u64::from(first & 0x7f).checked_shl(shift).unwrap_or(0);
-        if first & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(MessageError::BrokenField)
+    varint::take_truncating(bytes).ok_or(MessageError::BrokenField)
 }

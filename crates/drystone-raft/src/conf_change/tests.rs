@@ -57,8 +57,8 @@ proptest! {
         prop_assert_eq!(ConfChange::decode(&bytes).unwrap(), change.clone());
         // A field of a later version changes nothing.
         let mut longer = bytes.to_vec();
-        put_varint(&mut longer, 15 << 3);
-        put_varint(&mut longer, unknown);
+        varint::put(&mut longer, 15 << 3);
+        varint::put(&mut longer, unknown);
         prop_assert_eq!(ConfChange::decode(&longer.into()).unwrap(), change);
     }
 
