@@ -138,6 +138,8 @@ pub(crate) fn deadline(headers: &HeaderMap) -> Result<Option<Duration>, Status> 
     }
 }
 
+/// Not `drystone_http2::Timeout`, which has gRPC's grammar: at most eight digits, no sign. etcd's
+/// gateway takes any 64-bit number, and JSON clients may rely on that.
 fn duration(text: &str) -> Option<Duration> {
     let (at, unit) = text.char_indices().last()?;
     let unit = match unit {

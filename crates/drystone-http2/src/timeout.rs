@@ -1,4 +1,4 @@
-//! The header `grpc-timeout`.
+//! The header `grpc-timeout`, in gRPC's grammar. `drystone-gateway` has laxer rules for JSON.
 
 use std::fmt;
 use std::time::Duration;
