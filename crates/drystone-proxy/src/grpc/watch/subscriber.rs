@@ -6,12 +6,9 @@ use super::queue::Queue;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::etcdserverpb::watch_create_request::FilterType;
+use drystone_api::limits::WATCH_FRAGMENT_BYTES;
 use drystone_api::raw::WatchResponse;
 use tokio::sync::oneshot;
-
-/// Size from which responses are split for clients that want that (etcd: the default request limit
-/// and 512 KiB).
-const FRAGMENT_BYTES: usize = 2 << 20;
 
 /// The options of a watcher.
 #[derive(Clone, Copy, Debug)]
@@ -52,7 +49,7 @@ impl Options {
         let mut bytes = 0;
         for event in wanted {
             let event = if self.previous { &event.with_previous } else { &event.plain };
-            if self.fragment && !part.is_empty() && bytes + event.len() > FRAGMENT_BYTES {
+            if self.fragment && !part.is_empty() && bytes + event.len() > WATCH_FRAGMENT_BYTES {
                 parts.push(std::mem::take(&mut part));
                 bytes = 0;
             }
