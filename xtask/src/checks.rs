@@ -82,6 +82,7 @@ fn check_go(root: &Path) -> anyhow::Result<()> {
 
 /// Regenerates code, applies clippy's suggestions, and formats.
 pub(crate) fn fix(root: &Path) -> anyhow::Result<()> {
+    layers::write(root)?;
     prerequisites::build(root)?;
     codegen::write(root)?;
     Step::cargo(root)

@@ -1,262 +1,44 @@
-//! The dependency layers: which crates of the workspace may depend on which.
+//! The layers of the workspace: which crate may depend on which, and their table in
+//! `ARCHITECTURE.md`.
 
 use anyhow::{Context, bail};
-use cargo_metadata::MetadataCommand;
-use std::collections::BTreeSet;
+use cargo_metadata::{DependencyKind, MetadataCommand};
+use std::cmp::Reverse;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Each crate of the workspace, and the crates of the workspace that it depends on. Dependencies go
-/// from upper to lower layers only, never between crates of one layer. The same holds for
-/// development dependencies.
-const CRATES: &[(&str, &[&str])] = &[
-    ("drystone-types", &[]),
-    ("drystone-api", &[]),
-    ("drystone-probe", &[]),
-    ("drystone-metrics", &[]),
-    ("drystone-go", &["drystone-types"]),
-    ("drystone-backend", &["drystone-types", "drystone-probe"]),
-    ("drystone-mvcc", &["drystone-types", "drystone-probe", "drystone-backend"]),
-    ("drystone-lease", &["drystone-types", "drystone-probe", "drystone-backend"]),
-    ("drystone-auth", &["drystone-types", "drystone-backend"]),
-    ("drystone-watch", &["drystone-types", "drystone-probe"]),
-    ("drystone-raft", &["drystone-types", "drystone-probe"]),
-    ("drystone-wal", &["drystone-types", "drystone-probe"]),
-    (
-        "drystone-snapshot",
-        &["drystone-types", "drystone-api", "drystone-backend", "drystone-bolt", "drystone-mvcc"],
-    ),
-    ("drystone-etcd", &["drystone-types", "drystone-api", "drystone-backend", "drystone-snapshot"]),
-    ("drystone-rocks", &["drystone-types", "drystone-backend"]),
-    ("drystone-bolt", &[]),
-    (
-        "drystone-machine",
-        &[
-            "drystone-types",
-            "drystone-api",
-            "drystone-probe",
-            "drystone-backend",
-            "drystone-mvcc",
-            "drystone-lease",
-            "drystone-auth",
-        ],
-    ),
-    (
-        "drystone-member",
-        &[
-            "drystone-types",
-            "drystone-api",
-            "drystone-probe",
-            "drystone-backend",
-            "drystone-machine",
-            "drystone-mvcc",
-            "drystone-raft",
-            "drystone-wal",
-            "drystone-watch",
-        ],
-    ),
-    ("drystone-http2", &[]),
-    ("drystone-tls", &["drystone-types"]),
-    (
-        "drystone-archive",
-        &[
-            "drystone-types",
-            "drystone-api",
-            "drystone-backend",
-            "drystone-machine",
-            "drystone-mvcc",
-            "drystone-probe",
-            "drystone-tls",
-        ],
-    ),
-    ("drystone-peer", &["drystone-types", "drystone-api", "drystone-raft"]),
-    ("drystone-gateway", &["drystone-api"]),
-    ("drystone-config", &["drystone-types", "drystone-go", "drystone-tls"]),
-    (
-        "drystone-server",
-        &[
-            "drystone-types",
-            "drystone-api",
-            "drystone-archive",
-            "drystone-auth",
-            "drystone-backend",
-            "drystone-config",
-            "drystone-gateway",
-            "drystone-go",
-            "drystone-http2",
-            "drystone-lease",
-            "drystone-machine",
-            "drystone-member",
-            "drystone-metrics",
-            "drystone-mvcc",
-            "drystone-peer",
-            "drystone-raft",
-            "drystone-rocks",
-            "drystone-snapshot",
-            "drystone-tls",
-            "drystone-wal",
-            "drystone-watch",
-            // For v3 discovery, which uses the keys of another cluster.
-            "drystone-client",
-            // In tests: free ports and history checkers.
-            "drystone-cluster",
-            "drystone-judge",
-        ],
-    ),
-    ("drystone-client", &["drystone-types", "drystone-api", "drystone-tls"]),
-    ("drystone-ctl", &["drystone-types", "drystone-api", "drystone-go", "drystone-client"]),
-    (
-        "drystone-utl",
-        &[
-            "drystone-api",
-            "drystone-archive",
-            "drystone-backend",
-            "drystone-ctl",
-            "drystone-etcd",
-            "drystone-go",
-            "drystone-machine",
-            "drystone-mvcc",
-            "drystone-rocks",
-            "drystone-server",
-            "drystone-snapshot",
-            "drystone-types",
-            "drystone-wal",
-        ],
-    ),
-    (
-        "drystone-proxy",
-        &[
-            "drystone-api",
-            "drystone-client",
-            "drystone-go",
-            "drystone-tls",
-            "drystone-types",
-            // In tests: the servers behind the proxy.
-            "drystone-cluster",
-        ],
-    ),
-    (
-        "drystone-bench",
-        &[
-            "drystone-api",
-            "drystone-client",
-            // In the example that compares servers.
-            "drystone-cluster",
-            "drystone-tls",
-        ],
-    ),
-    (
-        "drystone",
-        &[
-            "drystone-config",
-            "drystone-server",
-            "drystone-ctl",
-            "drystone-utl",
-            "drystone-proxy",
-            "drystone-bench",
-            // In tests: free ports, snapshots and certificates.
-            "drystone-cluster",
-            "drystone-backend",
-            "drystone-snapshot",
-            "drystone-tls",
-        ],
-    ),
-    ("drystone-judge", &["drystone-types", "drystone-api"]),
-    (
-        "drystone-sim",
-        &[
-            "drystone-archive",
-            "drystone-types",
-            "drystone-api",
-            "drystone-probe",
-            "drystone-backend",
-            "drystone-lease",
-            "drystone-machine",
-            "drystone-member",
-            "drystone-mvcc",
-            "drystone-raft",
-            "drystone-snapshot",
-            "drystone-wal",
-            "drystone-watch",
-            "drystone-judge",
-        ],
-    ),
-    (
-        "drystone-conformance",
-        &[
-            "drystone-api",
-            "drystone-client",
-            "drystone-cluster",
-            "drystone-gateway",
-            "drystone-types",
-            "drystone-judge",
-            "drystone-metrics",
-            "drystone-tls",
-        ],
-    ),
-    (
-        "drystone-testing",
-        &[
-            "drystone-api",
-            "drystone-backend",
-            "drystone-client",
-            "drystone-judge",
-            "drystone-server",
-            "drystone-sim",
-            "drystone-wal",
-        ],
-    ),
-    ("drystone-cluster", &["drystone-api", "drystone-client", "drystone-tls"]),
-    (
-        "drystone-stress",
-        &[
-            "drystone-api",
-            "drystone-client",
-            "drystone-cluster",
-            "drystone-types",
-            "drystone-judge",
-            "drystone-tls",
-            "drystone-wal",
-            // In tests: the client's workload on a simulated cluster.
-            "drystone-testing",
-        ],
-    ),
-    (
-        // In tests: all that programs may use.
-        "drystone-compat",
-        &[
-            "drystone-api",
-            "drystone-archive",
-            "drystone-bench",
-            "drystone-config",
-            "drystone-ctl",
-            "drystone-rocks",
-            "drystone-snapshot",
-            "drystone-testing",
-            "drystone-auth",
-            "drystone-backend",
-            "drystone-bolt",
-            "drystone-http2",
-            "drystone-client",
-            "drystone-gateway",
-            "drystone-lease",
-            "drystone-machine",
-            "drystone-member",
-            "drystone-mvcc",
-            "drystone-peer",
-            "drystone-raft",
-            "drystone-server",
-            "drystone-tls",
-            "drystone-types",
-            "drystone-wal",
-            "drystone-watch",
-        ],
-    ),
-    ("xtask", &[]),
+/// Rank, name and crates of each layer. A crate may depend only on crates of lower ranks, also in
+/// its tests. Layers that must not know each other share a rank.
+const LAYERS: &[(u8, &str, &[&str])] = &[
+    (8, "binary", &["drystone"]),
+    (7, "tools", &["drystone-utl", "drystone-testing"]),
+    (6, "server", &["drystone-server"]),
+    (4, "client programs", &["drystone-ctl", "drystone-proxy", "drystone-bench"]),
+    (4, "member", &["drystone-member"]),
+    (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
+    (3, "replicated state", &["drystone-machine"]),
+    (3, "transfer", &["drystone-peer", "drystone-snapshot"]),
+    (2, "state machines", &["drystone-raft", "drystone-mvcc", "drystone-lease", "drystone-auth", "drystone-watch"]),
+    (2, "durable storage", &["drystone-wal", "drystone-rocks"]),
+    (2, "client and settings", &["drystone-client", "drystone-config"]),
+    (1, "storage contract", &["drystone-backend"]),
+    (1, "protocols and formats", &["drystone-http2", "drystone-gateway", "drystone-tls", "drystone-bolt", "drystone-go"]),
+    (0, "common types", &["drystone-types", "drystone-api", "drystone-metrics", "drystone-probe"]),
+    // Outside `crates/`.
+    (8, "test programs", &["drystone-conformance", "drystone-stress", "drystone-compare", "drystone-compat"]),
+    (8, "development", &["xtask"]),
+    (5, "simulator", &["drystone-sim"]),
+    (3, "test harness", &["drystone-cluster"]),
+    (1, "checkers", &["drystone-judge"]),
 ];
 
-/// External crates that only these crates may depend on, so that the core crates stay free of
-/// runtimes, codecs and storage engines.
+/// The only dependencies of the product on `tests/` other than dev-dependencies. They must be
+/// optional: users ask for the simulated cluster with a feature.
+const SIMULATION: &[(&str, &str)] =
+    &[("drystone-testing", "drystone-sim"), ("drystone-testing", "drystone-judge")];
+
+/// External crates, and the only crates of the product that depend on them, so that the core crates
+/// stay free of runtimes, codecs and storage engines.
 const EXTERNAL: &[(&str, &[&str])] = &[
     ("rocksdb", &["drystone-rocks"]),
     ("raft", &["drystone-raft"]),
@@ -265,42 +47,8 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("tokio-rustls", &["drystone-tls"]),
     ("rcgen", &["drystone-tls"]),
     ("hickory-resolver", &["drystone-client"]),
-    (
-        "tokio",
-        &[
-            "drystone-tls",
-            "drystone-archive",
-            "drystone-sim",
-            "drystone-peer",
-            "drystone-gateway",
-            "drystone-server",
-            "drystone-client",
-            "drystone-ctl",
-            "drystone-utl",
-            "drystone-proxy",
-            "drystone-bench",
-            "drystone-compat",
-            "drystone-conformance",
-            "drystone-cluster",
-            "drystone-stress",
-            "drystone-testing",
-        ],
-    ),
-    (
-        "tonic",
-        &[
-            "drystone-api",
-            "drystone-gateway",
-            "drystone-server",
-            "drystone-client",
-            "drystone-proxy",
-            "drystone-bench",
-            "drystone-compat",
-            "drystone-conformance",
-            "drystone-stress",
-            "drystone-testing",
-        ],
-    ),
+    ("tokio", &["drystone-tls", "drystone-archive", "drystone-peer", "drystone-gateway", "drystone-server", "drystone-client", "drystone-ctl", "drystone-utl", "drystone-proxy", "drystone-bench", "drystone-testing"]),
+    ("tonic", &["drystone-api", "drystone-gateway", "drystone-server", "drystone-client", "drystone-proxy", "drystone-bench", "drystone-testing"]),
 ];
 
 /// The crates that must be deterministic, which clippy checks.
@@ -316,31 +64,144 @@ const LINTED: [&str; 9] = [
     "drystone-watch",
 ];
 
-/// A crate and one that its manifest names, for itself or for its tests.
-type Edge<'a> = (&'a str, &'a str);
+const PAGE: &str = "ARCHITECTURE.md";
+const BEGIN: &str = "<!-- Written by `cargo xtask fix` from xtask/src/layers.rs and the manifests. -->\n";
+const END: &str = "<!-- End of the generated tables. -->\n";
 
-/// Fails if the manifests and the tables differ.
+/// What a manifest says.
+struct Crate {
+    name: String,
+    description: String,
+    /// Whether it is in `crates/`.
+    is_product: bool,
+    dependencies: Vec<(String, Need)>,
+}
+
+/// When a dependency is compiled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Need {
+    Always,
+    Optional,
+    InTests,
+}
+
+/// Fails on a forbidden dependency, an import cycle, or an outdated table in `ARCHITECTURE.md`.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
-    crate::modules::run(root)?;
+    let crates = crates(root)?;
+    let mut errors: Vec<_> = crates.iter().flat_map(|it| violations(it, &crates)).collect();
+    errors.extend(unused_rows(&crates));
+    if !errors.is_empty() {
+        bail!("dependencies differ from xtask/src/layers.rs:\n  {}", errors.join("\n  "));
+    }
+    let page = read_page(root)?;
+    if with_tables(&page, &crates)? != page {
+        bail!("the tables of crates in {PAGE} are outdated: run `cargo xtask fix`");
+    }
+    check_lint_settings(root)?;
+    eprintln!("layers: {} crates, no forbidden dependency", crates.len());
+    crate::modules::run(root)
+}
+
+/// Writes the tables of crates into `ARCHITECTURE.md`.
+pub(crate) fn write(root: &Path) -> anyhow::Result<()> {
+    let page = with_tables(&read_page(root)?, &crates(root)?)?;
+    fs::write(root.join(PAGE), page).with_context(|| format!("cannot write {PAGE}"))
+}
+
+fn read_page(root: &Path) -> anyhow::Result<String> {
+    fs::read_to_string(root.join(PAGE)).with_context(|| format!("cannot read {PAGE}"))
+}
+
+fn crates(root: &Path) -> anyhow::Result<Vec<Crate>> {
     let metadata = MetadataCommand::new()
         .manifest_path(root.join("Cargo.toml"))
         .no_deps()
         .exec()
         .context("cannot read the workspace")?;
-    let crates: Vec<&str> = metadata.packages.iter().map(|package| package.name.as_str()).collect();
-    let named = metadata.packages.iter().flat_map(|package| {
-        let names = package.dependencies.iter().map(|dependency| dependency.name.as_str());
-        names.map(move |name| (package.name.as_str(), name))
+    let product = metadata.workspace_root.join("crates");
+    let dependency = |it: cargo_metadata::Dependency| match it.kind {
+        DependencyKind::Development => (it.name, Need::InTests),
+        _ if it.optional => (it.name, Need::Optional),
+        _ => (it.name, Need::Always),
+    };
+    let crates = metadata.packages.into_iter().map(|package| Crate {
+        name: package.name.to_string(),
+        description: package.description.unwrap_or_default(),
+        is_product: package.manifest_path.starts_with(&product),
+        dependencies: package.dependencies.into_iter().map(dependency).collect(),
     });
+    Ok(crates.collect())
+}
+
+fn rank(name: &str) -> Option<u8> {
+    LAYERS.iter().find(|(_, _, names)| names.contains(&name)).map(|(rank, ..)| *rank)
+}
+
+fn find<'a>(crates: &'a [Crate], name: &str) -> Option<&'a Crate> {
+    crates.iter().find(|it| it.name == name)
+}
+
+/// The rules that the dependencies of `from` break.
+fn violations(from: &Crate, crates: &[Crate]) -> Vec<String> {
+    let name = from.name.as_str();
+    let Some(own) = rank(name) else { return vec![format!("{name} is in no layer")] };
+    let mut errors = Vec::new();
     // A crate may name itself, to enable its own features in its tests.
-    let edges: BTreeSet<Edge<'_>> = named.filter(|(from, to)| from != to).collect();
-    let errors = differences(&crates, &edges);
-    if !errors.is_empty() {
-        bail!("dependencies differ from xtask/src/layers.rs:\n  {}", errors.join("\n  "));
+    for (to, need) in from.dependencies.iter().filter(|(to, _)| to != name) {
+        if let Some(other) = rank(to).filter(|other| *other >= own) {
+            errors.push(format!("{name} (rank {own}) must not depend on {to} (rank {other})"));
+        }
+        if !from.is_product {
+            continue;
+        }
+        let may_use_tests = *need == Need::InTests
+            || *need == Need::Optional && SIMULATION.contains(&(name, to.as_str()));
+        if !may_use_tests && find(crates, to).is_some_and(|to| !to.is_product) {
+            errors.push(format!("{name} may have {to} only as a dev-dependency"));
+        }
+        if EXTERNAL.iter().any(|(external, users)| external == to && !users.contains(&name)) {
+            errors.push(format!("{name} must not depend on {to}"));
+        }
     }
-    check_lint_settings(root)?;
-    eprintln!("layers: {} crates, no forbidden dependency", crates.len());
-    Ok(())
+    errors
+}
+
+/// Entries of [`LAYERS`] and [`EXTERNAL`] that no manifest needs.
+fn unused_rows(crates: &[Crate]) -> Vec<String> {
+    let names = LAYERS.iter().flat_map(|(_, _, names)| *names);
+    let missing = names.filter(|name| find(crates, name).is_none());
+    let mut errors: Vec<_> = missing.map(|name| format!("no such crate: {name}")).collect();
+    for (to, users) in EXTERNAL {
+        let uses = |user: &Crate| user.dependencies.iter().any(|(name, _)| name == to);
+        let unused = users.iter().filter(|user| !find(crates, user).is_some_and(uses));
+        errors.extend(unused.map(|user| format!("allowed but not used, remove it: {user} -> {to}")));
+    }
+    errors
+}
+
+/// The page with new text between its two markers.
+fn with_tables(page: &str, crates: &[Crate]) -> anyhow::Result<String> {
+    let parts = page.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
+    let (head, tail) = parts.with_context(|| format!("{PAGE} lacks these lines:\n{BEGIN}{END}"))?;
+    let (product, others) = (table(crates, true), table(crates, false));
+    Ok(format!(
+        "{head}{BEGIN}\nThe product, in `crates/`:\n\n{product}\n\
+         What tests and builds it, in `tests/` and `xtask/`:\n\n{others}\n{END}{tail}"
+    ))
+}
+
+fn table(crates: &[Crate], is_product: bool) -> String {
+    let mut layers = LAYERS.to_vec();
+    layers.sort_by_key(|(rank, ..)| Reverse(*rank));
+    let mut table = "| rank | layer | crate | purpose |\n|---|---|---|---|\n".to_owned();
+    for (rank, layer, names) in layers {
+        let listed = names.iter().filter_map(|name| find(crates, name));
+        for (at, it) in listed.filter(|it| it.is_product == is_product).enumerate() {
+            let layer = if at == 0 { format!("| {rank} | {layer} |") } else { "| | |".to_owned() };
+            table += &format!("{layer} `{}` | {} |\n", it.name, it.description);
+        }
+    }
+    table
 }
 
 /// Fails if the core crates have different settings for clippy, which cannot include a common file.
@@ -358,48 +219,59 @@ fn check_lint_settings(root: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn differences(crates: &[&str], edges: &BTreeSet<Edge<'_>>) -> Vec<String> {
-    let own = CRATES.iter().flat_map(|(from, tos)| tos.iter().map(move |to| (*from, *to)));
-    let external =
-        EXTERNAL.iter().flat_map(|(to, froms)| froms.iter().map(move |from| (*from, *to)));
-    let allowed: BTreeSet<Edge<'_>> = own.chain(external).collect();
-    let restricted: BTreeSet<&str> = CRATES.iter().chain(EXTERNAL).map(|(name, _)| *name).collect();
-
-    let unknown = crates.iter().filter(|name| !CRATES.iter().any(|(known, _)| known == *name));
-    let unknown = unknown.map(|name| format!("{name} is not in the table"));
-    let forbidden = edges.difference(&allowed).filter(|(_, to)| restricted.contains(to));
-    let forbidden = forbidden.map(|(from, to)| format!("forbidden dependency: {from} -> {to}"));
-    let unused = allowed.difference(edges);
-    let unused =
-        unused.map(|(from, to)| format!("allowed but not used, remove it: {from} -> {to}"));
-    unknown.chain(forbidden).chain(unused).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn forbidden_unused_and_unknown_are_reported() {
-        let crates: Vec<&str> = CRATES.iter().map(|(name, _)| *name).collect();
-        let own = CRATES.iter().flat_map(|(from, tos)| tos.iter().map(move |to| (*from, *to)));
-        let external =
-            EXTERNAL.iter().flat_map(|(to, froms)| froms.iter().map(move |from| (*from, *to)));
-        let mut edges: BTreeSet<Edge<'_>> = own.chain(external).collect();
-        edges.insert(("drystone-raft", "bytes"));
-        assert_eq!(differences(&crates, &edges), Vec::<String>::new());
+    fn package(name: &str, is_product: bool, dependencies: &[(&str, Need)]) -> Crate {
+        let dependencies = dependencies.iter().map(|(to, need)| ((*to).to_owned(), *need)).collect();
+        Crate { name: name.to_owned(), description: "Text".to_owned(), is_product, dependencies }
+    }
 
-        edges.remove(&("drystone-raft", "raft"));
-        edges.insert(("drystone-raft", "tokio"));
-        edges.insert(("drystone-types", "drystone-api"));
+    fn errors(from: &str, to: &str, need: Need) -> Vec<String> {
+        let tests = [package("drystone-judge", false, &[])];
+        violations(&package(from, true, &[(to, need)]), &tests)
+    }
+
+    #[test]
+    fn dependencies_point_to_lower_ranks_also_in_tests() {
+        assert!(errors("drystone-mvcc", "drystone-types", Need::Always).is_empty());
+        assert!(errors("drystone-mvcc", "drystone-mvcc", Need::InTests).is_empty());
         assert_eq!(
-            differences(&["drystone-new"], &edges),
-            [
-                "drystone-new is not in the table",
-                "forbidden dependency: drystone-raft -> tokio",
-                "forbidden dependency: drystone-types -> drystone-api",
-                "allowed but not used, remove it: drystone-raft -> raft",
-            ]
+            errors("drystone-types", "drystone-api", Need::InTests),
+            ["drystone-types (rank 0) must not depend on drystone-api (rank 0)"]
         );
+        assert_eq!(errors("drystone-mvcc", "drystone-server", Need::Always).len(), 1);
+        assert_eq!(errors("drystone-new", "bytes", Need::Always), ["drystone-new is in no layer"]);
+    }
+
+    #[test]
+    fn the_product_needs_no_crate_of_tests() {
+        assert!(errors("drystone-server", "drystone-judge", Need::InTests).is_empty());
+        assert!(errors("drystone-testing", "drystone-judge", Need::Optional).is_empty());
+        assert_eq!(errors("drystone-testing", "drystone-judge", Need::Always).len(), 1);
+        assert_eq!(
+            errors("drystone-server", "drystone-judge", Need::Optional),
+            ["drystone-server may have drystone-judge only as a dev-dependency"]
+        );
+    }
+
+    #[test]
+    fn external_crates_have_exactly_the_listed_users() {
+        assert!(errors("drystone-raft", "raft", Need::Always).is_empty());
+        assert_eq!(errors("drystone-raft", "tokio", Need::InTests), ["drystone-raft must not depend on tokio"]);
+        let unused = unused_rows(&[package("drystone-raft", true, &[])]);
+        assert!(unused.contains(&"allowed but not used, remove it: drystone-raft -> raft".into()));
+        assert!(unused.contains(&"no such crate: drystone-wal".into()));
+    }
+
+    #[test]
+    fn only_the_text_between_the_markers_is_replaced() {
+        let crates = [package("drystone-types", true, &[])];
+        let page = with_tables(&format!("a\n{BEGIN}outdated\n{END}b\n"), &crates).unwrap();
+        assert!(page.starts_with("a\n") && page.ends_with("b\n") && !page.contains("outdated"));
+        assert!(page.contains("| 0 | common types | `drystone-types` | Text |\n"));
+        assert_eq!(with_tables(&page, &crates).unwrap(), page);
+        assert!(with_tables("a\n", &crates).is_err());
     }
 }

@@ -1,147 +1,193 @@
-//! The graph of modules inside `drystone-server`: its folders must not import each other in a
-//! cycle.
+//! Import cycles inside the product's crates.
+//!
+//! A file may import its ancestors and its descendants, which together form one module. Other
+//! imports must not form a cycle. Unit tests do not count.
+
+mod source;
 
 use anyhow::{Context, bail};
-use std::collections::{BTreeMap, BTreeSet};
+use source::Source;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::path::Path;
 
-const SOURCES: &str = "crates/drystone-server/src";
+/// Crates whose files may still import each other.
+const UNCHECKED: &[&str] = &["drystone-server", "drystone-utl"];
 
-/// Each folder or file directly below the crate's root, with the others that it imports.
+/// The crate whose folders must not import each other either.
+const SERVER: &str = "drystone-server";
+
+/// The names from the crate's root to a module.
+type Module = Vec<String>;
+
+/// Each file or folder, with those that it imports.
 type Graph = BTreeMap<String, BTreeSet<String>>;
 
-/// Prints the graph, lowest modules first, and fails if it has a cycle.
+/// Fails if files of a crate, or folders of the server, import each other in a cycle.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
-    let sources = root.join(SOURCES);
-    let mut graph = Graph::new();
-    for entry in fs::read_dir(&sources).with_context(|| format!("cannot read {SOURCES}"))? {
-        let path = entry?.path();
-        let name = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if name != "lib" {
-            collect(&path, graph.entry(name).or_default())?;
+    let mut errors = Vec::new();
+    for entry in fs::read_dir(root.join("crates")).context("cannot read crates/")? {
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        let sources = entry.path().join("src");
+        let files = Files::read(|file| fs::read_to_string(sources.join(file)).ok());
+        let mut found = Vec::new();
+        if name == SERVER {
+            found.extend(cycles(&files.folder_graph()));
         }
+        if !UNCHECKED.contains(&name.as_str()) {
+            found.extend(cycles(&files.file_graph()));
+        }
+        errors.extend(found.iter().map(|cycle| format!("{name}: {cycle}")));
     }
-    let modules: BTreeSet<String> = graph.keys().cloned().collect();
-    for (name, imports) in &mut graph {
-        imports.retain(|import| import != name && modules.contains(import));
+    if !errors.is_empty() {
+        errors.sort();
+        bail!("import cycles; move what both sides need to a file of its own:\n  {}", errors.join("\n  "));
     }
-    eprintln!("modules of drystone-server:");
-    for name in sorted(graph.clone())? {
-        let imports: Vec<&str> = graph[&name].iter().map(String::as_str).collect();
-        eprintln!("  {name} -> {}", imports.join(", "));
-    }
+    eprintln!("modules: no import cycle");
     Ok(())
 }
 
-/// Collects the imports of a file, or of all files in a folder. Those of unit tests do not count.
-fn collect(path: &Path, imports: &mut BTreeSet<String>) -> anyhow::Result<()> {
-    if path.is_dir() {
-        for entry in fs::read_dir(path)? {
-            collect(&entry?.path(), imports)?;
-        }
-        return Ok(());
-    }
-    let name = path.file_name().unwrap_or_default();
-    if name != "tests.rs" && name != "testing.rs" {
-        let source =
-            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-        imports.extend(imported(&source));
-    }
-    Ok(())
-}
+/// The files of one crate.
+struct Files(BTreeMap<Module, Source>);
 
-/// The first names of all paths that begin with `crate::`.
-fn imported(source: &str) -> BTreeSet<String> {
-    let source = source.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    let lines = source.lines().filter(|line| !line.trim_start().starts_with("//"));
-    let code = lines.collect::<Vec<_>>().join("\n");
-    let mut names = BTreeSet::new();
-    for path in code.split("crate::").skip(1) {
-        match path.strip_prefix('{') {
-            None => names.extend(first_name(path)),
-            Some(group) => names.extend(items(group).into_iter().filter_map(first_name)),
+impl Files {
+    /// Follows the declarations of modules from the crate's root. `read` gets a path below `src/`.
+    fn read(read: impl Fn(&str) -> Option<String>) -> Self {
+        let mut files = BTreeMap::new();
+        let mut open = vec![Module::new()];
+        while let Some(module) = open.pop() {
+            let text = match module.as_slice() {
+                [] => read("lib.rs").or_else(|| read("main.rs")),
+                names => read(&format!("{}.rs", names.join("/"))),
+            };
+            // Generated code is declared with `#[path]`.
+            let Some(text) = text else { continue };
+            let source = Source::parse(&text);
+            open.extend(source.children.iter().map(|child| child_of(&module, child)));
+            files.insert(module, source);
         }
+        Self(files)
     }
-    names
-}
 
-/// The items of a group of imports, from behind its opening brace to its end.
-fn items(group: &str) -> Vec<&str> {
-    let (mut items, mut start, mut depth) = (Vec::new(), 0, 0);
-    for (at, c) in group.char_indices() {
-        match c {
-            '{' => depth += 1,
-            '}' if depth > 0 => depth -= 1,
-            ',' | '}' if depth == 0 => {
-                items.push(&group[start..at]);
-                start = at + 1;
-                if c == '}' {
-                    break;
-                }
+    /// The file that defines what `path` names in `from`; `None` for other crates and local names.
+    /// Re-exports are followed, or `use crate::Error` would hide an import of `error.rs`.
+    fn resolve(&self, from: &Module, path: &[String]) -> Option<Module> {
+        let mut module = from.clone();
+        for (at, name) in path.iter().enumerate() {
+            let source = self.0.get(&module)?;
+            match name.as_str() {
+                "crate" => module.clear(),
+                "super" => drop(module.pop()),
+                "self" => {}
+                _ if source.children.contains(name) => module.push(name.clone()),
+                _ => match source.imports.get(name) {
+                    // `use bytes::bytes` would resolve to itself.
+                    Some(target) if target.first() != Some(name) => {
+                        return self.resolve(&module, &[target, &path[at + 1..]].concat());
+                    }
+                    _ => return (at > 0).then_some(module),
+                },
             }
-            _ => {}
         }
+        Some(module)
     }
-    items
-}
 
-fn first_name(path: &str) -> Option<String> {
-    let name = path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next()?;
-    (!name.is_empty()).then(|| name.to_owned())
-}
-
-/// The modules so that each comes after all that it imports.
-fn sorted(mut graph: Graph) -> anyhow::Result<Vec<String>> {
-    let mut sorted = Vec::new();
-    while !graph.is_empty() {
-        let free = graph.iter().find(|(_, imports)| imports.iter().all(|i| sorted.contains(i)));
-        let Some(name) = free.map(|(name, _)| name.clone()) else {
-            bail!("modules of drystone-server import each other: {}", cycle(&graph, &sorted));
+    fn file_graph(&self) -> Graph {
+        let imports = |from: &Module, source: &Source| {
+            let files = source.paths.iter().filter_map(|path| self.resolve(from, path));
+            let others = files.filter(|to| !to.starts_with(from) && !from.starts_with(to));
+            others.map(|to| format!("{}.rs", to.join("/"))).collect()
         };
-        graph.remove(&name);
-        sorted.push(name);
+        self.0.iter().map(|(from, it)| (format!("{}.rs", from.join("/")), imports(from, it))).collect()
     }
-    Ok(sorted)
+
+    /// The modules directly below the root, with those that their files name after `crate::`.
+    fn folder_graph(&self) -> Graph {
+        let mut graph = Graph::new();
+        for (module, source) in &self.0 {
+            let Some(from) = module.first() else { continue };
+            let absolute = source.paths.iter().filter(|path| path.first().is_some_and(|it| it == "crate"));
+            let others = absolute.filter_map(|path| path.get(1)).filter(|to| *to != from);
+            graph.entry(from.clone()).or_default().extend(others.cloned());
+        }
+        graph
+    }
 }
 
-/// A cycle among the modules that are left, each of which imports another one that is left.
-fn cycle(graph: &Graph, sorted: &[String]) -> String {
-    let mut path: Vec<&String> = graph.keys().take(1).collect();
-    while let Some(next) =
-        path.last().and_then(|last| graph[*last].iter().find(|i| !sorted.contains(i)))
-    {
-        if let Some(start) = path.iter().position(|name| *name == next) {
-            path.drain(..start);
-            path.push(next);
-            break;
-        }
-        path.push(next);
+fn child_of(module: &Module, name: &str) -> Module {
+    module.iter().cloned().chain([name.to_owned()]).collect()
+}
+
+/// The shortest cycle through each node, without its rotations.
+fn cycles(graph: &Graph) -> Vec<String> {
+    let mut found = BTreeSet::new();
+    for start in graph.keys() {
+        let Some(mut cycle) = shortest_cycle(graph, start) else { continue };
+        let first = (0..cycle.len()).min_by_key(|at| cycle[*at]).unwrap_or_default();
+        cycle.rotate_left(first);
+        found.insert(format!("{} -> {}", cycle.join(" -> "), cycle[0]));
     }
-    path.iter().map(|name| name.as_str()).collect::<Vec<_>>().join(" -> ")
+    found.into_iter().collect()
+}
+
+fn shortest_cycle<'a>(graph: &'a Graph, start: &'a str) -> Option<Vec<&'a str>> {
+    let mut seen = BTreeSet::new();
+    let mut paths = VecDeque::from([vec![start]]);
+    while let Some(path) = paths.pop_front() {
+        for next in graph.get(*path.last()?).into_iter().flatten() {
+            if next == start {
+                return Some(path);
+            }
+            if seen.insert(next) {
+                paths.push_back([&path[..], &[next.as_str()]].concat());
+            }
+        }
+    }
+    None
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn imports_are_found_also_in_groups_and_paths() {
-        let source = "use crate::a::X;\nuse crate::{b::{Y, Z}, c};\n// crate::d\n\
-                      fn f() { crate::e::g(crate::h()) }\n#[cfg(test)]\nmod tests {\n crate::i }";
-        assert_eq!(imported(source).into_iter().collect::<String>(), "abceh");
+    fn files(texts: &[(&str, &str)]) -> Files {
+        Files::read(|file| texts.iter().find(|it| it.0 == file).map(|it| it.1.to_owned()))
     }
 
     #[test]
-    fn a_cycle_is_named() {
-        let graph = |edges: &[(&str, &str)]| -> Graph {
-            let imports = |imports: &str| imports.split_whitespace().map(str::to_owned).collect();
-            edges.iter().map(|(name, to)| ((*name).to_owned(), imports(to))).collect()
-        };
-        let tree = graph(&[("a", "b c"), ("b", "c"), ("c", "")]);
-        assert_eq!(sorted(tree).unwrap(), ["c", "b", "a"]);
-        let circle = graph(&[("a", "b"), ("b", "c d"), ("c", "b"), ("d", "")]);
-        let error = sorted(circle).unwrap_err().to_string();
-        assert!(error.ends_with(": b -> c -> b"), "{error}");
+    fn a_cycle_through_a_re_export_is_found() {
+        let files = files(&[
+            ("lib.rs", "mod a;\nmod b;\nmod c;\npub use b::B as Renamed;"),
+            ("a.rs", "use crate::Renamed;"),
+            ("b.rs", "fn f() { super::a::g() }"),
+            ("c.rs", "use crate::{a, b};"),
+        ]);
+        assert_eq!(cycles(&files.file_graph()), ["a.rs -> b.rs -> a.rs"]);
+    }
+
+    #[test]
+    fn parents_children_tests_and_other_crates_form_no_cycle() {
+        let files = files(&[
+            ("lib.rs", "mod a;\nmod b;\n#[cfg(test)]\nmod c;"),
+            ("a.rs", "mod x;\nuse x::X;\nuse crate::{b::B, c::C};"),
+            ("a/x.rs", "use super::A;"),
+            ("b.rs", "use a::a;\n#[cfg(test)]\nmod tests {\n use crate::a::A; }"),
+            ("c.rs", "use crate::a::A;"),
+        ]);
+        assert_eq!(cycles(&files.file_graph()), [""; 0]);
+    }
+
+    #[test]
+    fn folders_can_form_a_cycle_where_their_files_do_not() {
+        let files = files(&[
+            ("lib.rs", "mod a;\nmod b;"),
+            ("a.rs", "mod x;\nmod y;"),
+            ("a/x.rs", "use crate::b::B;"),
+            ("a/y.rs", ""),
+            ("b.rs", "use crate::a::y::Y;"),
+        ]);
+        assert_eq!(cycles(&files.file_graph()), [""; 0]);
+        assert_eq!(cycles(&files.folder_graph()), ["a -> b -> a"]);
     }
 }

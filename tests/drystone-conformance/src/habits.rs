@@ -13,7 +13,7 @@ pub use testbed::Seen;
 use drystone_cluster::Program;
 use std::fmt;
 use std::time::Duration;
-use testbed::{Load, Testbed};
+use testbed::{HabitArgs, Testbed};
 
 /// A row of the table.
 #[derive(Debug)]
@@ -124,13 +124,13 @@ pub enum Size {
 }
 
 impl Habit {
-    fn load(&self, size: Size) -> Load {
+    fn load(&self, size: Size) -> HabitArgs {
         let (size, seconds, timeout_seconds) = match size {
             Size::Full => (self.sizes[0], self.seconds[0], 5),
             Size::Quick => (self.sizes[1], self.seconds[1], 20),
             Size::Of(size) => (size, self.seconds[0], 5),
         };
-        Load { habit: self.name, size, seconds, timeout_seconds }
+        HabitArgs { habit: self.name, size, seconds, timeout_seconds }
     }
 }
 

@@ -25,7 +25,7 @@ pub use client::run_client;
 pub use figures::Figures;
 pub use schedule::{Fault, FaultTarget, Kind, Round, Schedule};
 
-use crate::load::{self, Load};
+use crate::load::{self, RecordedWorkload};
 use crate::recorder::Recorder;
 use crate::state::RunState;
 use crate::{report, tools};
@@ -130,7 +130,7 @@ async fn run_inside(
     let state = Arc::new(RunState::new(environment.cluster.endpoints()));
     let ids = environment.cluster.members().iter().map(Member::id).collect();
     let recorder = Arc::new(Recorder::new(state.clone(), ids));
-    let load = Load::start(
+    let load = RecordedWorkload::start(
         &recorder,
         &load::Config {
             seed: config.seed,

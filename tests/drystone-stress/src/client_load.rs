@@ -36,7 +36,7 @@ pub struct Counts {
 }
 
 #[derive(Default)]
-struct Load {
+struct ClientWorkload {
     pause: Duration,
     /// The revision or the error of each put.
     writes: RefCell<BTreeMap<String, Result<i64, ErrorKind>>>,
@@ -56,7 +56,7 @@ pub async fn run(
     pause: Duration,
     faults: impl Future<Output = anyhow::Result<()>>,
 ) -> anyhow::Result<Counts> {
-    let load = Load { pause, ..Load::default() };
+    let load = ClientWorkload { pause, ..ClientWorkload::default() };
     let watchers =
         try_join_all(clients.iter().map(|kv| kv.watch(Keys::prefix(WRITES)).into_future())).await?;
     let caches = try_join_all(clients.iter().map(|kv| kv.cache(WRITES, CACHE_BYTES_MAX))).await?;
@@ -114,7 +114,7 @@ async fn collect(mut watcher: Watcher) -> anyhow::Result<Vec<KeyValue>> {
     bail!("a watch ended or missed revisions")
 }
 
-impl Load {
+impl ClientWorkload {
     async fn write(&self, client: usize, kv: &Kv, cache: &Cache) -> anyhow::Result<()> {
         for n in 0_u64.. {
             let key = format!("{WRITES}{client}/{n}");

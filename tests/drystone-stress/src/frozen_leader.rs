@@ -160,7 +160,7 @@ async fn freeze(
     let volume = volume.context("the leader has no volume")?;
     let others: Vec<String> =
         endpoints.iter().filter(|other| **other != endpoints[leader]).cloned().collect();
-    let load = Load::start(&endpoints, &others).await?;
+    let load = WritersAndLeases::start(&endpoints, &others).await?;
     tokio::time::sleep(BEFORE).await;
 
     let held = volume.freeze()?;
@@ -261,21 +261,21 @@ impl LoadState {
 }
 
 /// Writers, leases that are renewed, and leases that are left to run out.
-struct Load {
+struct WritersAndLeases {
     shared: Arc<LoadState>,
     tasks: JoinSet<()>,
     leases: usize,
 }
 
-impl Load {
-    async fn start(endpoints: &[String], others: &[String]) -> anyhow::Result<Load> {
+impl WritersAndLeases {
+    async fn start(endpoints: &[String], others: &[String]) -> anyhow::Result<WritersAndLeases> {
         let shared = Arc::new(LoadState {
             stopped: AtomicBool::new(false),
             acks: AtomicU64::new(0),
             pace: Mutex::new((Instant::now(), Duration::ZERO)),
             early: Mutex::new(Vec::new()),
         });
-        let mut load = Load { shared, tasks: JoinSet::new(), leases: 0 };
+        let mut load = WritersAndLeases { shared, tasks: JoinSet::new(), leases: 0 };
         for writer in 0..WRITERS {
             // Half of the clients know the leader too, and must find their way.
             let client = client(if writer % 2 == 0 { endpoints } else { others });

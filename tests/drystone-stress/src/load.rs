@@ -60,7 +60,7 @@ pub(crate) struct Config {
 }
 
 /// A running load.
-pub(crate) struct Load {
+pub(crate) struct RecordedWorkload {
     recorder: Arc<Recorder>,
     keys: u16,
     clients: JoinSet<()>,
@@ -68,12 +68,12 @@ pub(crate) struct Load {
     last_revisions: watch::Sender<LastRevisions>,
 }
 
-impl Load {
+impl RecordedWorkload {
     /// Starts all clients and watches.
-    pub(crate) fn start(recorder: &Arc<Recorder>, config: &Config) -> Load {
+    pub(crate) fn start(recorder: &Arc<Recorder>, config: &Config) -> RecordedWorkload {
         let (last_revisions, receiver) = watch::channel(None);
         let of_watches = (config.seed, config.keys, config.watch_pause);
-        Load {
+        RecordedWorkload {
             recorder: recorder.clone(),
             keys: config.keys,
             clients: clients(recorder, config),

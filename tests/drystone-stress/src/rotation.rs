@@ -65,7 +65,7 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
     let order = Order { common_name: "client", ..Order::default() };
     cluster.issue(&authority, "client-0", &order);
     let first = cluster.client(0, "client-0")?;
-    let load = Load::start(&cluster)?;
+    let load = TlsClients::start(&cluster)?;
     for round in 1..=config.rounds {
         let next = Authority::new(&format!("authority {round}"));
         write(&cluster.path("ca.crt"), format!("{}{}", authority.pem, next.pem).as_bytes());
@@ -94,7 +94,7 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
 }
 
 /// Clients at work, one a member.
-struct Load {
+struct TlsClients {
     stop: Arc<AtomicBool>,
     /// Which certificate new connections use.
     generation: Arc<AtomicU64>,
@@ -102,9 +102,9 @@ struct Load {
     tasks: Vec<JoinHandle<anyhow::Result<()>>>,
 }
 
-impl Load {
-    fn start(cluster: &SecureCluster) -> anyhow::Result<Load> {
-        let mut load = Load {
+impl TlsClients {
+    fn start(cluster: &SecureCluster) -> anyhow::Result<TlsClients> {
+        let mut load = TlsClients {
             stop: Arc::default(),
             generation: Arc::default(),
             counts: (0..MEMBERS).map(|_| Arc::default()).collect(),

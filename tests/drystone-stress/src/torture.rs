@@ -14,7 +14,7 @@ mod final_state;
 mod kills;
 
 use crate::counts::{Counts, spread};
-use crate::load::{self, KEYS_MAX, Load};
+use crate::load::{self, KEYS_MAX, RecordedWorkload};
 use crate::recorder::Recorder;
 use crate::report;
 use crate::state::RunState;
@@ -119,7 +119,7 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
     let state = Arc::new(RunState::new(cluster.endpoints()));
     let ids = cluster.members().iter().map(Member::id).collect();
     let recorder = Arc::new(Recorder::new(state.clone(), ids));
-    let load = Load::start(&recorder, &load_config(program, config));
+    let load = RecordedWorkload::start(&recorder, &load_config(program, config));
     let mut figures = Figures { program: program.title(), ..Figures::default() };
 
     let mut kills = Kills { cluster: &mut cluster, state: &state, config, figures: &mut figures };
@@ -163,7 +163,7 @@ fn load_config(program: &Program, config: &Config) -> load::Config {
 
 /// Ends the load, and checks the history and the members; what is wrong.
 async fn finish(
-    mut load: Load,
+    mut load: RecordedWorkload,
     cluster: &Cluster,
     recorder: &Recorder,
     (history, counts): (&mut History, &mut Counts),

@@ -1,6 +1,6 @@
 //! Where a leader is in its timeline.
 
-use super::recent::Next;
+use super::recent::BatchEntries;
 use crate::batch::{Header, encode_linked};
 use crate::chain::{Chain, Link};
 use crate::clock::Idle;
@@ -67,9 +67,9 @@ impl Position {
         self,
         history: HistoryId,
         settings: Settings,
-        next: &Next,
+        next: &BatchEntries,
     ) -> Result<(LogName, Vec<u8>, Self), Invalid> {
-        let Next { entries, times: (first_at, last_at), is_exact, state } = next;
+        let BatchEntries { entries, times: (first_at, last_at), is_exact, state } = next;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Err(Invalid("it has no entries"));
         };

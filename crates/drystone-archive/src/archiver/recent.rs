@@ -60,14 +60,14 @@ impl Piece {
 }
 
 #[derive(Debug, Default)]
-struct Kept {
+struct Queue {
     pieces: VecDeque<Piece>,
     bytes: usize,
     /// The last entry that was added, and the store after it.
     end: Option<(LogIndex, DigestMark)>,
 }
 
-impl Kept {
+impl Queue {
     fn drop_while(&mut self, is_dropped: impl Fn(&Self, &Piece) -> bool) {
         while self.pieces.front().is_some_and(|piece| is_dropped(self, piece)) {
             self.bytes -= self.pieces.pop_front().map_or(0, |piece| piece.bytes);
@@ -78,13 +78,13 @@ impl Kept {
 /// A queue with a limit between the apply thread, which never waits, and the archive.
 #[derive(Debug, Default)]
 pub struct Recent {
-    kept: Mutex<Kept>,
+    queue: Mutex<Queue>,
     pub(super) is_full: Notify,
 }
 
 /// The entries for one batch.
 #[derive(Debug)]
-pub(super) struct Next {
+pub(super) struct BatchEntries {
     pub(super) entries: Vec<LoggedEntry>,
     /// When the first and the last were applied.
     pub(super) times: (Now, Now),
@@ -99,40 +99,40 @@ impl Recent {
         let is_own = |entry: &Entry| Some(entry.term) == leader_term;
         let is_exact = is_own(last) && entries.iter().all(|it| is_own(it) || it.data.is_empty());
         let bytes = entries.iter().map(|entry| entry.data.len() + ENTRY_BYTES).sum();
-        let mut kept = self.kept.lock();
-        let before = kept.end.replace((last.index, mark));
+        let mut queue = self.queue.lock();
+        let before = queue.end.replace((last.index, mark));
         let before = before.filter(|(end, _)| end.next() == first.index).map(|(_, mark)| mark);
-        if before.is_none() && !kept.pieces.is_empty() && !mutant!("archive.batch_hides_a_hole") {
+        if before.is_none() && !queue.pieces.is_empty() && !mutant!("archive.batch_hides_a_hole") {
             mark!("archive.snapshot_skipped_entries");
-            kept.drop_while(|_, _| true);
+            queue.drop_while(|_, _| true);
         }
-        kept.bytes += bytes;
+        queue.bytes += bytes;
         let (entries, marks) = (entries.to_vec(), (before, mark));
-        kept.pieces.push_back(Piece { entries, at, is_exact, marks, bytes });
-        kept.drop_while(|kept, _| kept.bytes > KEPT_BYTES_MAX);
-        if kept.bytes >= BATCH_BYTES && is_exact {
+        queue.pieces.push_back(Piece { entries, at, is_exact, marks, bytes });
+        queue.drop_while(|queue, _| queue.bytes > KEPT_BYTES_MAX);
+        if queue.bytes >= BATCH_BYTES && is_exact {
             self.is_full.notify_one();
         }
     }
 
     /// The first entry that is kept, and when it was applied.
     pub(super) fn first(&self) -> Option<(LogIndex, Now)> {
-        self.kept.lock().pieces.front().map(|piece| (piece.first(), piece.at))
+        self.queue.lock().pieces.front().map(|piece| (piece.first(), piece.at))
     }
 
     /// The last kept entry that this member applied as the leader.
     pub(super) fn last_exact(&self) -> Option<LogIndex> {
-        self.kept.lock().pieces.iter().rev().find(|piece| piece.is_exact).map(Piece::last)
+        self.queue.lock().pieces.iter().rev().find(|piece| piece.is_exact).map(Piece::last)
     }
 
     /// The first of the entries from `first` to `last`; `None` unless `first` is kept. They end where
     /// the clock jumped, or where what is known of their times changes.
-    pub(super) fn next(&self, first: LogIndex, last: LogIndex) -> Option<Next> {
-        let kept = self.kept.lock();
-        let at = kept.pieces.partition_point(|piece| piece.last() < first);
-        let head = kept.pieces.get(at).filter(|piece| piece.first() <= first)?;
+    pub(super) fn next(&self, first: LogIndex, last: LogIndex) -> Option<BatchEntries> {
+        let queue = self.queue.lock();
+        let at = queue.pieces.partition_point(|piece| piece.last() < first);
+        let head = queue.pieces.get(at).filter(|piece| piece.first() <= first)?;
         let (mut entries, mut end, mut bytes, mut time_ms) = (Vec::new(), head, 0, 0);
-        for piece in kept.pieces.range(at..) {
+        for piece in queue.pieces.range(at..) {
             let belongs = piece.is_exact == head.is_exact && !piece.at.has_jumped(head.at);
             if !belongs || piece.first() > last || bytes >= BATCH_BYTES {
                 break;
@@ -148,17 +148,17 @@ impl Recent {
         }
         let before = head.marks.0.filter(|_| head.first() == first);
         let state = State::between(before, Some(end.marks.1).filter(|_| end.last() <= last));
-        Some(Next { entries, times: (head.at, end.at), is_exact: head.is_exact, state })
+        Some(BatchEntries { entries, times: (head.at, end.at), is_exact: head.is_exact, state })
     }
 
     /// Drops the entries up to `index`.
     pub(super) fn archived(&self, index: LogIndex) {
-        self.kept.lock().drop_while(|_, piece| piece.last() <= index);
+        self.queue.lock().drop_while(|_, piece| piece.last() <= index);
     }
 
     /// Drops what was applied before a time of the steady clock.
     pub(super) fn forget(&self, before_ms: u64) {
-        self.kept.lock().drop_while(|_, piece| piece.at.steady_ms < before_ms);
+        self.queue.lock().drop_while(|_, piece| piece.at.steady_ms < before_ms);
     }
 }
 
@@ -186,7 +186,7 @@ mod tests {
         recent.archived(LogIndex(99));
         assert_eq!(recent.first().unwrap().0, LogIndex(100));
         recent.archived(LogIndex(100));
-        assert_eq!((recent.first(), recent.kept.lock().bytes), (None, 0));
+        assert_eq!((recent.first(), recent.queue.lock().bytes), (None, 0));
     }
 
     #[test]

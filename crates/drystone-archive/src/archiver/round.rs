@@ -3,7 +3,7 @@
 use super::find::has_entry;
 use super::jobs::{Cursor, Done, Job};
 use super::position::Position;
-use super::recent::Next;
+use super::recent::BatchEntries;
 use super::schedule::Schedule;
 use super::{Config, Export, Report, Source};
 use crate::batch::State;
@@ -240,7 +240,7 @@ impl<S: Source> Archiver<S> {
     }
 
     /// The first of these entries, from memory or from the log; `None` if they are gone.
-    async fn next(&self, first: LogIndex, last: LogIndex) -> Option<Next> {
+    async fn next(&self, first: LogIndex, last: LogIndex) -> Option<BatchEntries> {
         let recent = self.source.recent();
         if let Some(next) = recent.next(first, last) {
             return Some(next);
@@ -254,7 +254,8 @@ impl<S: Source> Archiver<S> {
         let entries = self.source.committed(first, last).await.into_iter();
         let entries: Vec<_> =
             entries.map(|entry| LoggedEntry { entry, time_ms: at.wall_ms }).collect();
-        let next = Next { entries, times: (at, at), is_exact: false, state: State::default() };
+        let next =
+            BatchEntries { entries, times: (at, at), is_exact: false, state: State::default() };
         (!next.entries.is_empty()).then_some(next)
     }
 

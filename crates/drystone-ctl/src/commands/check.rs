@@ -18,7 +18,7 @@ use crate::cli::Values;
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure};
 use crate::print::ANY;
-use load::{Load, Pace};
+use load::{PutSchedule, PutWorkload};
 
 /// A size of the load, with etcdctl's numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,11 +51,11 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) async fn perf(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let size = size(&context.flags)?;
     let check = Check::start(context, size).await?;
-    let load = Load {
+    let load = PutWorkload {
         prefix: check.prefix.clone(),
         key_bytes: PERF_KEY_BYTES,
         value_bytes: PERF_VALUE_BYTES,
-        pace: Pace::Rate { per_second: size.rate, duration: PERF_DURATION },
+        schedule: PutSchedule::Rate { per_second: size.rate, duration: PERF_DURATION },
     };
     let bar = bar(context, PERF_DURATION.as_secs(), "{elapsed} {wide_bar} {pos}/{len} s");
     let results = load::run(&check.clients, load, &bar).await;
@@ -80,11 +80,11 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
         "Start data scale check for work load [{pairs} key-value pairs, {bytes} bytes per \
          key-value, {clients} concurrent clients].\n"
     ))?;
-    let load = Load {
+    let load = PutWorkload {
         prefix: check.prefix.clone(),
         key_bytes: DATASCALE_KEY_BYTES,
         value_bytes: DATASCALE_VALUE_BYTES,
-        pace: Pace::Count(pairs),
+        schedule: PutSchedule::Count(pairs),
     };
     let bar = bar(context, pairs, "{elapsed} {wide_bar} {pos}/{len}");
     let results = load::run(&check.clients, load, &bar).await;

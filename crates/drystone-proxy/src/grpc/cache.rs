@@ -51,7 +51,7 @@ impl Span {
 type Key = (Identity, Bytes);
 
 #[derive(Debug)]
-struct Kept {
+struct CachedRange {
     /// When it was added, as a number.
     order: u64,
     at: Instant,
@@ -62,7 +62,7 @@ struct Kept {
 
 #[derive(Debug, Default)]
 struct State {
-    answers: HashMap<Key, Kept>,
+    answers: HashMap<Key, CachedRange>,
     /// The oldest first.
     order: BTreeMap<u64, Key>,
     bytes: usize,
@@ -126,7 +126,8 @@ impl Cache {
         state.next += 1;
         state.bytes += bytes;
         state.order.insert(order, reading.key.clone());
-        let kept = Kept { order, at: now, span: reading.span, bytes, answer: answer.clone() };
+        let kept =
+            CachedRange { order, at: now, span: reading.span, bytes, answer: answer.clone() };
         state.answers.insert(reading.key, kept);
         while state.answers.len() > ANSWERS_MAX || state.bytes > BYTES_MAX {
             let Some((_, key)) = state.order.pop_first() else { break };

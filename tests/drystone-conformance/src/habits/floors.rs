@@ -1,7 +1,7 @@
 //! Renewals, leases and fairness of both servers, with a delay between members only: a relay for
 //! clients would add to every latency, and so make the ratios smaller.
 
-use super::testbed::{Load, Testbed};
+use super::testbed::{HabitArgs, Testbed};
 use super::{Path, Seen};
 use drystone_cluster::Program;
 use std::collections::BTreeMap;
@@ -29,8 +29,8 @@ const SLOWDOWN_MAX: f64 = 5.0;
 type Measured = BTreeMap<&'static str, Seen>;
 
 /// Each group has a new cluster, so that no measurement has the work that an earlier one left.
-fn loads(leases: u32) -> [Vec<Load>; 5] {
-    let load = |habit, size, seconds| Load { habit, size, seconds, timeout_seconds: 5 };
+fn loads(leases: u32) -> [Vec<HabitArgs>; 5] {
+    let load = |habit, size, seconds| HabitArgs { habit, size, seconds, timeout_seconds: 5 };
     [
         vec![
             load("calm", 1, 8),

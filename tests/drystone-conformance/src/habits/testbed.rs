@@ -19,7 +19,7 @@ const RUN_MAX: Duration = Duration::from_secs(300);
 
 /// The arguments of the Go program.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Load {
+pub(super) struct HabitArgs {
     pub(super) habit: &'static str,
     pub(super) size: u32,
     pub(super) seconds: u32,
@@ -109,7 +109,7 @@ impl Testbed {
         cluster.keep().map(Data)
     }
 
-    pub(super) async fn run(&mut self, load: Load) -> anyhow::Result<Seen> {
+    pub(super) async fn run(&mut self, load: HabitArgs) -> anyhow::Result<Seen> {
         let mut command = Command::new(drystone_cluster::habits()?);
         let members = match self.members.take() {
             Some(members) => members,

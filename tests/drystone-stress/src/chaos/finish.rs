@@ -3,7 +3,7 @@
 use super::environment::Environment;
 use super::figures::Figures;
 use crate::commit_log;
-use crate::load::{Load, leases};
+use crate::load::{RecordedWorkload, leases};
 use crate::members::{client, hash};
 use crate::recorder::Recorder;
 use anyhow::ensure;
@@ -31,7 +31,7 @@ pub(super) struct RunArtifacts {
 pub(super) async fn collect(
     environment: &mut Environment,
     recorder: &Recorder,
-    mut load: Load,
+    mut load: RecordedWorkload,
     healthy: bool,
     figures: &mut Figures,
 ) -> anyhow::Result<RunArtifacts> {
@@ -63,7 +63,7 @@ pub(super) async fn collect(
 /// revisions of the last writes, and the last committed index.
 async fn settle(
     environment: &Environment,
-    load: &Load,
+    load: &RecordedWorkload,
     figures: &mut Figures,
 ) -> anyhow::Result<(Vec<i64>, u64)> {
     let ttl = Duration::from_secs(u64::try_from(leases::TTL_SECONDS_MAX).unwrap_or(0));

@@ -9,7 +9,7 @@ use contents::Contents;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Credentials};
 use drystone_cluster::{Cluster, Member, Program, Stop};
-use load::Load;
+use load::RandomWorkload;
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use std::path::Path;
@@ -30,7 +30,7 @@ pub(super) async fn run(
     if has_auth {
         enable_auth(&member.client()).await?;
     }
-    let mut load = Load::new(random);
+    let mut load = RandomWorkload::new(random);
     let mut hashes = 0;
     for (from, to) in [(etcd, drystone), (drystone, etcd)] {
         let step = async {

@@ -22,17 +22,17 @@ const PUT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What is written.
 #[derive(Clone, Debug)]
-pub(super) struct Load {
+pub(super) struct PutWorkload {
     pub(super) prefix: Bytes,
     /// Size of a key after the prefix.
     pub(super) key_bytes: usize,
     pub(super) value_bytes: usize,
-    pub(super) pace: Pace,
+    pub(super) schedule: PutSchedule,
 }
 
 /// How fast, and how much.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Pace {
+pub(super) enum PutSchedule {
     /// Evenly spaced; what was missed while all clients waited is not made up for.
     Rate { per_second: u32, duration: Duration },
     /// This many, as fast as possible.
@@ -79,7 +79,7 @@ impl Results {
 
 /// The load, shared by its workers.
 struct Shared {
-    load: Load,
+    load: PutWorkload,
     value: Bytes,
     begun: Instant,
     /// When the next put of a fixed rate is due.
@@ -90,7 +90,7 @@ struct Shared {
 }
 
 /// Puts the load on the servers, with one worker for each client.
-pub(super) async fn run(clients: &[Client], load: Load, bar: &ProgressBar) -> Results {
+pub(super) async fn run(clients: &[Client], load: PutWorkload, bar: &ProgressBar) -> Results {
     let begun = Instant::now();
     let shared = Arc::new(Shared {
         value: vec![0; load.value_bytes].into(),
@@ -137,7 +137,7 @@ async fn work(client: Client, shared: Arc<Shared>) -> Results {
 }
 
 /// The prefix, a number as Go's signed varint, and zeros, as in etcdctl.
-fn key(load: &Load, number: u64) -> Bytes {
+fn key(load: &PutWorkload, number: u64) -> Bytes {
     let mut key = BytesMut::with_capacity(load.prefix.len() + load.key_bytes);
     key.extend_from_slice(&load.prefix);
     // Numbers of this encoding are positive when they are even.
@@ -149,9 +149,9 @@ fn key(load: &Load, number: u64) -> Bytes {
 impl Shared {
     /// Waits until the caller may put; `false` when the load has ended.
     async fn turn(&self) -> bool {
-        match self.load.pace {
-            Pace::Count(total) => self.taken.fetch_add(1, Ordering::Relaxed) < total,
-            Pace::Rate { per_second, duration } => {
+        match self.load.schedule {
+            PutSchedule::Count(total) => self.taken.fetch_add(1, Ordering::Relaxed) < total,
+            PutSchedule::Rate { per_second, duration } => {
                 let due = {
                     let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
                     let due = (*next).max(Instant::now());
@@ -169,9 +169,9 @@ impl Shared {
 
     /// Where the progress bar stands: seconds or puts.
     fn position(&self) -> u64 {
-        match self.load.pace {
-            Pace::Count(_) => self.done.load(Ordering::Relaxed),
-            Pace::Rate { duration, .. } => self.begun.elapsed().min(duration).as_secs(),
+        match self.load.schedule {
+            PutSchedule::Count(_) => self.done.load(Ordering::Relaxed),
+            PutSchedule::Rate { duration, .. } => self.begun.elapsed().min(duration).as_secs(),
         }
     }
 }
@@ -180,10 +180,10 @@ impl Shared {
 mod tests {
     use super::*;
 
-    fn shared(pace: Pace) -> Shared {
+    fn shared(schedule: PutSchedule) -> Shared {
         let begun = Instant::now();
         Shared {
-            load: Load { prefix: "p/".into(), key_bytes: 16, value_bytes: 1, pace },
+            load: PutWorkload { prefix: "p/".into(), key_bytes: 16, value_bytes: 1, schedule },
             value: Bytes::new(),
             begun,
             next: Mutex::new(begun),
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn keys_have_the_size_that_etcdctl_uses() {
-        let load = shared(Pace::Count(1)).load;
+        let load = shared(PutSchedule::Count(1)).load;
         assert_eq!(key(&load, 5), "p/\x04\0\0\0\0\0\0\0\0\0\0\0\0\0\0\0");
         assert_eq!(key(&load, u64::MAX).len(), 18);
     }
@@ -202,7 +202,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_rate_is_kept_and_not_exceeded_after_a_pause() {
         let duration = Duration::from_secs(10);
-        let load = shared(Pace::Rate { per_second: 10, duration });
+        let load = shared(PutSchedule::Rate { per_second: 10, duration });
         for _ in 0..21 {
             assert!(load.turn().await);
         }
@@ -218,7 +218,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_number_of_puts_is_divided_among_all_workers() {
-        let load = shared(Pace::Count(3));
+        let load = shared(PutSchedule::Count(3));
         let mut turns = Vec::new();
         for _ in 0..5 {
             turns.push(load.turn().await);

@@ -43,9 +43,9 @@ pub(crate) struct Watcher {
     pub(crate) place: Arc<Mutex<Place>>,
 }
 
-/// What a new watcher does next.
+/// Where a watcher gets its next events.
 #[derive(Debug)]
-pub(crate) enum Next {
+pub(crate) enum EventSource {
     Share(Membership),
     /// Read a watch of its own. The watcher has every event up to the revision. The permit is held
     /// while the server has older events to send.
@@ -59,7 +59,7 @@ pub(crate) enum Next {
 pub(crate) enum Prepared {
     /// It may join this shared watch.
     Join(Arc<Group>, ResponseHeader),
-    /// It has a watch of its own, as in [`Next::Own`].
+    /// It has a watch of its own, as in [`EventSource::Own`].
     Own(ResponseHeader, Box<Feed>, i64, Option<OwnedSemaphorePermit>),
     Refused(WatchResponse),
 }
@@ -98,7 +98,7 @@ impl Watcher {
         start: i64,
         prepared: Prepared,
         room: Room,
-    ) -> Option<(ResponseHeader, Next)> {
+    ) -> Option<(ResponseHeader, EventSource)> {
         let created = |header| raw::WatchResponse {
             header: Some(header),
             watch_id: self.options.watch_id,
@@ -108,16 +108,16 @@ impl Watcher {
         match prepared {
             Prepared::Join(group, now) if start == 0 => {
                 let joined = group.join_now(created(now), room, self.options, &self.queue);
-                Some((now, joined.map_or_else(Next::Open, Next::Share)))
+                Some((now, joined.map_or_else(EventSource::Open, EventSource::Share)))
             }
             Prepared::Join(group, now) => {
                 self.queue.send_in(room, created(now));
                 let joined = group.join(start - 1, self.options, &self.queue);
-                Some((now, joined.map_or(Next::Open(start - 1), Next::Share)))
+                Some((now, joined.map_or(EventSource::Open(start - 1), EventSource::Share)))
             }
             Prepared::Own(now, feed, at, permit) => {
                 self.queue.send_in(room, created(now));
-                Some((now, Next::Own(feed, at, permit)))
+                Some((now, EventSource::Own(feed, at, permit)))
             }
             Prepared::Refused(answer) => {
                 self.queue.send_in(room, plain(answer, -1));
@@ -195,10 +195,10 @@ impl Watcher {
     }
 
     /// Delivers events until the watcher ends. An error ends the client's stream.
-    pub(crate) async fn run(self, mut next: Next) {
+    pub(crate) async fn run(self, mut next: EventSource) {
         loop {
             next = match next {
-                Next::Share(mut membership) => {
+                EventSource::Share(mut membership) => {
                     let group = membership.group().clone();
                     self.set(Place::Group(group.clone(), membership.id));
                     let at = membership.detached().await;
@@ -207,15 +207,15 @@ impl Watcher {
                         return self.queue.end(status);
                     }
                     match at {
-                        Some(at) => Next::Open(at),
+                        Some(at) => EventSource::Open(at),
                         None => return,
                     }
                 }
-                Next::Open(at) => match self.reopen(at).await {
+                EventSource::Open(at) => match self.reopen(at).await {
                     Ok(next) => next,
                     Err(status) => return self.queue.end(status),
                 },
-                Next::Own(feed, at, permit) => match self.catch_up(feed, at, permit).await {
+                EventSource::Own(feed, at, permit) => match self.catch_up(feed, at, permit).await {
                     Ok(Some(next)) => next,
                     Ok(None) => return self.set(Place::Ended),
                     Err(status) => return self.queue.end(status),
@@ -224,10 +224,10 @@ impl Watcher {
         }
     }
 
-    async fn reopen(&self, at: i64) -> Result<Next, Status> {
+    async fn reopen(&self, at: i64) -> Result<EventSource, Status> {
         // There may be nothing to catch up with.
         if let Some(membership) = self.try_join(at) {
-            return Ok(Next::Share(membership));
+            return Ok(EventSource::Share(membership));
         }
         loop {
             // A slow client opens no watch before it has read.
@@ -240,7 +240,7 @@ impl Watcher {
                     return Err(Status::unavailable(answer.cancel_reason));
                 }
                 Ok((answer, feed)) => {
-                    return Ok(Next::Own(
+                    return Ok(EventSource::Own(
                         Box::new(feed),
                         at,
                         permit.filter(|_| at < revision(&answer)),
@@ -262,7 +262,7 @@ impl Watcher {
         mut feed: Box<Feed>,
         mut at: i64,
         mut permit: Option<OwnedSemaphorePermit>,
-    ) -> Result<Option<Next>, Status> {
+    ) -> Result<Option<EventSource>, Status> {
         let mut pause = ASK_PAUSE;
         loop {
             let response = tokio::select! {
@@ -275,7 +275,7 @@ impl Watcher {
             };
             let response = match response {
                 Ok(response) => response,
-                Err(status) if is_transient(&status) => return Ok(Some(Next::Open(at))),
+                Err(status) if is_transient(&status) => return Ok(Some(EventSource::Open(at))),
                 Err(status) => return Err(status),
             };
             if response.canceled {
@@ -298,20 +298,20 @@ impl Watcher {
                     // The watch must not wait for the client: it shares a connection with others.
                     drop((feed, permit));
                     self.queue.send(unsent).await;
-                    return Ok(Some(Next::Open(last)));
+                    return Ok(Some(EventSource::Open(last)));
                 }
                 at = at.max(last);
                 permit = permit.filter(|_| at < now);
             }
             if let Some(membership) = self.try_join(at) {
-                return Ok(Some(Next::Share(membership)));
+                return Ok(Some(EventSource::Share(membership)));
             }
             if permit.is_none()
                 && let Some(mut place) = self.slot.vacancy()
             {
                 let group = place.insert(self.share(*feed, at));
                 let joined = group.join(at, self.options, &self.queue);
-                return Ok(Some(joined.map_or(Next::Open(at), Next::Share)));
+                return Ok(Some(joined.map_or(EventSource::Open(at), EventSource::Share)));
             }
         }
     }

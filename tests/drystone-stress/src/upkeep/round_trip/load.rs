@@ -22,7 +22,7 @@ const SAMPLES: usize = 30;
 /// As the start and the end of a range: all keys.
 const ALL: Bytes = Bytes::from_static(b"\0");
 
-pub(super) struct Load {
+pub(super) struct RandomWorkload {
     random: SmallRng,
     /// The last revision that the watcher has seen, and the pairs according to its events.
     revision: i64,
@@ -32,10 +32,10 @@ pub(super) struct Load {
     users: Vec<String>,
 }
 
-impl Load {
-    pub(super) fn new(random: SmallRng) -> Load {
+impl RandomWorkload {
+    pub(super) fn new(random: SmallRng) -> RandomWorkload {
         let (pairs, leases, users) = Default::default();
-        Load { random, revision: 1, pairs, compacted: 1, leases, users }
+        RandomWorkload { random, revision: 1, pairs, compacted: 1, leases, users }
     }
 
     pub(super) fn revision(&self) -> i64 {
