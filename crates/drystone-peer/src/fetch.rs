@@ -1,6 +1,7 @@
 //! Single requests to members by URL, without a transport: for bootstrap and for forwarding lease
 //! calls.
 
+mod batches;
 mod leases;
 mod pool;
 

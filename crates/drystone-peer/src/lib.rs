@@ -63,13 +63,10 @@ mod info;
 mod io;
 mod outbox;
 mod peer;
-mod pipeline;
-mod prober;
 mod renewals;
 mod server;
 mod snapshot;
 mod status;
-mod stream_in;
 mod stream_out;
 #[cfg(feature = "testing")]
 pub mod testing;

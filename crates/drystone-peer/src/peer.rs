@@ -1,5 +1,10 @@
 //! One peer: its URLs, its channels, and the choice of the channel for a message.
 
+pub(crate) mod deliver;
+mod pipeline;
+pub(crate) mod prober;
+mod stream_in;
+
 use crate::call::{Connection, Limits};
 use crate::codec::message_bytes;
 use crate::error::chain;
@@ -159,13 +164,13 @@ impl Peer {
         });
         for lane in 0..peer.lanes.len() {
             let (ticket, _) = peer.lanes[lane].attach();
-            peer.spawn(crate::pipeline::run(Arc::clone(&peer), lane, ticket));
+            peer.spawn(pipeline::run(Arc::clone(&peer), lane, ticket));
         }
         if is_peer {
             for kind in StreamKind::ALL {
-                peer.spawn(crate::stream_in::run(Arc::clone(&peer), kind));
+                peer.spawn(stream_in::run(Arc::clone(&peer), kind));
             }
-            peer.spawn(crate::prober::run(Arc::clone(&peer)));
+            peer.spawn(prober::run(Arc::clone(&peer)));
         }
         peer
     }
@@ -187,12 +192,8 @@ impl Peer {
         }
     }
 
-    /// Queues a message on its channel. Never waits.
-    pub(crate) fn send(self: &Arc<Self>, message: Message) {
-        if message.kind == MessageKind::Snapshot {
-            crate::snapshot::send::start(self, message);
-            return;
-        }
+    /// Queues a message other than a snapshot on its channel. Never waits.
+    pub(crate) fn send(&self, message: Message) {
         let is_append = message.kind == MessageKind::Append;
         let first = if is_append { StreamKind::MsgApp } else { StreamKind::Message };
         let lane = usize::from(!is_append);

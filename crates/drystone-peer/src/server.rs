@@ -10,7 +10,6 @@ mod reply;
 
 pub(crate) use connection::{serve, serve_connection};
 pub use new::serve_as_new;
-pub(crate) use raft::deliver;
 
 use crate::call::Body;
 use crate::transport::Inner;

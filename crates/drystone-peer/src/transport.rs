@@ -1,11 +1,15 @@
 //! The member's handle to all its peers.
 
+mod inner;
+
+pub(crate) use inner::Inner;
+
 use crate::peer::{LogPace, Peer, Shared};
 use crate::{Config, ConfigError, Dial, Handler, Listen, PeerStatus, PeerUrl, headers, server};
-use drystone_raft::Message;
+use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
+use inner::KnownPeers;
 use parking_lot::RwLock;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use tokio::sync::Semaphore;
@@ -19,51 +23,6 @@ use tokio_util::task::TaskTracker;
 #[derive(Clone)]
 pub struct Transport {
     inner: Arc<Inner>,
-}
-
-#[derive(Default)]
-struct KnownPeers {
-    peers: BTreeMap<MemberId, Arc<Peer>>,
-    remotes: BTreeMap<MemberId, Arc<Peer>>,
-    stopped: bool,
-}
-
-pub(crate) struct Inner {
-    pub(crate) shared: Arc<Shared>,
-    pub(crate) snapshot_receives: Semaphore,
-    known_peers: RwLock<KnownPeers>,
-}
-
-impl Inner {
-    /// A member by its id.
-    pub(crate) fn peer(&self, id: MemberId) -> Option<Arc<Peer>> {
-        self.known_peers.read().peers.get(&id).cloned()
-    }
-
-    /// A member or a remote by its id.
-    pub(crate) fn peer_or_remote(&self, id: MemberId) -> Option<Arc<Peer>> {
-        let known_peers = self.known_peers.read();
-        known_peers.peers.get(&id).or_else(|| known_peers.remotes.get(&id)).cloned()
-    }
-
-    pub(crate) fn add_remote(&self, id: MemberId, urls: Vec<PeerUrl>) {
-        if id.is_none() || id == self.shared.config.member || self.peer_or_remote(id).is_some() {
-            return;
-        }
-        if self.shared.handler.is_removed(id) {
-            return;
-        }
-        let mut known_peers = self.known_peers.write();
-        let known = known_peers.peers.contains_key(&id) || known_peers.remotes.contains_key(&id);
-        if known
-            || known_peers.stopped
-            || known_peers.remotes.len() >= self.shared.config.remotes_max
-        {
-            return;
-        }
-        tracing::info!(remote = %id, "added remote peer");
-        known_peers.remotes.insert(id, Peer::start(&self.shared, id, urls, false));
-    }
 }
 
 impl std::fmt::Debug for Transport {
@@ -121,6 +80,9 @@ impl Transport {
             }
             let peer = self.inner.peer_or_remote(message.to);
             match peer {
+                Some(peer) if message.kind == MessageKind::Snapshot => {
+                    crate::snapshot::send::start(&peer, message);
+                }
                 Some(peer) => peer.send(message),
                 None => self.inner.shared.refuse_stranger(&message),
             }

@@ -1,9 +1,10 @@
 //! Lease calls that are forwarded to the leader. They reuse a bounded number of connections.
 
+use super::batches::{Outcome, Waiting};
 use super::pool::Pool;
 use super::{Fetch, FetchError, OutgoingRequest, exchange};
 use crate::call::Connection;
-use crate::{CallError, LeaseRefused, PeerUrl, RENEWALS_MAX, error, renewals};
+use crate::{CallError, LeaseRefused, PeerUrl, error, renewals};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -13,68 +14,17 @@ use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 use http::StatusCode;
 use http::response::Parts;
 use prost::Message as _;
-use std::collections::VecDeque;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 
-/// Batches that are sent to one leader at the same time. Renewals that wait meanwhile are merged.
-const BATCHES_MAX: usize = 8;
 /// Leases of one caller that are renewed at the same time on a leader that takes no batches.
 const SINGLE_RENEWALS_MAX: usize = 16;
 /// How long a reused connection may be silent before a new one is tried beside it. A firewall may
 /// have dropped it without notice.
 const REUSED_SILENCE_MAX: Duration = Duration::from_millis(500);
-
-type Outcome<T> = Result<T, FetchError<LeaseRefused>>;
-
-/// The renewals that wait for one leader.
-#[derive(Default)]
-pub(super) struct Batches {
-    waiting: VecDeque<Waiting>,
-    /// Tasks that send them.
-    senders: usize,
-}
-
-struct Waiting {
-    ids: Vec<i64>,
-    /// Gets `None` if the leader takes no batches.
-    reply: oneshot::Sender<Outcome<Option<Vec<i64>>>>,
-}
-
-impl Batches {
-    /// Returns whether the caller must start a sender.
-    fn add(&mut self, waiting: Waiting) -> bool {
-        // Callers that have given up must not make the queue grow.
-        if self.waiting.len() == self.waiting.capacity() {
-            self.waiting.retain(|waiting| !waiting.reply.is_closed());
-        }
-        self.waiting.push_back(waiting);
-        let has_turn = self.senders < BATCHES_MAX;
-        self.senders += usize::from(has_turn);
-        has_turn
-    }
-
-    /// The oldest renewals that fit into one request. After `None` the sender must end.
-    fn take(&mut self) -> Option<Vec<Waiting>> {
-        let (mut batch, mut leases) = (Vec::new(), 0);
-        while let Some(next) = self.waiting.pop_front() {
-            if next.reply.is_closed() {
-                continue;
-            }
-            leases += next.ids.len();
-            if leases > RENEWALS_MAX && !batch.is_empty() {
-                self.waiting.push_front(next);
-                break;
-            }
-            batch.push(next);
-        }
-        self.senders -= usize::from(batch.is_empty());
-        (!batch.is_empty()).then_some(batch)
-    }
-}
 
 impl Fetch {
     /// `POST /leases`: renews a lease on the leader.
@@ -89,8 +39,8 @@ impl Fetch {
         renewed(self.post_in_turn(url, "/leases", request.encode_to_vec()).await)
     }
 
-    /// `POST /drystone/leases`: renews up to [`RENEWALS_MAX`] leases on the leader, together with
-    /// those of other callers that wait. Returns the TTL of each, or 0 if it does not exist. etcd
+    /// `POST /drystone/leases`: renews up to [`RENEWALS_MAX`](crate::RENEWALS_MAX) leases on the
+    /// leader, together with those of other callers that wait. Returns the TTL of each, or 0 if it does not exist. etcd
     /// and earlier releases get a request for each lease, and each of those has the timeout.
     ///
     /// # Errors

@@ -1,6 +1,6 @@
 //! What the lease requests to one member share: idle connections, and the turns to send.
 
-use super::leases::Batches;
+use super::batches::Batches;
 use crate::PeerUrl;
 use crate::call::Connection;
 use parking_lot::Mutex;

@@ -13,7 +13,7 @@ use crate::info::{
     version_to_json,
 };
 use crate::peer::Shared;
-use crate::prober::Probe;
+use crate::peer::prober::Probe;
 use crate::transport::Inner;
 use crate::{ForwardedClient, HashKv, HashKvRefused, PromoteRefused};
 use bytes::Bytes;

@@ -9,12 +9,13 @@ use crate::headers::{
     MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, RESTORED_STATE, SERVER_FROM, SERVER_VERSION,
     native_snapshot, parse_member, text, value, version,
 };
+use crate::peer::deliver::{NotDelivered, admit, deliver};
 use crate::peer::{Shared, StreamKind};
 use crate::snapshot::receive::{ReceiveError, receive};
 use crate::stream_out::StreamBody;
 use crate::transport::Inner;
 use crate::url::parse_list;
-use crate::{CallError, Phase, StepRefused, Transfer};
+use crate::{CallError, Phase, Transfer};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use http::{HeaderMap, Request, Response, StatusCode};
@@ -25,19 +26,6 @@ use std::time::Instant;
 
 /// The most URLs that are accepted from an unknown peer.
 const REMOTE_URLS_MAX: usize = 16;
-
-/// Why a message was not delivered.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum NotDelivered {
-    #[error("cannot process message from removed member")]
-    Removed,
-    #[error("cannot process message to mismatch member")]
-    Misrouted,
-    #[error(transparent)]
-    Malformed(#[from] drystone_raft::MessageError),
-    #[error(transparent)]
-    Refused(#[from] StepRefused),
-}
 
 impl NotDelivered {
     fn answer(&self, text: &str) -> Answer {
@@ -50,23 +38,6 @@ impl NotDelivered {
             }
         }
     }
-}
-
-/// Checks the sender and the recipient of a message.
-fn admit(shared: &Shared, message: &Message) -> Result<(), NotDelivered> {
-    if shared.handler.is_removed(message.from) {
-        return Err(NotDelivered::Removed);
-    }
-    if message.to != shared.config.member {
-        return Err(NotDelivered::Misrouted);
-    }
-    Ok(message.check(shared.config.member)?)
-}
-
-/// Passes a message from the network to the member.
-pub(crate) fn deliver(shared: &Shared, message: Message) -> Result<(), NotDelivered> {
-    admit(shared, &message)?;
-    Ok(shared.handler.step(message)?)
 }
 
 /// The checks common to all raft requests: versions, then the cluster.

@@ -1,9 +1,9 @@
 //! Incoming messages: this member opens the stream, and the peer sends messages on it.
 
+use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
 use crate::codec::{CodecError, FrameDecoder, Item, MsgAppDecoder};
 use crate::headers;
-use crate::peer::{Peer, StreamKind};
 use crate::{ApiVersion, CallError};
 use bytes::BytesMut;
 use drystone_raft::Message;
@@ -127,7 +127,7 @@ async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<()
 /// A stream has no way to respond: a refused message is dropped and counted.
 fn deliver(peer: &Peer, message: Message) {
     let kind = message.kind;
-    if let Err(error) = crate::server::deliver(&peer.shared, message) {
+    if let Err(error) = super::deliver::deliver(&peer.shared, message) {
         peer.health.counters.received_failures.add(1);
         tracing::debug!(peer = %peer.id, ?kind, %error, "dropped a message of a peer");
     }

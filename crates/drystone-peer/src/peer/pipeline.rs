@@ -1,11 +1,11 @@
 //! Sends messages as single POSTs while there is no stream for them.
 
+use super::Peer;
 use crate::CallError;
 use crate::PeerUrl;
 use crate::call::{Connection, full, refusal};
 use crate::codec::encode_message;
 use crate::outbox::Ticket;
-use crate::peer::Peer;
 use bytes::{Bytes, BytesMut};
 use drystone_raft::Message;
 use http::header::CONTENT_TYPE;

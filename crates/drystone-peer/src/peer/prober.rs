@@ -1,10 +1,10 @@
 //! Probes each peer regularly: detects dead connections, and measures delays and clock differences.
 
+use super::Peer;
 use crate::CallError;
 use crate::PeerUrl;
 use crate::call::{Connection, empty, refusal};
 use crate::clock::{from_rfc3339, nanos_of};
-use crate::peer::Peer;
 use http::{HeaderMap, Method, StatusCode};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

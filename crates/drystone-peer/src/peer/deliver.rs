@@ -1,0 +1,35 @@
+//! Incoming messages, from a stream or a POST: their checks, and the call of the handler.
+
+use super::Shared;
+use crate::StepRefused;
+use drystone_raft::Message;
+
+/// Why a message was not delivered.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NotDelivered {
+    #[error("cannot process message from removed member")]
+    Removed,
+    #[error("cannot process message to mismatch member")]
+    Misrouted,
+    #[error(transparent)]
+    Malformed(#[from] drystone_raft::MessageError),
+    #[error(transparent)]
+    Refused(#[from] StepRefused),
+}
+
+/// Checks the sender and the recipient of a message.
+pub(crate) fn admit(shared: &Shared, message: &Message) -> Result<(), NotDelivered> {
+    if shared.handler.is_removed(message.from) {
+        return Err(NotDelivered::Removed);
+    }
+    if message.to != shared.config.member {
+        return Err(NotDelivered::Misrouted);
+    }
+    Ok(message.check(shared.config.member)?)
+}
+
+/// Passes a message from the network to the member.
+pub(crate) fn deliver(shared: &Shared, message: Message) -> Result<(), NotDelivered> {
+    admit(shared, &message)?;
+    Ok(shared.handler.step(message)?)
+}
