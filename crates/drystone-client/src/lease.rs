@@ -1,8 +1,9 @@
 //! Keeping a lease alive.
 
+mod renewals;
 mod shared;
 
-pub(crate) use shared::Renewals;
+pub(crate) use renewals::Renewals;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -158,6 +159,6 @@ impl KeepAlive {
         });
         let answer = answer.await;
         *awaiting = None;
-        answer.unwrap_or_else(|_| Err(shared::lost()))
+        answer.unwrap_or_else(|_| Err(renewals::lost()))
     }
 }

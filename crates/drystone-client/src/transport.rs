@@ -4,7 +4,6 @@
 //! This replaces tonic's own channel for one reason: it always knows whether a request has been
 //! sent, so that a write is never sent twice.
 
-mod health;
 mod node;
 mod observed;
 
@@ -28,8 +27,7 @@ use tonic::body::Body;
 use crate::dial::SecureDialer;
 use crate::error::NotSent;
 use crate::{Config, Dial, Endpoint, Error};
-use health::Attempt;
-use node::Sender;
+use node::{Attempt, Sender};
 
 /// How long an endpoint may be silent before the next one is tried too (RFC 8305, section 5).
 const ATTEMPT_DELAY: Duration = Duration::from_millis(250);

@@ -1,8 +1,9 @@
 //! Watches that continue over new connections.
 
+mod handle;
 mod shared;
 
-pub(crate) use shared::SharedWatches;
+pub(crate) use handle::SharedWatches;
 
 use std::sync::Arc;
 

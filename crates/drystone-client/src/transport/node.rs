@@ -1,5 +1,9 @@
 //! One endpoint and its connection.
 
+mod health;
+
+pub(super) use health::Attempt;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +17,11 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 
-use super::health::Health;
 use super::observed::ObservedStream;
 use crate::config::WINDOW_BYTES_MAX;
 use crate::dial::with_sources;
 use crate::{Config, Dial, Endpoint, Timeouts, Windows};
+use health::Health;
 
 pub(super) type Sender = http2::SendRequest<Body>;
 
@@ -38,7 +42,7 @@ impl Slot {
 /// One endpoint and the connection to it, if there is one.
 #[derive(Debug)]
 pub(crate) struct Node {
-    pub(super) health: Health,
+    health: Health,
     pub(super) endpoint: Endpoint,
     dial: Arc<dyn Dial>,
     pub(super) timeouts: Timeouts,

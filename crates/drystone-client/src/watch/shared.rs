@@ -12,20 +12,11 @@ use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::Stream;
+use super::handle::{Command, SharedWatches, Subscriber};
 use crate::{Client, Error};
 
 /// Memory of a queued response besides its encoded bytes.
 const RESPONSE_BYTES: usize = 512;
-
-/// A stream that ends with its last [`Subscription`].
-#[derive(Debug)]
-pub(crate) struct SharedWatches {
-    commands: UnboundedSender<Command>,
-    /// A stream keeps the token that it was opened with.
-    login: u64,
-    next_id: AtomicI64,
-    _task: AbortOnDropHandle<()>,
-}
 
 /// One watch on a shared stream. Dropping it cancels the watch.
 #[derive(Debug)]
@@ -34,19 +25,6 @@ pub(super) struct Subscription {
     id: i64,
     responses: UnboundedReceiver<Result<pb::WatchResponse, Error>>,
     queued_bytes: Arc<AtomicUsize>,
-}
-
-enum Command {
-    Create(pb::WatchCreateRequest, Subscriber),
-    Cancel(i64),
-}
-
-struct Subscriber {
-    responses: UnboundedSender<Result<pb::WatchResponse, Error>>,
-    queued_bytes: Arc<AtomicUsize>,
-    in_fragments: bool,
-    /// The server's id, once the watch is created.
-    watch_id: Option<i64>,
 }
 
 impl Subscription {

@@ -53,7 +53,7 @@ impl Node {
     }
 
     /// False while the member is suspected. Starts a check when one is due.
-    pub(super) fn check_health(self: &Arc<Self>) -> bool {
+    pub(crate) fn check_health(self: &Arc<Self>) -> bool {
         let mut state = self.health.state.lock();
         if matches!(*state, State::Suspected { check_at } if check_at <= Instant::now()) {
             *state = State::Checking;
@@ -88,7 +88,7 @@ impl Node {
 }
 
 /// A request that waits for the headers of its response.
-pub(super) struct Attempt<'a> {
+pub(crate) struct Attempt<'a> {
     node: &'a Node,
     waiting_since: Option<Instant>,
     /// Whether silence also ends the use of the connection.
@@ -96,12 +96,12 @@ pub(super) struct Attempt<'a> {
 }
 
 impl<'a> Attempt<'a> {
-    pub(super) fn begin(node: &'a Node, reconnects: bool) -> Self {
+    pub(crate) fn begin(node: &'a Node, reconnects: bool) -> Self {
         Self { node, reconnects, waiting_since: Some(Instant::now()) }
     }
 
     /// Takes the headers, or `None` if the connection failed.
-    pub(super) fn end(mut self, headers: Option<&HeaderMap>) {
+    pub(crate) fn end(mut self, headers: Option<&HeaderMap>) {
         self.waiting_since = None;
         let is_failure = |status: Status| {
             matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded)
