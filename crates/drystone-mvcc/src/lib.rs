@@ -80,7 +80,6 @@ mod store;
 mod sweep;
 pub mod validate;
 mod view;
-mod write;
 
 pub use codec::{DecodeError, KeyValue};
 pub use config::Config;

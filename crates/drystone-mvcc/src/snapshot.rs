@@ -7,7 +7,7 @@ use crate::index::Span;
 use crate::outcome::{Changes, HashKv, Page, RangeResult, TxnOutcome};
 use crate::request::{RangeQuery, Txn};
 use crate::state::{Pin, Shared, State};
-use crate::store;
+use crate::store::{self, Store};
 use crate::view::View;
 use bytes::Bytes;
 use drystone_backend::{Read, Table};
@@ -24,11 +24,15 @@ pub struct Reader {
     shared: Arc<Shared>,
 }
 
-impl Reader {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
-        Self { shared }
+impl Store {
+    /// A handle for reading what is published.
+    #[must_use]
+    pub fn reader(&self) -> Reader {
+        Reader { shared: self.shared.clone() }
     }
+}
 
+impl Reader {
     /// What is published now, frozen. Costs a reference count.
     #[must_use]
     pub fn snapshot(&self) -> Snapshot {

@@ -8,22 +8,23 @@ use crate::error::{Error, OpError};
 use crate::index::Tree;
 use crate::outcome::{DeleteOutcome, PutOutcome};
 use crate::request::{DeleteRange, Put};
-use crate::snapshot::Reader;
 use crate::state::{Pin, Shared, State};
 use crate::sweep::Sweeper;
 use crate::view::View;
-use crate::write::Change;
 use bytes::Bytes;
 use drystone_backend::{Backend, Batch, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::{LeaseId, Revision, RevisionEvents};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use write::Change;
 
 mod open;
 mod txn;
+mod write;
 
 pub(crate) use txn::read_only;
+pub(crate) use write::before_change;
 
 /// The lease look-up that a put needs.
 pub trait Leases {
@@ -79,12 +80,6 @@ impl Store {
     /// When the backend fails or holds an invalid record.
     pub fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Self, Error> {
         open::open(backend, config)
-    }
-
-    /// A handle for reading what is published.
-    #[must_use]
-    pub fn reader(&self) -> Reader {
-        Reader::new(self.shared.clone())
     }
 
     /// The revision of the working state: 1 for an empty store.

@@ -1,5 +1,6 @@
 //! Transactions: all checks come first, then all changes.
 
+use super::write::Change;
 use super::{Leases, Store};
 use crate::error::OpError;
 use crate::intervals::Intervals;
@@ -8,7 +9,6 @@ use crate::request::{Op, Put, Txn};
 use crate::state::State;
 use crate::validate;
 use crate::view::View;
-use crate::write::Change;
 use drystone_backend::Batch;
 use drystone_probe::{mark, mutant};
 use std::collections::BTreeSet;

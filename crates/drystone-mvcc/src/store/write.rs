@@ -1,5 +1,6 @@
 //! Applies one log entry to the working state.
 
+use super::{Store, deleted, record_bytes};
 use crate::codec::{self, Numbers};
 use crate::deltas::Delta;
 use crate::digest::{DigestMark, RecordsDigest};
@@ -7,7 +8,6 @@ use crate::error::Error;
 use crate::index::{Entry, Version};
 use crate::outcome::{LeaseChange, RangeResult};
 use crate::request::{DeleteRange, Put, RangeQuery};
-use crate::store::{Store, deleted, record_bytes};
 use crate::view::{View, fields};
 use bytes::Bytes;
 use drystone_backend::{Batch, Table};
