@@ -7,22 +7,18 @@ use crate::pair::FixedCertificate;
 use crate::refusal::{explain, is_refused_remotely};
 use crate::san::{Resolver, SystemResolver};
 use crate::verify::ClientVerifier;
-use crate::{Error, Expiry, Settings, san};
+use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Settings, san};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
-
-/// Timeout of a handshake, from the connection's first byte on (etcd: 10 s).
-pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 
 /// The supported protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
@@ -73,39 +69,6 @@ pub struct Accepted<S> {
     pub stream: TlsStream<S>,
     /// The client.
     pub far_end: HandshakeInfo,
-}
-
-/// Why a connection was refused. It is closed.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum Rejected {
-    /// The client closed it before the handshake.
-    #[error("EOF")]
-    Closed,
-    /// The handshake timed out.
-    #[error("the TLS handshake took longer than {HANDSHAKE_MAX:?}")]
-    Late,
-    /// The handshake failed.
-    #[error("{reason}")]
-    Handshake {
-        /// rustls' error text.
-        reason: String,
-        /// The server name that was requested.
-        server_name: Option<String>,
-    },
-    /// The certificate files of this listener are invalid.
-    #[error(transparent)]
-    Files(#[from] Error),
-    /// The client's address does not match its certificate.
-    #[error("{reason}")]
-    Address {
-        /// The reason.
-        reason: String,
-        /// The IP addresses in the certificate.
-        ip_addresses: Vec<IpAddr>,
-        /// The DNS names in the certificate.
-        dns_names: Vec<String>,
-    },
 }
 
 impl Acceptor {

@@ -102,6 +102,13 @@ pub(crate) fn serial_text(serial: &[u8]) -> String {
     }
 }
 
+/// The purpose for which a certificate was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Client,
+    Server,
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -3,7 +3,7 @@
 //! The trusted CA is checked like the others, at each handshake. RFC 5280 would take only its name
 //! and key, and so trust it after it has expired.
 
-use crate::certificate::Certificate;
+use crate::certificate::{Certificate, Purpose};
 use crate::policies::Walk;
 use crate::refusal::{Fault, Refusal};
 use std::iter;
@@ -12,13 +12,6 @@ use std::iter;
 const ISSUERS_MAX: usize = 100;
 /// How often a name is compared with a name constraint in one search.
 const COMPARISONS_MAX: usize = 250_000;
-
-/// The purpose for which a certificate was sent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
-    Client,
-    Server,
-}
 
 /// Checks that a valid chain leads from `leaf` to one of `trusted`, through any of `sent`. `now` is
 /// in seconds since 1970.

@@ -1,8 +1,10 @@
-//! Errors in settings and files. Where etcd has a text, it is used.
+//! Errors in settings and files, and refused connections. Where etcd has a text, it is used.
 
 use std::io;
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Why settings or files are invalid. Fix them and restart, or, for files that are watched, just
 /// fix them.
@@ -155,4 +157,40 @@ pub(crate) fn whole(error: &dyn std::error::Error) -> String {
         source = deeper.source();
     }
     text
+}
+
+/// Timeout of a handshake, from the connection's first byte on (etcd: 10 s).
+pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
+
+/// Why a connection was refused. It is closed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Rejected {
+    /// The client closed it before the handshake.
+    #[error("EOF")]
+    Closed,
+    /// The handshake timed out.
+    #[error("the TLS handshake took longer than {HANDSHAKE_MAX:?}")]
+    Late,
+    /// The handshake failed.
+    #[error("{reason}")]
+    Handshake {
+        /// rustls' error text.
+        reason: String,
+        /// The server name that was requested.
+        server_name: Option<String>,
+    },
+    /// The certificate files of this listener are invalid.
+    #[error(transparent)]
+    Files(#[from] Error),
+    /// The client's address does not match its certificate.
+    #[error("{reason}")]
+    Address {
+        /// The reason.
+        reason: String,
+        /// The IP addresses in the certificate.
+        ip_addresses: Vec<IpAddr>,
+        /// The DNS names in the certificate.
+        dns_names: Vec<String>,
+    },
 }

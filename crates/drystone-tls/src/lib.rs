@@ -57,18 +57,19 @@ mod san;
 mod settings;
 mod signature;
 mod verify;
+mod version;
 
 #[cfg(feature = "testing")]
 pub mod testing;
 
-pub use accept::{Accepted, Acceptor, HANDSHAKE_MAX, HandshakeInfo, Rejected};
+pub use accept::{Accepted, Acceptor, HandshakeInfo};
 pub use auto::{SelfSigned, self_signed};
 pub use connect::Connector;
-pub use error::Error;
+pub use error::{Error, HANDSHAKE_MAX, Rejected};
 pub use materials::Expiry;
-pub use protocol::Version;
 pub use san::{Resolver, SystemResolver};
 pub use settings::{Pair, Settings};
+pub use version::Version;
 // Former names, kept for existing users.
 pub use accept::HandshakeInfo as FarEnd;
 pub use san::{Resolver as Names, SystemResolver as SystemNames};

@@ -68,7 +68,7 @@ impl TlsFiles {
     /// the first handshake.
     pub(crate) fn open(settings: &Settings, side: Side) -> Result<Self, Error> {
         settings.check()?;
-        let chosen = Chosen::of(settings)?;
+        let chosen = settings.chosen()?;
         if !chosen.weak.is_empty() {
             let suites = &chosen.weak;
             tracing::warn!(?suites, "weak cipher suites are not supported and ignored");

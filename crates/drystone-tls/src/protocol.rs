@@ -1,30 +1,11 @@
 //! Versions and cipher suites, with the names that etcd accepts.
 
-use crate::{Error, Settings};
+use crate::{Error, Version};
 use rustls::crypto::CryptoProvider;
 use rustls::version::{TLS12, TLS13};
 use rustls::{CipherSuite, SupportedCipherSuite, SupportedProtocolVersion};
-use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
-
-/// A version of TLS.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Version {
-    /// TLS 1.2.
-    Tls12,
-    /// TLS 1.3.
-    Tls13,
-}
-
-impl fmt::Display for Version {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Tls12 => "TLS1.2",
-            Self::Tls13 => "TLS1.3",
-        })
-    }
-}
 
 impl FromStr for Version {
     type Err = Error;
@@ -116,16 +97,15 @@ pub(crate) struct Chosen {
 }
 
 impl Chosen {
-    pub(crate) fn of(settings: &Settings) -> Result<Self, Error> {
-        let min = settings.version_min;
-        let max = settings.version_max.unwrap_or(Version::Tls13);
+    pub(crate) fn of(min: Version, max: Option<Version>, names: &[String]) -> Result<Self, Error> {
+        let max = max.unwrap_or(Version::Tls13);
         if min > max {
             return Err(Error::Versions { min, max });
         }
-        let chooses = !settings.suites.is_empty();
+        let chooses = !names.is_empty();
         let mut wanted = Vec::new();
         let mut weak = Vec::new();
-        for name in &settings.suites {
+        for name in names {
             match named(name).ok_or_else(|| Error::Suite { name: name.clone() })? {
                 Named::Served(suite) => wanted.push(suite),
                 Named::Weak => weak.push(name.clone()),
@@ -150,7 +130,7 @@ impl Chosen {
             versions.push(&TLS12);
         }
         if versions.is_empty() {
-            return Err(Error::NoSuite { names: settings.suites.clone() });
+            return Err(Error::NoSuite { names: names.to_vec() });
         }
         Ok(Self { provider: Arc::new(provider), versions, weak })
     }

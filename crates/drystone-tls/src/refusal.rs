@@ -1,7 +1,6 @@
 //! Why the other side's certificate is refused, and how that is told.
 
-use crate::certificate::Certificate;
-use crate::chain::Purpose;
+use crate::certificate::{Certificate, Purpose};
 use crate::signature::Unverified;
 use rustls::pki_types::UnixTime;
 use rustls::{CertificateError, OtherError};

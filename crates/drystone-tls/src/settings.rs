@@ -1,5 +1,6 @@
 //! etcd's TLS settings of one endpoint, as data.
 
+use crate::protocol::Chosen;
 use crate::{Error, Version};
 use std::path::{Path, PathBuf};
 
@@ -110,6 +111,10 @@ impl Settings {
                 hostnames: self.allowed_hostnames.clone(),
             });
         }
-        crate::protocol::Chosen::of(self).map(drop)
+        self.chosen().map(drop)
+    }
+
+    pub(crate) fn chosen(&self) -> Result<Chosen, Error> {
+        Chosen::of(self.version_min, self.version_max, &self.suites)
     }
 }

@@ -2,8 +2,8 @@
 
 use crate::Version;
 use crate::bundle::Bundle;
-use crate::certificate::Certificate;
-use crate::chain::{self, Purpose};
+use crate::certificate::{Certificate, Purpose};
+use crate::chain;
 use crate::materials::Rules;
 use crate::refusal::Refusal;
 use crate::signature::{self, Unverified};

@@ -1,6 +1,7 @@
 //! Accepted and refused names.
 
 use super::*;
+use crate::Settings;
 
 fn chosen(min: &str, max: &str, suites: &[&str]) -> Result<Chosen, String> {
     let settings = Settings {
@@ -12,7 +13,7 @@ fn chosen(min: &str, max: &str, suites: &[&str]) -> Result<Chosen, String> {
         suites: suites.iter().map(|&name| name.to_owned()).collect(),
         ..Settings::default()
     };
-    Chosen::of(&settings).map_err(|error| error.to_string())
+    settings.chosen().map_err(|error| error.to_string())
 }
 
 fn suites_of_tls12(chosen: &Chosen) -> Vec<CipherSuite> {
