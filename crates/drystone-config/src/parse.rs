@@ -5,13 +5,14 @@ use super::flags::variable;
 use super::gates::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK};
 use super::note::Note;
 use super::numbers::{parse_duration, parse_nanoseconds};
-use super::urls::advertised;
-use super::usage::{Parsed, Printout, UsageError};
+use super::urls::{default_host, parts};
+use super::usage::UsageError;
 use super::values::Values;
 use super::{AutoCompaction, ClusterState, Config, log, urls};
 use super::{bootstrap, checks, environment, file, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -26,6 +27,35 @@ const PROGRESS_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// Minimum read and write timeout on peer connections, as in etcd: an idle stream carries a
 /// heartbeat every third of it.
 const RAFT_TIMEOUT_MIN: Duration = Duration::from_secs(5);
+
+/// What a command line requests.
+#[derive(Debug)]
+pub enum Parsed {
+    /// Start a server.
+    Run {
+        /// Its configuration.
+        config: Box<Config>,
+        /// Messages to log once the log is open.
+        notes: Vec<Note>,
+    },
+    /// Print this and exit with code 0.
+    Print(Printout),
+}
+
+/// The output of `--help` or `--version`.
+#[derive(Debug)]
+pub struct Printout {
+    /// The part for stderr, printed first: the usage, as Go prints it.
+    pub stderr: String,
+    /// The part for stdout.
+    pub stdout: String,
+}
+
+impl fmt::Display for Printout {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.stderr, self.stdout)
+    }
+}
 
 /// Reads a command line (without the program's name) and the environment.
 ///
@@ -317,6 +347,28 @@ fn auto_compaction(values: &Values, notes: &mut Vec<Note>) -> Result<AutoCompact
             })
         }
     }
+}
+
+/// The URLs to advertise. If the flag is not set and the member listens on `0.0.0.0`, the address
+/// of the default route replaces `localhost`, as in etcd.
+fn advertised(
+    values: &Values,
+    advertise: &str,
+    listen: &str,
+    notes: &mut Vec<Note>,
+) -> Vec<String> {
+    let urls = values.urls(advertise);
+    let listened = values.urls(listen);
+    let open =
+        listened.first().and_then(|url| parts(url)).filter(|(_, host, _)| *host == "0.0.0.0");
+    let (Some((_, _, port)), false) = (open, values.is_set(advertise)) else { return urls };
+    let Some(host) = default_host() else {
+        notes.push(Note::info("failed to detect default host"));
+        return urls;
+    };
+    notes.push(Note::info("detected default host for advertise").with("host", host.to_string()));
+    let scheme = urls.first().and_then(|url| parts(url)).map_or("http", |(scheme, _, _)| scheme);
+    vec![format!("{scheme}://{host}:{port}")]
 }
 
 #[cfg(test)]

@@ -1,7 +1,5 @@
 //! Client and peer URLs, with etcd's checks.
 
-use super::note::Note;
-use super::values::Values;
 use drystone_types::address::Address;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 
@@ -55,7 +53,7 @@ fn parse_url(text: &str) -> Result<String, String> {
 }
 
 /// Scheme, host and port of an `http` or `https` URL; `None` for Unix sockets.
-fn parts(url: &str) -> Option<(&str, &str, u16)> {
+pub(super) fn parts(url: &str) -> Option<(&str, &str, u16)> {
     let (scheme, rest) = url.split_once("://")?;
     let (host, port) = split_host_port(rest)?;
     scheme.starts_with("http").then_some((scheme, host, port))
@@ -93,30 +91,8 @@ pub(super) fn check_advertised_client(url: &str) -> Result<(), String> {
     }
 }
 
-/// The URLs to advertise. If the flag is not set and the member listens on `0.0.0.0`, the address
-/// of the default route replaces `localhost`, as in etcd.
-pub(super) fn advertised(
-    values: &Values,
-    advertise: &str,
-    listen: &str,
-    notes: &mut Vec<Note>,
-) -> Vec<String> {
-    let urls = values.urls(advertise);
-    let listened = values.urls(listen);
-    let open =
-        listened.first().and_then(|url| parts(url)).filter(|(_, host, _)| *host == "0.0.0.0");
-    let (Some((_, _, port)), false) = (open, values.is_set(advertise)) else { return urls };
-    let Some(host) = default_host() else {
-        notes.push(Note::info("failed to detect default host"));
-        return urls;
-    };
-    notes.push(Note::info("detected default host for advertise").with("host", host.to_string()));
-    let scheme = urls.first().and_then(|url| parts(url)).map_or("http", |(scheme, _, _)| scheme);
-    vec![format!("{scheme}://{host}:{port}")]
-}
-
 /// The source address of this machine's default route.
-fn default_host() -> Option<Ipv4Addr> {
+pub(super) fn default_host() -> Option<Ipv4Addr> {
     /// An address of TEST-NET-1. Connecting a UDP socket selects the route and sends nothing.
     const OUTSIDE: (Ipv4Addr, u16) = (Ipv4Addr::new(192, 0, 2, 1), 9);
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;

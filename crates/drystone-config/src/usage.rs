@@ -1,40 +1,10 @@
-//! The result of a command line: a configuration, a text to print, or an error.
+//! Errors in a command line, and how they are reported.
 
-use super::Config;
 use super::help::USAGE;
 use super::note::Note;
 use super::secrets::masked_message;
 use std::fmt;
 use std::io::Write;
-
-/// What a command line requests.
-#[derive(Debug)]
-pub enum Parsed {
-    /// Start a server.
-    Run {
-        /// Its configuration.
-        config: Box<Config>,
-        /// Messages to log once the log is open.
-        notes: Vec<Note>,
-    },
-    /// Print this and exit with code 0.
-    Print(Printout),
-}
-
-/// The output of `--help` or `--version`.
-#[derive(Debug)]
-pub struct Printout {
-    /// The part for stderr, printed first: the usage, as Go prints it.
-    pub stderr: String,
-    /// The part for stdout.
-    pub stdout: String,
-}
-
-impl fmt::Display for Printout {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.stderr, self.stdout)
-    }
-}
 
 /// How an error is reported.
 #[derive(Clone, Debug, PartialEq, Eq)]
