@@ -14,7 +14,7 @@ mod schedule;
 
 pub use recent::{Applied, Recent};
 
-use crate::{Archive, BaseName, ImageWriter, Now, Settings};
+use crate::{Archive, BaseName, Cause, ImageWriter, Now, Settings};
 use drystone_machine::HistoryId;
 use drystone_types::{ClusterId, Entry, LogIndex, Term};
 use futures::StreamExt;
@@ -29,9 +29,6 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// How often the lag is reported while the archive does not answer.
 const REPORT_PAUSE: Duration = Duration::from_secs(1);
-
-/// Why a member cannot give its store.
-pub type Cause = Box<dyn std::error::Error + Send + Sync>;
 
 /// Writes one state of a store as a snapshot. It may block.
 pub type Export = Box<dyn FnOnce(ImageWriter) -> Result<(), Cause> + Send>;

@@ -2,6 +2,7 @@
 
 use crate::chain::{Chain, Link};
 use crate::clock::Idle;
+use crate::error::Invalid;
 use crate::record::number;
 use bytes::Bytes;
 use drystone_machine::HistoryId;
@@ -38,11 +39,6 @@ pub struct Settings {
     /// The most learners in the cluster.
     pub learners_max: u64,
 }
-
-/// Why bytes are no batch.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Invalid(pub &'static str);
 
 /// What the entries of a batch did to the store of the member that archived them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -89,7 +89,7 @@ pub enum Error {
     Refused(String),
     /// The member's store cannot be read.
     #[error("the store cannot be read: {0}")]
-    Member(crate::Cause),
+    Member(Cause),
     /// The caller stopped it.
     #[error("cancelled")]
     Cancelled,
@@ -132,3 +132,11 @@ impl Error {
         Self::Damaged { object: object.into(), reason }
     }
 }
+
+/// Why a member cannot give its store.
+pub type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+/// Why bytes are no batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Invalid(pub &'static str);

@@ -59,11 +59,11 @@ mod retention;
 mod seal;
 mod store;
 
-pub use archiver::{Applied, Cause, Config, Export, Recent, Report, Source, archive};
-pub use batch::{Batch, Invalid, LoggedEntry, Settings, encode};
+pub use archiver::{Applied, Config, Export, Recent, Report, Source, archive};
+pub use batch::{Batch, LoggedEntry, Settings, encode};
 pub use choose::Choice;
 pub use clock::{Now, format_time};
-pub use error::Error;
+pub use error::{Cause, Error, Invalid};
 pub use head::Head;
 pub use image::{ImageHeader, ImageWriter};
 pub use listing::{Listing, Point};

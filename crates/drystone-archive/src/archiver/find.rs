@@ -1,34 +1,17 @@
 //! Which timeline a member's log continues.
 
+use super::jobs::TIMELINES_MAX;
 use super::position::Position;
 use super::{Source, round::Archiver};
 use crate::chain::Chain;
 use crate::{Archive, Batch, Error, Head, Invalid, Listing, LogName};
 use drystone_machine::HistoryId;
 use drystone_probe::{mark, mutant};
-use drystone_types::{ClusterId, Entry, EntryKind, LogIndex};
+use drystone_types::{ClusterId, Entry, EntryKind};
 use std::collections::VecDeque;
 
-/// The newest timelines, among which a member looks for its own.
-const TIMELINES_MAX: usize = 64;
 /// The newest entries of a timeline, and their batches, that are compared with the log.
 const COMPARED_MAX: usize = 16;
-
-/// Whether the head of a timeline of `history` has reached the entry `index`.
-pub(super) async fn has_entry(
-    archive: &Archive,
-    cluster: ClusterId,
-    history: HistoryId,
-    index: LogIndex,
-) -> Result<bool, Error> {
-    for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
-        let head = archive.head(cluster, id).await?;
-        if head.is_some_and(|head| head.history == history && head.index >= index) {
-            return Ok(true);
-        }
-    }
-    Ok(false)
-}
 
 /// The newest timeline that is not known to be of another history than `history`, and its head.
 async fn own_timeline(

@@ -6,12 +6,15 @@ use crate::chain::{Chain, Link};
 use crate::image::Piece;
 use crate::retention::{Retention, before, outdated};
 use crate::{Archive, BaseName, BaseUpload, Error, ImageWriter, Invalid, Listing};
+use drystone_machine::HistoryId;
 use drystone_probe::{mark, mutant};
 use drystone_types::{ClusterId, LogIndex, Term};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
 
+/// The newest timelines, among which a member looks for its own.
+pub(super) const TIMELINES_MAX: usize = 64;
 /// Pieces of an image between the thread that reads the store and the upload.
 const PIECES_MAX: usize = 8;
 /// What one check reads, on average. A larger object is followed by checks that read nothing.
@@ -233,4 +236,20 @@ async fn fill(upload: &mut BaseUpload, mut pieces: mpsc::Receiver<Piece>) -> Res
             _ => return Ok(false),
         }
     }
+}
+
+/// Whether the head of a timeline of `history` has reached the entry `index`.
+pub(super) async fn has_entry(
+    archive: &Archive,
+    cluster: ClusterId,
+    history: HistoryId,
+    index: LogIndex,
+) -> Result<bool, Error> {
+    for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
+        let head = archive.head(cluster, id).await?;
+        if head.is_some_and(|head| head.history == history && head.index >= index) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -1,7 +1,6 @@
 //! One round of the archiver, and what it makes of the results of its jobs.
 
-use super::find::has_entry;
-use super::jobs::{Cursor, Done, Job};
+use super::jobs::{Cursor, Done, Job, has_entry};
 use super::position::Position;
 use super::recent::BatchEntries;
 use super::schedule::Schedule;
