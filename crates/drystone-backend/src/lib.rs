@@ -67,5 +67,5 @@ pub use error::BackendError;
 pub use garbage::Garbage;
 pub use marks::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, applied_of, bounds_are_empty};
 pub use mem::{MemBackend, MemConfig};
-pub use store::{Backend, KeyBounds, Read, Size, Visit};
-pub use table::Table;
+pub use store::{Backend, Read, Size, Visit};
+pub use table::{KeyBounds, Table};

@@ -1,15 +1,12 @@
 //! The traits of a store.
 
-use crate::{BackendError, Batch, Garbage, Table};
+use crate::{BackendError, Batch, Garbage, KeyBounds, Table};
 use bytes::Bytes;
 use drystone_types::Applied;
 use std::fmt::Debug;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
-
-/// The keys of a scan, as bounds of an ordered map.
-pub type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);
 
 /// The callback for each pair of a scan. The slices are valid during the call only.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;

@@ -1,5 +1,7 @@
 //! The tables of a store.
 
+use std::ops::Bound;
+
 /// The tables of a store, named and used as etcd's buckets are, so that a store can be written
 /// out as etcd's file and read back (`mvcc` and `schema` of etcd's `server/storage`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -70,3 +72,6 @@ impl Table {
         Self::ALL.into_iter().find(|table| table.name() == name)
     }
 }
+
+/// The keys of a scan, as bounds of an ordered map.
+pub type KeyBounds<'a> = (Bound<&'a [u8]>, Bound<&'a [u8]>);

@@ -16,10 +16,6 @@ pub struct Bucket<'a, R> {
 }
 
 impl<'a, R: ReadAt> Bucket<'a, R> {
-    pub(crate) fn new(database: &'a Database<R>, root: Root, sequence: u64) -> Self {
-        Self { database, root, sequence }
-    }
-
     /// The counter that bbolt keeps for users of the bucket.
     pub fn sequence(&self) -> u64 {
         self.sequence
@@ -89,5 +85,25 @@ impl<R: ReadAt> Iterator for Entries<'_, R> {
             Item::Value(value) => Some((found.key.to_vec(), value.to_vec())),
             Item::Bucket(_) => None,
         })
+    }
+}
+
+impl<R: ReadAt> Database<R> {
+    /// The names of the top-level buckets in ascending order. The first error ends them.
+    pub fn buckets(&self) -> impl Iterator<Item = Result<Vec<u8>, Error>> {
+        self.root().buckets()
+    }
+
+    /// A top-level bucket.
+    ///
+    /// # Errors
+    /// [`Error::Damaged`] or [`Error::Io`] for a page on the way to it.
+    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'_, R>>, Error> {
+        self.root().bucket(name)
+    }
+
+    /// The bucket of the top-level buckets.
+    fn root(&self) -> Bucket<'_, R> {
+        Bucket { database: self, root: Root::Page(self.meta.root), sequence: self.meta.sequence }
     }
 }

@@ -1,8 +1,7 @@
 //! A database: its meta pages, and how pages are read.
 
-use crate::bucket::Bucket;
 use crate::format::{Header, META_PAGE, Meta, PAGE_SIZE_MAX, PAGE_SIZE_MIN};
-use crate::page::{Page, Root};
+use crate::page::Page;
 use crate::{Error, Flaw, ReadAt};
 
 /// A bbolt database that is only read.
@@ -43,24 +42,6 @@ impl<R: ReadAt> Database<R> {
     /// The number of the last transaction.
     pub fn txid(&self) -> u64 {
         self.meta.txid
-    }
-
-    /// The names of the top-level buckets in ascending order. The first error ends them.
-    pub fn buckets(&self) -> impl Iterator<Item = Result<Vec<u8>, Error>> {
-        self.root().buckets()
-    }
-
-    /// A top-level bucket.
-    ///
-    /// # Errors
-    /// [`Error::Damaged`] or [`Error::Io`] for a page on the way to it.
-    pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket<'_, R>>, Error> {
-        self.root().bucket(name)
-    }
-
-    /// The bucket of the top-level buckets.
-    fn root(&self) -> Bucket<'_, R> {
-        Bucket::new(self, Root::Page(self.meta.root), self.meta.sequence)
     }
 
     /// Reads a page of a tree.

@@ -77,7 +77,6 @@ mod format;
 mod page;
 mod source;
 pub mod trailer;
-mod tree;
 mod writer;
 
 pub use bucket::{Bucket, Entries, Entry};

@@ -1,11 +1,13 @@
 //! A writer of new databases.
 
+mod tree;
+
 use crate::format::{
     BUCKET_FLAG, BUCKET_HEADER, META_PAGE, Meta, NO_FREELIST, PAGE_SIZE_MAX, PAGE_SIZE_MIN,
     is_page_size,
 };
-use crate::tree::{New, Pages, Tree};
 use std::io::{self, BufWriter, Seek, SeekFrom, Write};
+use tree::{New, Pages, Tree};
 
 /// The longest key, and the longest name of a bucket.
 pub const KEY_BYTES_MAX: usize = 32768;

@@ -4,7 +4,7 @@ use crate::codec::DynamicCodec;
 use crate::encode;
 use crate::metadata;
 use crate::routes::Binding;
-use crate::split::Splitting;
+use crate::split::{ANSWER_BYTES_MAX, Splitting};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt, TryStreamExt};
 use http::header::CONTENT_TYPE;
@@ -22,9 +22,6 @@ use tonic::{Code, Request, Status, Streaming};
 
 pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// The largest message of a stream that is converted to JSON, and the largest field of another
-/// response, such as a pair of a list, in bytes. Each is held in memory as a whole, a few times.
-pub const ANSWER_BYTES_MAX: usize = 64 << 20;
 /// The beginning of tonic's error for a larger one.
 const TOO_LARGE: &str = "Error, decoded message length too large";
 

@@ -67,7 +67,7 @@ mod service;
 mod split;
 
 pub use body::BODY_GROWTH;
-pub use call::ANSWER_BYTES_MAX;
 pub use routes::{Binding, bindings};
 pub use scan::JSON_DEPTH_MAX;
 pub use service::{Config, Gateway};
+pub use split::ANSWER_BYTES_MAX;

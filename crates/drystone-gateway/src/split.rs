@@ -2,7 +2,6 @@
 //! fields, and each part is a message of the same type. So a list of any length can be converted to
 //! JSON as it is received.
 
-use crate::call::ANSWER_BYTES_MAX;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::TryFutureExt as _;
 use futures::future::MapOk;
@@ -14,6 +13,10 @@ use std::task::{Context, Poll, ready};
 use tonic::body::Body;
 use tonic::client::GrpcService;
 use tower::Service;
+
+/// The largest message of a stream that is converted to JSON, and the largest field of another
+/// response, such as a pair of a list, in bytes. Each is held in memory as a whole, a few times.
+pub const ANSWER_BYTES_MAX: usize = 64 << 20;
 
 /// Length of the prefix of a message: a flag and the message's length.
 const HEAD_BYTES: usize = 5;

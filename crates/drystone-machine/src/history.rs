@@ -1,5 +1,6 @@
 //! The id of a cluster's history (`docs/internals/formats/feature-levels.md`).
 
+use crate::corrupt::corrupt;
 use crate::extension::Extension;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use prost::Message as _;
@@ -24,7 +25,7 @@ impl HistoryId {
     pub fn of(store: &dyn Read) -> Result<Self, BackendError> {
         let Some(text) = store.get(Table::Meta, KEY)? else { return Ok(Self::NONE) };
         let id = str::from_utf8(&text).ok().and_then(|text| u64::from_str_radix(text, 16).ok());
-        id.map(Self).ok_or_else(|| crate::membership::corrupt(Table::Meta, KEY, "not an id"))
+        id.map(Self).ok_or_else(|| corrupt(Table::Meta, KEY, "not an id"))
     }
 
     /// The bytes that make an encoded `cluster_member_attr_set` give this id to a cluster that has

@@ -1,6 +1,7 @@
 //! The feature level: which rules of applying all members of a cluster know. It is Drystone's own,
 //! and independent of etcd's cluster version (`docs/internals/formats/feature-levels.md`).
 
+use crate::corrupt::corrupt;
 use crate::extension::Extension;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::MemberId;
@@ -31,7 +32,7 @@ impl FeatureLevel {
     pub fn of(store: &dyn Read) -> Result<Self, BackendError> {
         let Some(text) = store.get(Table::Meta, KEY)? else { return Ok(Self::INITIAL) };
         let level = str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
-        level.map(Self).ok_or_else(|| crate::membership::corrupt(Table::Meta, KEY, "not a number"))
+        level.map(Self).ok_or_else(|| corrupt(Table::Meta, KEY, "not a number"))
     }
 
     /// The level that a cluster at this one can be raised to. `published` has the level of each

@@ -59,6 +59,7 @@ mod auth_reader;
 mod call;
 mod change;
 pub mod convert;
+mod corrupt;
 mod extension;
 mod history;
 mod level;

@@ -4,6 +4,7 @@
 //! format (`server/etcdserver/api/membership`), so that a store can be converted in both
 //! directions.
 
+use crate::corrupt::corrupt;
 use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use bytes::Bytes;
@@ -399,13 +400,6 @@ impl Membership {
         let json = serde_json::to_vec(&member).expect("a member of strings and numbers is JSON");
         out.put(Table::Members, id.to_string(), json);
         self.members.insert(id, member);
-    }
-}
-
-pub(crate) fn corrupt(table: Table, key: &[u8], reason: &str) -> BackendError {
-    BackendError::Corrupt {
-        place: format!("table {}, key {}", table.name(), String::from_utf8_lossy(key)),
-        reason: reason.to_owned(),
     }
 }
 

@@ -4,6 +4,7 @@
 //! An entry carries the settings of the member that proposed it, in a place that etcd and earlier
 //! releases skip. Their entries carry none, and get the store's fallback settings.
 
+use crate::corrupt::corrupt;
 use crate::extension::Extension;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_backend::{Backend, BackendError, Batch, Read, Table};
@@ -56,9 +57,7 @@ impl EntrySettings {
     /// When the store cannot be read, or the record is damaged.
     pub fn fallback_of(store: &dyn Read) -> Result<Option<Self>, BackendError> {
         let Some(json) = store.get(Table::Meta, FALLBACK)? else { return Ok(None) };
-        let damaged = |error: serde_json::Error| {
-            crate::membership::corrupt(Table::Meta, FALLBACK, &error.to_string())
-        };
+        let damaged = |error: serde_json::Error| corrupt(Table::Meta, FALLBACK, &error.to_string());
         serde_json::from_slice(&json).map(Some).map_err(damaged)
     }
 

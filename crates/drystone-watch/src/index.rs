@@ -1,9 +1,11 @@
 //! Finds the watchers of a key.
 
-use crate::intervals::Intervals;
+mod intervals;
+
 use crate::random::Random;
 use bytes::Bytes;
 use drystone_types::{KeyRange, RangeEnd};
+use intervals::Intervals;
 
 /// The key of a watcher or a stream in its slab.
 pub(crate) type Slot = usize;
@@ -60,13 +62,13 @@ impl Index {
 }
 
 /// Members are kept ascending, so that finding one to remove is cheap.
-pub(crate) fn insert_member(members: &mut Vec<Slot>, slot: Slot) {
+fn insert_member(members: &mut Vec<Slot>, slot: Slot) {
     if let Err(place) = members.binary_search(&slot) {
         members.insert(place, slot);
     }
 }
 
-pub(crate) fn remove_member(members: &mut Vec<Slot>, slot: Slot) {
+fn remove_member(members: &mut Vec<Slot>, slot: Slot) {
     if let Ok(place) = members.binary_search(&slot) {
         members.remove(place);
     }

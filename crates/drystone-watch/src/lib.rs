@@ -59,7 +59,6 @@ mod encode;
 mod history;
 mod hub;
 mod index;
-mod intervals;
 mod memory;
 mod random;
 mod response;

@@ -1,15 +1,17 @@
 //! The apply loop: committed entries into the store, answers and events out of it.
 
+mod input;
+
+pub use input::ApplyInput;
+
 use super::{Input, Read, Replies};
 use crate::applier::{Applier, Done};
 use crate::lead::LeaderCommand;
-use crate::node::{Leadership, Work};
+use crate::node::Work;
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{LeaseKeepAliveRequest, LeaseLeasesRequest};
+use drystone_api::etcdserverpb::LeaseLeasesRequest;
 use drystone_backend::Backend;
-use drystone_machine::{
-    Answer, Call, Identity, Machine, MachineError, Renewed, TimeToLive, TokenChange,
-};
+use drystone_machine::{Answer, Call, Machine, MachineError, Renewed, TimeToLive, TokenChange};
 use drystone_probe::mark;
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, MemberId, RevisionEvents};
@@ -23,33 +25,6 @@ const LEASE_TICK: Duration = Duration::from_millis(100);
 /// The consensus loop learns at once of an applied batch with so many bytes, because raft limits the
 /// bytes that are not applied. Of a smaller one it learns in its next round.
 const REPORTED_BYTES_MIN: usize = 16 << 10;
-
-/// What the apply loop takes in.
-#[derive(Debug)]
-pub enum ApplyInput<C: Replies> {
-    /// Committed entries, or a snapshot to install.
-    Work(Vec<Work>),
-    /// Reads to release once the index is applied.
-    Reads(LogIndex, Vec<Read<C>>),
-    /// The leader or the term changed.
-    Lead(Leadership),
-    /// Reset a lease's clock; `None` for an unknown lease.
-    Renew(LeaseId, C::Reply<Result<Option<Renewed>, EtcdError>>),
-    /// The remaining time of a lease, and its keys if they are requested.
-    TimeToLive(LeaseId, bool, C::Reply<Result<Option<TimeToLive>, EtcdError>>),
-    /// Whether this user may renew a lease, which depends on the keys that are attached to it.
-    MayRenew(LeaseKeepAliveRequest, Option<Identity>, C::Reply<Result<(), EtcdError>>),
-    /// All leases, if this user may read the keys of all of them.
-    Leases(Option<Identity>, C::Reply<Result<Vec<LeaseId>, EtcdError>>),
-    /// Answer when compaction has removed everything that it is to remove.
-    Swept(C::Reply<()>),
-    /// Make a snapshot for a member.
-    Snapshot(MemberId),
-    /// A snapshot for a member was made, which holds everything up to this entry, or it failed.
-    SnapshotMade(MemberId, Result<Applied, String>),
-    /// End the loop.
-    Stop,
-}
 
 /// Settings of an [`ApplyLoop`].
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 //! "Introduction to Algorithms", 14.3; Seidel and Aragon, "Randomized search trees"). One node
 //! holds all watchers of one interval, since many clients watch the same prefix.
 
-use crate::index::{Slot, insert_member, remove_member};
+use super::{Slot, insert_member, remove_member};
 use crate::random::Random;
 use bytes::Bytes;
 use slab::Slab;
