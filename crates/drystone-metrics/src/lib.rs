@@ -3,7 +3,8 @@
 //! # What it is
 //! [`TABLE`] is the one list of all families: those of etcd, under etcd's names and with etcd's
 //! meaning, and Drystone's own under `drystone_`. A [`Registry`] holds the numbers of one server
-//! and hands out the handles of the crate `metrics` for them; it accepts only names of the table.
+//! and hands out the handles of the crate `metrics` for them; it accepts only names of the table,
+//! which [`metric!`] checks at compile time.
 //! [`Registry::render`] writes all of it in the Prometheus text format, [`Scrape`] parses that
 //! format, and [`page()`] is `docs/operate/metrics.md`.
 //!
@@ -18,10 +19,10 @@
 //!
 //! # Example
 //! ```
-//! use drystone_metrics::Registry;
+//! use drystone_metrics::{Registry, metric};
 //!
 //! let registry = Registry::new();
-//! let granted = registry.counter("etcd_debugging_lease_granted_total", &[]);
+//! let granted = registry.counter(metric!("etcd_debugging_lease_granted_total"), &[]);
 //! granted.increment(2);
 //! assert!(registry.render().contains("\netcd_debugging_lease_granted_total 2\n"));
 //! ```

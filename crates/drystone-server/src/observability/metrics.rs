@@ -22,7 +22,7 @@ pub(crate) use store::MeasuredStore;
 pub(crate) use watches::{PendingResponses, Sent};
 
 use apply::ApplyMetrics;
-use drystone_metrics::{Counter, Gauge, Histogram, Registry};
+use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use log_disk::LogMetrics;
 use parking_lot::Mutex;
 use probes::ProbeMetrics;
@@ -69,12 +69,13 @@ impl Metrics {
     pub(crate) fn new(extensive: bool) -> Arc<Self> {
         let registry = Arc::new(Registry::new());
         let scrapes = Scrapes {
-            in_flight: registry.gauge("promhttp_metric_handler_requests_in_flight", &[]),
-            answered: registry.counter("promhttp_metric_handler_requests_total", &["200"]),
-            failed: registry.counter("promhttp_metric_handler_requests_total", &["500"]),
-            seconds: registry.counted_elsewhere("drystone_scrape_sampling_seconds_total", &[]),
+            in_flight: registry.gauge(metric!("promhttp_metric_handler_requests_in_flight"), &[]),
+            answered: registry.counter(metric!("promhttp_metric_handler_requests_total"), &["200"]),
+            failed: registry.counter(metric!("promhttp_metric_handler_requests_total"), &["500"]),
+            seconds: registry
+                .counted_elsewhere(metric!("drystone_scrape_sampling_seconds_total"), &[]),
         };
-        let _ = registry.counter("promhttp_metric_handler_requests_total", &["503"]);
+        let _ = registry.counter(metric!("promhttp_metric_handler_requests_total"), &["503"]);
         register_idle(&registry);
         Arc::new(Self {
             apply: ApplyMetrics::new(&registry),
@@ -84,13 +85,14 @@ impl Metrics {
             requests: RequestMetrics::new(&registry),
             store: StoreMetrics::new(&registry),
             watches: WatchMetrics::new(&registry),
-            leader_changes: registry.counter("etcd_server_leader_changes_seen_total", &[]),
-            late_ticks: registry.counter("etcd_server_heartbeat_send_failures_total", &[]),
-            installing: registry.gauge("etcd_server_snapshot_apply_in_progress_total", &[]),
-            leases_renewed: registry.counter("etcd_debugging_lease_renewed_total", &[]),
-            promoted: registry.counter("etcd_server_learner_promote_successes", &[]),
-            hash: registry.histogram("etcd_mvcc_hash_duration_seconds", &[]),
-            hash_kv: registry.histogram("etcd_mvcc_hash_rev_duration_seconds", &[]),
+            leader_changes: registry.counter(metric!("etcd_server_leader_changes_seen_total"), &[]),
+            late_ticks: registry.counter(metric!("etcd_server_heartbeat_send_failures_total"), &[]),
+            installing: registry
+                .gauge(metric!("etcd_server_snapshot_apply_in_progress_total"), &[]),
+            leases_renewed: registry.counter(metric!("etcd_debugging_lease_renewed_total"), &[]),
+            promoted: registry.counter(metric!("etcd_server_learner_promote_successes"), &[]),
+            hash: registry.histogram(metric!("etcd_mvcc_hash_duration_seconds"), &[]),
+            hash_kv: registry.histogram(metric!("etcd_mvcc_hash_rev_duration_seconds"), &[]),
             scrapes,
             shown: Mutex::default(),
             registry,
@@ -109,7 +111,9 @@ impl Metrics {
 
     /// Counts a learner that this member, as the leader, did not promote.
     pub(crate) fn not_promoted(&self, reason: &str) {
-        self.registry.counter("etcd_server_learner_promote_failures", &[reason]).increment(1);
+        self.registry
+            .counter(metric!("etcd_server_learner_promote_failures"), &[reason])
+            .increment(1);
     }
 
     /// Records the start or end of a snapshot's transfer.
@@ -119,13 +123,15 @@ impl Metrics {
 
     /// Counts connections that the server closed or refused for this reason.
     pub(crate) fn connection_ended(&self, reason: &'static str) -> Counter {
-        self.registry.counter("drystone_client_connections_ended_total", &[reason])
+        self.registry.counter(metric!("drystone_client_connections_ended_total"), &[reason])
     }
 
     /// Counts a client's stream that failed while it was read.
     pub(crate) fn stream_broke(&self, api: &'static str) {
         let labels = ["receive", api];
-        self.registry.counter("etcd_network_server_stream_failures_total", &labels).increment(1);
+        self.registry
+            .counter(metric!("etcd_network_server_stream_failures_total"), &labels)
+            .increment(1);
     }
 }
 
@@ -152,8 +158,8 @@ fn register_idle(registry: &Registry) {
     }
     // etcd still keeps its members in its v2 store, and so always has these series.
     for (family, actions) in [
-        ("etcd_debugging_store_reads_total", &["getRecursive"][..]),
-        ("etcd_debugging_store_writes_total", &["create", "set"]),
+        (metric!("etcd_debugging_store_reads_total"), &["getRecursive"][..]),
+        (metric!("etcd_debugging_store_writes_total"), &["create", "set"]),
     ] {
         for action in actions {
             drop(registry.counter(family, &[action]));

@@ -3,7 +3,7 @@
 use crate::member::access::Authority;
 use crate::member::shared::Shared;
 use crate::observability::metrics::{peers, process};
-use drystone_metrics::Registry;
+use drystone_metrics::{Registry, metric};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 
@@ -46,31 +46,35 @@ fn size(registry: &Registry, name: &'static str, value: usize) {
 
 fn member(shared: &Shared, registry: &Registry) {
     let status = &shared.status;
-    flag(registry, "etcd_server_has_leader", status.leader().is_some());
-    flag(registry, "etcd_server_is_leader", status.is_leader.load(Ordering::Acquire));
-    flag(registry, "etcd_server_is_learner", status.is_learner.load(Ordering::Acquire));
+    flag(registry, metric!("etcd_server_has_leader"), status.leader().is_some());
+    flag(registry, metric!("etcd_server_is_leader"), status.is_leader.load(Ordering::Acquire));
+    flag(registry, metric!("etcd_server_is_learner"), status.is_learner.load(Ordering::Acquire));
     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
     let quota = shared.config.quota_backend_bytes as f64;
-    level(registry, "etcd_server_quota_backend_bytes", quota);
+    level(registry, metric!("etcd_server_quota_backend_bytes"), quota);
     for (name, label) in [
-        ("etcd_server_version", crate::ETCD_VERSION),
-        ("etcd_server_go_version", process::COMPILER),
-        ("etcd_server_id", &*shared.member.to_string()),
-        ("drystone_build_info", env!("CARGO_PKG_VERSION")),
+        (metric!("etcd_server_version"), crate::ETCD_VERSION),
+        (metric!("etcd_server_go_version"), process::COMPILER),
+        (metric!("etcd_server_id"), &*shared.member.to_string()),
+        (metric!("drystone_build_info"), env!("CARGO_PKG_VERSION")),
     ] {
         registry.gauge(name, &[label]).set(1.0);
     }
     for feature in &shared.config.features {
         let labels = [feature.name, feature.stage];
         let open = f64::from(u8::from(feature.open));
-        registry.gauge("etcd_server_feature_enabled", &labels).set(open);
+        registry.gauge(metric!("etcd_server_feature_enabled"), &labels).set(open);
     }
-    flag(registry, "drystone_stopping", shared.stopping.load(Ordering::Acquire));
-    number(registry, "drystone_feature_level", shared.membership().feature_level().0.into());
+    flag(registry, metric!("drystone_stopping"), shared.stopping.load(Ordering::Acquire));
+    number(
+        registry,
+        metric!("drystone_feature_level"),
+        shared.membership().feature_level().0.into(),
+    );
     let quarantine = shared.quarantine.get().map_or(0, |quarantine| quarantine.revision);
-    flag(registry, "drystone_digest_set_aside", shared.quarantine.get().is_some());
+    flag(registry, metric!("drystone_digest_set_aside"), shared.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();
-    number(registry, "drystone_digest_differing_revision", revision);
+    number(registry, metric!("drystone_digest_differing_revision"), revision);
 }
 
 fn certificates(shared: &Shared, registry: &Registry) {
@@ -78,7 +82,9 @@ fn certificates(shared: &Shared, registry: &Registry) {
     for (endpoint, expiry) in listeners.expiries() {
         let used = format!("{endpoint}_{}", expiry.of);
         let ends = expiry.at.duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        registry.gauge("drystone_certificate_expiry_seconds", &[&used]).set(ends.as_secs_f64());
+        registry
+            .gauge(metric!("drystone_certificate_expiry_seconds"), &[&used])
+            .set(ends.as_secs_f64());
     }
 }
 
@@ -88,48 +94,52 @@ fn raft(shared: &Shared, registry: &Registry) {
     // Read `applied` first, so that it is never ahead of `committed`.
     let applied = load(&status.applied);
     let committed = load(&status.committed).max(applied);
-    number(registry, "etcd_server_proposals_committed_total", committed);
-    number(registry, "etcd_server_proposals_applied_total", applied);
-    size(registry, "etcd_server_proposals_pending", shared.waiters.len());
-    size(registry, "drystone_waiters", shared.waiters.len());
-    number(registry, "drystone_apply_lag_entries", committed - applied);
-    number(registry, "drystone_raft_term", load(&status.term));
-    number(registry, "drystone_flushed_index", load(&status.flushed));
+    number(registry, metric!("etcd_server_proposals_committed_total"), committed);
+    number(registry, metric!("etcd_server_proposals_applied_total"), applied);
+    size(registry, metric!("etcd_server_proposals_pending"), shared.waiters.len());
+    size(registry, metric!("drystone_waiters"), shared.waiters.len());
+    number(registry, metric!("drystone_apply_lag_entries"), committed - applied);
+    number(registry, metric!("drystone_raft_term"), load(&status.term));
+    number(registry, metric!("drystone_flushed_index"), load(&status.flushed));
 }
 
 fn queues(shared: &Shared, registry: &Registry) {
-    size(registry, "drystone_inbox_depth", shared.inbox.len());
-    size(registry, "drystone_inbox_depth_max", crate::member::inbox::INBOX_MAX);
-    size(registry, "drystone_apply_queue_depth", shared.apply.len());
+    size(registry, metric!("drystone_inbox_depth"), shared.inbox.len());
+    size(registry, metric!("drystone_inbox_depth_max"), crate::member::inbox::INBOX_MAX);
+    size(registry, metric!("drystone_apply_queue_depth"), shared.apply.len());
     let (bytes, bytes_max) = shared.memory_limit.bytes();
-    size(registry, "drystone_request_bytes", bytes);
-    size(registry, "drystone_request_bytes_max", bytes_max);
+    size(registry, metric!("drystone_request_bytes"), bytes);
+    size(registry, metric!("drystone_request_bytes_max"), bytes_max);
     let (reading, waiting) = shared.range_pool.load();
-    size(registry, "drystone_lists_reading", reading);
-    size(registry, "drystone_lists_waiting", waiting);
+    size(registry, metric!("drystone_lists_reading"), reading);
+    size(registry, metric!("drystone_lists_waiting"), waiting);
     let downloads = crate::services::snapshot::DOWNLOADS_MAX - shared.downloads.available_permits();
-    size(registry, "drystone_snapshot_downloads", downloads);
+    size(registry, metric!("drystone_snapshot_downloads"), downloads);
 }
 
 fn keys(shared: &Shared, registry: &Registry) {
     let own = Authority::of_this_member();
     let reader = shared.view.read().reader(&own).clone();
     let snapshot = reader.snapshot();
-    size(registry, "etcd_debugging_mvcc_keys_total", snapshot.keys());
+    size(registry, metric!("etcd_debugging_mvcc_keys_total"), snapshot.keys());
     for (name, revision) in [
-        ("etcd_debugging_mvcc_current_revision", snapshot.revision()),
-        ("etcd_debugging_mvcc_compact_revision", snapshot.compacted()),
+        (metric!("etcd_debugging_mvcc_current_revision"), snapshot.revision()),
+        (metric!("etcd_debugging_mvcc_compact_revision"), snapshot.compacted()),
     ] {
         #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
         level(registry, name, revision as f64);
     }
-    number(registry, "etcd_debugging_auth_revision", shared.auth().revision());
+    number(registry, metric!("etcd_debugging_auth_revision"), shared.auth().revision());
     let (allocated_bytes, in_use_bytes) = shared.db_bytes();
-    number(registry, "etcd_mvcc_db_total_size_in_bytes", allocated_bytes);
-    number(registry, "etcd_mvcc_db_total_size_in_use_in_bytes", in_use_bytes);
-    number(registry, "drystone_live_bytes", shared.status.live_bytes.load(Ordering::Acquire));
-    size(registry, "drystone_value_cache_bytes", reader.cached_bytes());
-    size(registry, "drystone_value_cache_bytes_max", shared.config.value_cache_bytes);
+    number(registry, metric!("etcd_mvcc_db_total_size_in_bytes"), allocated_bytes);
+    number(registry, metric!("etcd_mvcc_db_total_size_in_use_in_bytes"), in_use_bytes);
+    number(
+        registry,
+        metric!("drystone_live_bytes"),
+        shared.status.live_bytes.load(Ordering::Acquire),
+    );
+    size(registry, metric!("drystone_value_cache_bytes"), reader.cached_bytes());
+    size(registry, metric!("drystone_value_cache_bytes_max"), shared.config.value_cache_bytes);
 }
 
 fn cluster(shared: &Shared, registry: &Registry) {
@@ -145,14 +155,14 @@ fn cluster(shared: &Shared, registry: &Registry) {
     let mut now = BTreeSet::new();
     if let Some(version) = crate::version::cluster(&membership) {
         keep(
-            "etcd_cluster_version",
+            metric!("etcd_cluster_version"),
             vec![format!("{}.{}", version.major, version.minor)],
             &mut now,
         );
     }
     for (member, alarm) in alarms.list(None) {
         let labels = vec![member.to_string(), alarm.name().to_owned()];
-        keep("etcd_debugging_server_alarms", labels, &mut now);
+        keep(metric!("etcd_debugging_server_alarms"), labels, &mut now);
     }
     let local = shared.member.to_string();
     let (mut voters, mut learners) = (0, 0);
@@ -163,7 +173,7 @@ fn cluster(shared: &Shared, registry: &Registry) {
             voters += 1
         }
         let labels = vec![local.clone(), member.member_id().to_string()];
-        keep("etcd_network_known_peers", labels, &mut now);
+        keep(metric!("etcd_network_known_peers"), labels, &mut now);
     }
     // Series that no longer apply are set to 0.
     for (name, labels) in shown.difference(&now) {
@@ -171,23 +181,23 @@ fn cluster(shared: &Shared, registry: &Registry) {
     }
     *shown = now;
     for (role, count) in [("voter", voters), ("learner", learners)] {
-        registry.gauge("drystone_members", &[role]).set(f64::from(count));
+        registry.gauge(metric!("drystone_members"), &[role]).set(f64::from(count));
     }
 }
 
 #[cfg(feature = "rocksdb")]
 fn engine(metrics: &crate::observability::metrics::Metrics, registry: &Registry) {
     let Some(engine) = metrics.store.engine() else { return };
-    number(registry, "etcd_mvcc_db_open_read_transactions", engine.views);
-    number(registry, "drystone_store_memory_table_bytes", engine.memory_table_bytes);
-    number(registry, "drystone_store_file_bytes", engine.file_bytes);
-    number(registry, "drystone_store_block_cache_bytes", engine.block_cache_bytes);
+    number(registry, metric!("etcd_mvcc_db_open_read_transactions"), engine.views);
+    number(registry, metric!("drystone_store_memory_table_bytes"), engine.memory_table_bytes);
+    number(registry, metric!("drystone_store_file_bytes"), engine.file_bytes);
+    number(registry, metric!("drystone_store_block_cache_bytes"), engine.block_cache_bytes);
     let backlog = engine.compaction_backlog_bytes;
-    number(registry, "drystone_store_compaction_backlog_bytes", backlog);
-    number(registry, "drystone_store_compactions_running", engine.compactions_running);
-    number(registry, "drystone_store_flushes_running", engine.flushes_running);
+    number(registry, metric!("drystone_store_compaction_backlog_bytes"), backlog);
+    number(registry, metric!("drystone_store_compactions_running"), engine.compactions_running);
+    number(registry, metric!("drystone_store_flushes_running"), engine.flushes_running);
     let rate = engine.slowed_to_bytes_per_second;
-    number(registry, "drystone_store_write_rate_bytes_per_second", rate);
-    flag(registry, "drystone_store_writes_stopped", engine.writes_stopped);
-    number(registry, "drystone_store_background_errors", engine.background_errors);
+    number(registry, metric!("drystone_store_write_rate_bytes_per_second"), rate);
+    flag(registry, metric!("drystone_store_writes_stopped"), engine.writes_stopped);
+    number(registry, metric!("drystone_store_background_errors"), engine.background_errors);
 }

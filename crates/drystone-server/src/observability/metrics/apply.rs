@@ -4,7 +4,7 @@ use super::kinds::{ByKind, Kind, kind_of};
 use drystone_api::raw;
 use drystone_api::raw::response_op::Response;
 use drystone_machine::{Answer, Outcome};
-use drystone_metrics::{Counter, Gauge, Histogram, Registry};
+use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use drystone_types::{Entry, EntryKind, EventKind, LogIndex, RevisionEvents};
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -51,28 +51,30 @@ impl ApplyMetrics {
         Self {
             seconds: ByKind::new(registry, |registry, kind, success| {
                 let labels = ["v3", kind, success];
-                registry.histogram("etcd_server_apply_duration_seconds", &labels)
+                registry.histogram(metric!("etcd_server_apply_duration_seconds"), &labels)
             }),
-            batch_seconds: histogram("drystone_apply_batch_duration_seconds"),
-            entries: counter("drystone_apply_entries_total"),
-            slow: counter("etcd_server_slow_apply_total"),
-            ranges: counter("etcd_mvcc_range_total"),
-            puts: counter("etcd_mvcc_put_total"),
-            deletes: counter("etcd_mvcc_delete_total"),
-            txns: counter("etcd_mvcc_txn_total"),
-            put_bytes: registry.gauge("etcd_debugging_mvcc_total_put_size_in_bytes", &[]),
-            leases_granted: counter("etcd_debugging_lease_granted_total"),
-            leases_revoked: counter("etcd_debugging_lease_revoked_total"),
-            leases_expired: counter("etcd_debugging_server_lease_expired_total"),
-            lease_seconds: histogram("etcd_debugging_lease_ttl_total"),
-            compaction_applied: histogram(
-                "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds",
-            ),
-            compaction_step: histogram(
-                "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds",
-            ),
-            compaction: histogram("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds"),
-            compacted_at: registry.gauge("etcd_debugging_mvcc_db_compaction_last", &[]),
+            batch_seconds: histogram(metric!("drystone_apply_batch_duration_seconds")),
+            entries: counter(metric!("drystone_apply_entries_total")),
+            slow: counter(metric!("etcd_server_slow_apply_total")),
+            ranges: counter(metric!("etcd_mvcc_range_total")),
+            puts: counter(metric!("etcd_mvcc_put_total")),
+            deletes: counter(metric!("etcd_mvcc_delete_total")),
+            txns: counter(metric!("etcd_mvcc_txn_total")),
+            put_bytes: registry.gauge(metric!("etcd_debugging_mvcc_total_put_size_in_bytes"), &[]),
+            leases_granted: counter(metric!("etcd_debugging_lease_granted_total")),
+            leases_revoked: counter(metric!("etcd_debugging_lease_revoked_total")),
+            leases_expired: counter(metric!("etcd_debugging_server_lease_expired_total")),
+            lease_seconds: histogram(metric!("etcd_debugging_lease_ttl_total")),
+            compaction_applied: histogram(metric!(
+                "etcd_debugging_mvcc_index_compaction_pause_duration_milliseconds"
+            )),
+            compaction_step: histogram(metric!(
+                "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds"
+            )),
+            compaction: histogram(metric!(
+                "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds"
+            )),
+            compacted_at: registry.gauge(metric!("etcd_debugging_mvcc_db_compaction_last"), &[]),
         }
     }
 

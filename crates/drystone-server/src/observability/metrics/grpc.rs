@@ -5,7 +5,7 @@ mod methods;
 pub(crate) use methods::{CODES, Method};
 
 use crate::observability::calls::Seen;
-use drystone_metrics::{Counter, Histogram, Registry};
+use drystone_metrics::{Counter, Histogram, Registry, metric};
 use http::{HeaderMap, HeaderValue};
 use methods::METHODS;
 use parking_lot::RwLock;
@@ -108,8 +108,8 @@ impl Calls {
             series.get_or_init(|| calls.register(method));
         }
         for bytes in [
-            "etcd_network_client_grpc_received_bytes_total",
-            "etcd_network_client_grpc_sent_bytes_total",
+            metric!("etcd_network_client_grpc_received_bytes_total"),
+            metric!("etcd_network_client_grpc_sent_bytes_total"),
         ] {
             drop(registry.counter(bytes, &[]));
         }
@@ -121,16 +121,16 @@ impl Calls {
         let labels = [method.form.label(), method.service, method.name];
         let with_code = |code: &&str| {
             let [form, service, name] = labels;
-            registry.counter("grpc_server_handled_total", &[form, service, name, code])
+            registry.counter(metric!("grpc_server_handled_total"), &[form, service, name, code])
         };
-        let seconds = || registry.histogram("grpc_server_handling_seconds", &labels);
-        let bytes_sent = "etcd_network_client_grpc_sent_bytes_total";
-        let bytes_received = "etcd_network_client_grpc_received_bytes_total";
+        let seconds = || registry.histogram(metric!("grpc_server_handling_seconds"), &labels);
+        let bytes_sent = metric!("etcd_network_client_grpc_sent_bytes_total");
+        let bytes_received = metric!("etcd_network_client_grpc_received_bytes_total");
         Arc::new(Series {
             method,
-            started: registry.counter("grpc_server_started_total", &labels),
-            received: registry.counter("grpc_server_msg_received_total", &labels),
-            sent: registry.counter("grpc_server_msg_sent_total", &labels),
+            started: registry.counter(metric!("grpc_server_started_total"), &labels),
+            received: registry.counter(metric!("grpc_server_msg_received_total"), &labels),
+            sent: registry.counter(metric!("grpc_server_msg_sent_total"), &labels),
             handled: CODES.iter().map(with_code).collect(),
             seconds: self.extensive.then(seconds),
             bytes_received: registry.counter(bytes_received, &[]),
@@ -172,8 +172,9 @@ impl Calls {
     }
 
     fn register_version(&self, text: &str) -> Version {
-        let counter =
-            |form| self.registry.counter("etcd_server_client_requests_total", &[form, text]);
+        let counter = |form| {
+            self.registry.counter(metric!("etcd_server_client_requests_total"), &[form, text])
+        };
         Version { unary: counter("unary"), stream: counter("stream") }
     }
 }

@@ -1,6 +1,6 @@
 //! The log's file system with metrics of writes and syncs.
 
-use drystone_metrics::{Counter, Gauge, Histogram, Registry};
+use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use drystone_wal::{DirLock, Disk, DiskFile};
 use std::io;
 use std::path::Path;
@@ -162,11 +162,11 @@ impl LogMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
         Self {
             work: Arc::default(),
-            write_seconds: registry.histogram("etcd_disk_wal_write_duration_seconds", &[]),
-            sync_seconds: registry.histogram("etcd_disk_wal_fsync_duration_seconds", &[]),
-            bytes: registry.gauge("etcd_disk_wal_write_bytes_total", &[]),
-            syncs: registry.counter("drystone_wal_syncs_total", &[]),
-            batch_appends: registry.histogram("drystone_wal_batch_appends", &[]),
+            write_seconds: registry.histogram(metric!("etcd_disk_wal_write_duration_seconds"), &[]),
+            sync_seconds: registry.histogram(metric!("etcd_disk_wal_fsync_duration_seconds"), &[]),
+            bytes: registry.gauge(metric!("etcd_disk_wal_write_bytes_total"), &[]),
+            syncs: registry.counter(metric!("drystone_wal_syncs_total"), &[]),
+            batch_appends: registry.histogram(metric!("drystone_wal_batch_appends"), &[]),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Metrics of health checks.
 
-use drystone_metrics::{Counter, Registry};
+use drystone_metrics::{Counter, Registry, metric};
 use std::sync::Arc;
 
 /// Counters of `/health`, and the registry for `/livez` and `/readyz`: as in etcd their series
@@ -16,8 +16,8 @@ impl ProbeMetrics {
     pub(super) fn new(registry: &Arc<Registry>) -> Self {
         Self {
             registry: registry.clone(),
-            well: registry.counter("etcd_server_health_success", &[]),
-            ill: registry.counter("etcd_server_health_failures", &[]),
+            well: registry.counter(metric!("etcd_server_health_success"), &[]),
+            ill: registry.counter(metric!("etcd_server_health_failures"), &[]),
         }
     }
 
@@ -29,9 +29,9 @@ impl ProbeMetrics {
     /// Records the result of a check. `kind` is `livez` or `readyz`. `name` must not come from a
     /// request, since it becomes a label.
     pub(crate) fn checked(&self, kind: &str, name: &str, is_well: bool) {
-        let last = self.registry.gauge("etcd_server_healthcheck", &[kind, name]);
+        let last = self.registry.gauge(metric!("etcd_server_healthcheck"), &[kind, name]);
         last.set(if is_well { 1.0 } else { 0.0 });
         let labels = [kind, name, if is_well { "success" } else { "error" }];
-        self.registry.counter("etcd_server_healthchecks_total", &labels).increment(1);
+        self.registry.counter(metric!("etcd_server_healthchecks_total"), &labels).increment(1);
     }
 }

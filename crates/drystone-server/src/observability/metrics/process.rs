@@ -1,6 +1,6 @@
 //! Metrics of the process, read from the system. Values that cannot be read stay unchanged.
 
-use drystone_metrics::Registry;
+use drystone_metrics::{Registry, metric};
 use rustix::process::{Resource, getrlimit};
 use std::fs;
 use std::sync::LazyLock;
@@ -24,13 +24,13 @@ pub(crate) fn sample(registry: &Registry) {
     if let Some(open) = fs::read_dir("/proc/self/fd").ok().map(Iterator::count) {
         // One of them is the directory that is read here.
         let open = f64::from(u32::try_from(open.saturating_sub(1)).unwrap_or(u32::MAX));
-        gauge("process_open_fds", open);
-        gauge("os_fd_used", open);
+        gauge(metric!("process_open_fds"), open);
+        gauge(metric!("os_fd_used"), open);
     }
     let descriptors = limit(Resource::Nofile);
-    gauge("process_max_fds", descriptors);
-    gauge("os_fd_limit", descriptors);
-    gauge("process_virtual_memory_max_bytes", limit(Resource::As));
+    gauge(metric!("process_max_fds"), descriptors);
+    gauge(metric!("os_fd_limit"), descriptors);
+    gauge(metric!("process_virtual_memory_max_bytes"), limit(Resource::As));
     if let Ok(status) = fs::read_to_string("/proc/self/status") {
         memory(registry, &status);
     }
@@ -39,19 +39,19 @@ pub(crate) fn sample(registry: &Registry) {
     }
     if let Ok(netstat) = fs::read_to_string("/proc/self/net/netstat") {
         for (column, name) in [
-            ("InOctets", "process_network_receive_bytes_total"),
-            ("OutOctets", "process_network_transmit_bytes_total"),
+            ("InOctets", metric!("process_network_receive_bytes_total")),
+            ("OutOctets", metric!("process_network_transmit_bytes_total")),
         ] {
             if let Some(bytes) = ip_column(&netstat, column) {
                 registry.counted_elsewhere(name, &[]).set(bytes);
             }
         }
     }
-    registry.gauge("go_info", &[COMPILER]).set(1.0);
+    registry.gauge(metric!("go_info"), &[COMPILER]).set(1.0);
     if let Ok(runtime) = Handle::try_current() {
         let count = |number: usize| f64::from(u32::try_from(number).unwrap_or(u32::MAX));
-        gauge("go_goroutines", count(runtime.metrics().num_alive_tasks()));
-        gauge("go_sched_gomaxprocs_threads", count(runtime.metrics().num_workers()));
+        gauge(metric!("go_goroutines"), count(runtime.metrics().num_alive_tasks()));
+        gauge(metric!("go_sched_gomaxprocs_threads"), count(runtime.metrics().num_workers()));
     }
 }
 
@@ -66,20 +66,24 @@ fn memory(registry: &Registry, status: &str) {
         line.split_whitespace().next()?.parse::<f64>().ok()
     };
     for (key, unit, names) in [
-        ("VmSize:", KIB, &["process_virtual_memory_bytes"][..]),
-        ("VmRSS:", KIB, &["process_resident_memory_bytes"]),
-        ("VmHWM:", KIB, &["go_memstats_sys_bytes", "go_memstats_heap_sys_bytes"]),
+        ("VmSize:", KIB, &[metric!("process_virtual_memory_bytes")][..]),
+        ("VmRSS:", KIB, &[metric!("process_resident_memory_bytes")]),
+        ("VmHWM:", KIB, &[metric!("go_memstats_sys_bytes"), metric!("go_memstats_heap_sys_bytes")]),
         (
             "RssAnon:",
             KIB,
             &[
-                "go_memstats_alloc_bytes",
-                "go_memstats_heap_alloc_bytes",
-                "go_memstats_heap_inuse_bytes",
+                metric!("go_memstats_alloc_bytes"),
+                metric!("go_memstats_heap_alloc_bytes"),
+                metric!("go_memstats_heap_inuse_bytes"),
             ],
         ),
-        ("VmStk:", KIB, &["go_memstats_stack_inuse_bytes", "go_memstats_stack_sys_bytes"]),
-        ("Threads:", 1.0, &["go_threads"]),
+        (
+            "VmStk:",
+            KIB,
+            &[metric!("go_memstats_stack_inuse_bytes"), metric!("go_memstats_stack_sys_bytes")],
+        ),
+        ("Threads:", 1.0, &[metric!("go_threads")]),
     ] {
         let Some(number) = number(key) else { continue };
         for name in names {
@@ -87,9 +91,10 @@ fn memory(registry: &Registry, status: &str) {
         }
     }
     // Peak memory minus current memory.
-    for (key, name) in
-        [("RssAnon:", "go_memstats_heap_idle_bytes"), ("VmRSS:", "go_memstats_heap_released_bytes")]
-    {
+    for (key, name) in [
+        ("RssAnon:", metric!("go_memstats_heap_idle_bytes")),
+        ("VmRSS:", metric!("go_memstats_heap_released_bytes")),
+    ] {
         if let (Some(most), Some(now)) = (number("VmHWM:"), number(key)) {
             registry.gauge(name, &[]).set((most - now).max(0.0) * KIB);
         }
@@ -106,10 +111,10 @@ fn times(registry: &Registry, stat: &str) {
     };
     #[expect(clippy::cast_precision_loss, reason = "a hundred, most often")]
     let hertz = rustix::param::clock_ticks_per_second() as f64;
-    let spent = registry.counted_elsewhere("process_cpu_seconds_total", &[]);
+    let spent = registry.counted_elsewhere(metric!("process_cpu_seconds_total"), &[]);
     spent.set((user + system) / hertz);
     if let Some(booted) = *BOOTED {
-        registry.gauge("process_start_time_seconds", &[]).set(booted + start / hertz);
+        registry.gauge(metric!("process_start_time_seconds"), &[]).set(booted + start / hertz);
     }
 }
 

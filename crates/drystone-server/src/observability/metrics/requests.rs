@@ -3,7 +3,7 @@
 use super::kinds::{ByKind, Kind};
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
-use drystone_metrics::{Counter, Histogram, Registry};
+use drystone_metrics::{Counter, Histogram, Registry, metric};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -27,15 +27,17 @@ pub(crate) struct RequestMetrics {
 impl RequestMetrics {
     pub(super) fn new(registry: &Arc<Registry>) -> Self {
         let counter = |name| registry.counter(name, &[]);
-        let range = |success| registry.histogram("etcd_server_range_duration_seconds", &[success]);
-        let refused = |reason| registry.counter("drystone_refused_total", &[reason]);
+        let range =
+            |success| registry.histogram(metric!("etcd_server_range_duration_seconds"), &[success]);
+        let refused = |reason| registry.counter(metric!("drystone_refused_total"), &[reason]);
         Self {
             seconds: ByKind::new(registry, |registry, kind, success| {
-                registry.histogram("etcd_server_request_duration_seconds", &[kind, success])
+                registry
+                    .histogram(metric!("etcd_server_request_duration_seconds"), &[kind, success])
             }),
-            failed: counter("etcd_server_proposals_failed_total"),
-            reads_failed: counter("etcd_server_read_indexes_failed_total"),
-            reads_slow: counter("etcd_server_slow_read_indexes_total"),
+            failed: counter(metric!("etcd_server_proposals_failed_total")),
+            reads_failed: counter(metric!("etcd_server_read_indexes_failed_total")),
+            reads_slow: counter(metric!("etcd_server_slow_read_indexes_total")),
             range_well: range("true"),
             range_failed: range("false"),
             for_quota: refused("quota"),

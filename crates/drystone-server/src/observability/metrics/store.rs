@@ -4,7 +4,7 @@ use bytes::Bytes;
 use drystone_backend::{
     Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Size, Table, Visit,
 };
-use drystone_metrics::{Counter, Histogram, Registry};
+use drystone_metrics::{Counter, Histogram, Registry, metric};
 use drystone_types::Applied;
 use std::path::Path;
 use std::sync::Arc;
@@ -33,11 +33,12 @@ impl StoreMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
         let histogram = |name| registry.histogram(name, &[]);
         let handles = Handles {
-            commit: histogram("etcd_disk_backend_commit_duration_seconds"),
-            flush: histogram("drystone_store_flush_duration_seconds"),
-            saved: histogram("etcd_debugging_snap_save_total_duration_seconds"),
-            copy: histogram("etcd_disk_backend_snapshot_duration_seconds"),
-            compacted: registry.counter("etcd_debugging_mvcc_db_compaction_keys_total", &[]),
+            commit: histogram(metric!("etcd_disk_backend_commit_duration_seconds")),
+            flush: histogram(metric!("drystone_store_flush_duration_seconds")),
+            saved: histogram(metric!("etcd_debugging_snap_save_total_duration_seconds")),
+            copy: histogram(metric!("etcd_disk_backend_snapshot_duration_seconds")),
+            compacted: registry
+                .counter(metric!("etcd_debugging_mvcc_db_compaction_keys_total"), &[]),
         };
         Self {
             handles,

@@ -1,6 +1,6 @@
 //! Metrics of watch streams.
 
-use drystone_metrics::{Counter, Gauge, Histogram, Registry};
+use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use drystone_watch::{Response, ResponseKind, Stats};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -68,24 +68,24 @@ impl WatchMetrics {
         let gauge = |name| registry.gauge(name, &[]);
         let histogram = |name| registry.histogram(name, &[]);
         Self {
-            streams: gauge("etcd_debugging_mvcc_watch_stream_total"),
-            watchers: gauge("etcd_debugging_mvcc_watcher_total"),
-            unsynced: gauge("etcd_debugging_mvcc_slow_watcher_total"),
-            queued_bytes: gauge("drystone_watch_queued_bytes"),
-            pending: gauge("etcd_debugging_mvcc_pending_events_total"),
-            events: registry.counter("etcd_debugging_mvcc_events_total", &[]),
-            event_seconds: histogram(
-                "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds",
-            ),
-            per_event_seconds: histogram(
-                "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds",
-            ),
-            control_seconds: histogram(
-                "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds",
-            ),
-            progress_seconds: histogram(
-                "etcd_debugging_server_watch_send_loop_progress_duration_seconds",
-            ),
+            streams: gauge(metric!("etcd_debugging_mvcc_watch_stream_total")),
+            watchers: gauge(metric!("etcd_debugging_mvcc_watcher_total")),
+            unsynced: gauge(metric!("etcd_debugging_mvcc_slow_watcher_total")),
+            queued_bytes: gauge(metric!("drystone_watch_queued_bytes")),
+            pending: gauge(metric!("etcd_debugging_mvcc_pending_events_total")),
+            events: registry.counter(metric!("etcd_debugging_mvcc_events_total"), &[]),
+            event_seconds: histogram(metric!(
+                "etcd_debugging_server_watch_send_loop_watch_stream_duration_seconds"
+            )),
+            per_event_seconds: histogram(metric!(
+                "etcd_debugging_server_watch_send_loop_watch_stream_duration_per_event_seconds"
+            )),
+            control_seconds: histogram(metric!(
+                "etcd_debugging_server_watch_send_loop_control_stream_duration_seconds"
+            )),
+            progress_seconds: histogram(metric!(
+                "etcd_debugging_server_watch_send_loop_progress_duration_seconds"
+            )),
             waiting_bytes: Arc::default(),
         }
     }
