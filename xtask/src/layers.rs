@@ -18,14 +18,26 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
     (3, "replicated state", &["drystone-machine"]),
     (3, "transfer", &["drystone-peer", "drystone-snapshot"]),
-    (2, "state machines", &["drystone-raft", "drystone-mvcc", "drystone-lease", "drystone-auth", "drystone-watch"]),
+    (
+        2,
+        "state machines",
+        &["drystone-raft", "drystone-mvcc", "drystone-lease", "drystone-auth", "drystone-watch"],
+    ),
     (2, "durable storage", &["drystone-wal", "drystone-rocks"]),
     (2, "client and settings", &["drystone-client", "drystone-config"]),
     (1, "storage contract", &["drystone-backend"]),
-    (1, "protocols and formats", &["drystone-http2", "drystone-gateway", "drystone-tls", "drystone-bolt", "drystone-go"]),
+    (
+        1,
+        "protocols and formats",
+        &["drystone-http2", "drystone-gateway", "drystone-tls", "drystone-bolt", "drystone-go"],
+    ),
     (0, "common types", &["drystone-types", "drystone-api", "drystone-metrics", "drystone-probe"]),
     // Outside `crates/`.
-    (8, "test programs", &["drystone-conformance", "drystone-stress", "drystone-compare", "drystone-compat"]),
+    (
+        8,
+        "test programs",
+        &["drystone-conformance", "drystone-stress", "drystone-compare", "drystone-compat"],
+    ),
     (8, "development", &["xtask"]),
     (5, "simulator", &["drystone-sim"]),
     (3, "test harness", &["drystone-cluster"]),
@@ -47,8 +59,34 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("tokio-rustls", &["drystone-tls"]),
     ("rcgen", &["drystone-tls"]),
     ("hickory-resolver", &["drystone-client"]),
-    ("tokio", &["drystone-tls", "drystone-archive", "drystone-peer", "drystone-gateway", "drystone-server", "drystone-client", "drystone-ctl", "drystone-utl", "drystone-proxy", "drystone-bench", "drystone-testing"]),
-    ("tonic", &["drystone-api", "drystone-gateway", "drystone-server", "drystone-client", "drystone-proxy", "drystone-bench", "drystone-testing"]),
+    (
+        "tokio",
+        &[
+            "drystone-tls",
+            "drystone-archive",
+            "drystone-peer",
+            "drystone-gateway",
+            "drystone-server",
+            "drystone-client",
+            "drystone-ctl",
+            "drystone-utl",
+            "drystone-proxy",
+            "drystone-bench",
+            "drystone-testing",
+        ],
+    ),
+    (
+        "tonic",
+        &[
+            "drystone-api",
+            "drystone-gateway",
+            "drystone-server",
+            "drystone-client",
+            "drystone-proxy",
+            "drystone-bench",
+            "drystone-testing",
+        ],
+    ),
 ];
 
 /// The crates that must be deterministic, which clippy checks.
@@ -65,7 +103,8 @@ const LINTED: [&str; 9] = [
 ];
 
 const PAGE: &str = "ARCHITECTURE.md";
-const BEGIN: &str = "<!-- Written by `cargo xtask fix` from xtask/src/layers.rs and the manifests. -->\n";
+const BEGIN: &str =
+    "<!-- Written by `cargo xtask fix` from xtask/src/layers.rs and the manifests. -->\n";
 const END: &str = "<!-- End of the generated tables. -->\n";
 
 /// What a manifest says.
@@ -174,14 +213,16 @@ fn unused_rows(crates: &[Crate]) -> Vec<String> {
     for (to, users) in EXTERNAL {
         let uses = |user: &Crate| user.dependencies.iter().any(|(name, _)| name == to);
         let unused = users.iter().filter(|user| !find(crates, user).is_some_and(uses));
-        errors.extend(unused.map(|user| format!("allowed but not used, remove it: {user} -> {to}")));
+        errors
+            .extend(unused.map(|user| format!("allowed but not used, remove it: {user} -> {to}")));
     }
     errors
 }
 
 /// The page with new text between its two markers.
 fn with_tables(page: &str, crates: &[Crate]) -> anyhow::Result<String> {
-    let parts = page.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
+    let parts =
+        page.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
     let (head, tail) = parts.with_context(|| format!("{PAGE} lacks these lines:\n{BEGIN}{END}"))?;
     let (product, others) = (table(crates, true), table(crates, false));
     Ok(format!(
@@ -224,7 +265,8 @@ mod tests {
     use super::*;
 
     fn package(name: &str, is_product: bool, dependencies: &[(&str, Need)]) -> Crate {
-        let dependencies = dependencies.iter().map(|(to, need)| ((*to).to_owned(), *need)).collect();
+        let dependencies =
+            dependencies.iter().map(|(to, need)| ((*to).to_owned(), *need)).collect();
         Crate { name: name.to_owned(), description: "Text".to_owned(), is_product, dependencies }
     }
 
@@ -259,7 +301,10 @@ mod tests {
     #[test]
     fn external_crates_have_exactly_the_listed_users() {
         assert!(errors("drystone-raft", "raft", Need::Always).is_empty());
-        assert_eq!(errors("drystone-raft", "tokio", Need::InTests), ["drystone-raft must not depend on tokio"]);
+        assert_eq!(
+            errors("drystone-raft", "tokio", Need::InTests),
+            ["drystone-raft must not depend on tokio"]
+        );
         let unused = unused_rows(&[package("drystone-raft", true, &[])]);
         assert!(unused.contains(&"allowed but not used, remove it: drystone-raft -> raft".into()));
         assert!(unused.contains(&"no such crate: drystone-wal".into()));

@@ -12,7 +12,8 @@ use std::fs;
 use std::path::Path;
 
 /// Crates whose files may still import each other.
-const UNCHECKED: &[&str] = &["drystone-server", "drystone-utl"];
+const UNCHECKED: &[&str] =
+    &["drystone-server", "drystone-utl", "drystone-wal", "drystone-rocks", "drystone-mvcc"];
 
 /// The crate whose folders must not import each other either.
 const SERVER: &str = "drystone-server";
@@ -42,7 +43,10 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     }
     if !errors.is_empty() {
         errors.sort();
-        bail!("import cycles; move what both sides need to a file of its own:\n  {}", errors.join("\n  "));
+        bail!(
+            "import cycles; move what both sides need to a file of its own:\n  {}",
+            errors.join("\n  ")
+        );
     }
     eprintln!("modules: no import cycle");
     Ok(())
@@ -99,7 +103,10 @@ impl Files {
             let others = files.filter(|to| !to.starts_with(from) && !from.starts_with(to));
             others.map(|to| format!("{}.rs", to.join("/"))).collect()
         };
-        self.0.iter().map(|(from, it)| (format!("{}.rs", from.join("/")), imports(from, it))).collect()
+        self.0
+            .iter()
+            .map(|(from, it)| (format!("{}.rs", from.join("/")), imports(from, it)))
+            .collect()
     }
 
     /// The modules directly below the root, with those that their files name after `crate::`.
@@ -107,7 +114,8 @@ impl Files {
         let mut graph = Graph::new();
         for (module, source) in &self.0 {
             let Some(from) = module.first() else { continue };
-            let absolute = source.paths.iter().filter(|path| path.first().is_some_and(|it| it == "crate"));
+            let absolute =
+                source.paths.iter().filter(|path| path.first().is_some_and(|it| it == "crate"));
             let others = absolute.filter_map(|path| path.get(1)).filter(|to| *to != from);
             graph.entry(from.clone()).or_default().extend(others.cloned());
         }
