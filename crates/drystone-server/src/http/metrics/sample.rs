@@ -66,11 +66,8 @@ fn member(shared: &Shared, registry: &Registry) {
         registry.gauge(metric!("etcd_server_feature_enabled"), &labels).set(open);
     }
     flag(registry, metric!("drystone_stopping"), shared.stopping.load(Ordering::Acquire));
-    number(
-        registry,
-        metric!("drystone_feature_level"),
-        shared.membership().feature_level().0.into(),
-    );
+    let feature_level = shared.membership().feature_level().0.into();
+    number(registry, metric!("drystone_feature_level"), feature_level);
     let quarantine = shared.quarantine.get().map_or(0, |quarantine| quarantine.revision);
     flag(registry, metric!("drystone_digest_set_aside"), shared.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();
@@ -133,11 +130,8 @@ fn keys(shared: &Shared, registry: &Registry) {
     let (allocated_bytes, in_use_bytes) = shared.db_bytes();
     number(registry, metric!("etcd_mvcc_db_total_size_in_bytes"), allocated_bytes);
     number(registry, metric!("etcd_mvcc_db_total_size_in_use_in_bytes"), in_use_bytes);
-    number(
-        registry,
-        metric!("drystone_live_bytes"),
-        shared.status.live_bytes.load(Ordering::Acquire),
-    );
+    let live_bytes = shared.status.live_bytes.load(Ordering::Acquire);
+    number(registry, metric!("drystone_live_bytes"), live_bytes);
     size(registry, metric!("drystone_value_cache_bytes"), reader.cached_bytes());
     size(registry, metric!("drystone_value_cache_bytes_max"), shared.config.value_cache_bytes);
 }
