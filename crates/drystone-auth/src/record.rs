@@ -6,8 +6,9 @@ mod wire;
 use crate::spans::Spans;
 use bytes::Bytes;
 use drystone_types::KeyRange;
+use drystone_types::field::Value;
 use std::fmt;
-use wire::{Reader, Value, Writer};
+use wire::{Reader, Writer};
 
 /// A user. `Debug` does not show the password hash.
 #[derive(Clone, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 //! benchmark does not measure its own decoding.
 
 use bytes::Bytes;
-use drystone_types::varint;
+use drystone_types::field::{self, Value};
 
 /// A response that is only partly read.
 pub(crate) trait Scan: Default + Send + Sync + 'static {
@@ -18,9 +18,9 @@ pub(crate) trait Scan: Default + Send + Sync + 'static {
 
 /// The length of the whole fields at the start of a part of a message.
 pub(crate) fn whole_fields_len(part: &[u8]) -> usize {
-    let (mut fields, mut len) = (Fields(part), 0);
-    while fields.field().is_some() {
-        len = part.len() - fields.0.len();
+    let (mut rest, mut len) = (part, 0);
+    while field::take(&mut rest).is_ok() {
+        len = part.len() - rest.len();
     }
     len
 }
@@ -166,12 +166,6 @@ fn header_revision(header: &[u8]) -> Option<i64> {
 /// The fields of a protobuf message in order; `None` once for invalid data.
 struct Fields<'a>(&'a [u8]);
 
-enum Value<'a> {
-    Number(u64),
-    Bytes(&'a [u8]),
-    Fixed,
-}
-
 impl<'a> Iterator for Fields<'a> {
     type Item = Option<(u64, Value<'a>)>;
 
@@ -179,34 +173,11 @@ impl<'a> Iterator for Fields<'a> {
         if self.0.is_empty() {
             return None;
         }
-        let field = self.field();
+        let field = field::take(&mut self.0).ok();
         if field.is_none() {
             self.0 = &[];
         }
         Some(field)
-    }
-}
-
-impl<'a> Fields<'a> {
-    fn field(&mut self) -> Option<(u64, Value<'a>)> {
-        let key = varint::take_truncating(&mut self.0)?;
-        let value = match key & 7 {
-            0 => Value::Number(varint::take_truncating(&mut self.0)?),
-            1 => self.take(8).map(|_| Value::Fixed)?,
-            2 => {
-                let len = usize::try_from(varint::take_truncating(&mut self.0)?).ok()?;
-                Value::Bytes(self.take(len)?)
-            }
-            5 => self.take(4).map(|_| Value::Fixed)?,
-            _ => return None,
-        };
-        Some((key >> 3, value))
-    }
-
-    fn take(&mut self, len: usize) -> Option<&'a [u8]> {
-        let (taken, rest) = self.0.split_at_checked(len)?;
-        self.0 = rest;
-        Some(taken)
     }
 }
 

@@ -1,16 +1,13 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
-use drystone_types::{LeaseId, varint};
+use drystone_types::{LeaseId, field, varint};
 
 const ID: u64 = 1;
 const TTL: u64 = 2;
 const REMAINING_TTL: u64 = 3;
 
 const WIRE_VARINT: u64 = 0;
-const WIRE_FIXED64: u64 = 1;
-const WIRE_BYTES: u64 = 2;
-const WIRE_FIXED32: u64 = 5;
 
 /// The fields of a lease that survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -55,7 +52,8 @@ impl Record {
                 (TTL, WIRE_VARINT) => 1,
                 (REMAINING_TTL, WIRE_VARINT) => 2,
                 _ => {
-                    skip(&mut rest, wire).ok_or_else(|| corrupt("an unknown field is cut"))?;
+                    field::take_value(&mut rest, wire)
+                        .map_err(|_| corrupt("an unknown field is cut"))?;
                     continue;
                 }
             };
@@ -68,21 +66,6 @@ impl Record {
         }
         Ok(Self { id, ttl_seconds: fields[1], remaining_seconds: fields[2] })
     }
-}
-
-fn skip(rest: &mut &[u8], wire: u64) -> Option<()> {
-    let bytes = match wire {
-        WIRE_VARINT => {
-            varint::take_truncating(rest)?;
-            0
-        }
-        WIRE_FIXED64 => 8,
-        WIRE_BYTES => usize::try_from(varint::take_truncating(rest)?).ok()?,
-        WIRE_FIXED32 => 4,
-        _ => return None,
-    };
-    *rest = rest.get(bytes..)?;
-    Some(())
 }
 
 #[cfg(test)]

@@ -27,6 +27,7 @@
 pub mod address;
 pub mod auth;
 mod event;
+pub mod field;
 mod ids;
 mod log;
 mod quota;

@@ -1,11 +1,10 @@
 //! The subset of protobuf's encoding that the records need.
 
+use drystone_types::field::{self, Value};
 use drystone_types::varint;
 
 const VARINT: u64 = 0;
-const FIXED64: u64 = 1;
 const BYTES: u64 = 2;
-const FIXED32: u64 = 5;
 
 /// Writes fields in the order of the calls; numbers and bytes that are zero or empty are left out,
 /// elements never.
@@ -34,14 +33,6 @@ impl Writer {
     }
 }
 
-/// A field's value. Fixed-width fields occur in no record and are skipped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Value<'a> {
-    Number(u64),
-    Bytes(&'a [u8]),
-    Fixed,
-}
-
 /// Reads fields in order.
 #[derive(Debug)]
 pub(super) struct Reader<'a>(&'a [u8]);
@@ -53,33 +44,6 @@ impl<'a> Reader<'a> {
 
     /// The next field's number and value; `None` at the end.
     pub(super) fn next_field(&mut self) -> Result<Option<(u64, Value<'a>)>, &'static str> {
-        if self.0.is_empty() {
-            return Ok(None);
-        }
-        let tag = self.varint()?;
-        let value = match tag & 7 {
-            VARINT => Value::Number(self.varint()?),
-            BYTES => {
-                let length = self.varint()?;
-                Value::Bytes(self.take(usize::try_from(length).map_err(|_| CUT)?)?)
-            }
-            FIXED64 => self.take(8).map(|_| Value::Fixed)?,
-            FIXED32 => self.take(4).map(|_| Value::Fixed)?,
-            _ => return Err("a field is of no kind that protobuf has"),
-        };
-        Ok(Some((tag >> 3, value)))
-    }
-
-    fn take(&mut self, length: usize) -> Result<&'a [u8], &'static str> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(CUT)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    fn varint(&mut self) -> Result<u64, &'static str> {
-        let error = if self.0.len() < varint::BYTES_MAX { CUT } else { "a number is too long" };
-        varint::take_truncating(&mut self.0).ok_or(error)
+        (!self.0.is_empty()).then(|| field::take(&mut self.0)).transpose()
     }
 }
-
-const CUT: &str = "a field is cut";

@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use drystone_api::raftpb;
 use drystone_raft::{Message, MessageKind, SnapshotMeta};
-use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term, varint};
+use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term, field};
 use prost::Message as _;
 
 /// Entries that a message may have regardless of its length: proposals and reads have neither term
@@ -211,28 +211,11 @@ fn snapshot_from_wire(wire: raftpb::Snapshot) -> Result<SnapshotMeta, MessageErr
 fn check_entry_count(bytes: &[u8]) -> Result<(), MessageError> {
     let (mut rest, mut entries) = (bytes, 0_usize);
     while !rest.is_empty() {
-        let key = take_varint(&mut rest)?;
-        let skip = match key & 7 {
-            0 => {
-                take_varint(&mut rest)?;
-                0
-            }
-            1 => 8,
-            2 => usize::try_from(take_varint(&mut rest)?).map_err(|_| MessageError::BrokenField)?,
-            5 => 4,
-            _ => return Err(MessageError::BrokenField),
-        };
-        rest = rest.get(skip..).ok_or(MessageError::BrokenField)?;
-        if key >> 3 == 7 {
-            entries += 1;
-        }
+        let (number, _) = field::take(&mut rest).map_err(|_| MessageError::BrokenField)?;
+        entries += usize::from(number == 7);
     }
     if entries > ENTRIES_FREE + bytes.len() / ENTRY_BYTES_MIN {
         return Err(MessageError::Entries(entries, bytes.len()));
     }
     Ok(())
-}
-
-fn take_varint(bytes: &mut &[u8]) -> Result<u64, MessageError> {
-    varint::take_truncating(bytes).ok_or(MessageError::BrokenField)
 }
