@@ -1,6 +1,6 @@
 //! The kinds of messages.
 
-/// The kind of a [`Message`]. The numbers are those of raftpb's `MessageType`.
+/// The kind of a [`Message`](crate::Message). The numbers are those of raftpb's `MessageType`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 #[expect(missing_docs, reason = "the names are raftpb's; the raft paper explains them")]
