@@ -1,16 +1,13 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
-use drystone_types::LeaseId;
+use drystone_types::{LeaseId, field, varint};
 
 const ID: u64 = 1;
 const TTL: u64 = 2;
 const REMAINING_TTL: u64 = 3;
 
 const WIRE_VARINT: u64 = 0;
-const WIRE_FIXED64: u64 = 1;
-const WIRE_BYTES: u64 = 2;
-const WIRE_FIXED32: u64 = 5;
 
 /// The fields of a lease that survive a restart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,8 +29,8 @@ impl Record {
             [(ID, self.id.0), (TTL, self.ttl_seconds), (REMAINING_TTL, self.remaining_seconds)];
         for (number, value) in fields {
             if value != 0 {
-                write_varint(&mut out, number << 3 | WIRE_VARINT);
-                write_varint(&mut out, value.cast_unsigned());
+                varint::put(&mut out, number << 3 | WIRE_VARINT);
+                varint::put(&mut out, value.cast_unsigned());
             }
         }
         out
@@ -47,18 +44,21 @@ impl Record {
         let mut fields = [0_i64; 3];
         let mut rest = value;
         while !rest.is_empty() {
-            let tag = read_varint(&mut rest).ok_or_else(|| corrupt("a field's tag is cut"))?;
+            let tag = varint::take_truncating(&mut rest)
+                .ok_or_else(|| corrupt("a field's tag is cut"))?;
             let (number, wire) = (tag >> 3, tag & 7);
             let number = match (number, wire) {
                 (ID, WIRE_VARINT) => 0,
                 (TTL, WIRE_VARINT) => 1,
                 (REMAINING_TTL, WIRE_VARINT) => 2,
                 _ => {
-                    skip(&mut rest, wire).ok_or_else(|| corrupt("an unknown field is cut"))?;
+                    field::take_value(&mut rest, wire)
+                        .map_err(|_| corrupt("an unknown field is cut"))?;
                     continue;
                 }
             };
-            let value = read_varint(&mut rest).ok_or_else(|| corrupt("a number is cut"))?;
+            let value =
+                varint::take_truncating(&mut rest).ok_or_else(|| corrupt("a number is cut"))?;
             fields[number] = value.cast_signed();
         }
         if fields[0] != id.0 || id.is_none() {
@@ -66,46 +66,6 @@ impl Record {
         }
         Ok(Self { id, ttl_seconds: fields[1], remaining_seconds: fields[2] })
     }
-}
-
-fn write_varint(out: &mut Vec<u8>, mut value: u64) {
-    loop {
-        let [low, ..] = value.to_le_bytes();
-        value >>= 7;
-        if value == 0 {
-            out.push(low & 0x7f);
-            return;
-        }
-        out.push(low | 0x80);
-    }
-}
-
-fn read_varint(rest: &mut &[u8]) -> Option<u64> {
-    let mut value = 0_u64;
-    for shift in (0..64).step_by(7) {
-        let (&byte, tail) = rest.split_first()?;
-        *rest = tail;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
-}
-
-fn skip(rest: &mut &[u8], wire: u64) -> Option<()> {
-    let bytes = match wire {
-        WIRE_VARINT => {
-            read_varint(rest)?;
-            0
-        }
-        WIRE_FIXED64 => 8,
-        WIRE_BYTES => usize::try_from(read_varint(rest)?).ok()?,
-        WIRE_FIXED32 => 4,
-        _ => return None,
-    };
-    *rest = rest.get(bytes..)?;
-    Some(())
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use drystone_archive::{
 use drystone_backend::applied_of;
 use drystone_machine::{HistoryId, Machine};
 use drystone_member::LogReader;
+use drystone_metrics::metric;
 use drystone_types::{Entry, LogIndex, Term};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -93,14 +94,14 @@ pub(crate) async fn archive(
 fn publish(cluster: &Cluster, report: &Report) {
     let registry = &cluster.metrics.registry;
     for (name, time) in [
-        ("drystone_backup_lag_seconds", report.lag),
-        ("drystone_backup_base_seconds", Duration::from_millis(report.base_ms)),
-        ("drystone_backup_base_overdue_seconds", report.base_overdue),
+        (metric!("drystone_backup_lag_seconds"), report.lag),
+        (metric!("drystone_backup_base_seconds"), Duration::from_millis(report.base_ms)),
+        (metric!("drystone_backup_base_overdue_seconds"), report.base_overdue),
     ] {
         registry.gauge(name, &[]).set(time.as_secs_f64());
     }
-    registry.counter("drystone_backup_bytes_total", &[]).absolute(report.bytes);
-    registry.counter("drystone_backup_failures_total", &[]).absolute(report.failures);
+    registry.counter(metric!("drystone_backup_bytes_total"), &[]).absolute(report.bytes);
+    registry.counter(metric!("drystone_backup_failures_total"), &[]).absolute(report.failures);
 }
 
 impl Source for Backup {

@@ -1,9 +1,10 @@
 //! The subset of protobuf's encoding that the records need.
 
+use drystone_types::field::{self, Value};
+use drystone_types::varint;
+
 const VARINT: u64 = 0;
-const FIXED64: u64 = 1;
 const BYTES: u64 = 2;
-const FIXED32: u64 = 5;
 
 /// Writes fields in the order of the calls; numbers and bytes that are zero or empty are left out,
 /// elements never.
@@ -13,8 +14,8 @@ pub(super) struct Writer(pub(super) Vec<u8>);
 impl Writer {
     pub(super) fn number(&mut self, field: u64, value: u64) {
         if value != 0 {
-            self.varint(field << 3 | VARINT);
-            self.varint(value);
+            varint::put(&mut self.0, field << 3 | VARINT);
+            varint::put(&mut self.0, value);
         }
     }
 
@@ -26,30 +27,10 @@ impl Writer {
 
     /// An element of a repeated field, or a message, which are written even when empty.
     pub(super) fn element(&mut self, field: u64, value: &[u8]) {
-        self.varint(field << 3 | BYTES);
-        self.varint(value.len() as u64);
+        varint::put(&mut self.0, field << 3 | BYTES);
+        varint::put(&mut self.0, value.len() as u64);
         self.0.extend_from_slice(value);
     }
-
-    fn varint(&mut self, mut value: u64) {
-        loop {
-            let [low, ..] = value.to_le_bytes();
-            value >>= 7;
-            if value == 0 {
-                self.0.push(low & 0x7f);
-                return;
-            }
-            self.0.push(low | 0x80);
-        }
-    }
-}
-
-/// A field's value. Fixed-width fields occur in no record and are skipped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Value<'a> {
-    Number(u64),
-    Bytes(&'a [u8]),
-    Fixed,
 }
 
 /// Reads fields in order.
@@ -63,41 +44,6 @@ impl<'a> Reader<'a> {
 
     /// The next field's number and value; `None` at the end.
     pub(super) fn next_field(&mut self) -> Result<Option<(u64, Value<'a>)>, &'static str> {
-        if self.0.is_empty() {
-            return Ok(None);
-        }
-        let tag = self.varint()?;
-        let value = match tag & 7 {
-            VARINT => Value::Number(self.varint()?),
-            BYTES => {
-                let length = self.varint()?;
-                Value::Bytes(self.take(usize::try_from(length).map_err(|_| CUT)?)?)
-            }
-            FIXED64 => self.take(8).map(|_| Value::Fixed)?,
-            FIXED32 => self.take(4).map(|_| Value::Fixed)?,
-            _ => return Err("a field is of no kind that protobuf has"),
-        };
-        Ok(Some((tag >> 3, value)))
-    }
-
-    fn take(&mut self, length: usize) -> Result<&'a [u8], &'static str> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(CUT)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    fn varint(&mut self) -> Result<u64, &'static str> {
-        let mut value = 0_u64;
-        for shift in (0..64).step_by(7) {
-            let (&byte, tail) = self.0.split_first().ok_or(CUT)?;
-            self.0 = tail;
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err("a number is too long")
+        (!self.0.is_empty()).then(|| field::take(&mut self.0)).transpose()
     }
 }
-
-const CUT: &str = "a field is cut";

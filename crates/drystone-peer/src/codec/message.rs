@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use drystone_api::raftpb;
 use drystone_raft::{Message, MessageKind, SnapshotMeta};
-use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
+use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId, Term, field};
 use prost::Message as _;
 
 /// Entries that a message may have regardless of its length: proposals and reads have neither term
@@ -211,37 +211,11 @@ fn snapshot_from_wire(wire: raftpb::Snapshot) -> Result<SnapshotMeta, MessageErr
 fn check_entry_count(bytes: &[u8]) -> Result<(), MessageError> {
     let (mut rest, mut entries) = (bytes, 0_usize);
     while !rest.is_empty() {
-        let key = take_varint(&mut rest)?;
-        let skip = match key & 7 {
-            0 => {
-                take_varint(&mut rest)?;
-                0
-            }
-            1 => 8,
-            2 => usize::try_from(take_varint(&mut rest)?).map_err(|_| MessageError::BrokenField)?,
-            5 => 4,
-            _ => return Err(MessageError::BrokenField),
-        };
-        rest = rest.get(skip..).ok_or(MessageError::BrokenField)?;
-        if key >> 3 == 7 {
-            entries += 1;
-        }
+        let (number, _) = field::take(&mut rest).map_err(|_| MessageError::BrokenField)?;
+        entries += usize::from(number == 7);
     }
     if entries > ENTRIES_FREE + bytes.len() / ENTRY_BYTES_MIN {
         return Err(MessageError::Entries(entries, bytes.len()));
     }
     Ok(())
-}
-
-fn take_varint(bytes: &mut &[u8]) -> Result<u64, MessageError> {
-    let mut value = 0_u64;
-    for shift in (0..70).step_by(7) {
-        let (first, rest) = bytes.split_first().ok_or(MessageError::BrokenField)?;
-        *bytes = rest;
-        value |= u64::from(first & 0x7f).checked_shl(shift).unwrap_or(0);
-        if first & 0x80 == 0 {
-            return Ok(value);
-        }
-    }
-    Err(MessageError::BrokenField)
 }
