@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 /// Rank, name and crates of each layer. A crate may depend only on crates of lower ranks, also in
 /// its tests. Layers that must not know each other share a rank.
 const LAYERS: &[(u8, &str, &[&str])] = &[
-    (8, "binary", &["drystone"]),
-    (7, "tools", &["drystone-utl", "drystone-testing"]),
-    (6, "server", &["drystone-server"]),
+    (9, "binary", &["drystone"]),
+    (8, "embedding", &["drystone-testing"]),
+    (7, "server and its offline tools", &["drystone-server", "drystone-utl"]),
+    (6, "data directory", &["drystone-datadir"]),
+    (5, "parts of the server", &["drystone-discovery", "drystone-logging"]),
     (4, "client programs", &["drystone-ctl", "drystone-proxy", "drystone-bench"]),
     (4, "member", &["drystone-member"]),
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
@@ -34,11 +36,11 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (0, "common types", &["drystone-types", "drystone-api", "drystone-metrics", "drystone-probe"]),
     // Outside `crates/`.
     (
-        8,
+        9,
         "test programs",
         &["drystone-conformance", "drystone-stress", "drystone-compare", "drystone-compat"],
     ),
-    (8, "development", &["xtask"]),
+    (9, "development", &["xtask"]),
     (5, "simulator", &["drystone-sim"]),
     (3, "test harness", &["drystone-cluster"]),
     (1, "checkers", &["drystone-judge"]),
@@ -64,6 +66,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
         &[
             "drystone-tls",
             "drystone-archive",
+            "drystone-discovery",
             "drystone-peer",
             "drystone-gateway",
             "drystone-server",

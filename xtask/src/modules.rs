@@ -11,10 +11,6 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::path::Path;
 
-/// Crates whose files may still import each other.
-const UNCHECKED: &[&str] =
-    &["drystone-server", "drystone-utl", "drystone-wal", "drystone-rocks", "drystone-mvcc"];
-
 /// The crate whose folders must not import each other either.
 const SERVER: &str = "drystone-server";
 
