@@ -155,6 +155,9 @@ impl Store {
         let mut batch = Batch::new();
         let part = match part {
             Part::Index { next, mut keep } => {
+                // A key was put at 2, 5 and 9. After a compaction at 7, a read at 7 still sees 5:
+                // so 2 goes, 5 enters `keep`, and 9 is not touched. Had 5 been a delete, it would
+                // go too. Records are ordered by revision, so only the index knows this.
                 let next = prune(&mut self.tree, compaction.revision, next, &mut keep, budget);
                 // Publish the pruned index now, unless there are unpublished changes: they publish
                 // it later.
@@ -195,6 +198,8 @@ impl Store {
     }
 
     fn finish(&mut self, compaction: &Compaction, hasher: &KvHasher, batch: &mut Batch) {
+        // Written no earlier than the last deletes: after a crash, a missing mark only repeats the
+        // sweep, while an early one would leave records behind.
         let mark = Revision::first(compaction.revision).to_key(false);
         batch.put(Table::Meta, crate::FINISHED_COMPACT, mark);
         self.sweeper.finished = compaction.revision;

@@ -59,6 +59,8 @@ impl Listing {
             }
         }
         let continues = |pair: &[Named]| pair[0].segment.checked_add(1) == Some(pair[1].segment);
+        // Segments are dropped oldest first, but a crash may keep any of the removals. Of 3, 5 and
+        // 6, the log is 5 and 6. If 4 was still needed, `check_whole` fails.
         let gap = listing.segments.windows(2).rposition(|pair| !continues(pair));
         if let Some(gap) = gap {
             mark!("wal.dropped_segment_came_back");
@@ -365,6 +367,10 @@ impl Replay {
             }
         };
         let at = cursor.at;
+        // A checksum cannot tell a torn write from damage; later records can. Let the record at
+        // byte 800 be invalid. If one behind it says "800 bytes were synced", both belong to a
+        // batch that may never have been synced, and the log ends at 800. If it says "960", the
+        // record was durable and may have been acknowledged, so cutting it off would lose data.
         match cursor.behind().map_err(Error::io("read", &segment.path))? {
             TailKind::Nothing => Ok(None),
             TailKind::Torn => {

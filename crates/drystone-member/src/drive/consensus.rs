@@ -190,6 +190,8 @@ impl<C: Replies> Round<C> {
         if !effects.apply.is_empty() {
             driver.apply(ApplyInput::Work(effects.apply));
         }
+        // A read confirmed at index 12 must see entry 12. If only 10 is applied, an answer now
+        // could miss a write that another member has acknowledged.
         let applied = driver.applied();
         for (index, reads) in effects.reads {
             if index <= applied {
@@ -443,6 +445,8 @@ impl<C: Replies> ConsensusLoop<C> {
         if let Some(first) = appends.first_mut()
             && let Some(deferred) = self.deferred.take()
         {
+            // A hard state replaces the one before it. Commit index 7 was deferred: an append
+            // without a hard state carries it along, and one with commit index 9 supersedes it.
             first.hard_state = first.hard_state.or(deferred.hard_state);
         }
         if has_ticked {
@@ -474,6 +478,8 @@ impl<C: Replies> ConsensusLoop<C> {
             self.proposals.clear();
             return;
         }
+        // A refused batch left nothing in the log, so no proposal is duplicated here. One that is
+        // too large then fails alone.
         let mut proposals = std::mem::take(&mut self.proposals);
         for (id, data) in proposals.drain(..) {
             if let Err(error) = self.node.propose(data.clone()) {

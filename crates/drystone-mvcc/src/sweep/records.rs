@@ -149,6 +149,7 @@ impl Records {
                 damaged = Some(Error::corrupt(Table::Key, key, "not a revision"));
                 return ControlFlow::Break(());
             };
+            // Records and `keep` both ascend, so one cursor replaces a search for each record.
             self.passed += self.keep[self.passed..].iter().take_while(|it| **it < revision).count();
             let mut deletes = self.keep.get(self.passed) != Some(&revision);
             if let Pass::First { purged_from, garbage_bytes } = &mut self.pass {

@@ -46,6 +46,8 @@ pub(super) enum AckedEntries {
 impl AckedEntries {
     /// The state after a restart, given a log whose last entry is of the term `last`.
     pub(super) fn recovered(hard_state: HardState, last: Term) -> Self {
+        // The withheld vote stays stored until the next term. An entry of its term shows that the
+        // log was repaired before the restart.
         match hard_state.vote == VOTE_WITHHELD && last < hard_state.term {
             true => Self::Missing,
             false => Self::Complete,
@@ -64,6 +66,8 @@ impl Replica {
     /// Enters a new term if the refusal of a message of `term` requires it.
     pub(super) fn refused(&mut self, term: Term, error: StepError) -> StepError {
         match error {
+            // A and B committed entry 10 without C. B restarts from a copy that ends at 7, and a
+            // heartbeat of A says 10. If A failed now and B voted, C would win without entry 10.
             StepError::LogLost { commit: index, last }
             | StepError::AckBeyondLog { index, last, .. } => {
                 // A process does not lose entries while it runs. The current leader's record of
@@ -79,6 +83,8 @@ impl Replica {
             other => return other,
         }
         let raft = &mut self.raw.raft;
+        // A term above the sender's deposes the leader, which would otherwise never resend what it
+        // counts as acknowledged.
         raft.become_follower(raft.term.max(term.0) + 1, raft::INVALID_ID);
         self.settle();
         error
@@ -90,11 +96,13 @@ impl Replica {
             return;
         }
         let raft = &mut self.raw.raft;
+        // Only synced entries count: a crash could lose the others again after a vote.
         let held = LogIndex(raft.raft_log.persisted);
         if raft.raft_log.term(held.0).is_ok_and(|term| term == raft.term) {
             mark!("raft.lost_entries_regained");
             self.acked_entries = AckedEntries::Restored;
         } else {
+            // The core clears the vote with each new term, so it is set after every call.
             raft.vote = VOTE_WITHHELD.0;
         }
     }
