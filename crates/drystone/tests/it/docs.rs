@@ -116,7 +116,7 @@ fn run_pages(pages: &[&str]) {
         assert!(!commands(&page).is_empty());
         script += &(commands(&page).join("\n") + "\n");
     }
-    let usual = ["2379", "2380", "12379", "12380", "22379", "22380"];
+    let usual = ["2379", "2380", "12379", "12380", "22379", "22380", "32379", "32380"];
     for (usual, free) in usual.into_iter().zip(drystone_cluster::free_ports(usual.len()).unwrap()) {
         // The mark keeps a new port from being replaced again.
         script = script.replace(&format!(":{usual}"), &format!(":\0{free}"));
@@ -135,6 +135,11 @@ fn run_pages(pages: &[&str]) {
 #[test]
 fn the_commands_of_the_guides_for_operators_work() {
     run_pages(&["quick-start.md", "sizing.md", "monitoring.md", "upgrades.md", "recovery.md"]);
+}
+
+#[test]
+fn the_commands_of_the_pages_on_members_and_users_work() {
+    run_pages(&["quick-start.md", "members.md", "users.md"]);
 }
 
 #[test]
