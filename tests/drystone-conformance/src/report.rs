@@ -73,10 +73,11 @@ impl Report {
             page,
             "# Compatibility\n\n\
              Written by `cargo run -p drystone-conformance -- --write docs/use/compatibility.md`; do \
-             not edit.\n\nCompared: **{}** with **{}**. \
+             not edit.\n\nCompared: **Drystone {}** with **{}**. \
              The reference is etcd 3.7: where the installed etcd is older and answers otherwise, \
              the row gives the reason.\n",
-            self.drystone, self.etcd
+            env!("CARGO_PKG_VERSION"),
+            self.etcd
         );
         let count = |findings: &mut dyn Iterator<Item = &Finding>| {
             let mut counts = [0_usize; 3];
@@ -282,84 +283,7 @@ Every field of every request, and the cases that exercise it: rows of the table 
 etcdctl, sequences, or the random stream. Results: *same* as this etcd; *as 3.7*, unlike this \
 etcd, for the reason in the case's row; *survives*, where etcd may crash.
 ";
-const DEVIATIONS: &str = "\
-By choice, and each with its reason:
-
-Space and alarms:
-
-- `--quota-backend-bytes` bounds the live bytes of the store: what keys, values and kept history \
-take. etcd bounds the size of its file. `dbSize` may pass `dbSizeQuota` without an alarm, and an \
-alarm may be raised below it.
-- A NOSPACE alarm is cleared automatically when the store is below 90 % of the quota, mostly after \
-a compaction. In etcd it stays until `etcdctl alarm disarm`. An alarm that an operator set stays.
-- An invalid write that also exceeds the quota gets `database space exceeded`, as in etcd, but \
-raises no alarm: the permissions of its caller were not checked.
-- Space is freed automatically after a compaction. `Defragment` frees the rest while the member \
-serves, unless that is less than 1 MiB or a twentieth of the live bytes. A script that defragments \
-until `dbSize` equals `dbSizeInUse` does not end.
-- The data directory has `member/snap/`, but no `db` in it. Save a snapshot instead of copying that \
-file, or use `drystone utl export`.
-
-Checks of the data:
-
-- The feature gates `InitialCorruptCheck` and `CompactHashCheck` are on by default, and lease \
-checkpoints are on unless a member is etcd or d6815dc. In etcd all three are off.
-- Members compare a digest of what they write every second. One that differs from the majority is \
-quarantined. etcd has no such check.
-
-Transactions:
-
-- Transactions nest 49 deep at most (`etcdserver: too many operations in txn request`); etcd has \
-only its budget of operations, which allows 128. Deeper requests could exhaust a decoder's stack.
-- Everything in a transaction that can fail is checked before any of it is applied. Some such \
-transactions crash etcd, or leave its members with different data: see \"Requests that crash \
-etcd\".
-- A transaction that only compares is a linearizable read; etcd answers it from local state.
-- A transaction that writes, and reads at revision -1, is refused with `required revision has been \
-compacted` until the cluster's version is 3.8. etcd reads the newest revision there, until the \
-first compaction.
-
-Leases:
-
-- The least TTL is one and a half election timeouts, rounded up to seconds. etcd rounds down to \
-whole heartbeats first, which can give a second less where the election timeout is not a whole \
-number of heartbeats.
-- `LeaseRevoke` is denied to a client whose certificate or JSON web token names no existing user, \
-until the cluster's version is 3.8. etcd does not check that the user exists.
-
-Users:
-
-- A JSON web token from before its user was added or got its password cannot administer: it gets \
-`revision of auth store is old`, as for keys. After a member has restarted or received a snapshot, \
-this also holds there for tokens that were outdated for keys by then. etcd accepts them.
-
-Watches:
-
-- A watch ends with `permission denied` when its user loses the right to the keys, and when \
-authentication is enabled and the watch has no user. In etcd it continues.
-- A watch stream with a token ends with `UNAVAILABLE` when its user's password is changed. etcd's \
-client then logs in again and resumes, if it has the password. In etcd the stream continues.
-- A long history is sent in several responses, each with whole revisions and about 2 MiB. etcd sends \
-one response, which a client with a limit on the size of messages refuses.
-
-Limits:
-
-- What clients can use of a member is limited: connections, connections of one address, bytes of \
-requests and answers, headers, frames without a call. [limits.md](../operate/limits.md) has all limits. \
-Calls wait for memory; when it is used up, they are refused with `UNAVAILABLE` and the text `there is no \
-connection available`, after which etcd's Go client repeats them. etcd has few such limits and \
-runs out of memory instead.
-
-Other:
-
-- An alarm action that does not exist is refused with `INVALID_ARGUMENT`. It crashes the handler \
-in etcd.
-- With a list in `--cors`, pages of other origins get status 403. etcd answers them without the \
-header that lets the page read the answer.
-- `drystone ctl` ends a write at once with the TLS alert when the server refuses its \
-certificate, for example a revoked one. etcdctl tries until its deadline. Both exit with 1. \
-`crates/drystone-ctl/README.md` lists the other differences of the tools.
-";
+const DEVIATIONS: &str = "[differences.md](differences.md) lists the deliberate ones.\n";
 const COMMANDS: &str = "\
 etcd's `etcdctl` runs the same commands against both: output, errors and exit codes are compared \
 line by line. Not compared, because servers choose them: ids, addresses, terms, log positions, \
