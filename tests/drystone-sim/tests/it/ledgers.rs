@@ -1,4 +1,5 @@
-//! docs/internals/bugs.md lists the tests that guard against each bug. These tests and mutants must exist.
+//! docs/internals/bugs.md and docs/operate/advisories.md list the tests that guard against each
+//! bug. These tests and mutants must exist.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use drystone_sim::faults::MUTANTS;
@@ -16,7 +17,8 @@ fn root() -> PathBuf {
 /// Names of tests, each with its crate.
 fn tests() -> BTreeSet<(String, String)> {
     let mut tests = BTreeSet::new();
-    for of_crate in fs::read_dir(root().join("crates")).unwrap() {
+    let folders = ["crates", "tests"].map(|folder| fs::read_dir(root().join(folder)).unwrap());
+    for of_crate in folders.into_iter().flatten() {
         let path = of_crate.unwrap().path();
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
         let mut open = vec![path.join("src"), path.join("tests")];
@@ -94,7 +96,8 @@ fn check(tests: &BTreeSet<(String, String)>, span: &str) -> bool {
 #[test]
 fn every_known_bug_names_tests_that_are_there_or_has_a_reason_for_none() {
     let tests = tests();
-    let page = fs::read_to_string(root().join("docs/internals/bugs.md")).unwrap();
+    let pages = ["docs/internals/bugs.md", "docs/operate/advisories.md"];
+    let page = pages.map(|page| fs::read_to_string(root().join(page)).unwrap()).concat();
     let (mut rows_read, mut names_read) = (0, 0);
     for (bug, cell) in rows(&page) {
         if cell == "tests" {
