@@ -32,9 +32,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
         if name == SERVER {
             found.extend(cycles(&files.folder_graph()));
         }
-        if !UNCHECKED.contains(&name.as_str()) {
-            found.extend(cycles(&files.file_graph()));
-        }
+        found.extend(cycles(&files.file_graph()));
         errors.extend(found.iter().map(|cycle| format!("{name}: {cycle}")));
     }
     if !errors.is_empty() {

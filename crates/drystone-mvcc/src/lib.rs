@@ -77,7 +77,6 @@ mod request;
 mod snapshot;
 mod state;
 mod store;
-mod sweep;
 pub mod validate;
 mod view;
 

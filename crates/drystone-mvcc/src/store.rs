@@ -9,7 +9,7 @@ use crate::index::Tree;
 use crate::outcome::{DeleteOutcome, PutOutcome};
 use crate::request::{DeleteRange, Put};
 use crate::state::{Pin, Shared, State};
-use crate::sweep::Sweeper;
+use crate::store::sweep::Sweeper;
 use crate::view::View;
 use bytes::Bytes;
 use drystone_backend::{Backend, Batch, Table};
@@ -20,6 +20,7 @@ use std::sync::Arc;
 use write::Change;
 
 mod open;
+pub(crate) mod sweep;
 mod txn;
 mod write;
 

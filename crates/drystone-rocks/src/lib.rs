@@ -65,6 +65,7 @@
 
 mod config;
 mod error;
+mod flush;
 mod metrics;
 mod options;
 mod pace;

@@ -6,7 +6,7 @@
 //! A compaction filter ignores snapshots, but a view must not change. So files are rewritten a few at
 //! a time, and only while there is no view. A new view waits until those few are done.
 
-use crate::{read, store};
+use crate::{flush, read};
 use drystone_backend::{Garbage, Table};
 use rocksdb::{CompactOptions, DB};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -139,7 +139,7 @@ impl Drop for Purger {
 /// RocksDB counts a failed flush or compaction as a background error, which the next write finds.
 fn purge(db: &DB, gate: &Gate, garbage: &Arc<Garbage>) {
     // Rewritten files are durable at once. So the batches that made the garbage must be durable first.
-    if store::flush(db).is_err() {
+    if flush::flush(db).is_err() {
         return;
     }
     let mut options = CompactOptions::default();

@@ -1,6 +1,7 @@
 //! The store.
 
 use crate::error::{Damage, from_background, from_engine, from_opening};
+use crate::flush::flush;
 use crate::pace::{Backlog, Pace};
 use crate::purge::Purger;
 use crate::view::View;
@@ -13,8 +14,8 @@ use drystone_backend::{
 use drystone_types::Applied;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BottommostLevelCompaction, Cache, ColumnFamily, CompactOptions, DB, ErrorKind, FlushOptions,
-    Options, ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
+    BottommostLevelCompaction, Cache, ColumnFamily, CompactOptions, DB, ErrorKind, Options,
+    ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
 };
 use std::fmt;
 use std::fs::{self, File};
@@ -243,13 +244,6 @@ impl RocksBackend {
         }
         out
     }
-}
-
-/// Writes the memory tables of all tables to files, and waits for that.
-pub(crate) fn flush(db: &DB) -> Result<(), rocksdb::Error> {
-    let mut options = FlushOptions::default();
-    options.set_wait(true);
-    db.flush_cfs_opt(&Table::ALL.map(|table| read::column_family(db, table)), &options)
 }
 
 impl Read for RocksBackend {

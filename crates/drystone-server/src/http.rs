@@ -6,6 +6,7 @@
 mod accept;
 mod answers;
 mod browsers;
+mod endpoint;
 mod gateway;
 mod http2;
 mod loading;
@@ -20,6 +21,6 @@ mod vars;
 mod web;
 
 pub(crate) use accept::serve;
+pub(crate) use endpoint::{Endpoint, Traffic};
 pub(crate) use loading::while_loading;
 pub use profiles::set_allocator_report;
-pub(crate) use session::{Endpoint, Traffic};

@@ -2,7 +2,6 @@
 
 pub(crate) mod auth;
 pub(crate) mod authorizer;
-pub(crate) mod checkpoint_archive;
 pub(crate) mod checks;
 pub(crate) mod cluster;
 pub(crate) mod downgrade;

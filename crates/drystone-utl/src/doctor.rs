@@ -3,9 +3,9 @@
 mod backup;
 mod machine;
 
+use crate::failure::Failure;
 use crate::offline::workspace;
 use crate::print::{Format, lines};
-use crate::run::Failure;
 use clap::Args;
 use drystone_config::{Config, NoteLevel, Parsed, parse};
 use drystone_datadir::DataDir;

@@ -1,8 +1,8 @@
 //! `export`: a data directory or a native snapshot becomes a snapshot that etcd restores.
 
 use crate::cancel::remove_if_cancelled;
+use crate::failure::Failure;
 use crate::print::{progress, reading};
-use crate::run::Failure;
 use crate::snapshot::Snapshot;
 use crate::space::check_space;
 use anyhow::{Context, bail};

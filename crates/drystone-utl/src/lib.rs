@@ -21,6 +21,7 @@ mod defrag;
 mod doctor;
 mod dump;
 mod export;
+mod failure;
 mod from_ctl;
 mod hashkv;
 mod import;

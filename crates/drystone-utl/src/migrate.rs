@@ -1,8 +1,8 @@
 //! `migrate`. Drystone's data has the same format for all versions that etcd's tools can migrate
 //! between, so this only checks the arguments.
 
+use crate::failure::Failure;
 use crate::offline::open_within;
-use crate::run::Failure;
 use anyhow::bail;
 use clap::Args;
 use std::path::PathBuf;

@@ -1,6 +1,6 @@
 //! The flags for a member of a new cluster that begins with data.
 
-use crate::run::Failure;
+use crate::failure::Failure;
 use anyhow::{Context, bail};
 use clap::Args;
 use drystone_config::{Config, Parsed, parse};

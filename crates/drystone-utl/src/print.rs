@@ -1,6 +1,6 @@
 //! Output formats and progress bars.
 
-use crate::run::Failure;
+use crate::failure::Failure;
 use drystone_backend::Backend;
 use drystone_snapshot::Progress;
 use indicatif::{ProgressBar, ProgressStyle};

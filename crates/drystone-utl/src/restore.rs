@@ -1,9 +1,9 @@
 //! `snapshot restore`.
 
 use crate::args::Restore;
+use crate::failure::Failure;
 use crate::print::{copying, log};
 use crate::resume::{announce, check_remaining_space, identify};
-use crate::run::Failure;
 use crate::snapshot::Snapshot;
 use drystone_backend::{Backend, Read, Table};
 use drystone_config::Config;

@@ -1,6 +1,7 @@
 //! Runs a command line.
 
 use crate::args::{Command, Snapshot, Utl, describe};
+use crate::failure::Failure;
 use crate::print::Format;
 use crate::{hashkv, restore, status};
 use clap::{CommandFactory, FromArgMatches};
@@ -8,26 +9,6 @@ use drystone_go::flags;
 use std::ffi::OsString;
 use std::io;
 use std::process::ExitCode;
-
-/// A failure with an exit code of its own. All others have 1.
-#[derive(Debug, thiserror::Error)]
-#[error("{text}")]
-pub(crate) struct Failure {
-    code: u8,
-    text: String,
-}
-
-impl Failure {
-    /// Arguments that cannot be used.
-    pub(crate) fn arguments(text: &str) -> anyhow::Error {
-        Self { code: 128, text: text.to_owned() }.into()
-    }
-
-    /// A format that does not exist, or that a command does not have.
-    pub(crate) fn format(text: &str) -> anyhow::Error {
-        Self { code: 4, text: text.to_owned() }.into()
-    }
-}
 
 /// Runs the command in `args`, which begin behind the program's name. `program` is what the program
 /// is called in usage texts.

@@ -1,8 +1,8 @@
 //! `snapshot status`.
 
 use crate::args;
+use crate::failure::Failure;
 use crate::print::{Format, lines, reading, table};
-use crate::run::Failure;
 use crate::snapshot::Snapshot;
 use drystone_ctl::format::size;
 use drystone_snapshot::{SnapshotFile, Status, status, status_of_store};

@@ -1,8 +1,6 @@
 //! Settings and their bounds.
 
 use crate::Error;
-use drystone_types::{ClusterId, MemberId};
-use std::fmt;
 
 /// Largest payload of one record that the format allows, in bytes.
 pub const RECORD_BYTES_MAX: u32 = 512 << 20;
@@ -13,21 +11,6 @@ pub const SEGMENT_BYTES_MIN: u32 = 512;
 /// Largest size that can be preallocated for a segment, in bytes. Offsets inside a segment are 32
 /// bits wide, also where one oversized batch makes a segment longer than this.
 pub const SEGMENT_BYTES_MAX: u32 = 1 << 30;
-
-/// The owner of a log. Written into every segment and checked when the log is opened.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Identity {
-    /// The cluster.
-    pub cluster: ClusterId,
-    /// The member of the cluster.
-    pub member: MemberId,
-}
-
-impl fmt::Display for Identity {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "member {} of cluster {}", self.member, self.cluster)
-    }
-}
 
 /// Settings of a log. All of them may change from one opening to the next.
 #[derive(Clone, Debug, PartialEq, Eq)]

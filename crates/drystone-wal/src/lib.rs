@@ -62,6 +62,7 @@ mod config;
 mod disk;
 mod error;
 mod format;
+mod identity;
 mod outcome;
 mod pool;
 mod reader;
@@ -72,11 +73,10 @@ mod state;
 pub mod testing;
 mod wal;
 
-pub use config::{
-    CONF_BYTES_MAX, Config, Identity, RECORD_BYTES_MAX, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN,
-};
+pub use config::{CONF_BYTES_MAX, Config, RECORD_BYTES_MAX, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
 pub use disk::{DirLock, Disk, DiskFile, FsDisk};
 pub use error::Error;
+pub use identity::Identity;
 pub use outcome::{Durable, Position, Recovered, SnapshotMark, TornTail};
 pub use reader::Reader;
 pub use state::Marker;

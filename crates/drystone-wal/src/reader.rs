@@ -1,8 +1,8 @@
 //! Reads entries back from disk while the log is written to.
 
-use crate::config::Identity;
 use crate::disk::Disk;
 use crate::format::Kind;
+use crate::identity::Identity;
 use crate::recover::{Listing, Named, OpenSegment};
 use crate::scan::{Cursor, Place, Stop};
 use crate::state::Marker;

@@ -2,9 +2,10 @@
 
 use crate::Error;
 use crate::buffer::{Buffer, Place};
-use crate::config::{CONF_BYTES_MAX, Config, Identity};
+use crate::config::{CONF_BYTES_MAX, Config};
 use crate::disk::{DirLock, Disk, DiskFile};
 use crate::format::{Kind, RECORD_HEADER, SegmentHeader, VERSION, record_bytes};
+use crate::identity::Identity;
 use crate::outcome::{Durable, Position, Recovered, SnapshotMark};
 use crate::pool::{NewSegment, Pool};
 use crate::reader::Reader;

@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::error::Error;
 use crate::index::{Entry, Tree, Version};
 use crate::state::{Pin, Shared, State};
-use crate::sweep::Sweeper;
+use crate::store::sweep::Sweeper;
 use crate::view::fields;
 use drystone_backend::{Backend, Table};
 use drystone_probe::mutant;

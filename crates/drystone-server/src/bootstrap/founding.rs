@@ -6,7 +6,7 @@
 //! `server/etcdserver/bootstrap.go`).
 
 use crate::bootstrap::join::{Joining, join, other_urls};
-use crate::bootstrap::lost::how_to_replace;
+use crate::bootstrap::lost::{lost_its_data, was_started};
 use crate::bootstrap::rejoin::rejoin;
 use anyhow::bail;
 use drystone_config::{ClusterState, Config};
@@ -16,7 +16,6 @@ use drystone_discovery::same_text;
 use drystone_machine::member_id;
 use drystone_member::Founding;
 use drystone_peer::{ClusterInfo, Fetch, Listen, MemberInfo, serve_as_new};
-use drystone_types::MemberId;
 use futures::future::join_all;
 use std::time::Duration;
 
@@ -116,19 +115,4 @@ fn is_of(founding: &Founding, cluster_info: &ClusterInfo) -> bool {
 /// The hash of `--initial-cluster-token` that is sent to other members.
 pub(crate) fn token_hash(config: &Config) -> u64 {
     member_id(&[], &config.initial_cluster_token, None).0
-}
-
-/// A member publishes its client URLs at its first start.
-pub(crate) fn was_started(member: &MemberInfo) -> bool {
-    !member.client_urls.is_empty()
-}
-
-/// The error for a member that the cluster knows but that has no log.
-pub(crate) fn lost_its_data(own: MemberId, config: &Config) -> String {
-    format!(
-        "member {own} has already been bootstrapped, but {} holds no log: its data was lost. \
-         Restore the data directory as it was; or {}",
-        config.wal_path().display(),
-        how_to_replace(own, config)
-    )
 }

@@ -1,7 +1,7 @@
 //! Joining a running cluster: finds this member's entry, and checks that it is compatible (etcd's
 //! `bootstrapExistingClusterNoWAL` in `server/etcdserver/bootstrap.go`).
 
-use crate::bootstrap::founding::was_started;
+use crate::bootstrap::lost::was_started;
 use anyhow::{Context, anyhow, bail};
 use drystone_config::Config;
 use drystone_datadir::version::OWN;
@@ -44,7 +44,7 @@ pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
     let cluster_info = matching_cluster(&fetch, config).await?;
     let own = own_entry(config, &cluster_info).await?;
     if was_started(own) {
-        bail!(crate::bootstrap::founding::lost_its_data(own.member(), config));
+        bail!(crate::bootstrap::lost::lost_its_data(own.member(), config));
     }
     check_versions(&fetch, &cluster_info, own.member()).await?;
     let learners = cluster_info.members.iter().filter(|member| member.is_learner).count();

@@ -168,3 +168,18 @@ fn log_owner(layout: &Layout) -> anyhow::Result<Option<Identity>> {
         read => Ok(read.map(|_| None)?),
     }
 }
+
+/// A member publishes its client URLs at its first start.
+pub(crate) fn was_started(member: &drystone_peer::MemberInfo) -> bool {
+    !member.client_urls.is_empty()
+}
+
+/// The error for a member that the cluster knows but that has no log.
+pub(crate) fn lost_its_data(own: MemberId, config: &Config) -> String {
+    format!(
+        "member {own} has already been bootstrapped, but {} holds no log: its data was lost. \
+         Restore the data directory as it was; or {}",
+        config.wal_path().display(),
+        how_to_replace(own, config)
+    )
+}

@@ -11,8 +11,8 @@
 //!    the log is lost again after this, it needs another id.
 //! 4. It runs, catches up, and asks to be promoted until it is a voter. Then the note is removed.
 
-use crate::bootstrap::founding::{lost_its_data, was_started};
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
+use crate::bootstrap::lost::{lost_its_data, was_started};
 use crate::member::cluster::Cluster;
 use crate::membership::convert::member_of;
 use anyhow::bail;

@@ -1,6 +1,7 @@
 //! The accept loop. Each connection runs in a task of its own.
 
-use super::session::{Endpoint, serve_connection};
+use super::endpoint::Endpoint;
+use super::session::serve_connection;
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use futures::StreamExt as _;

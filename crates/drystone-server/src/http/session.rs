@@ -1,36 +1,22 @@
 //! HTTP on one connection, with all limits set explicitly.
 
-use super::answers::not_grpc;
-use super::browsers::{Browsers, Entry};
-use super::gateway::{JsonGateway, gateway};
+use super::endpoint::{Calls, Endpoint};
 use super::http2::{self, Router};
-use super::mux;
 use super::socket::Upgraded;
-use super::web::{self, is_web};
 use crate::limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
 use crate::limits::metered::Metered;
-use crate::services::Services;
-use crate::services::stack::{Grpc, grpc};
 use crate::services::unary::UnaryService;
-use futures::future::{BoxFuture, Either, FutureExt as _, ready};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, Version, header};
-use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
-use std::convert::Infallible;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
-use tonic::body::Body;
-use tower::ServiceExt as _;
-use tower::util::Oneshot;
 
 /// Timeout for preparing a connection, such as its TLS handshake (etcd: 10 s).
 const OPENING_MAX: Duration = Duration::from_secs(10);
@@ -39,137 +25,8 @@ const HEAD_BYTES_MAX: usize = 64 << 10;
 /// Timeout for the headers of an HTTP/1 request, and so for idle connections (etcd: 5 min for the
 /// headers).
 const HEAD_MAX: Duration = Duration::from_secs(300);
-/// gRPC's content type.
-const GRPC: &str = "application/grpc";
 /// Maximum number of headers of an HTTP/1 request.
 const HEADER_LINES_MAX: usize = 100;
-
-/// What a listener serves.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Traffic {
-    /// gRPC and HTTP for clients.
-    All,
-    /// Only gRPC.
-    Grpc,
-    /// Only HTTP for clients.
-    Http,
-    /// Health checks and metrics.
-    Probes,
-}
-
-impl Traffic {
-    /// The name in etcd's log.
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::All => "grpc+http",
-            Self::Grpc => "grpc",
-            Self::Http => "http",
-            Self::Probes => "probes",
-        }
-    }
-
-    /// Whether this version of HTTP is served. On plaintext connections HTTP/2 is only for gRPC.
-    fn takes(self, is_http2: bool, is_secure: bool) -> bool {
-        match self {
-            Self::All => true,
-            Self::Grpc => is_http2,
-            Self::Http | Self::Probes => is_secure || !is_http2,
-        }
-    }
-}
-
-/// Serves HTTP connections of one listener. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Endpoint {
-    services: Arc<Services>,
-    grpc: Grpc,
-    /// The same services as JSON, if enabled.
-    gateway: Option<JsonGateway>,
-    browsers: Arc<Browsers>,
-    traffic: Traffic,
-}
-
-impl Endpoint {
-    pub(crate) fn new(services: Arc<Services>, traffic: Traffic) -> Self {
-        let browsers = Arc::new(Browsers::new(&services.cluster.config));
-        let grpc = grpc(&services);
-        let takes_json = matches!(traffic, Traffic::All | Traffic::Http);
-        let gateway = gateway(&services, &grpc).filter(|_| takes_json);
-        Self { grpc, gateway, services, browsers, traffic }
-    }
-
-    /// Serves all requests but those for which [`Endpoint::is_grpc_alone`].
-    async fn answer(self, info: ConnectionInfo, mut request: Request<Body>) -> Response<Body> {
-        if self.traffic == Traffic::Probes {
-            return mux::for_probes(self.services, request).await;
-        }
-        let is_grpc = self.is_grpc(&info, &request);
-        let origin = match self.browsers.admit(&self.services.cluster, &info.peer, &mut request) {
-            Entry::Allowed(origin) => origin,
-            Entry::Answered(answer) => return *answer,
-        };
-        let mut answer = if is_grpc {
-            let Ok(answer) = self.grpc.oneshot(request).await;
-            answer
-        } else if self.is_web(&request) {
-            web::answer(self.grpc, request).await
-        } else {
-            mux::for_clients(self.services, self.gateway, request).await
-        };
-        self.browsers.add_cors_headers(&mut answer, origin);
-        answer
-    }
-
-    /// Whether the request is gRPC-web, and that is enabled.
-    fn is_web(&self, request: &Request<Body>) -> bool {
-        self.services.cluster.config.grpc_web && is_web(request)
-    }
-
-    fn is_grpc(&self, info: &ConnectionInfo, request: &Request<Body>) -> bool {
-        match self.traffic {
-            _ if request.version() != Version::HTTP_2 || self.is_web(request) => false,
-            Traffic::All => !info.peer.is_secure || is_named_grpc(request),
-            Traffic::Grpc => true,
-            Traffic::Http | Traffic::Probes => false,
-        }
-    }
-
-    /// Whether the request can only be gRPC, so that no HTTP rules apply.
-    fn is_grpc_alone(&self, info: &ConnectionInfo, request: &Request<Body>) -> bool {
-        let is_shared = self.traffic == Traffic::All && info.peer.is_secure;
-        !is_shared && self.is_grpc(info, request)
-    }
-
-    /// Counts a connection that the server closed or refused.
-    pub(crate) fn ended(&self, reason: &'static str) {
-        self.services.cluster.metrics.connection_ended(reason).increment(1);
-    }
-
-    fn http1(&self) -> http1::Builder {
-        let mut builder = http1::Builder::new();
-        builder
-            .timer(TokioTimer::new())
-            // As Go writes headers.
-            .title_case_headers(true)
-            .header_read_timeout(HEAD_MAX)
-            .max_headers(HEADER_LINES_MAX)
-            .max_buf_size(HEAD_BYTES_MAX);
-        builder
-    }
-
-    /// How long a write may be blocked without any data from the client: by then it has not
-    /// answered a ping.
-    fn silence_max(&self) -> Option<Duration> {
-        http2::keepalive(&self.services.cluster.config)
-            .map(|(interval, timeout)| interval + timeout)
-    }
-}
-
-/// Whether a request has gRPC's content type.
-fn is_named_grpc(request: &Request<Body>) -> bool {
-    let kind = request.headers().get(header::CONTENT_TYPE);
-    kind.is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()))
-}
 
 /// Serves one connection: waits until it may start, detects the protocol, and handles its requests.
 ///
@@ -209,7 +66,7 @@ pub(crate) async fn serve_connection<C: Connection>(
         );
         return Ok(());
     }
-    let guarded = Guarded::new(stream, first, endpoint.silence_max());
+    let guarded = Guarded::new(stream, first, silence_max(&endpoint));
     let upgraded = Upgraded::default();
     let service = Calls { endpoint: endpoint.clone(), info, upgraded: upgraded.clone() };
     let mut stop_later = stop.clone();
@@ -231,7 +88,7 @@ pub(crate) async fn serve_connection<C: Connection>(
         };
     }
     let io = TokioIo::new(guarded);
-    let mut served = pin!(endpoint.http1().serve_connection(io, service).with_upgrades());
+    let mut served = pin!(http1().serve_connection(io, service).with_upgrades());
     let outcome = tokio::select! {
         outcome = &mut served => outcome,
         () = &mut stopped => {
@@ -285,56 +142,21 @@ pub(super) async fn open<C: Connection>(
     Ok((stream, first, ConnectionInfo::new(peer)))
 }
 
-/// The service for the requests of one connection.
-pub(crate) struct Calls {
-    endpoint: Endpoint,
-    info: ConnectionInfo,
-    upgraded: Upgraded,
+fn http1() -> http1::Builder {
+    let mut builder = http1::Builder::new();
+    builder
+        .timer(TokioTimer::new())
+        // As Go writes headers.
+        .title_case_headers(true)
+        .header_read_timeout(HEAD_MAX)
+        .max_headers(HEADER_LINES_MAX)
+        .max_buf_size(HEAD_BYTES_MAX);
+    builder
 }
 
-type Answer = Result<Response<Body>, Infallible>;
-type Answering = Either<Oneshot<Grpc, Request<Body>>, BoxFuture<'static, Answer>>;
-
-impl hyper::service::Service<Request<Incoming>> for Calls {
-    type Response = Response<Body>;
-    type Error = Infallible;
-    type Future = Answering;
-
-    fn call(&self, request: Request<Incoming>) -> Self::Future {
-        self.serve(request.map(Body::new))
-    }
-}
-
-impl Calls {
-    /// The headers of the response, if the request is gRPC and no rule for browsers concerns it.
-    pub(super) fn grpc_response_headers(&self, request: &Request<Body>) -> Option<HeaderMap> {
-        let Self { endpoint, info, .. } = self;
-        let is_grpc = endpoint.is_grpc(info, request) && is_named_grpc(request);
-        if !is_grpc
-            || request.method() != Method::POST
-            || request.headers().contains_key(header::ORIGIN)
-        {
-            return None;
-        }
-        let mut response = Response::new(Body::empty());
-        response.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(GRPC));
-        if !endpoint.is_grpc_alone(info, request) {
-            endpoint.browsers.add_cors_headers(&mut response, endpoint.browsers.origin(request));
-        }
-        Some(response.into_parts().0.headers)
-    }
-
-    pub(super) fn serve(&self, mut request: Request<Body>) -> Answering {
-        request.extensions_mut().insert(self.info.clone());
-        if self.endpoint.is_grpc_alone(&self.info, &request) {
-            if !is_named_grpc(&request) {
-                return Either::Right(ready(Ok(not_grpc(&request))).boxed());
-            }
-            Either::Left(self.endpoint.grpc.clone().oneshot(request))
-        } else {
-            request.extensions_mut().insert(self.upgraded.clone());
-            let answer = self.endpoint.clone().answer(self.info.clone(), request);
-            Either::Right(answer.map(Ok).boxed())
-        }
-    }
+/// How long a write may be blocked without any data from the client: by then it has not
+/// answered a ping.
+fn silence_max(endpoint: &Endpoint) -> Option<Duration> {
+    http2::keepalive(&endpoint.services.cluster.config)
+        .map(|(interval, timeout)| interval + timeout)
 }

@@ -4,16 +4,17 @@
 //! pending writes. So both have timeouts here, on the byte stream.
 
 use crate::limits::fair::ClientId;
-use crate::limits::memory::ConnectionMemory;
 use drystone_http2::PREFACE;
 use futures::Stream;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::sync::{Mutex, Notify};
 use tokio::time::{Sleep, sleep};
 
 /// How long a client may take to send its first bytes (gRPC's Go library: 120 s).
@@ -64,6 +65,19 @@ impl ConnectionInfo {
         let client = name.map_or_else(ClientId::anonymous, ClientId::named);
         Self { peer: Arc::new(peer), memory: Arc::default(), client }
     }
+}
+
+/// The memory of the calls of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionMemory {
+    pub(super) requests: AtomicUsize,
+    pub(super) responses: AtomicUsize,
+    /// `requests` may reach this, even if the share has shrunk below it.
+    pub(super) promised: AtomicUsize,
+    /// Reads wait here in order. Only the one that holds it looks for room.
+    pub(super) queue: Mutex<()>,
+    /// Notified when `responses` has shrunk.
+    pub(super) released: Notify,
 }
 
 /// An accepted connection, before any byte was read.

@@ -15,7 +15,7 @@
 //! (`http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
 //! which clients retry. A response that the client has begun to read is never cut off.
 
-use crate::limits::connection::ConnectionInfo;
+use crate::limits::connection::{ConnectionInfo, ConnectionMemory};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use http::{Request, Response};
@@ -27,7 +27,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
-use tokio::sync::{Mutex, Notify};
 use tonic::Status;
 use tonic::body::Body;
 use tower::{Layer, Service};
@@ -86,19 +85,6 @@ impl Budget {
     fn left(&self) -> usize {
         self.bytes_max.saturating_sub(self.used())
     }
-}
-
-/// The memory of the calls of one connection.
-#[derive(Debug, Default)]
-pub(crate) struct ConnectionMemory {
-    requests: AtomicUsize,
-    responses: AtomicUsize,
-    /// `requests` may reach this, even if the share has shrunk below it.
-    promised: AtomicUsize,
-    /// Reads wait here in order. Only the one that holds it looks for room.
-    queue: Mutex<()>,
-    /// Notified when `responses` has shrunk.
-    released: Notify,
 }
 
 /// The memory of one connection, for the flow control of its requests.

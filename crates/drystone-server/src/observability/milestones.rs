@@ -1,10 +1,10 @@
 //! Log lines for the phases of a server from start to shutdown. Messages and fields are etcd's,
 //! since tools wait for them and read the configuration from them.
 
-use crate::observability::slow::go_duration;
 use drystone_auth::TokenSpec;
 use drystone_backend::Size;
 use drystone_config::{AutoCompaction, Bootstrap, ClusterState, Config, format_nanoseconds};
+use drystone_go::format_duration;
 use drystone_machine::Membership;
 use drystone_types::{ClusterId, MemberId};
 use std::path::Path;
@@ -40,8 +40,8 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
         "wal-dir-dedicated" = wal_dir,
         "member-dir" = shown(&config.data_dir.join("member")),
         "force-new-cluster" = config.force_new_cluster,
-        "heartbeat-interval" = go_duration(config.heartbeat_interval),
-        "election-timeout" = go_duration(config.election_timeout()),
+        "heartbeat-interval" = format_duration(config.heartbeat_interval),
+        "election-timeout" = format_duration(config.election_timeout()),
         "initial-election-tick-advance" = config.initial_election_tick_advance,
         "snapshot-count" = config.snapshot_count,
         "snapshot-catchup-entries" = config.snapshot_catchup_entries,
@@ -62,12 +62,12 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
         "pre-vote" = true,
         "feature-gates" = gates.join(","),
         "initial-corrupt-check" = config.initial_corrupt_check,
-        "corrupt-check-time-interval" = go_duration(config.corrupt_check_interval),
-        "compact-check-time-interval" = go_duration(config.compact_hash_check_interval),
+        "corrupt-check-time-interval" = format_duration(config.corrupt_check_interval),
+        "compact-check-time-interval" = format_duration(config.compact_hash_check_interval),
         "auto-compaction-mode" = mode,
         "auto-compaction-retention" = retention,
         "auto-compaction-interval" = retention,
-        "downgrade-check-interval" = go_duration(config.downgrade_check_interval),
+        "downgrade-check-interval" = format_duration(config.downgrade_check_interval),
         "max-learners" = config.learners_max,
         "v2-deprecation" = "write-only",
         "starting an etcd server"
@@ -80,8 +80,8 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
 /// Mode and retention as etcd logs them: a number of revisions is shown as nanoseconds.
 fn compaction(compaction: &AutoCompaction) -> (&'static str, String) {
     match compaction {
-        AutoCompaction::Off => ("periodic", go_duration(std::time::Duration::ZERO)),
-        AutoCompaction::Periodic(period) => ("periodic", go_duration(*period)),
+        AutoCompaction::Off => ("periodic", format_duration(std::time::Duration::ZERO)),
+        AutoCompaction::Periodic(period) => ("periodic", format_duration(*period)),
         AutoCompaction::Revisions(revisions) => ("revision", format_nanoseconds(*revisions)),
     }
 }

@@ -3,23 +3,18 @@
 //! Requests are logged with their kind and size, but without keys and values.
 
 use crate::observability::metrics::kind_of;
-use drystone_config::format_nanoseconds;
+use drystone_go::format_duration;
 use drystone_types::Entry;
 use std::time::Duration;
 
 /// Slower syncs of the log cause a warning, as in etcd.
 pub(crate) const SYNC_EXPECTED: Duration = Duration::from_secs(1);
 
-/// A duration as Go writes it.
-pub(crate) fn go_duration(duration: Duration) -> String {
-    format_nanoseconds(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX))
-}
-
 /// Warns if a sync of the log was slow.
 pub(crate) fn sync(took: Duration) {
     if took > SYNC_EXPECTED {
-        let expected = go_duration(SYNC_EXPECTED);
-        let took = go_duration(took);
+        let expected = format_duration(SYNC_EXPECTED);
+        let took = format_duration(took);
         tracing::warn!(took, "expected-duration" = expected, "slow fdatasync");
     }
 }
@@ -46,8 +41,8 @@ pub(crate) fn apply<'a>(
         format!("index:{} kind:{kind} size:{bytes}", entry.index)
     });
     tracing::warn!(
-        took = go_duration(took),
-        "expected-duration" = go_duration(expected),
+        took = format_duration(took),
+        "expected-duration" = format_duration(expected),
         prefix = "",
         request,
         requests,

@@ -145,13 +145,9 @@ impl Pieces {
 
 /// Writes the key and the length of a field. prost's function takes longer than the copy of a short
 /// value.
-pub(crate) fn begin_field(key: u8, mut length: usize, out: &mut Vec<u8>) {
+pub(crate) fn begin_field(key: u8, length: usize, out: &mut Vec<u8>) {
     out.push(key);
-    while length >= 0x80 {
-        out.push(length.to_le_bytes()[0] | 0x80);
-        length >>= 7;
-    }
-    out.push(length.to_le_bytes()[0]);
+    drystone_types::varint::put(out, length as u64);
 }
 
 /// Loads the pairs of the next piece into the processor's cache. Here the cache misses overlap; those

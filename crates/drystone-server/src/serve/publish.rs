@@ -8,8 +8,8 @@ use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
-use crate::observability::slow::go_duration;
 use crate::services::Services;
+use drystone_go::format_duration;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,7 +49,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     tracing::info!(
         "local-member-id" = %services.cluster.member,
         "cluster-id" = %services.cluster.id,
-        "publish-timeout" = go_duration(services.cluster.config.request_timeout()),
+        "publish-timeout" = format_duration(services.cluster.config.request_timeout()),
         "published local member to cluster through raft"
     );
     tracing::info!(

@@ -1,9 +1,10 @@
 //! Maintenance.Snapshot: a snapshot in etcd's format, or an archive in Drystone's own.
 
+mod checkpoint_archive;
+
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
-use crate::services::checkpoint_archive;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::SnapshotResponse;
 use drystone_snapshot::Export;

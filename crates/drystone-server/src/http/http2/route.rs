@@ -1,6 +1,6 @@
 //! Decides how the requests of a connection are served.
 
-use crate::http::session::Calls;
+use crate::http::endpoint::Calls;
 use crate::limits::memory::REQUEST_STREAMS;
 use crate::services::unary::{Reply, UnaryRoute, UnaryService};
 use bytes::Bytes;

@@ -276,7 +276,7 @@ impl ApplyThread {
         self.cluster.metrics.apply.swept(step.elapsed(), began, finished.is_some());
         if let Some(Swept { revision, waiters }) = finished {
             self.compaction_began = None;
-            let took = crate::observability::slow::go_duration(began.elapsed());
+            let took = drystone_go::format_duration(began.elapsed());
             tracing::info!(
                 "scheduled-compact-revision" = revision,
                 took,

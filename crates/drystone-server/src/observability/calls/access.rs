@@ -7,8 +7,8 @@ use super::answer::ResponseSummary;
 use super::content::{first_key, prefix};
 use super::record::Record;
 use crate::observability::metrics::CODES;
-use crate::observability::slow::go_duration;
 use drystone_config::Config;
+use drystone_go::format_duration;
 use drystone_logging::{OpenError, SideLog};
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -67,7 +67,7 @@ impl AccessLog {
             fields.number("revision", revision);
         }
         fields.text("code", CODES[code]);
-        fields.text("took", &go_duration(record.began.elapsed()));
+        fields.text("took", &format_duration(record.began.elapsed()));
         self.log.put("access", &fields);
     }
 

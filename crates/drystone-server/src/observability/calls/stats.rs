@@ -3,7 +3,7 @@
 use super::answer::ResponseSummary;
 use super::content::{describe, occurrences};
 use super::record::Record;
-use crate::observability::slow::go_duration;
+use drystone_go::format_duration;
 use drystone_logging::timestamp;
 use std::time::{Duration, SystemTime};
 use tracing::level_filters::LevelFilter;
@@ -71,7 +71,7 @@ pub(super) fn log_steps(record: &Record, took: Duration) {
     let mut before = record.began;
     let mut steps = Vec::new();
     for (at, step) in record.steps() {
-        let duration = go_duration(at.saturating_duration_since(before));
+        let duration = format_duration(at.saturating_duration_since(before));
         steps.push(format!("'{step}'  (duration: {duration})"));
         before = at;
     }
@@ -80,7 +80,7 @@ pub(super) fn log_steps(record: &Record, took: Duration) {
         trace_id = rand::random::<u32>() >> 1,
         operation,
         detail = "",
-        duration = go_duration(took),
+        duration = format_duration(took),
         start = timestamp(began),
         end = timestamp(began + took),
         ?steps,
@@ -113,7 +113,7 @@ pub(super) fn log_request(
         ($level:ident) => {
             tracing::$level!(
                 "start time" = timestamp(SystemTime::now() - record.began.elapsed()),
-                "time spent" = go_duration(took),
+                "time spent" = format_duration(took),
                 remote,
                 "response type" = format!("/{}/{}", method.service, method.name),
                 "request count" = sizes.request_count,

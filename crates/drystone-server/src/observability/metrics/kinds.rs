@@ -1,6 +1,7 @@
 //! Kinds of requests, with etcd's names.
 
 use drystone_metrics::{Histogram, Registry};
+use drystone_types::varint;
 use std::sync::{Arc, OnceLock};
 
 /// Field numbers of `InternalRaftRequest` with their names.
@@ -61,13 +62,13 @@ impl Kind {
 
 /// The kind of an encoded `InternalRaftRequest`. Only its first fields are decoded.
 pub(crate) fn kind_of(mut data: &[u8]) -> Kind {
-    while let Some(key) = varint(&mut data) {
+    while let Some(key) = varint::take_truncating(&mut data) {
         if let Some(kind) = Kind::of_tag(key >> 3) {
             return kind;
         }
         let skipped = match key & 7 {
-            0 => varint(&mut data).map(|_| 0),
-            2 => varint(&mut data).and_then(|length| usize::try_from(length).ok()),
+            0 => varint::take_truncating(&mut data).map(|_| 0),
+            2 => varint::take_truncating(&mut data).and_then(|length| usize::try_from(length).ok()),
             _ => None,
         };
         match skipped.and_then(|length| data.get(length..)) {
@@ -76,18 +77,6 @@ pub(crate) fn kind_of(mut data: &[u8]) -> Kind {
         }
     }
     Kind::UNKNOWN
-}
-
-fn varint(data: &mut &[u8]) -> Option<u64> {
-    let mut number = 0;
-    for (at, byte) in data.iter().enumerate().take(10) {
-        number |= u64::from(byte & 0x7f) << (7 * at);
-        if byte & 0x80 == 0 {
-            *data = &data[at + 1..];
-            return Some(number);
-        }
-    }
-    None
 }
 
 /// Histograms of one family by kind and success. Each one is created at its first use.
