@@ -20,7 +20,7 @@ fn a_line_is_one_object_with_etcds_keys_in_etcds_order() {
     assert_eq!(ts.len(), "2026-01-02T03:04:05.000000Z".len(), "{ts}");
     assert!(ts.ends_with('Z') && ts.as_bytes()[10] == b'T' && ts.as_bytes()[19] == b'.');
     let (caller, rest) = rest.strip_prefix(r#","caller":""#).unwrap().split_once('"').unwrap();
-    let line = caller.strip_prefix("logging/tests.rs:").unwrap();
+    let line = caller.strip_prefix("drystone-logging/tests.rs:").unwrap();
     assert!(line.parse::<u32>().is_ok(), "{caller}");
     assert_eq!(
         rest,
@@ -39,7 +39,7 @@ fn text_for_people_has_tabs_between() {
     });
     let columns: Vec<&str> = lines[0].split('\t').collect();
     assert_eq!(columns[1], "warn");
-    assert!(columns[2].starts_with("logging/tests.rs:"));
+    assert!(columns[2].starts_with("drystone-logging/tests.rs:"));
     assert_eq!(columns[3..], ["two lines", r#"{"count": 7, "name": "a b"}"#]);
     let columns: Vec<&str> = lines[1].split('\t').collect();
     assert_eq!((columns[1], columns[2], columns[4]), ("error", "h2", "alone"));

@@ -190,7 +190,9 @@ impl<S: Source> Archiver<S> {
             let last = view.as_ref().map_or_else(|| self.source.applied(), |(name, _)| name.index);
             if !self.write_up_to(last).await? {
                 mark!("archive.entries_gone");
-                tracing::warn!("entries are gone that were not archived: their moments are lost");
+                tracing::warn!(
+                    "entries were removed from the log before they were archived: the backup has a gap"
+                );
                 self.position = None;
             } else if !position.is_broken || view.is_none() {
                 view.into_iter().for_each(|view| self.start_image(view));
