@@ -18,7 +18,7 @@ const INTERVAL: Duration = Duration::from_secs(4);
 /// Runs until the cluster is at the highest level that this member supports, or `stop` is set.
 pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     let raised = async {
-        // The sender lives in `shared`.
+        // The sender lives in the `Cluster`.
         let _ = proposer.cluster.ready.subscribe().wait_for(|ready| *ready).await;
         // A follower tries too, later: it has skipped the leader's entry if it ran an earlier
         // release then.

@@ -69,7 +69,7 @@ where
         }
         let mut closing = self.closing.subscribe();
         let closing = async move {
-            // The sender lives as long as the server's shared state.
+            // The sender lives as long as the member's `Cluster`.
             let _ = closing.wait_for(|closing| *closing).await;
         };
         Either::Right(end_with(self.inner.call(request), closing.boxed()).boxed())
