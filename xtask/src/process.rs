@@ -16,6 +16,14 @@ impl Step {
     pub(crate) fn new(root: &Path, program: &str) -> Self {
         let mut command = Command::new(program);
         command.current_dir(root).env("PATH", unpacked::path());
+        // `cargo run` has set these for xtask itself. The build script of ring watches them, so it and
+        // all that needs it would be compiled again after each plain call of cargo.
+        for (name, _) in std::env::vars_os() {
+            let text = name.to_string_lossy();
+            if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {
+                command.env_remove(&name);
+            }
+        }
         Self { command, args: vec![program.to_owned()] }
     }
 
