@@ -7,7 +7,7 @@ use crate::call::{Connection, full, refusal};
 use crate::codec::encode_message;
 use crate::outbox::Ticket;
 use bytes::{Bytes, BytesMut};
-use drystone_raft::Message;
+use drystone_raft::{Message, MessageKind};
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
 use std::future::poll_fn;
@@ -50,10 +50,10 @@ async fn post(
     let url = peer.url()?;
     let usable = open.as_ref().is_some_and(|(to, connection)| *to == url && connection.is_open());
     if usable {
-        // The peer may have closed the idle connection at this moment. Sending the message again is
-        // safe, because raft accepts duplicates.
+        // The peer may have closed the idle connection at this moment. But it may also have taken
+        // the message. Raft accepts duplicates, except that it would append a proposal twice.
         match post_over(peer, open, &body).await {
-            Err(CallError::Http(_)) => {}
+            Err(CallError::Http(_)) if message.kind != MessageKind::Propose => {}
             outcome => return outcome,
         }
     }

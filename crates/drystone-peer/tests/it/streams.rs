@@ -6,7 +6,7 @@ use drystone_raft::{Message, MessageKind};
 use drystone_types::{MemberId, Term};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio::time::timeout;
 
@@ -250,4 +250,37 @@ fn a_runtime_is_needed() {
     });
     let made = Transport::new(fast(A), member, Arc::new(TcpDialer));
     assert!(matches!(made, Err(drystone_peer::ConfigError::NoRuntime)));
+}
+
+/// The receiver may have taken a message whose answer was lost. A leader appends a proposal each time
+/// that it gets it.
+#[tokio::test]
+async fn a_posted_proposal_is_not_retried_after_a_lost_answer() {
+    for (kind, expected) in
+        [(MessageKind::Propose, &b"123"[..]), (MessageKind::ReadIndex, &b"1223"[..])]
+    {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
+        let a = Node::with(Config::new(A, CLUSTER)).await;
+        a.transport.add_remote(B, vec![url]);
+        let message = |data: &[u8; 6]| Message { kind, ..append(A, B, 1, data) };
+        a.transport.send([b"data 1", b"data 2", b"data 3"].map(message).into());
+
+        let (mut stream, mut received) = (listener.accept().await.unwrap().0, Vec::new());
+        while received.last() != Some(&b'3') {
+            let mut request = Vec::new();
+            while !request.ends_with(b"data ") {
+                request.push(stream.read_u8().await.unwrap());
+            }
+            received.push(stream.read_u8().await.unwrap());
+            if received == b"12" {
+                drop(stream);
+                stream = listener.accept().await.unwrap().0;
+            } else {
+                stream.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+            }
+        }
+        assert_eq!(received, expected, "{kind:?}");
+        a.stop().await;
+    }
 }
