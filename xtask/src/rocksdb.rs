@@ -26,7 +26,7 @@ const UNITS: usize = 8;
 /// As the crate's build script has them for Linux, with the features of this workspace, except
 /// for the optimisation level, which is that of RocksDB's own Makefile.
 const FLAGS: &[&str] = &[
-    "-std=c++17",
+    "-std=c++20",
     "-O2",
     "-fPIC",
     "-ffunction-sections",
@@ -38,7 +38,11 @@ const FLAGS: &[&str] = &[
     "-DROCKSDB_PLATFORM_POSIX",
     "-DROCKSDB_LIB_IO_POSIX",
     "-DROCKSDB_SCHED_GETCPU_PRESENT",
-    "-DROCKSDB_SUPPORT_THREAD_LOCAL",
+    "-DROCKSDB_AUXV_GETAUXVAL_PRESENT",
+    "-DROCKSDB_FALLOCATE_PRESENT",
+    "-DROCKSDB_RANGESYNC_PRESENT",
+    "-DHAVE_ALIGNED_NEW",
+    "-DHAVE_UINT128_EXTENSION",
 ];
 
 /// What the linker finds as `librocksdb.so`: a script, so that the C++ library, which the crate

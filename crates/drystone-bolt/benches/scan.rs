@@ -1,7 +1,5 @@
 //! Reading, checking and writing a database of 100,000 keys.
 
-#![expect(missing_docs, reason = "criterion generates a public function")]
-
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use drystone_bolt::{Database, WriteError, Writer};
 use std::hint::black_box;

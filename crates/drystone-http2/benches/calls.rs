@@ -1,5 +1,4 @@
 //! Unary calls, from received bytes to bytes to send.
-#![allow(missing_docs, reason = "criterion's macro makes a public function")]
 
 #[path = "../tests/it/wire.rs"]
 mod wire;

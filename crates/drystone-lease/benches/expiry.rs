@@ -1,7 +1,5 @@
 //! The cost of a tick with a million leases.
 
-#![expect(missing_docs, reason = "criterion generates a public function")]
-
 use criterion::{BatchSize, Criterion, criterion_group, criterion_main};
 use drystone_backend::Batch;
 use drystone_lease::{Config, Lessor};

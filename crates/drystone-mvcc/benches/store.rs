@@ -1,6 +1,5 @@
 //! The cost of store operations with a million keys (or `DRYSTONE_BENCH_KEYS`): `write` includes
 //! the work of a backend in memory, `apply` does not.
-#![allow(missing_docs, reason = "the macros of criterion make public items")]
 #![expect(clippy::unwrap_used, reason = "a bench that fails may panic")]
 
 use bytes::Bytes;

@@ -1,7 +1,5 @@
 //! Batches, reads and scans like those of the state machine.
 
-#![allow(missing_docs, reason = "criterion's macros make public items without documentation")]
-
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use drystone_backend::{Backend, Batch, Read, Table};

@@ -1,7 +1,7 @@
 //! Configures RocksDB.
 
 use crate::Config;
-use crate::pace::Pace;
+use crate::pace::CompactionThrottle;
 use drystone_backend::{BackendError, Table};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, Env, LogLevel, Options,
@@ -31,8 +31,9 @@ pub(crate) const REWRITE_DELAY: (&str, &str) = ("bottommost_file_compaction_dela
 /// no option disables: `write_out` in `store.rs` ensures that no writer waits for that.
 /// `avoid_flush_during_shutdown=true`: a flush on closing would be slow, and wrong for a poisoned
 /// store.
-/// `strict_bytes_per_sync=true`: the binding builds RocksDB without `sync_file_range`, so that
-/// `bytes_per_sync` alone has no effect. With this, RocksDB calls `fdatasync` in its place.
+/// `strict_bytes_per_sync=true`: `bytes_per_sync` then bounds the dirty pages of a file, which a sync
+/// of the log might wait for.
+/// `allow_fallocate=false`: preallocated space would count against the disk but not in the store's size.
 const BASE: &str = "\
 [Version]
   rocksdb_version=10.4.2
@@ -42,6 +43,7 @@ const BASE: &str = "\
   max_bgerror_resume_count=0
   avoid_flush_during_shutdown=true
   strict_bytes_per_sync=true
+  allow_fallocate=false
 
 [CFOptions \"default\"]
 
@@ -101,7 +103,7 @@ fn write_buffer_bytes(config: &Config) -> usize {
 pub(crate) fn column_families(
     config: &Config,
     cache: &Cache,
-    pace: &Pace,
+    pace: &CompactionThrottle,
 ) -> Vec<ColumnFamilyDescriptor> {
     let unused = ColumnFamilyDescriptor::new(UNUSED, column_family(config, cache));
     let tables = Table::ALL.into_iter().map(|table| {
@@ -130,7 +132,7 @@ fn column_family(config: &Config, cache: &Cache) -> Options {
 /// Revisions are written in ascending order and read by exact key, or in order from some revision
 /// on. Files hardly overlap, so compaction mostly moves them to lower levels without reading them,
 /// until the sweep after a compaction of revisions leaves deletes.
-fn key_column_family(config: &Config, cache: &Cache, pace: &Pace) -> Options {
+fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) -> Options {
     let mut options = column_family(config, cache);
     // Reads by key do not fill the cache, so indexes and filters stay with the open files. They
     // take about 20 bytes a block and 10 bits a revision, which is little beside the key index.
@@ -157,6 +159,7 @@ fn table_format(cache: &Cache) -> BlockBasedOptions {
     let mut format = BlockBasedOptions::default();
     format.set_block_cache(cache);
     format.set_block_size(BLOCK_BYTES);
+    // Members of earlier releases get these files in snapshots.
     format.set_format_version(6);
     format.set_bloom_filter(10.0, false);
     // Indexes and filters count towards the cache, so that memory stays bounded as files grow.

@@ -38,12 +38,12 @@ struct Check {
 
 /// Shared by the writer and the compactions.
 #[derive(Clone, Default)]
-pub(crate) struct Pace {
+pub(crate) struct CompactionThrottle {
     check: Arc<Mutex<Option<Check>>>,
     pub(crate) gate: Gate,
 }
 
-impl Pace {
+impl CompactionThrottle {
     /// Records a write.
     pub(crate) fn wrote(&self, now: Instant, backlog: impl FnOnce() -> Backlog) {
         if self.last_check().is_none_or(|check| now >= check.at + CHECK_INTERVAL) {
@@ -65,14 +65,14 @@ impl Pace {
     }
 }
 
-impl CompactionFilterFactory for Pace {
+impl CompactionFilterFactory for CompactionThrottle {
     type Filter = PacedCompaction;
 
     fn create(&mut self, context: CompactionFilterContext) -> PacedCompaction {
         let garbage = if context.is_manual_compaction { self.gate.garbage() } else { None };
         // Somebody waits for any other manual compaction.
         let is_awaited = context.is_manual_compaction && garbage.is_none();
-        let pace = if is_awaited { Pace::default() } else { self.clone() };
+        let pace = if is_awaited { CompactionThrottle::default() } else { self.clone() };
         PacedCompaction { pace, garbage, bytes: 0 }
     }
 
@@ -82,7 +82,7 @@ impl CompactionFilterFactory for Pace {
 }
 
 pub(crate) struct PacedCompaction {
-    pace: Pace,
+    pace: CompactionThrottle,
     garbage: Option<Arc<Garbage>>,
     /// Bytes of the current step.
     bytes: usize,
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn compactions_pause_only_while_writes_go_on_and_the_backlog_is_small() {
-        let (pace, mut now) = (Pace::default(), Instant::now());
+        let (pace, mut now) = (CompactionThrottle::default(), Instant::now());
         assert!(!pace.should_pause(now));
         for (flushed_files, bytes, pauses) in [(8, 0, false), (0, 1 << 30, false), (7, 1, true)] {
             now += CHECK_INTERVAL;

@@ -2,7 +2,7 @@
 
 use crate::error::{Damage, from_background, from_engine, from_opening};
 use crate::flush::flush;
-use crate::pace::{Backlog, Pace};
+use crate::pace::{Backlog, CompactionThrottle};
 use crate::purge::Purger;
 use crate::view::View;
 use crate::{Config, Metrics, options, prefetch, read};
@@ -46,7 +46,7 @@ pub struct RocksBackend {
     marks: Mutex<Marks>,
     poisoned: AtomicBool,
     damage: Damage,
-    pace: Pace,
+    pace: CompactionThrottle,
     purger: Purger,
 }
 
@@ -71,7 +71,7 @@ impl RocksBackend {
         })?;
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
         let database = options::database(dir, &config, &cache)?;
-        let pace = Pace::default();
+        let pace = CompactionThrottle::default();
         let families = options::column_families(&config, &cache, &pace);
         let db = DB::open_cf_descriptors(&database, dir, families)
             .map_err(|error| from_opening(dir, &error))?;

@@ -115,6 +115,10 @@ impl Chosen {
         if chooses && min == Version::Tls13 {
             return Err(Error::SuitesOfTls13);
         }
+        #[expect(
+            deprecated,
+            reason = "ring has no post-quantum key exchange, which no peer requires"
+        )]
         let mut provider = rustls::crypto::ring::default_provider();
         if chooses {
             provider.cipher_suites.retain(|suite| match suite {

@@ -2,8 +2,6 @@
 //! write and one sync. Real files in the directory for temporary files: set `TMPDIR` to measure
 //! another disk.
 
-#![expect(missing_docs, reason = "criterion's macro makes a public function")]
-
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use drystone_types::{ClusterId, Entry, LogIndex, MemberId, Term};
 use drystone_wal::{Config, DirLock, Disk, DiskFile, FsDisk, Identity, Wal};

@@ -1,7 +1,5 @@
 //! The cost of the simulated disk in a simulator: a commit, a crash, a copy.
 
-#![expect(missing_docs, reason = "criterion's macro makes a public function")]
-
 use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use drystone_types::{ClusterId, Entry, LogIndex, MemberId, Term};
 use drystone_wal::testing::{CrashMode, SimDisk};

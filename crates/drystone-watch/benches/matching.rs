@@ -1,7 +1,5 @@
 //! The cost of publishing one revision with many watchers.
 
-#![expect(missing_docs, reason = "criterion generates a public function")]
-
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use drystone_types::{KeyRange, RevisionEvents};
 use drystone_watch::{Config, Create, Hub, MemoryHistory, StreamId};

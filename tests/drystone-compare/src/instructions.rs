@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use drystone_cluster::{Cluster, Program, Stop};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
 /// The driver's arguments, and the number of operations.
@@ -64,10 +64,26 @@ async fn build(revision: &str, debug: bool) -> anyhow::Result<Program> {
     git(&clone, &["checkout", "--detach", commit.trim()]).await?;
     let mut cargo = Command::new("cargo");
     cargo.current_dir(&clone).args(["build", "--package=drystone", "--target-dir=target"]);
+    match rocksdb_of(&fs::read_to_string(clone.join("Cargo.lock"))?) {
+        Some(folder) => cargo.env("ROCKSDB_LIB_DIR", folder),
+        None => cargo.env("ROCKSDB_COMPILE", "1"),
+    };
     let status = cargo.args((!debug).then_some("--release")).kill_on_drop(true).status().await?;
     ensure!(status.success(), "cannot build {revision}");
     let binary = if debug { "target/debug/drystone" } else { "target/release/drystone" };
     Ok(Program::at("Drystone", clone.join(binary))?)
+}
+
+/// The RocksDB that `cargo xtask` has compiled for the version in a lock file, which may not be ours.
+fn rocksdb_of(lock: &str) -> Option<PathBuf> {
+    let (_, rest) = lock.split_once("name = \"librocksdb-sys\"\nversion = \"")?;
+    let prefix = format!("{}-", rest.split_once('"')?.0);
+    let ours = PathBuf::from(std::env::var_os("ROCKSDB_LIB_DIR")?);
+    let others = fs::read_dir(ours.parent()?).ok()?.flatten().map(|entry| entry.path());
+    let mut all = std::iter::once(ours).chain(others);
+    all.find(|folder| {
+        folder.file_name().is_some_and(|it| it.to_string_lossy().starts_with(&prefix))
+    })
 }
 
 /// All instructions of a server that gets its keys and then this load.

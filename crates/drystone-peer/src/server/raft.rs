@@ -1,7 +1,5 @@
 //! `/raft`, `/raft/snapshot` and the streams.
 
-#![expect(clippy::result_large_err, reason = "an answer is made once a request")]
-
 use super::{Answer, reply};
 use crate::call::collect;
 use crate::codec::decode_message;
