@@ -23,7 +23,7 @@ jobs:
         include:
           # A fixed version, because a new one brings new lints.
           - { name: tests, rust: "1.95", run: .ci/run }
-          - { name: semver, rust: stable, run: cargo xtask semver }
+          - { name: semver, rust: "1.95", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }
           # Its cargo cannot read the checkout's configuration, which users of the crates do not get.
           - name: oldest

@@ -1,7 +1,7 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::Step;
-use crate::{codegen, etcd, layers, prerequisites, sim, tools};
+use crate::{codegen, etcd, layers, prerequisites, public_items, sim, tools};
 use std::path::Path;
 use std::process::Command;
 
@@ -30,11 +30,10 @@ pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     let nextest = tools::ensure(root, tools::NEXTEST)?;
     // Always the whole workspace: another selection of packages has other features of the crates that
-    // they share, and compiles them again. Benches are left out: run as tests they would fill stores of
-    // a million keys.
+    // they share, and compiles them again. Benches and examples have no tests: clippy compiles them.
     let run = || {
         let step = Step::like_cargo(root, &nextest).env("DRYSTONE_PYTHON_TESTS", "1");
-        etcd::first(step, root).args("nextest run --workspace --lib --bins --tests --examples")
+        etcd::first(step, root).args("nextest run --workspace --tests")
     };
     if args.all {
         run().arg("--ignore-default-filter").run()?;
@@ -62,8 +61,8 @@ fn share(root: &Path) -> u32 {
     first.unwrap_or_default() % SHARES + 1
 }
 
-/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, fuzz targets, docs
-/// and tests. Changes no file of the repository.
+/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, fuzz targets, docs,
+/// public items and tests. Changes no file of the repository.
 pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
@@ -75,10 +74,8 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     deny.args("--log-level error check bans licenses sources").run()?;
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
     Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
-    Step::cargo(root)
-        .args("doc --workspace --no-deps --document-private-items")
-        .env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links")
-        .run()?;
+    Step::cargo(root).args("test --quiet --package xtask -- --ignored").run()?;
+    public_items::check(root)?;
     if args.without_tests { Ok(()) } else { test(&TestArgs::default(), root) }
 }
 
@@ -94,7 +91,7 @@ fn check_go(root: &Path) -> anyhow::Result<()> {
     Step::new(&module, "go").args("vet -trimpath ./...").env("CGO_ENABLED", "0").run()
 }
 
-/// Regenerates code, applies clippy's suggestions, and formats.
+/// Regenerates code, applies clippy's suggestions, formats, and lists new public items.
 pub(crate) fn fix(root: &Path) -> anyhow::Result<()> {
     layers::write(root)?;
     prerequisites::build(root)?;
@@ -102,5 +99,6 @@ pub(crate) fn fix(root: &Path) -> anyhow::Result<()> {
     Step::cargo(root)
         .args("clippy --fix --allow-dirty --allow-staged --workspace --all-targets")
         .run()?;
-    Step::cargo(root).args("fmt --all").run()
+    Step::cargo(root).args("fmt --all").run()?;
+    public_items::write(root)
 }

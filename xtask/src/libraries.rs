@@ -1,13 +1,12 @@
 //! The library crates as other projects get them.
 
-use crate::prerequisites;
-use crate::process::{Step, is_there};
+use crate::process::Step;
+use crate::{prerequisites, public_items};
 use anyhow::{Context as _, ensure};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-const SEMVER_CHECKS: &str = "cargo-semver-checks";
 /// An example is shorter than this.
 const EXAMPLE_LINES: usize = 60;
 /// Other crates that examples use: how a source names them, and the arguments of `cargo add`.
@@ -16,32 +15,24 @@ const EXTERNAL: &[(&str, &str)] = &[
     ("rand::", "rand@0.9"),
     ("http::", "http"),
 ];
-/// The libraries whose public items are compared, and the crates that they need.
-const RELEASED: [&str; 16] = [
-    "types", "probe", "api", "tls", "backend", "mvcc", "lease", "auth", "watch", "raft", "wal",
-    "bolt", "http2", "client", "machine", "member",
-];
 
 /// Arguments of `cargo xtask semver`.
 #[derive(clap::Args)]
 pub(crate) struct SemverArgs {
-    /// The commit or tag of the release.
-    #[arg(long, default_value = "2423e19")]
-    against: String,
+    /// Also compare with the list of public items in this commit or tag.
+    #[arg(long)]
+    against: Option<String>,
 }
 
 pub(crate) fn semver(args: &SemverArgs, root: &Path) -> anyhow::Result<()> {
-    let packages = RELEASED.map(|name| format!("--package drystone-{name}")).join(" ");
+    prerequisites::compare(root)?;
+    public_items::check(root)?;
+    args.against.iter().try_for_each(|release| public_items::check_release(root, release))?;
+    let metadata = cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?;
+    let published = metadata.packages.iter().filter(|package| package.publish.is_none());
     // `target/package` itself has the Debian package.
-    Step::cargo(root)
-        .args("package --allow-dirty --target-dir target/crates")
-        .args(&packages)
-        .run()?;
-    if !is_there(SEMVER_CHECKS) {
-        Step::cargo(root).args("install --locked").arg(SEMVER_CHECKS).run()?;
-    }
-    let check = Step::cargo(root).args("semver-checks --release-type minor --baseline-rev");
-    check.arg(&args.against).args(&packages).run()
+    let step = Step::cargo(root).args("package --allow-dirty --target-dir target/crates");
+    published.fold(step, |step, package| step.arg("--package").arg(&*package.name)).run()
 }
 
 pub(crate) fn outside(root: &Path) -> anyhow::Result<()> {

@@ -13,6 +13,7 @@ mod package;
 mod prerequisites;
 mod process;
 mod programs;
+mod public_items;
 mod rocksdb;
 mod sim;
 mod tools;
@@ -36,8 +37,9 @@ enum Verb {
     Codegen(codegen::Args),
     /// Check prerequisites, build, and start a server, or a local cluster with --members 3.
     Up(up::Args),
-    /// Run stress tests on a cluster of real processes; `cluster --help` lists them.
-    Cluster(programs::Arguments),
+    /// Run stress tests on a cluster of real processes; `stress --help` lists them.
+    #[command(visible_alias = "cluster")]
+    Stress(programs::Arguments),
     /// Inject faults into processes, disks and networks of a cluster under load, and check what
     /// clients saw. Needs root.
     Chaos(programs::Arguments),
@@ -71,7 +73,7 @@ fn main() -> anyhow::Result<()> {
     match Args::parse().verb {
         Verb::Codegen(args) => codegen::run(&args, &root),
         Verb::Up(args) => up::run(&args, &root),
-        Verb::Cluster(args) => programs::cluster(&args, &root),
+        Verb::Stress(args) => programs::stress(&args, &root),
         Verb::Chaos(args) => programs::chaos(&args, &root),
         Verb::Bench(args) => programs::bench(&args, &root),
         Verb::Conform(args) => programs::conform(&args, &root),

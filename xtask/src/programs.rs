@@ -1,4 +1,4 @@
-//! `cargo xtask cluster`, `chaos`, `conform` and `bench`: build the server, then hand all arguments
+//! `cargo xtask stress`, `chaos`, `conform` and `bench`: build the server, then hand all arguments
 //! over to the program that runs and checks it. The options are declared there, and nowhere else.
 
 use crate::process::Step;
@@ -22,11 +22,6 @@ const PARTIAL: [&str; 7] =
 /// Subcommands of `drystone-conformance`, which write no page.
 const WITHOUT_PAGE: [&str; 5] = ["random", "scrapes", "monitoring", "floors", "help"];
 
-/// Runs `cargo xtask cluster`.
-pub(crate) fn cluster(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
-    stress(arguments, root)
-}
-
 /// Runs `cargo xtask chaos`.
 pub(crate) fn chaos(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     let mut all = vec!["chaos".to_owned()];
@@ -34,7 +29,8 @@ pub(crate) fn chaos(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     stress(&Arguments { all }, root)
 }
 
-fn stress(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
+/// Runs `cargo xtask stress`.
+pub(crate) fn stress(arguments: &Arguments, root: &Path) -> anyhow::Result<()> {
     // Without a subcommand there is nothing to run but the usage.
     let is_help = arguments.is_help() || arguments.all.is_empty();
     if !is_help && NEED_ROOT.iter().any(|name| arguments.has(name)) {

@@ -1,9 +1,9 @@
 //! Programs and data of earlier releases, which must go on working.
 //!
-//! The crate has no code of its own. Its tests use public items, flags, commands, metrics and
-//! data directories as programs and operators of released versions do, and compile the released
-//! examples. A test that fails here
-//! means that somebody's program, script or data stops working with the next release. Change the
-//! product then, not the test: a renamed item keeps its old name as a deprecated alias.
+//! The crate has no code of its own. Its tests use flags, commands, metrics and data directories as
+//! programs and operators of released versions do, and compile the released examples. A test that
+//! fails here means that somebody's program, script or data stops working with the next release.
+//! Change the product then, not the test.
 //!
+//! `cargo xtask ci` checks the libraries against `public-items.txt`.
 //! `tests/data/README.md` says how the files of expected output were made.

@@ -6,7 +6,6 @@ mod ctl;
 mod flags;
 mod monitoring;
 mod programs;
-mod public_items;
 mod released_archive;
 mod released_data;
 mod released_examples;
