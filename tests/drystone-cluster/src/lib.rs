@@ -27,6 +27,7 @@
 //! * A process ends when the value that owns it is dropped.
 //! * Every wait has a limit, most of them fields of [`Limits`].
 
+mod call;
 mod cluster;
 mod member;
 mod ports;
@@ -36,6 +37,7 @@ mod relay;
 mod secure;
 mod signals;
 
+pub use call::call;
 pub use cluster::{Cluster, HarnessError, Launch, Limits};
 pub use member::{Member, Place, Stop, describe};
 pub use ports::free_ports;

@@ -3,7 +3,6 @@
 use crate::counts::name;
 use crate::state::RunState;
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Error};
 use drystone_judge::{Operation, Outcome, Request, Response};
 use drystone_types::MemberId;
@@ -128,7 +127,7 @@ impl RecordedClient {
             (self.restarts, self.id) = (restarts, self.recorder.client_id());
         }
         let called_at = state.epoch.elapsed();
-        let done = send(&self.client, &request).await;
+        let done = drystone_cluster::call(&self.client, request.clone()).await;
         let returned_at = state.epoch.elapsed();
         if let Err(error) = &done {
             self.recorder.record_unanswered(&request, error);
@@ -169,30 +168,6 @@ impl RecordedClient {
             self.state().count_write();
         }
     }
-}
-
-async fn send(client: &Client, request: &Request) -> Result<Response, Error> {
-    Ok(match request.clone() {
-        Request::Put(request) => Response::Put(client.put(request).await?),
-        Request::DeleteRange(request) => Response::DeleteRange(client.delete_range(request).await?),
-        Request::Txn(request) => Response::Txn(client.txn(request).await?),
-        Request::Range(request) => Response::Range(client.range(request).await?),
-        Request::Compaction(request) => Response::Compaction(client.compact(request).await?),
-        Request::LeaseGrant(request) => Response::LeaseGrant(client.lease_grant(request).await?),
-        Request::LeaseRevoke(request) => Response::LeaseRevoke(client.lease_revoke(request).await?),
-        Request::LeaseKeepAlive(request) => {
-            Response::LeaseKeepAlive(client.keep_alive_once(request.id).await?)
-        }
-        Request::LeaseTimeToLive(request) => {
-            Response::LeaseTimeToLive(client.lease_time_to_live(request).await?)
-        }
-        Request::LeaseLeases => {
-            Response::LeaseLeases(client.lease_leases(pb::LeaseLeasesRequest {}).await?)
-        }
-        Request::Alarm(request) => Response::Alarm(client.alarm(request).await?),
-        Request::Members(request) => unreachable!("the load changes no members: {request:?}"),
-        Request::Auth(request) => unreachable!("the load changes no permissions: {request:?}"),
-    })
 }
 
 /// The outcome of a call; `None` if it was never sent.

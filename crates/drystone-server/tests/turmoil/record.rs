@@ -61,7 +61,7 @@ impl Record {
             });
             history.operations.len() - 1
         };
-        let answer = tokio::time::timeout(patience, ask(client, request)).await;
+        let answer = tokio::time::timeout(patience, drystone_cluster::call(client, request)).await;
         let outcome = answer.map_or(Outcome::Unknown, outcome_of);
         let mut history = self.history();
         let operation = &mut history.operations[place];
@@ -129,30 +129,6 @@ fn read_log(folder: &Path, identity: Identity) -> Vec<Committed> {
         }
     });
     committed.collect()
-}
-
-async fn ask(client: &Client, request: Request) -> Result<Response, Error> {
-    Ok(match request {
-        Request::Put(request) => Response::Put(client.put(request).await?),
-        Request::DeleteRange(request) => Response::DeleteRange(client.delete_range(request).await?),
-        Request::Txn(request) => Response::Txn(client.txn(request).await?),
-        Request::Range(request) => Response::Range(client.range(request).await?),
-        Request::Compaction(request) => Response::Compaction(client.compact(request).await?),
-        Request::LeaseGrant(request) => Response::LeaseGrant(client.lease_grant(request).await?),
-        Request::LeaseRevoke(request) => Response::LeaseRevoke(client.lease_revoke(request).await?),
-        Request::LeaseKeepAlive(request) => {
-            Response::LeaseKeepAlive(client.keep_alive_once(request.id).await?)
-        }
-        Request::LeaseTimeToLive(request) => {
-            Response::LeaseTimeToLive(client.lease_time_to_live(request).await?)
-        }
-        Request::LeaseLeases => {
-            Response::LeaseLeases(client.lease_leases(pb::LeaseLeasesRequest {}).await?)
-        }
-        Request::Alarm(request) => Response::Alarm(client.alarm(request).await?),
-        Request::Members(request) => unreachable!("the load changes no members: {request:?}"),
-        Request::Auth(request) => unreachable!("the load changes no rights: {request:?}"),
-    })
 }
 
 /// The outcome of a call from its response.

@@ -1,4 +1,4 @@
-//! Stress runs in small; the full ones are subcommands of `cargo xtask cluster`.
+//! Stress runs in small; the full ones are subcommands of `cargo xtask stress`.
 
 mod backups;
 mod client;

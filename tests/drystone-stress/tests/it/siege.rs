@@ -1,5 +1,5 @@
 //! Every denial-of-service test, small and short: the server stays within its memory and serves.
-//! Latencies are checked by `cargo xtask cluster siege`, on a machine without other load.
+//! Latencies are checked by `cargo xtask stress siege`, on a machine without other load.
 
 use crate::alone;
 use drystone_cluster::Program;
