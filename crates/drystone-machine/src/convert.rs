@@ -63,6 +63,16 @@ pub fn txn(request: etcdserverpb::TxnRequest) -> Txn {
     }
 }
 
+/// True when every operation of both branches is a serializable range. A transaction without
+/// operations is linearizable here (etcd answers it from local state).
+#[must_use]
+pub fn is_serializable(txn: &etcdserverpb::TxnRequest) -> bool {
+    use etcdserverpb::request_op::Request::RequestRange;
+    let mut ops = txn.success.iter().chain(&txn.failure).peekable();
+    ops.peek().is_some()
+        && ops.all(|op| matches!(&op.request, Some(RequestRange(range)) if range.serializable))
+}
+
 fn op(request: RequestOp) -> Op {
     match request.request {
         Some(Request::RequestRange(request)) => Op::Range(range(request)),

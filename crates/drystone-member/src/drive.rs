@@ -25,7 +25,7 @@ pub use apply::{
 pub use consensus::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, Input, Progress, Round,
 };
-pub use load::{CommitRate, HubPause, SyncDelay};
+pub use load::{CommitRate, DirectRounds, HubPause, SyncDelay};
 pub use log::{LogInput, LogLoop, LogLoopConfig};
 pub use watch::{Room, WATCH_TICK, WatchDriver, WatchLoop};
 

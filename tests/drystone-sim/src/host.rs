@@ -7,7 +7,8 @@ use drystone_backend::MemBackend;
 use drystone_judge::Request;
 use drystone_machine::EntrySettings;
 use drystone_member::drive::{
-    self, AppliedBatch, ApplyLoop, ConsensusLoop, LogInput, LogLoop, Replies, WatchLoop,
+    self, AppliedBatch, ApplyLoop, ConsensusLoop, DirectRounds, HubPause, LogInput, LogLoop,
+    Replies, SyncDelay, WatchLoop,
 };
 use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
 use drystone_mvcc::Snapshot;
@@ -175,6 +176,20 @@ pub(crate) struct Promise {
     pub(crate) must_sync: bool,
 }
 
+/// The state of the rules for low and high load.
+#[derive(Debug, Default)]
+pub(crate) struct LoadRules {
+    pub(crate) direct: DirectRounds,
+    pub(crate) is_high: bool,
+    /// The server's lock of the consensus loop.
+    pub(crate) is_in_round: bool,
+    pub(crate) delay: SyncDelay,
+    /// Entries of the waiting batch that `delay` knows of.
+    pub(crate) delayed_entries: usize,
+    pub(crate) pause: HubPause,
+    pub(crate) hub_paused_until: Micros,
+}
+
 /// A running member.
 #[derive(Debug)]
 pub(crate) struct Process {
@@ -217,6 +232,7 @@ pub(crate) struct Process {
     pub(crate) commands: VecDeque<HubCommand>,
     pub(crate) outlets: BTreeMap<usize, Outlet>,
     // What all share.
+    pub(crate) load: LoadRules,
     pub(crate) requests: BTreeMap<u64, PendingRequest>,
     pub(crate) leadership: Leadership,
     pub(crate) persisted: u64,

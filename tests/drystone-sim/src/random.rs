@@ -23,6 +23,7 @@ pub(crate) enum Purpose {
     Incidents,
     Backup,
     Bucket,
+    Load,
 }
 
 /// The stream of one purpose.

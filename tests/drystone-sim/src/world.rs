@@ -6,6 +6,7 @@ mod client;
 mod fault;
 mod life;
 mod live;
+mod load;
 mod log;
 mod members;
 mod node;
@@ -139,6 +140,8 @@ pub(crate) struct World {
     pub(crate) now: Micros,
     pub(crate) seed: u64,
     pub(crate) knobs: Knobs,
+    /// As how many entries one counts for the rules of low and high load.
+    load_weight: u16,
     plan: Plan,
     queue: BinaryHeap<Reverse<Due>>,
     next_event: u64,
@@ -189,6 +192,7 @@ impl World {
             clients: (0..usize::from(knobs.clients)).map(Client::new).collect(),
             checkers: Checkers::new(&knobs),
             knobs,
+            load_weight: 0,
             plan,
             queue: BinaryHeap::new(),
             next_event: 0,

@@ -10,6 +10,10 @@ const PER_ENTRY: Duration = Duration::from_micros(100);
 const SURPLUS_MIN: Duration = Duration::from_millis(10);
 const SURPLUS_MAX: Duration = Duration::from_millis(30);
 
+/// Proposals between two syncs that may have a round of their own. Further ones go through the inbox,
+/// where they share rounds and messages.
+const DIRECT_PROPOSALS_MAX: usize = 4;
+
 /// A batch of the log with so many entries does not wait.
 const ENTRIES_ENOUGH: usize = 64;
 /// The most that a delay adds to the latency of a write.
@@ -47,6 +51,38 @@ impl CommitRate {
         let added = PER_ENTRY * u32::try_from(entries).unwrap_or(u32::MAX);
         self.empty_at = (self.empty_at.max(now) + added).min(now + SURPLUS_MAX);
         self.is_high = self.empty_at > now + SURPLUS_MIN;
+    }
+}
+
+/// Whether a thread with a proposal or a finished sync may run the round of consensus itself.
+///
+/// Waking the member's thread takes longer than a short round, and a write would wake it twice.
+#[derive(Debug, Default)]
+pub struct DirectRounds {
+    rate: CommitRate,
+    persisted: u64,
+    proposals: usize,
+}
+
+impl DirectRounds {
+    /// Takes the commit index and the number of the last synced append after each round. Returns
+    /// whether the load is high.
+    pub fn after_round(&mut self, committed: u64, persisted: u64, now: Duration) -> bool {
+        if persisted > self.persisted {
+            (self.persisted, self.proposals) = (persisted, 0);
+        }
+        self.rate.update(committed, now);
+        self.rate.is_high()
+    }
+
+    /// Whether the caller may run a round now. Ticks are left to the member's thread.
+    pub fn admit(&mut self, has_proposal: bool, until_tick: Duration) -> bool {
+        let proposals = self.proposals + usize::from(has_proposal);
+        if self.rate.is_high() || until_tick.is_zero() || proposals > DIRECT_PROPOSALS_MAX {
+            return false;
+        }
+        self.proposals = proposals;
+        true
     }
 }
 
@@ -130,6 +166,17 @@ mod tests {
         assert_eq!(run(1_000, 8, 64), 0);
         assert_eq!(run(1_000, 1, 40), 999);
         assert_eq!(run(1_000, 1, 0), 19);
+    }
+
+    #[test]
+    fn direct_rounds_are_for_syncs_and_a_few_proposals_under_low_load() {
+        let (mut direct, second) = (DirectRounds::default(), Duration::from_secs(1));
+        for (committed, persisted, proposals) in [(0, 0, 4), (1, 0, 0), (1, 1, 4), (200, 2, 0)] {
+            let is_high = direct.after_round(committed, persisted, second);
+            assert!(!direct.admit(true, Duration::ZERO));
+            assert_eq!((0..9).filter(|_| direct.admit(true, second)).count(), proposals);
+            assert_eq!((is_high, direct.admit(false, second)), (committed == 200, committed < 200));
+        }
     }
 
     #[test]

@@ -25,6 +25,14 @@ pub enum LogInput {
     Compact(LogIndex),
 }
 
+impl LogInput {
+    /// How many entries it appends.
+    #[must_use]
+    pub fn entries(&self) -> usize {
+        if let Self::Append(append) = self { append.entries.len() } else { 0 }
+    }
+}
+
 /// Settings of a [`LogLoop`].
 #[derive(Clone, Debug)]
 pub struct LogLoopConfig {

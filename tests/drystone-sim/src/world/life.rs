@@ -288,6 +288,7 @@ impl World {
             feed: Feed::new(revision, compacted, self.knobs.feed_bytes_max),
             commands: VecDeque::new(),
             outlets: BTreeMap::new(),
+            load: Default::default(),
             requests: BTreeMap::new(),
             leadership: Leadership::default(),
             persisted: 0,

@@ -8,10 +8,14 @@ use drystone_member::{Append, Persisted};
 
 impl World {
     pub(super) fn run_log(&mut self, m: usize) {
-        let Some(process) = &mut self.hosts[m].process else { return };
-        if process.syncing || process.log_inputs.is_empty() {
-            return;
+        let Some(process) = &self.hosts[m].process else { return };
+        if !process.syncing && !process.log_inputs.is_empty() && !self.is_sync_delayed(m) {
+            self.begin_sync(m);
         }
+    }
+
+    pub(super) fn begin_sync(&mut self, m: usize) {
+        let Some(process) = &mut self.hosts[m].process else { return };
         process.syncing = true;
         let Process { log, log_reader, log_inputs, inbox, .. } = process;
         let waiting = inbox.len();
@@ -55,7 +59,7 @@ impl World {
             return self.crash_as_scheduled(m);
         }
         if number.is_some() {
-            self.wake(m, Actor::Node);
+            self.run_round_or_wake(m, None);
             // The apply loop installs a snapshot only after this.
             self.wake(m, Actor::Apply);
         }
@@ -83,9 +87,12 @@ impl World {
         }
     }
 
-    /// The log had nothing to do for a while.
+    /// The log had no input for a while.
     pub(super) fn log_idle(&mut self, m: usize) {
         let Some(process) = &mut self.hosts[m].process else { return };
+        if process.load.delay.deadline().is_some() {
+            return self.run_log(m);
+        }
         if process.syncing || !process.log_inputs.is_empty() {
             return;
         }

@@ -120,6 +120,7 @@ impl World {
                 Err(error) => return self.give_up(m, &error.to_string()),
             }
         }
+        process.load.is_in_round = true;
         let is_quarantined = process.is_quarantined();
         let must_not_win =
             process.consensus.reported().is_quarantined && !process.leadership.is_leader;
@@ -149,6 +150,7 @@ impl World {
         }
         let has_ticked = round.has_ticked;
         round.carry_out(&mut Driver { world: self, m });
+        self.round_ended(m);
         if has_ticked {
             self.contact_as_removed(m);
             if self.timing.percent(PERIODIC_PERCENT) {

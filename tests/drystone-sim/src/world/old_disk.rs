@@ -46,7 +46,7 @@ impl World {
         if let Some(process) = &mut self.hosts[m].process {
             process.inbox.push_front(Input::Peer(heartbeat));
             self.run_node(m);
-            self.run_log(m);
+            self.begin_sync(m);
             self.synced(m);
         }
     }

@@ -44,7 +44,11 @@ impl World {
             Request::Range(range) if range.serializable => self.read_now(m, id),
             Request::Range(_) => self.confirm(m, id),
             Request::Txn(txn) if convert::txn(txn.clone()).is_read_only() => {
-                if all_serializable(&txn) { self.read_now(m, id) } else { self.confirm(m, id) }
+                if convert::is_serializable(&txn) {
+                    self.read_now(m, id)
+                } else {
+                    self.confirm(m, id)
+                }
             }
             Request::LeaseKeepAlive(_) | Request::LeaseTimeToLive(_) => self.serve_at_leader(m, id),
             Request::LeaseLeases => {
@@ -76,7 +80,7 @@ impl World {
             self.proposed(id, settings);
         }
         let data = settings.map_or_else(|| command.encode_to_vec(), |it| it.encode(&command));
-        self.input(m, Input::Propose { id, data: data.into() });
+        self.run_round_or_wake(m, Some(Input::Propose { id, data: data.into() }));
     }
 
     pub(super) fn confirm(&mut self, m: usize, id: u64) {
@@ -391,14 +395,6 @@ fn check(request: &Request) -> Result<(), EtcdError> {
     checked.map_err(convert::invalid)
 }
 
-/// True when every range of both branches is serializable, as in the server's service.
-fn all_serializable(request: &etcd::TxnRequest) -> bool {
-    use etcd::request_op::Request as Op;
-    let mut ops = request.success.iter().chain(&request.failure).peekable();
-    ops.peek().is_some()
-        && ops.all(|op| matches!(&op.request, Some(Op::RequestRange(range)) if range.serializable))
-}
-
 /// The command in the log that a request becomes.
 pub(super) fn command(request: Request) -> InternalRaftRequest {
     let mut command = InternalRaftRequest::default();
@@ -465,20 +461,5 @@ fn complete(response: &mut Response, member: u64, term: u64) {
 
 /// The revision in a response's header.
 pub(super) fn revision(response: &Response) -> i64 {
-    let header = match response {
-        Response::Put(response) => &response.header,
-        Response::DeleteRange(response) => &response.header,
-        Response::Txn(response) => &response.header,
-        Response::Range(response) => &response.header,
-        Response::Compaction(response) => &response.header,
-        Response::LeaseGrant(response) => &response.header,
-        Response::LeaseRevoke(response) => &response.header,
-        Response::LeaseKeepAlive(response) => &response.header,
-        Response::LeaseTimeToLive(response) => &response.header,
-        Response::LeaseLeases(response) => &response.header,
-        Response::Alarm(response) => &response.header,
-        Response::Members(response) => &response.header,
-        Response::Auth(header) => header,
-    };
-    header.as_ref().map_or(0, |header| header.revision)
+    response.header().map_or(0, |header| header.revision)
 }

@@ -53,6 +53,9 @@ pub(super) struct Stream {
 
 impl World {
     pub(super) fn run_hub(&mut self, m: usize) {
+        if self.is_hub_paused(m) {
+            return;
+        }
         let clock = self.hosts[m].clock.duration(self.now);
         let member = self.hosts[m].id.0;
         let Some(process) = &mut self.hosts[m].process else { return };
@@ -63,13 +66,18 @@ impl World {
             driver.take(watches, command, clock);
         }
         let round = watches.round(&mut driver, clock);
+        let responses = driver.pieces.iter().flat_map(|(_, piece)| piece);
+        let responses = responses.filter(|it| !it.response.events.is_empty()).count();
         for (stream, piece) in driver.pieces {
             self.travel(stream, piece);
         }
         self.checkers.bounds.hub(self.now, m, self.hosts[m].process.as_ref(), &self.knobs);
         match round {
             Ok(true) => self.wake(m, Actor::Hub),
-            Ok(false) => self.set_timer(m, Actor::Hub, WATCH_TICK),
+            Ok(false) => {
+                self.pause_hub(m, responses);
+                self.set_timer(m, Actor::Hub, WATCH_TICK);
+            }
             Err(error) => self.give_up(m, &format!("a watcher's history: {error}")),
         }
     }

@@ -25,8 +25,11 @@ fn plans_that_once_failed_run_clean() {
     for (path, kept) in kept() {
         let name = path.display();
         assert_eq!(kept.planted, None, "{name}: a finding of a mutant is no bug");
-        let report = drystone_sim::run(kept.plan, false);
-        assert!(report.is_clean(), "{name}: {:?}", report.violations);
+        // The rules change the timing, and a plan does not say whether it failed with them.
+        let without = drystone_sim::run_without_load_rules(kept.plan.clone());
+        for report in [without, drystone_sim::run(kept.plan, false)] {
+            assert!(report.is_clean(), "{name}: {:?}", report.violations);
+        }
     }
 }
 
