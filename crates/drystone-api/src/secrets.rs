@@ -5,71 +5,25 @@
 use crate::{authpb, etcdserverpb as pb};
 use std::fmt::{Debug, Formatter, Result};
 
-impl Debug for authpb::User {
-    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { name, password, roles, options } = self;
-        f.debug_struct("User")
-            .field("name", name)
-            .field("password", &Hidden::of(password))
-            .field("roles", roles)
-            .field("options", options)
-            .finish()
-    }
+/// Implements `Debug`. Every field must be named, so that a new one is not shown by accident.
+macro_rules! debug {
+    ($module:ident::$name:ident: $($field:ident $(as $hidden:ident)?),+) => {
+        impl Debug for $module::$name {
+            fn fmt(&self, f: &mut Formatter<'_>) -> Result {
+                let Self { $($field),+ } = self;
+                $($(let $field = &$hidden::of($field);)?)+
+                f.debug_struct(stringify!($name))$(.field(stringify!($field), $field))+.finish()
+            }
+        }
+    };
 }
 
-impl Debug for pb::InternalAuthenticateRequest {
-    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { name, password, simple_token } = self;
-        f.debug_struct("InternalAuthenticateRequest")
-            .field("name", name)
-            .field("password", &Hidden::of(password))
-            .field("simple_token", &Hidden::of(simple_token))
-            .finish()
-    }
-}
-
-impl Debug for pb::AuthenticateRequest {
-    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { name, password } = self;
-        f.debug_struct("AuthenticateRequest")
-            .field("name", name)
-            .field("password", &Hidden::of(password))
-            .finish()
-    }
-}
-
-impl Debug for pb::AuthenticateResponse {
-    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { header, token } = self;
-        f.debug_struct("AuthenticateResponse")
-            .field("header", header)
-            .field("token", &Hidden::of(token))
-            .finish()
-    }
-}
-
-impl Debug for pb::AuthUserAddRequest {
-    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { name, password, options, hashed_password } = self;
-        f.debug_struct("AuthUserAddRequest")
-            .field("name", name)
-            .field("password", &Hidden::of(password))
-            .field("options", options)
-            .field("hashed_password", &Hidden::of(hashed_password))
-            .finish()
-    }
-}
-
-impl Debug for pb::AuthUserChangePasswordRequest {
-    fn fmt(&self, f: &mut Formatter<'_>) -> Result {
-        let Self { name, password, hashed_password } = self;
-        f.debug_struct("AuthUserChangePasswordRequest")
-            .field("name", name)
-            .field("password", &Hidden::of(password))
-            .field("hashed_password", &Hidden::of(hashed_password))
-            .finish()
-    }
-}
+debug!(authpb::User: name, password as Hidden, roles, options);
+debug!(pb::InternalAuthenticateRequest: name, password as Hidden, simple_token as Hidden);
+debug!(pb::AuthenticateRequest: name, password as Hidden);
+debug!(pb::AuthenticateResponse: header, token as Hidden);
+debug!(pb::AuthUserAddRequest: name, password as Hidden, options, hashed_password as Hidden);
+debug!(pb::AuthUserChangePasswordRequest: name, password as Hidden, hashed_password as Hidden);
 
 /// Replaces a secret: shows only whether there is one.
 enum Hidden {

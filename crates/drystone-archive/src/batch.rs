@@ -173,7 +173,7 @@ impl Batch {
     /// When the bytes are no batch, or a damaged one.
     pub fn decode(bytes: &Bytes) -> Result<Self, Invalid> {
         if bytes.len() < HEAD_BYTES || !bytes.starts_with(MAGIC) {
-            return Err(Invalid("it is no batch of log entries"));
+            return Err(Invalid("it is not a batch of log entries"));
         }
         if !(1..=2).contains(&bytes[7]) {
             return Err(Invalid("a newer version of the program wrote it"));

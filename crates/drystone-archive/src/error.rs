@@ -9,7 +9,7 @@ use std::path::PathBuf;
 pub enum Error {
     /// The URL of the archive cannot be used.
     #[error(
-        "{url:?} is no place for backups: {reason}; use file:///dir or s3://bucket/prefix (or gs://, az://)"
+        "{url:?} is not a location for backups: {reason}; use file:///dir or s3://bucket/prefix (or gs://, az://)"
     )]
     Url {
         /// The URL.

@@ -58,7 +58,7 @@ impl BaseName {
 }
 
 impl LogName {
-    /// Reads a name; `None` for a file that is no batch of entries.
+    /// Reads a name; `None` for a file that is not a batch of entries.
     #[must_use]
     pub fn parse(name: &str) -> Option<Self> {
         let [first, last, time_ms, revision, term] = numbers(name)?;

@@ -203,7 +203,7 @@ impl Permission {
             match (number, value) {
                 (Self::KIND, Value::Number(number)) => {
                     let number = i32::try_from(number.cast_signed())
-                        .map_err(|_| "a permission's kind is no number of an enum")?;
+                        .map_err(|_| "a permission's kind is not a number of an enum")?;
                     permission.kind = PermissionKind::from_number(number);
                 }
                 (Self::KEY, Value::Bytes(bytes)) => permission.key = Bytes::copy_from_slice(bytes),

@@ -64,10 +64,8 @@ pub(crate) async fn run(work: &Work, env: &Arc<Env>) -> Result<Outcome, Error> {
     let budget = Arc::new(Budget::new(total, &env.common));
     Ok(match work {
         Work::Put => kv::put(env, budget, recorder).await,
-        Work::Range => kv::range(env, budget, recorder).await,
+        Work::Range | Work::List | Work::Count => kv::range(env, work, budget, recorder).await,
         Work::Txn => kv::txn(env, budget, recorder).await,
-        Work::List => kv::list(env, budget, recorder, false).await,
-        Work::Count => kv::list(env, budget, recorder, true).await,
         Work::Page { page_size } => pages::page(env, *page_size, budget, recorder).await,
         Work::Mix(args) => return mix::mix(env, *args, recorder).await,
         Work::Watch(args) => return watch::watch(env, *args, recorder).await,

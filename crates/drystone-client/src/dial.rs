@@ -74,7 +74,7 @@ impl SecureDialer {
     pub(crate) fn new(config: &Config) -> Result<SecureDialer, Error> {
         let settings = config.tls.clone().unwrap_or_default();
         let connector = Connector::new(&settings, &["h2"])
-            .map_err(|error| Error::Tls { message: with_sources(&error) })?;
+            .map_err(|error| Error::Tls { message: drystone_types::text::with_sources(&error) })?;
         Ok(SecureDialer::with(config, connector))
     }
 
@@ -97,14 +97,4 @@ impl Dial for SecureDialer {
             Ok(stream)
         })
     }
-}
-
-pub(crate) fn with_sources(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(deeper) = source {
-        text = format!("{text}: {deeper}");
-        source = deeper.source();
-    }
-    text
 }

@@ -583,13 +583,13 @@ const OWN: &[Flag] = &[
         "backup-retention",
         Kind::Duration,
         "0",
-        "how far back every moment can be restored; 0 keeps everything",
+        "how far back any point in time can be restored; 0 keeps everything",
     ),
     used(
         "backup-key-file",
         Kind::Text,
         "",
-        "file with 64 hexadecimal digits, the key that encrypts backups; empty is no encryption",
+        "file with 64 hexadecimal digits, the key that encrypts backups; empty turns encryption off",
     ),
     used(
         "quota-warning-percent",

@@ -86,6 +86,11 @@ impl Context<'_> {
         self.out(session.printer.render(answer))
     }
 
+    /// Shows the last answer of a command that has succeeded.
+    pub(crate) fn finish(&mut self, session: &Session, last: Answer<'_>) -> Result<Exit, Failure> {
+        self.show(session, last).map(|()| Exit::SUCCESS)
+    }
+
     /// Applies the environment to the global flags; does not connect.
     ///
     /// `watch` is true if the variables of `watch` are valid.

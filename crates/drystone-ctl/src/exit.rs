@@ -39,6 +39,12 @@ pub(crate) struct Failure {
     pub(crate) after: String,
 }
 
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        Self::call(&error)
+    }
+}
+
 impl Failure {
     pub(crate) fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure { exit, message: message.into(), after: String::new() }

@@ -262,13 +262,7 @@ impl Layout {
     /// Removes all stores but `keep`, and all checkpoints. Only at start, when no snapshot is being
     /// transferred.
     pub fn sweep(&self, keep: &Path) -> anyhow::Result<()> {
-        for entry in fs::read_dir(self.stores())? {
-            let path = entry?.path();
-            if path.is_dir() && path != keep {
-                fs::remove_dir_all(&path)
-                    .with_context(|| format!("cannot remove {}", path.display()))?;
-            }
-        }
+        self.remove_stores(|store| store != keep)?;
         for entry in fs::read_dir(self.snapshots())? {
             let path = entry?.path();
             let removed =
@@ -281,9 +275,13 @@ impl Layout {
     /// Removes all stores older than `keep`, by the index in their names. A newer one may be a
     /// snapshot that is being received.
     pub fn sweep_stores(&self, keep: &Path) -> anyhow::Result<()> {
+        self.remove_stores(|store| store.file_name() < keep.file_name())
+    }
+
+    fn remove_stores(&self, is_unused: impl Fn(&Path) -> bool) -> anyhow::Result<()> {
         for entry in fs::read_dir(self.stores())? {
             let path = entry?.path();
-            if path.is_dir() && path.file_name() < keep.file_name() {
+            if path.is_dir() && is_unused(&path) {
                 fs::remove_dir_all(&path)
                     .with_context(|| format!("cannot remove {}", path.display()))?;
             }

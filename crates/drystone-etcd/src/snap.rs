@@ -48,7 +48,7 @@ impl Node {
         let path = ["0", folder];
         let folder = path.iter().try_fold(self, |node, name| node.children.as_ref()?.get(*name));
         let nodes = folder.into_iter().flat_map(Self::children).map(|(name, node)| {
-            let id = u64::from_str_radix(name, 16).map_err(|_| format!("{name:?} is no id"))?;
+            let id = u64::from_str_radix(name, 16).map_err(|_| format!("{name:?} is not an id"))?;
             Ok((MemberId(id), node))
         });
         nodes.collect()

@@ -78,6 +78,20 @@ fn failure(function: &str, text: &str, kind: &str) -> String {
     format!("strconv.{function}: parsing {}: {kind}", quote(text.as_bytes()))
 }
 
+/// A number of bytes with units of 1000, as Go's humanize library formats it.
+#[must_use]
+pub fn format_bytes(bytes: u64) -> String {
+    const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
+    if bytes < 10 {
+        return format!("{bytes} B");
+    }
+    let exponent = bytes.ilog(1000);
+    #[expect(clippy::cast_precision_loss, reason = "two digits are shown")]
+    let scaled = bytes as f64 / 1000_f64.powi(exponent.cast_signed());
+    let (value, unit) = ((scaled * 10.0 + 0.5).floor() / 10.0, UNITS[exponent as usize]);
+    if value < 10.0 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -96,13 +96,7 @@ const CERTIFICATE_REFUSED: [&str; 3] = [
 /// The error with all its causes on one line, for logs. Where a peer refused this member's
 /// certificate, etcd's text is added, because monitoring tools search for it.
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        source = cause.source();
-    }
+    let mut text = drystone_types::text::with_sources(error);
     if CERTIFICATE_REFUSED.iter().any(|refused| text.contains(refused)) {
         text.push_str(" (remote error: tls: bad certificate)");
     }

@@ -18,30 +18,22 @@ const PROGRAM: Program = Program {
 };
 
 const FLAGS: &[Flag] = &[
-    Flag::new("discovery-srv", Kind::Text, "", "DNS domain whose SRV records name the endpoints"),
-    Flag::new("discovery-srv-name", Kind::Text, "", "suffix of the service name to query in DNS"),
+    Flag::text("discovery-srv", "", "DNS domain whose SRV records name the endpoints"),
+    Flag::text("discovery-srv-name", "", "suffix of the service name to query in DNS"),
     Flag::new(
         "endpoints",
         Kind::List,
         "127.0.0.1:2379",
         "comma-separated endpoints of the cluster",
     ),
-    Flag::new(
+    Flag::bool(
         "insecure-discovery",
-        Kind::Bool,
-        "",
         "accept endpoints from SRV records without checking their certificates",
     ),
-    Flag::new("listen-addr", Kind::Text, "127.0.0.1:23790", "listen address"),
-    Flag::new(
-        "retry-delay",
-        Kind::Duration,
-        "1m0s",
-        "delay before an endpoint that failed is tried again",
-    ),
-    Flag::new(
+    Flag::text("listen-addr", "127.0.0.1:23790", "listen address"),
+    Flag::duration("retry-delay", "1m0s", "delay before an endpoint that failed is tried again"),
+    Flag::text(
         "trusted-ca-file",
-        Kind::Text,
         "",
         "CA file for checking the certificates of endpoints from SRV records",
     ),

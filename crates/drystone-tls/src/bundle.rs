@@ -26,10 +26,10 @@ impl Bundle {
         if let Some(first) = faults.first() {
             if certs.is_empty() {
                 let reason = format!("none of its certificates can be used; {first}");
-                return Err(Error::Content { path: path.to_owned(), what: "no authority", reason });
+                return Err(Error::Content { path: path.to_owned(), what: "no CA", reason });
             }
             let (path, unusable) = (path.display().to_string(), faults.len());
-            tracing::warn!(path, unusable, first, "some trusted authorities cannot be used");
+            tracing::warn!(path, unusable, first, "some trusted CAs cannot be used");
         }
         Ok(Self { certs })
     }
@@ -44,7 +44,7 @@ impl Bundle {
 pub(crate) fn watch(path: &Path) -> Watched<Bundle> {
     let of = path.to_owned();
     let make = move |contents: &[Vec<u8>]| Bundle::of(&of, &contents.concat());
-    Watched::new("trusted authorities", WhileInvalid::UseLastValid, &[path], make)
+    Watched::new("trusted CAs", WhileInvalid::UseLastValid, &[path], make)
 }
 
 /// The system's authorities, read once. Blocks on file I/O.
@@ -53,7 +53,7 @@ pub(crate) fn of_system() -> Arc<Bundle> {
     let read = || {
         let found = rustls_native_certs::load_native_certs();
         for error in &found.errors {
-            tracing::warn!(%error, "some of the system's authorities cannot be read");
+            tracing::warn!(%error, "some of the system's CAs cannot be read");
         }
         let certs = found.certs.iter().filter_map(|der| Certificate::parse(der).ok()).collect();
         Arc::new(Bundle { certs })

@@ -1,11 +1,11 @@
 //! The client side.
 
-use crate::error::whole;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
 use crate::pair::FixedCertificate;
 use crate::refusal::explain;
 use crate::verify::ServerVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Settings};
+use drystone_types::text::with_sources;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
@@ -94,7 +94,7 @@ impl Connector {
         let name = ServerName::try_from(host.to_owned()).map_err(|error| {
             io::Error::new(io::ErrorKind::InvalidInput, format!("{host:?}: {error}"))
         })?;
-        let config = self.config().await.map_err(|error| io::Error::other(whole(&error)))?;
+        let config = self.config().await.map_err(|error| io::Error::other(with_sources(&error)))?;
         let connected = TlsConnector::from(config).connect(name, stream).await;
         connected.map_err(|error| io::Error::new(error.kind(), explain(&error)))
     }

@@ -148,17 +148,6 @@ pub enum Error {
     },
 }
 
-/// An error and its sources, on one line.
-pub(crate) fn whole(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(deeper) = source {
-        text = format!("{text}: {deeper}");
-        source = deeper.source();
-    }
-    text
-}
-
 /// Timeout of a handshake, from the connection's first byte on (etcd: 10 s).
 pub const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 

@@ -1,7 +1,7 @@
 //! Watches files: reads them again when they change, and only then.
 
 use crate::Error;
-use crate::error::whole;
+use drystone_types::text::with_sources;
 use parking_lot::Mutex;
 use ring::digest::{Digest, SHA256, digest};
 use std::fs::{File, Metadata};
@@ -118,8 +118,8 @@ impl<T> Watched<T> {
     pub(crate) fn check(&self) -> FileStatus<T> {
         let mut state = self.state.lock();
         if let Err(error) = self.refresh(&mut state) {
-            let logged = state.invalid.as_ref().map(|before| whole(before));
-            let text = whole(&error);
+            let logged = state.invalid.as_ref().map(|before| with_sources(before));
+            let text = with_sources(&error);
             if logged.as_ref() != Some(&text) {
                 self.warn(&text, state.last_good.is_some());
             }

@@ -94,7 +94,7 @@ impl Revoked {
             if !trusted.certs.iter().any(signs) {
                 tracing::warn!(
                     issuer,
-                    "the certificate revocation list is not signed by a trusted authority"
+                    "the certificate revocation list is not signed by a trusted CA"
                 );
             }
             if list.next_update.is_some_and(|due| due < ASN1Time::now()) {

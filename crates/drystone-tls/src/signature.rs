@@ -124,7 +124,7 @@ impl PublicKey {
             let found = curves.into_iter().find(|(id, ..)| Some(id) == curve.as_ref());
             let (_, kind, size) = found.ok_or("its key is not on P-256, P-384 or P-521")?;
             if bytes.len() != 1 + 2 * size || bytes[0] != 4 {
-                return Err("its public key is no uncompressed point".to_owned());
+                return Err("its public key is not an uncompressed point".to_owned());
             }
             kind
         } else if *algorithm == registry::OID_SIG_ED25519 {

@@ -31,7 +31,7 @@ pub enum AddressError {
     /// Brackets that do not enclose the host.
     #[error("address {0}: unexpected or missing bracket in address")]
     Brackets(String),
-    /// The port is no number from 0 to 65535.
+    /// The port is not a number from 0 to 65535.
     #[error("address {0}: invalid port")]
     Port(String),
 }

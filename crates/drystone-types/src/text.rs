@@ -1,4 +1,11 @@
-//! The encodings of text files, as editors and shells save them.
+//! Text: the encodings of files, as editors and shells save them, and errors on one line.
+
+/// An error and its sources, on one line.
+#[must_use]
+pub fn with_sources(error: &dyn std::error::Error) -> String {
+    let sources = std::iter::successors(error.source(), |&source| source.source());
+    sources.fold(error.to_string(), |text, source| format!("{text}: {source}"))
+}
 
 /// Why bytes are not text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -23,9 +23,9 @@ pub(crate) enum Backup {
     List(list::List),
     /// Restore the newest state into a temporary directory and compare it with the base images.
     Verify(verify::Verify),
-    /// Create the data directory of a member of a new cluster as of a revision or a moment.
+    /// Create the data directory of a member of a new cluster as of a revision or a point in time.
     Restore(restore::BackupRestore),
-    /// Write the state of a revision or a moment as a snapshot that etcd restores.
+    /// Write the state of a revision or a point in time as a snapshot that etcd restores.
     Export(export::BackupExport),
     /// Make the running cluster archive a base image now, and wait for it.
     Image(image::Image),
@@ -94,7 +94,8 @@ impl Source {
         let archive = Archive::open(&self.url, key, Archive::environment())?;
         let cluster = match &self.cluster {
             Some(id) => ClusterId(
-                u64::from_str_radix(id, 16).with_context(|| format!("--cluster={id} is no id"))?,
+                u64::from_str_radix(id, 16)
+                    .with_context(|| format!("--cluster={id} is not an id"))?,
             ),
             None => match runtime.block_on(archive.clusters())?.as_slice() {
                 [cluster] => *cluster,

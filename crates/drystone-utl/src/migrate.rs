@@ -32,7 +32,7 @@ pub(crate) fn run(args: &Migrate, timeout: Option<Duration>) -> anyhow::Result<(
         return Err(Failure::arguments(&text));
     };
     let (Ok(major), Ok(minor)) = (major.parse::<u64>(), minor.parse::<u64>()) else {
-        let text = format!("failed to parse target version: {target:?} is no version");
+        let text = format!("failed to parse target version: {target:?} is not a version");
         return Err(Failure::arguments(&text));
     };
     if (major, minor) < (3, MINOR_MIN) {

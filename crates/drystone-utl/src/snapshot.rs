@@ -71,7 +71,7 @@ impl<'a> Snapshot<'a> {
             }
             Trailer::Absent | Trailer::Invalid => bail!(
                 "the SHA-256 at the end of {} is not that of its data: the file was damaged or \
-                 cut, or is no snapshot; take another snapshot",
+                 cut, or is not a snapshot; take another snapshot",
                 self.path.display()
             ),
         }
@@ -121,7 +121,7 @@ fn refuse_data_dir(path: &Path) -> anyhow::Result<()> {
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     if dir.join("member/identity.json").exists() {
         bail!(
-            "{} is no snapshot: a data directory of Drystone has none. Stop the member, and save \
+            "{} is not a snapshot: a data directory of Drystone has none. Stop the member, and save \
              one with `drystone utl export --data-dir {} FILE`",
             path.display(),
             dir.display()

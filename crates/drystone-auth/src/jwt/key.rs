@@ -98,7 +98,7 @@ impl SigningKey {
         }
         let tags = ["RSA PRIVATE KEY", "EC PRIVATE KEY", "PRIVATE KEY"];
         let (tag, der) = pem_block(bytes, &tags)
-            .ok_or_else(|| bad_key(algorithm, PRIVATE, "it is no private key in PEM"))?;
+            .ok_or_else(|| bad_key(algorithm, PRIVATE, "it is not a private key in PEM"))?;
         let key = match algorithm {
             A::Es256 => curve!(p256, tag, &der).map(Self::P256),
             A::Es384 => curve!(p384, tag, &der).map(Self::P384),
@@ -168,7 +168,7 @@ impl VerifyingKey {
         use Algorithm as A;
         let (tag, der) = pem_block(bytes, &["PUBLIC KEY", "RSA PUBLIC KEY", CERTIFICATE])
             .ok_or_else(|| {
-                bad_key(algorithm, PUBLIC, "it is no public key or certificate in PEM")
+                bad_key(algorithm, PUBLIC, "it is not a public key or certificate in PEM")
             })?;
         let der = if tag == CERTIFICATE {
             key_in_certificate(&der)

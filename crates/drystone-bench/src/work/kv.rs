@@ -8,7 +8,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::request_op::Request;
 
-use super::{Env, Outcome};
+use super::{Env, Outcome, Work};
 use crate::load::{Budget, Recorder, drive};
 use crate::scan::{Range, Revision, Txn};
 use crate::wire::Call;
@@ -16,8 +16,7 @@ use crate::wire::Call;
 pub(crate) async fn put(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recorder>) -> Outcome {
     let begun = Instant::now();
     let env = env.clone();
-    let errors_max = env.common.errors_max;
-    drive(env.clients(), &budget, &recorder, errors_max, move |worker, turn| {
+    drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
         let env = env.clone();
         let key = env.keys.key(env.keys.pick(turn.request));
         let value = env.keys.value(turn.request);
@@ -28,18 +27,24 @@ pub(crate) async fn put(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
     Outcome::new(recorder, begun)
 }
 
-pub(crate) async fn range(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recorder>) -> Outcome {
+/// Reads single keys, lists all keys, or counts them.
+pub(crate) async fn range(
+    env: &Arc<Env>,
+    work: &Work,
+    budget: Arc<Budget>,
+    recorder: Arc<Recorder>,
+) -> Outcome {
+    let (is_single, count_only) = (matches!(work, Work::Range), matches!(work, Work::Count));
     let begun = Instant::now();
     let env = env.clone();
     let shared = recorder.clone();
-    let errors_max = env.common.errors_max;
-    drive(env.clients(), &budget, &recorder, errors_max, move |worker, turn| {
+    drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
         let env = env.clone();
-        let request = pb::RangeRequest {
-            key: env.keys.key(env.keys.pick(turn.request)),
-            serializable: env.common.serializable,
-            ..Default::default()
-        };
+        let single = || (env.keys.key(env.keys.pick(turn.request)), Default::default());
+        let (key, range_end) = if is_single { single() } else { env.keys.all() };
+        let serializable = env.common.serializable;
+        let request =
+            pb::RangeRequest { key, range_end, serializable, count_only, ..Default::default() };
         let recorder = shared.clone();
         async move { note(&recorder, env.wire(worker).call(Call::Range, &request).await?) }
     })
@@ -54,29 +59,6 @@ pub(crate) fn note(recorder: &Recorder, range: Range) -> Result<(), tonic::Statu
     Ok(())
 }
 
-pub(crate) async fn list(
-    env: &Arc<Env>,
-    budget: Arc<Budget>,
-    recorder: Arc<Recorder>,
-    count_only: bool,
-) -> Outcome {
-    let begun = Instant::now();
-    let env = env.clone();
-    let shared = recorder.clone();
-    let errors_max = env.common.errors_max;
-    drive(env.clients(), &budget, &recorder, errors_max, move |worker, _| {
-        let env = env.clone();
-        let (key, range_end) = env.keys.all();
-        let serializable = env.common.serializable;
-        let request =
-            pb::RangeRequest { key, range_end, serializable, count_only, ..Default::default() };
-        let recorder = shared.clone();
-        async move { note(&recorder, env.wire(worker).call(Call::Range, &request).await?) }
-    })
-    .await;
-    Outcome::new(recorder, begun)
-}
-
 /// Guarded updates: put if the key was last changed at the known revision, else read it and
 /// remember its revision.
 pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recorder>) -> Outcome {
@@ -85,8 +67,7 @@ pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
     let known: Arc<[AtomicI64]> = (0..env.keys.number()).map(|_| AtomicI64::new(0)).collect();
     let conflicts = Arc::new(AtomicU64::new(0));
     let shared = conflicts.clone();
-    let errors_max = env.common.errors_max;
-    drive(env.clients(), &budget, &recorder, errors_max, move |worker, turn| {
+    drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
         let env = env.clone();
         let place = env.keys.pick(turn.request);
         let (known, conflicts) = (known.clone(), shared.clone());

@@ -57,8 +57,7 @@ pub(crate) async fn page(
     let open_walks: Arc<Vec<Mutex<Walk>>> =
         Arc::new((0..env.clients()).map(|_| Mutex::new(Walk::start())).collect());
     let (pages, done) = (recorder.clone(), walks.clone());
-    let errors_max = env.common.errors_max;
-    drive(env.clients(), &budget, &recorder, errors_max, move |worker, _| {
+    drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, _| {
         let env = env.clone();
         let (first, range_end) = env.keys.all();
         let serializable = env.common.serializable;

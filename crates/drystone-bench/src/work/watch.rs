@@ -142,8 +142,7 @@ async fn write(env: &Arc<Env>, args: WatchArgs, shared: &Arc<Shared>, puts: &Arc
     let budget = Arc::new(Budget::new(env.common.total(), &env.common));
     let expected = Arc::new(AtomicU64::new(0));
     let (env, shared, counted) = (env.clone(), shared.clone(), expected.clone());
-    let errors_max = env.common.errors_max;
-    drive(env.clients(), &budget, puts, errors_max, move |worker, turn| {
+    drive(env.clients(), &budget, puts, env.common.errors_max, move |worker, turn| {
         let env = env.clone();
         let place = watched_place(&env, args, turn.request);
         let listeners = listeners(&env, args, place);

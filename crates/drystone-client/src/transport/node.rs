@@ -19,8 +19,8 @@ use tonic::body::Body;
 
 use super::observed::ObservedStream;
 use crate::config::WINDOW_BYTES_MAX;
-use crate::dial::with_sources;
 use crate::{Config, Dial, Endpoint, Timeouts, Windows};
+use drystone_types::text::with_sources;
 use health::Health;
 
 pub(super) type Sender = http2::SendRequest<Body>;

@@ -13,9 +13,8 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     let session = context.session(RPC, Limit::Command).await?;
     let request = pb::AlarmRequest::default();
-    let response = session.client.alarm(request).await.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Alarm(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.alarm(request).await?;
+    context.finish(&session, Answer::Alarm(&response))
 }
 
 /// Clears all alarms, one by one: the server has no wildcard.
@@ -25,7 +24,7 @@ pub(crate) async fn disarm(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     let session = context.session(RPC, Limit::Command).await?;
     let request = pb::AlarmRequest::default();
-    let set = session.client.alarm(request).await.map_err(|e| Failure::call(&e))?;
+    let set = session.client.alarm(request).await?;
     // etcdctl prints the collected alarms without a header.
     let mut cleared = pb::AlarmResponse::default();
     for alarm in set.alarms {
@@ -34,9 +33,8 @@ pub(crate) async fn disarm(context: &mut Context<'_>) -> Result<Exit, Failure> {
             member_id: alarm.member_id,
             alarm: alarm.alarm,
         };
-        let response = session.client.alarm(request).await.map_err(|e| Failure::call(&e))?;
+        let response = session.client.alarm(request).await?;
         cleared.alarms.extend(response.alarms);
     }
-    context.show(&session, Answer::Alarm(&cleared))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Alarm(&cleared))
 }

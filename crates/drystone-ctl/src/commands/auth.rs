@@ -18,12 +18,12 @@ pub(crate) async fn enable(context: &mut Context<'_>) -> Result<Exit, Failure> {
         None => {}
         Some(error) if error.is_server("etcdserver: root user does not have root role") => {
             let role = pb::AuthRoleAddRequest { name: ROOT.to_owned() };
-            client.role_add(role).await.map_err(|e| Failure::call(&e))?;
+            client.role_add(role).await?;
             let grant =
                 pb::AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() };
-            client.user_grant_role(grant).await.map_err(|e| Failure::call(&e))?;
+            client.user_grant_role(grant).await?;
             let again = client.auth_enable(pb::AuthEnableRequest {}).await;
-            again.map_err(|e| Failure::call(&e))?;
+            again?;
         }
         Some(error) => return Err(Failure::call(&error)),
     }
@@ -35,7 +35,7 @@ pub(crate) async fn disable(context: &mut Context<'_>) -> Result<Exit, Failure> 
     none(context, "disable")?;
     let session = context.session(ANY, Limit::Command).await?;
     let disabled = session.client.auth_disable(pb::AuthDisableRequest {}).await;
-    disabled.map_err(|e| Failure::call(&e))?;
+    disabled?;
     context.out("Authentication Disabled\n")?;
     Ok(Exit::SUCCESS)
 }
@@ -43,10 +43,8 @@ pub(crate) async fn disable(context: &mut Context<'_>) -> Result<Exit, Failure> 
 pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     none(context, "status")?;
     let session = context.session(STATUS, Limit::Command).await?;
-    let response = session.client.auth_status(pb::AuthStatusRequest {}).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::AuthStatus(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.auth_status(pb::AuthStatusRequest {}).await?;
+    context.finish(&session, Answer::AuthStatus(&response))
 }
 
 fn none(context: &Context<'_>, name: &str) -> Result<(), Failure> {

@@ -92,7 +92,7 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
     let after = resident_bytes(context, &first, "after").await?;
     // Deleting millions of keys takes as long as it takes.
     let deleted = check.clients[0].delete_range(check.all()).await;
-    let deleted = deleted.map_err(|error| Failure::call(&error))?;
+    let deleted = deleted?;
     check.clean_up(context, deleted.header).await?;
     let Some(after) = after else { return Ok(Exit::ERROR) };
     let (lines, passed) = verdict::datascale(&results, after - before);

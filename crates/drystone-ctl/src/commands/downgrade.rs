@@ -48,6 +48,5 @@ async fn call(
         answer.map_err(|status| direct::refused(status.code(), status.message()))
     });
     let response = answer.await.map_err(|error: Error| Failure::call(&error))?.into_inner();
-    context.show(&session, Answer::Downgrade(&response, action))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Downgrade(&response, action))
 }

@@ -19,9 +19,8 @@ pub(crate) async fn put(context: &mut Context<'_>) -> Result<Exit, Failure> {
         request.value = read_value(context)?.into();
     }
     let session = context.session(RPC, Limit::Command).await?;
-    let response = session.client.put(request).await.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Put(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.put(request).await?;
+    context.finish(&session, Answer::Put(&response))
 }
 
 const PUT_ARGUMENTS: &str = "put command needs 1 argument and input from stdin or 2 arguments";
@@ -87,9 +86,8 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
     } else {
         session.client.range(request).await
     };
-    let response = response.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Get(&response, GetStyle { value_only }))?;
-    Ok(Exit::SUCCESS)
+    let response = response?;
+    context.finish(&session, Answer::Get(&response, GetStyle { value_only }))
 }
 
 /// The request for `get`'s arguments.
@@ -173,9 +171,8 @@ pub(crate) async fn del(context: &mut Context<'_>) -> Result<Exit, Failure> {
         tokio::time::sleep(DEL_PAUSE).await;
     }
     let session = context.open(&settings).await?;
-    let response = session.client.delete_range(request).await.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Del(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.delete_range(request).await?;
+    context.finish(&session, Answer::Del(&response))
 }
 
 /// The request for `del`'s arguments.
@@ -201,7 +198,7 @@ pub(crate) async fn compaction(context: &mut Context<'_>) -> Result<Exit, Failur
         .map_err(|reason| Failure::new(Exit::ERROR, reason))?;
     let request = pb::CompactionRequest { revision, physical: context.flags.bool("physical") };
     let session = context.session(ANY, Limit::Command).await?;
-    session.client.compact(request).await.map_err(|e| Failure::call(&e))?;
+    session.client.compact(request).await?;
     context.out(format!("compacted revision {revision}\n"))?;
     Ok(Exit::SUCCESS)
 }

@@ -20,8 +20,7 @@ pub(crate) async fn grant(context: &mut Context<'_>) -> Result<Exit, Failure> {
         let reason = call_message(&error);
         Failure::new(Exit::ERROR, format!("failed to grant lease ({reason})"))
     })?;
-    context.show(&session, Answer::LeaseGrant(&response))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::LeaseGrant(&response))
 }
 
 pub(crate) async fn revoke(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -32,8 +31,7 @@ pub(crate) async fn revoke(context: &mut Context<'_>) -> Result<Exit, Failure> {
         let reason = call_message(&error);
         Failure::new(Exit::ERROR, format!("failed to revoke lease ({reason})"))
     })?;
-    context.show(&session, Answer::LeaseRevoke(&response, id))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::LeaseRevoke(&response, id))
 }
 
 pub(crate) async fn time_to_live(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -42,16 +40,14 @@ pub(crate) async fn time_to_live(context: &mut Context<'_>) -> Result<Exit, Fail
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::LeaseTimeToLiveRequest { id, keys };
     let response = session.client.lease_time_to_live(request).await.map_err(bad_connection)?;
-    context.show(&session, Answer::LeaseTimeToLive(&response, WithKeys(keys)))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::LeaseTimeToLive(&response, WithKeys(keys)))
 }
 
 pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::LeaseLeasesRequest {};
     let response = session.client.lease_leases(request).await.map_err(bad_connection)?;
-    context.show(&session, Answer::LeaseList(&response))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::LeaseList(&response))
 }
 
 pub(crate) async fn keep_alive(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -63,8 +59,7 @@ pub(crate) async fn keep_alive(context: &mut Context<'_>) -> Result<Exit, Failur
             let message = "etcdserver: requested lease not found";
             return Err(Failure::new(Exit::BAD_CONNECTION, message));
         }
-        context.show(&session, Answer::LeaseKeepAlive(&response))?;
-        return Ok(Exit::SUCCESS);
+        return context.finish(&session, Answer::LeaseKeepAlive(&response));
     }
     let mut keeper = session.client.keep_alive(id);
     while let Some(response) = keeper.next().await.map_err(bad_connection)? {

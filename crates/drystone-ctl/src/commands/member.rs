@@ -12,9 +12,8 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let linearizable = !serializable(&context.flags)?;
     let session = context.session(MEMBERS, Limit::Command).await?;
     let request = pb::MemberListRequest { linearizable };
-    let response = session.client.member_list(request).await.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::MemberList(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.member_list(request).await?;
+    context.finish(&session, Answer::MemberList(&response))
 }
 
 pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -38,7 +37,7 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let is_learner = context.flags.bool("learner");
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberAddRequest { peer_ur_ls, is_learner };
-    let response = session.client.member_add(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.member_add(request).await?;
     let member = response.member.unwrap_or_default();
     let change = MemberChange {
         header: response.header,
@@ -47,19 +46,17 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
         added: Some((&member, &name)),
         members: &response.members,
     };
-    context.show(&session, Answer::MemberChange(change))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::MemberChange(change))
 }
 
 pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let id = member_id(context)?;
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberRemoveRequest { id };
-    let response = session.client.member_remove(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.member_remove(request).await?;
     let (header, members) = (response.header, response.members.as_slice());
     let change = MemberChange { header, id, done: "removed from", added: None, members };
-    context.show(&session, Answer::MemberChange(change))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::MemberChange(change))
 }
 
 pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -70,22 +67,20 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberUpdateRequest { id, peer_ur_ls };
-    let response = session.client.member_update(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.member_update(request).await?;
     let (header, members) = (response.header, response.members.as_slice());
     let change = MemberChange { header, id, done: "updated in", added: None, members };
-    context.show(&session, Answer::MemberChange(change))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::MemberChange(change))
 }
 
 pub(crate) async fn promote(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let id = member_id(context)?;
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberPromoteRequest { id };
-    let response = session.client.member_promote(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.member_promote(request).await?;
     let (header, members) = (response.header, response.members.as_slice());
     let change = MemberChange { header, id, done: "promoted in", added: None, members };
-    context.show(&session, Answer::MemberChange(change))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::MemberChange(change))
 }
 
 /// Sends the request to the endpoint that leads.
@@ -98,12 +93,12 @@ pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failu
     let endpoints = context.endpoints(&settings).await?;
     for endpoint in &endpoints {
         let client = settings.client(std::slice::from_ref(endpoint)).await?;
-        let status = client.status(pb::StatusRequest {}).await.map_err(|e| Failure::call(&e))?;
+        let status = client.status(pb::StatusRequest {}).await?;
         if status.header.unwrap_or_default().member_id != status.leader {
             continue;
         }
         let request = pb::MoveLeaderRequest { target_id: to };
-        client.move_leader(request).await.map_err(|e| Failure::call(&e))?;
+        client.move_leader(request).await?;
         context.out(settings.printer.render(Answer::MoveLeader { from: status.leader, to }))?;
         return Ok(Exit::SUCCESS);
     }

@@ -231,7 +231,7 @@ impl Drop for QueueEntry {
 impl QueueEntry {
     async fn new(client: &Client, queue: Queue, ttl: i64) -> Result<QueueEntry, Failure> {
         let grant = pb::LeaseGrantRequest { ttl, id: 0 };
-        let lease = client.lease_grant(grant).await.map_err(|e| Failure::call(&e))?.id;
+        let lease = client.lease_grant(grant).await?.id;
         let mut keep = client.keep_alive(lease);
         let keeper = tokio::spawn(async move { while let Ok(Some(_)) = keep.next().await {} });
         let key = queue.own_key(lease);
@@ -295,7 +295,7 @@ impl QueueEntry {
         otherwise: &str,
     ) -> Result<(), Failure> {
         let own = pb::RangeRequest { key: self.key.clone(), ..Default::default() };
-        let found = self.client.range(own).await.map_err(|e| Failure::call(&e))?;
+        let found = self.client.range(own).await?;
         if found.kvs.is_empty() {
             return Err(Failure::new(Exit::ERROR, otherwise));
         }

@@ -15,29 +15,26 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = one(context, "add")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleAddRequest { name: name.clone() };
-    let response = session.client.role_add(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.role_add(request).await?;
     let message = format!("Role {name} created");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let role = one(context, "delete")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleDeleteRequest { role: role.clone() };
-    let response = session.client.role_delete(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.role_delete(request).await?;
     let message = format!("Role {role} deleted");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let role = one(context, "get")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthRoleGetRequest { role: role.clone() };
-    let response = session.client.role_get(request).await.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::RoleGet(&response, &role))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.role_get(request).await?;
+    context.finish(&session, Answer::RoleGet(&response, &role))
 }
 
 pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -45,10 +42,8 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
         return Err(Failure::arguments("role list command requires no arguments"));
     }
     let session = context.session(RPC, Limit::None).await?;
-    let response = session.client.role_list(pb::AuthRoleListRequest {}).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::RoleList(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.role_list(pb::AuthRoleListRequest {}).await?;
+    context.finish(&session, Answer::RoleList(&response))
 }
 
 pub(crate) async fn grant_permission(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -64,11 +59,9 @@ pub(crate) async fn grant_permission(context: &mut Context<'_>) -> Result<Exit, 
     let session = context.session(RPC, Limit::None).await?;
     let perm = Permission { perm_type: kind.into(), key, range_end };
     let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm: Some(perm) };
-    let response = session.client.role_grant_permission(request).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
+    let response = session.client.role_grant_permission(request).await?;
     let message = format!("Role {role} updated");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -86,10 +79,8 @@ pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit,
         end => format!("Permission of range [{given}, {}) is revoked from role {role}", text(end)),
     };
     let request = pb::AuthRoleRevokePermissionRequest { role, key, range_end };
-    let response = session.client.role_revoke_permission(request).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.role_revoke_permission(request).await?;
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 /// The only argument of a command about a role.

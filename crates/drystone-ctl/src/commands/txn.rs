@@ -22,9 +22,8 @@ pub(crate) async fn txn(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     let session = context.session(RPC, Limit::None).await?;
     let request = read_txn(context)?;
-    let response = session.client.txn(request).await.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Txn(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.txn(request).await?;
+    context.finish(&session, Answer::Txn(&response))
 }
 
 fn read_txn(context: &mut Context<'_>) -> Result<pb::TxnRequest, Failure> {

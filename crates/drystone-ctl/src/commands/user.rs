@@ -35,20 +35,18 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
         options: Some(UserAddOptions { no_password }),
         ..Default::default()
     };
-    let response = session.client.user_add(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.user_add(request).await?;
     let message = format!("User {name} created");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 pub(crate) async fn delete(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = one(context, "user delete")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthUserDeleteRequest { name: name.clone() };
-    let response = session.client.user_delete(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.user_delete(request).await?;
     let message = format!("User {name} deleted");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 /// Prints the user's roles; with `--detail` also their permissions.
@@ -57,16 +55,15 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let detail = context.flags.bool("detail");
     let session = context.session(if detail { RPC } else { NAMES }, Limit::None).await?;
     let request = pb::AuthUserGetRequest { name: name.clone() };
-    let response = session.client.user_get(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.user_get(request).await?;
     if !detail {
-        context.show(&session, Answer::UserGet(&response, &name))?;
-        return Ok(Exit::SUCCESS);
+        return context.finish(&session, Answer::UserGet(&response, &name));
     }
     context.out(format!("User: {name}\n"))?;
     for role in &response.roles {
         context.out("\n")?;
         let request = pb::AuthRoleGetRequest { role: role.clone() };
-        let found = session.client.role_get(request).await.map_err(|e| Failure::call(&e))?;
+        let found = session.client.role_get(request).await?;
         context.show(&session, Answer::RoleGet(&found, role))?;
     }
     Ok(Exit::SUCCESS)
@@ -77,10 +74,8 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
         return Err(Failure::arguments("user list command requires no arguments"));
     }
     let session = context.session(NAMES, Limit::None).await?;
-    let response = session.client.user_list(pb::AuthUserListRequest {}).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::UserList(&response))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.user_list(pb::AuthUserListRequest {}).await?;
+    context.finish(&session, Answer::UserList(&response))
 }
 
 /// Changes a user's password, which is always read from standard input.
@@ -90,10 +85,8 @@ pub(crate) async fn passwd(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let session = context.session(RPC, Limit::None).await?;
     let password = new_password(context, &name, interactive)?;
     let request = pb::AuthUserChangePasswordRequest { name, password, ..Default::default() };
-    let response = session.client.user_change_password(request).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
-    context.show(&session, Answer::Changed(&response.header, "Password updated"))?;
-    Ok(Exit::SUCCESS)
+    let response = session.client.user_change_password(request).await?;
+    context.finish(&session, Answer::Changed(&response.header, "Password updated"))
 }
 
 pub(crate) async fn grant_role(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -101,10 +94,9 @@ pub(crate) async fn grant_role(context: &mut Context<'_>) -> Result<Exit, Failur
     let [user, role] = exact_args(context, needs)?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthUserGrantRoleRequest { user: user.clone(), role: role.clone() };
-    let response = session.client.user_grant_role(request).await.map_err(|e| Failure::call(&e))?;
+    let response = session.client.user_grant_role(request).await?;
     let message = format!("Role {role} is granted to user {user}");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 pub(crate) async fn revoke_role(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -112,11 +104,9 @@ pub(crate) async fn revoke_role(context: &mut Context<'_>) -> Result<Exit, Failu
     let [name, role] = exact_args(context, needs)?;
     let session = context.session(RPC, Limit::None).await?;
     let request = pb::AuthUserRevokeRoleRequest { name: name.clone(), role: role.clone() };
-    let response = session.client.user_revoke_role(request).await;
-    let response = response.map_err(|e| Failure::call(&e))?;
+    let response = session.client.user_revoke_role(request).await?;
     let message = format!("Role {role} is revoked from user {name}");
-    context.show(&session, Answer::Changed(&response.header, &message))?;
-    Ok(Exit::SUCCESS)
+    context.finish(&session, Answer::Changed(&response.header, &message))
 }
 
 /// The only argument of a command about a user.

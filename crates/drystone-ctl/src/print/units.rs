@@ -2,19 +2,8 @@
 
 /// A number of bytes in units of 1000, as Go's humanize library prints it.
 pub(crate) fn bytes(size: i64) -> String {
-    const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
-    let Ok(size) = u64::try_from(size) else {
-        // etcd converts to unsigned; no server sends a negative size.
-        return bytes(0);
-    };
-    if size < 10 {
-        return format!("{size} B");
-    }
-    let exponent = size.ilog(1000).min(6);
-    let scaled = size as f64 / 1000_f64.powi(exponent.cast_signed());
-    let value = (scaled * 10.0 + 0.5).floor() / 10.0;
-    let unit = UNITS[exponent as usize];
-    if value < 10.0 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
+    // etcd converts to unsigned; no server sends a negative size.
+    drystone_go::format_bytes(u64::try_from(size).unwrap_or(0))
 }
 
 /// The free share of a file in whole percent, rounded as in etcdctl; 0 for no file.

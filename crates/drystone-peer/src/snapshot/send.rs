@@ -245,7 +245,7 @@ fn read_file(
         io::Error::new(io::ErrorKind::InvalidData, text)
     };
     if !is_name(&file.name) {
-        let text = format!("{:?} is no name for a file of a snapshot", file.name);
+        let text = format!("{:?} is not a name for a file of a snapshot", file.name);
         return Err(io::Error::new(io::ErrorKind::InvalidInput, text));
     }
     let mut input = File::open(&file.path)?;

@@ -112,7 +112,7 @@ pub(crate) fn connector(config: &Config) -> anyhow::Result<Connector> {
     let check = move |der: &[u8]| {
         let file = file.as_deref().unwrap_or_default();
         let (_, cert) = x509_parser::parse_x509_certificate(der)
-            .map_err(|error| format!("{file} is no certificate: {error}"))?;
+            .map_err(|error| format!("{file} is not a certificate: {error}"))?;
         // Of several names, servers take the last one.
         let names = cert.subject().iter_common_name();
         let Some(name) = names.filter(|name| !name.as_slice().is_empty()).last() else {

@@ -4,102 +4,70 @@ use drystone_go::flags::{Flag, Kind};
 
 /// etcd's flags and defaults.
 pub(crate) const FLAGS: &[Flag] = &[
-    Flag::new(
+    Flag::text(
         "advertise-client-url",
-        Kind::Text,
         "127.0.0.1:23790",
         "address that clients get as the member list",
     ),
-    Flag::new("auto-tls", Kind::Bool, "", "serve clients with a generated certificate"),
-    Flag::new("cacert", Kind::Text, "", "CA file for the certificates of the servers"),
-    Flag::new("cert", Kind::Text, "", "client certificate for the servers"),
-    Flag::new("cert-file", Kind::Text, "", "certificate for serving clients"),
-    Flag::new("client-crl-file", Kind::Text, "", "revocation list for certificates of clients"),
-    Flag::new("data-dir", Kind::Text, "default.proxy", "directory for generated certificates"),
-    Flag::new("debug", Kind::Bool, "", "log details"),
-    Flag::new(
+    Flag::bool("auto-tls", "serve clients with a generated certificate"),
+    Flag::text("cacert", "", "CA file for the certificates of the servers"),
+    Flag::text("cert", "", "client certificate for the servers"),
+    Flag::text("cert-file", "", "certificate for serving clients"),
+    Flag::text("client-crl-file", "", "revocation list for certificates of clients"),
+    Flag::text("data-dir", "default.proxy", "directory for generated certificates"),
+    Flag::bool("debug", "log details"),
+    Flag::duration(
         "dial-keepalive-time",
-        Kind::Duration,
         "0",
         "time without data until a connection to a server is probed, at least 10s",
     ),
-    Flag::new(
-        "dial-keepalive-timeout",
-        Kind::Duration,
-        "20s",
-        "time to wait for the answer to a probe",
-    ),
-    Flag::new("discovery-srv", Kind::Text, "", "DNS domain whose SRV records name the endpoints"),
-    Flag::new("discovery-srv-name", Kind::Text, "", "suffix of the service name to query in DNS"),
-    Flag::new(
-        "enable-pprof",
-        Kind::Bool,
-        "",
-        "accepted, has no effect: the proxy has no profiles of Go",
-    ),
+    Flag::duration("dial-keepalive-timeout", "20s", "time to wait for the answer to a probe"),
+    Flag::text("discovery-srv", "", "DNS domain whose SRV records name the endpoints"),
+    Flag::text("discovery-srv-name", "", "suffix of the service name to query in DNS"),
+    Flag::bool("enable-pprof", "accepted, has no effect: the proxy has no profiles of Go"),
     Flag::new(
         "endpoints",
         Kind::List,
         "127.0.0.1:2379",
         "comma-separated endpoints of the cluster",
     ),
-    Flag::new(
+    Flag::duration(
         "endpoints-auto-sync-interval",
-        Kind::Duration,
         "0",
         "interval for reading the endpoints from the member list, 0 for never",
     ),
-    Flag::new(
-        "experimental-enable-grpc-logging",
-        Kind::Bool,
-        "",
-        "accepted, has no effect: use --debug",
-    ),
-    Flag::new(
-        "experimental-leasing-prefix",
-        Kind::Text,
-        "",
-        "accepted, has no effect: reads are not leased",
-    ),
-    Flag::new(
+    Flag::bool("experimental-enable-grpc-logging", "accepted, has no effect: use --debug"),
+    Flag::text("experimental-leasing-prefix", "", "accepted, has no effect: reads are not leased"),
+    Flag::bool(
         "experimental-serializable-ordering",
-        Kind::Bool,
-        "",
         "serializable reads never go back to an older revision",
     ),
-    Flag::new(
+    Flag::duration(
         "grpc-keepalive-interval",
-        Kind::Duration,
         "2h0m0s",
         "time without data until a client's connection is probed, 0 for never",
     ),
-    Flag::new(
+    Flag::duration(
         "grpc-keepalive-min-time",
-        Kind::Duration,
         "5s",
         "accepted, has no effect: clients may probe at any time",
     ),
-    Flag::new(
+    Flag::duration(
         "grpc-keepalive-timeout",
-        Kind::Duration,
         "20s",
         "time to wait for a client's answer to a probe",
     ),
-    Flag::new(
+    Flag::bool(
         "insecure-discovery",
-        Kind::Bool,
-        "",
         "accepted, has no effect: the scheme of the SRV service decides about TLS",
     ),
-    Flag::new(
+    Flag::bool(
         "insecure-skip-tls-verify",
-        Kind::Bool,
-        "",
         "do not check the certificates of the servers (for tests only)",
     ),
-    Flag::new("key", Kind::Text, "", "key of the client certificate for the servers"),
-    Flag::new("key-file", Kind::Text, "", "key of the certificate for serving clients"),
-    Flag::new("listen-addr", Kind::Text, "127.0.0.1:23790", "listen address"),
+    Flag::text("key", "", "key of the client certificate for the servers"),
+    Flag::text("key-file", "", "key of the certificate for serving clients"),
+    Flag::text("listen-addr", "127.0.0.1:23790", "listen address"),
     Flag::new("listen-cipher-suites", Kind::List, "", "cipher suites of TLS 1.2 for clients"),
     Flag::new(
         "max-concurrent-streams",
@@ -109,20 +77,13 @@ pub(crate) const FLAGS: &[Flag] = &[
     ),
     Flag::new("max-recv-bytes", Kind::Int, "2147483647", "largest answer of a server"),
     Flag::new("max-send-bytes", Kind::Int, "1572864", "largest request to a server"),
-    Flag::new(
-        "metrics-addr",
-        Kind::Text,
-        "",
-        "URL of one more listener for metrics and health checks",
-    ),
-    Flag::new("namespace", Kind::Text, "", "prefix for all keys, which clients do not see"),
-    Flag::new(
+    Flag::text("metrics-addr", "", "URL of one more listener for metrics and health checks"),
+    Flag::text("namespace", "", "prefix for all keys, which clients do not see"),
+    Flag::bool(
         "permit-without-stream",
-        Kind::Bool,
-        "",
         "accepted, has no effect: only connections with open calls are probed",
     ),
-    Flag::new("resolver-prefix", Kind::Text, "", "prefix under which all proxies register"),
+    Flag::text("resolver-prefix", "", "prefix under which all proxies register"),
     Flag::new(
         "resolver-ttl",
         Kind::Int,
@@ -135,21 +96,10 @@ pub(crate) const FLAGS: &[Flag] = &[
         "1",
         "years that a generated certificate is valid",
     ),
-    Flag::new(
-        "tls-max-version",
-        Kind::Text,
-        "",
-        "newest version of TLS for clients: TLS1.2 or TLS1.3",
-    ),
-    Flag::new(
-        "tls-min-version",
-        Kind::Text,
-        "TLS1.2",
-        "oldest version of TLS for clients: TLS1.2 or TLS1.3",
-    ),
-    Flag::new(
+    Flag::text("tls-max-version", "", "newest version of TLS for clients: TLS1.2 or TLS1.3"),
+    Flag::text("tls-min-version", "TLS1.2", "oldest version of TLS for clients: TLS1.2 or TLS1.3"),
+    Flag::text(
         "trusted-ca-file",
-        Kind::Text,
         "",
         "CA file for certificates of clients, which then are required",
     ),

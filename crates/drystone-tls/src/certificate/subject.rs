@@ -19,7 +19,7 @@ pub(super) fn common_name(name: &[u8]) -> Result<Option<String>, &'static str> {
             let (after, attribute) =
                 AttributeTypeAndValue::from_der(rest).map_err(|_| MALFORMED)?;
             let text = text(attribute.attr_value()).ok_or(
-                "an attribute that is no valid UTF8String, PrintableString, IA5String, T61String, \
+                "an attribute that is not a valid UTF8String, PrintableString, IA5String, T61String, \
                  BMPString or NumericString",
             )?;
             if *attribute.attr_type() == OID_X509_COMMON_NAME {

@@ -13,7 +13,7 @@ pub(super) struct Moment {
     /// The revision to restore, with everything until the next write. Default: the newest state.
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["to_time", "to_index"])]
     to_revision: Option<i64>,
-    /// The moment to restore, such as 2026-01-31T12:00:00Z, '2026-01-31 13:00 +0100' or @1769860800.
+    /// The time to restore to, such as 2026-01-31T12:00:00Z, '2026-01-31 13:00 +0100' or @1769860800.
     #[arg(long, value_name = "TIME", conflicts_with = "to_index")]
     to_time: Option<String>,
     /// The last log entry to restore. With --timeline, it names one state for all members.
@@ -29,7 +29,7 @@ impl Moment {
         if let Some(text) = &self.to_time {
             return parse_time(text).map(Target::Time).with_context(|| {
                 format!(
-                    "--to-time={text} is no time since 1970 with a date and a time zone; give one \
+                    "--to-time={text} is not a time since 1970 with a date and a time zone; give one \
                      such as 2026-01-31T12:00:00Z"
                 )
             });

@@ -108,7 +108,7 @@ fn clock() -> Finding {
         Some(b"no") => Finding::new(
             about,
             State::Warning,
-            "it is not synchronised: certificates and restored moments may be wrong; run an NTP client",
+            "it is not synchronised: certificates and restores to a point in time may be wrong; run an NTP client",
         ),
         _ => Finding::new(about, State::Good, "timedatectl does not know if it is synchronised"),
     }

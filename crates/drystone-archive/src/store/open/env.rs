@@ -74,7 +74,7 @@ impl Env {
     pub(super) fn http(&self, prefix: &str) -> Result<Http, Error> {
         let proxy = |names: [&str; 2]| {
             let parse = |variable: &Variable| {
-                let invalid = || variable.invalid("is no proxy such as http://host:3128");
+                let invalid = || variable.invalid("is not a proxy such as http://host:3128");
                 Proxy::parse(variable.text()?).ok_or_else(invalid)
             };
             self.first(&names).map(parse).transpose()
@@ -138,14 +138,14 @@ impl Variable {
     pub(super) fn label(&self) -> Result<&str, Error> {
         let text = self.text()?;
         if !is_label(text) {
-            return Err(self.invalid("is no name of letters, digits, '-', '_' and '.'"));
+            return Err(self.invalid("is not a name of letters, digits, '-', '_' and '.'"));
         }
         Ok(text)
     }
 
     /// A URL that is requested as it is.
     pub(super) fn url(&self) -> Result<String, Error> {
-        let invalid = || self.invalid("is no URL such as https://host or http://host:9000");
+        let invalid = || self.invalid("is not a URL such as https://host or http://host:9000");
         http_url(self.text()?).ok_or_else(invalid)
     }
 
@@ -177,7 +177,7 @@ impl Variable {
     fn timeout(&self) -> Result<Duration, Error> {
         let timeout = humantime::parse_duration(self.text()?).ok();
         let timeout = timeout.filter(|timeout| !timeout.is_zero() && *timeout <= IDLE_TIMEOUT_MAX);
-        timeout.ok_or_else(|| self.invalid("is no duration such as 20s, of at most 1h"))
+        timeout.ok_or_else(|| self.invalid("is not a duration such as 20s, of at most 1h"))
     }
 }
 

@@ -10,7 +10,7 @@ pub(super) fn open(bucket: &str, env: &Env) -> Result<GoogleCloudStorage, Error>
         if let Some(variable) = env.exact(name)? {
             let url = format!("http://{}/", variable.trimmed());
             if http_url(&url).is_none() || url.parse::<http::Uri>().is_err() {
-                return Err(variable.invalid("is no host or host:port"));
+                return Err(variable.invalid("is not a host or host:port"));
             }
         }
     }
@@ -50,12 +50,12 @@ pub(super) fn open(bucket: &str, env: &Env) -> Result<GoogleCloudStorage, Error>
 /// A key can name an endpoint, for emulators.
 fn check_key<'a>(variable: &Variable, json: &'a str) -> Result<&'a str, Error> {
     let key: serde_json::Value = serde_json::from_str(json)
-        .map_err(|error| variable.invalid(format!("is no key in JSON: {error}")))?;
+        .map_err(|error| variable.invalid(format!("is not a key in JSON: {error}")))?;
     let is_endpoint = |url: &str| {
         !url.contains('?') && http_url(url).is_some() && url.parse::<http::Uri>().is_ok()
     };
     if !key["gcs_base_url"].as_str().is_none_or(is_endpoint) {
-        return Err(variable.invalid("has a gcs_base_url that is no URL such as https://host"));
+        return Err(variable.invalid("has a gcs_base_url that is not a URL such as https://host"));
     }
     Ok(json)
 }

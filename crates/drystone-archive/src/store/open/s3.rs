@@ -135,7 +135,7 @@ fn container_url(env: &Env) -> Result<Option<String>, Error> {
     let Some(relative) = relative else { return full.map(Variable::url).transpose() };
     let path = Some(relative.ascii()?).filter(|path| path.starts_with('/'));
     let url = path.and_then(|path| http_url(&format!("http://169.254.170.2{path}")));
-    url.map(Some).ok_or_else(|| relative.invalid("is no path such as /v2/credentials/id"))
+    url.map(Some).ok_or_else(|| relative.invalid("is not a path such as /v2/credentials/id"))
 }
 
 fn instance(env: &Env, mut builder: AmazonS3Builder) -> Result<AmazonS3Builder, Error> {

@@ -93,7 +93,7 @@ impl HttpService for Instance {
         let body = body.map_err(|error| failure(HttpErrorKind::Interrupted, error.to_string()))?;
         let text = String::from_utf8_lossy(&body.to_bytes()).trim().to_owned();
         if text.is_empty() || !is_valid(&text) {
-            return Err(failure(HttpErrorKind::Decode, format!("the answer is no {what}")));
+            return Err(failure(HttpErrorKind::Decode, format!("the answer is not a {what}")));
         }
         Ok(HttpResponse::from_parts(head, text.into()))
     }

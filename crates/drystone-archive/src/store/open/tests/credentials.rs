@@ -74,8 +74,8 @@ async fn a_web_identity_needs_its_token_and_a_role() {
 async fn a_strange_answer_of_a_service_is_an_error() {
     let unsendable = "they have characters that cannot be sent";
     for (url, from, to, expected) in [
-        (S3, "session", "<html>\n</html>", "the answer is no token"),
-        (S3, "name", "<html> </html>", "the answer is no role"),
+        (S3, "session", "<html>\n</html>", "the answer is not a token"),
+        (S3, "name", "<html> </html>", "the answer is not a role"),
         (S3, "role-id", "a\\nb", unsendable),
         (S3, "role-token", "a\\nb", unsendable),
         (AZURE, "role-token", "a\\nb", unsendable),

@@ -66,7 +66,7 @@ async fn a_bad_variable_is_refused_by_name() {
     for region in ["us east", "a/b", "a:b", "a.xn--a"] {
         let refusal =
             Fixture::new().set("AWS_ENDPOINT_URL", "").set("AWS_REGION", region).refusal(S3);
-        assert_has(refusal, "AWS_REGION is no name");
+        assert_has(refusal, "AWS_REGION is not a name");
     }
 }
 
