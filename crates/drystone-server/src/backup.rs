@@ -16,7 +16,6 @@ use drystone_metrics::metric;
 use drystone_types::{Entry, LogIndex, Term};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, UNIX_EPOCH};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -111,13 +110,13 @@ impl Source for Backup {
     }
 
     fn applied(&self) -> LogIndex {
-        LogIndex(self.reader.cluster.status.applied.load(Ordering::Acquire))
+        LogIndex(self.reader.cluster.status.applied())
     }
 
     fn leader_term(&self) -> Option<Term> {
         let status = &self.reader.cluster.status;
-        let term = Term(status.term.load(Ordering::Acquire));
-        status.is_leader.load(Ordering::Acquire).then_some(term)
+        let term = Term(status.term());
+        status.is_leader().then_some(term)
     }
 
     fn history(&self) -> HistoryId {
@@ -141,7 +140,7 @@ impl Source for Backup {
     async fn view(&self) -> Result<(BaseName, Export), Cause> {
         let cluster = self.reader.cluster.clone();
         let (view, version) = {
-            let member = cluster.view.read();
+            let member = cluster.view();
             let version = drystone_datadir::version::storage(&member.membership);
             (member.backend(&Authority::of_this_member()).view()?, version)
         };

@@ -47,6 +47,7 @@ mod membership;
 mod observability;
 mod observe;
 mod peers;
+mod periodic;
 mod process;
 mod range;
 mod serve;

@@ -73,7 +73,7 @@ impl Inbox for PeerHandler {
     }
 
     fn is_removed(&self, id: MemberId) -> bool {
-        self.services().is_ok_and(|services| services.cluster.view.read().membership.is_removed(id))
+        self.services().is_ok_and(|services| services.cluster.view().membership.is_removed(id))
     }
 
     fn removed_from_cluster(&self) {
@@ -123,7 +123,7 @@ impl Snapshots for PeerHandler {
     fn snapshot_received(&self, message: Message, dir: PathBuf) -> Result<(), StepRefused> {
         let services = self.services()?;
         let index = message.snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
-        if index.0 <= services.cluster.status.applied.load(std::sync::atomic::Ordering::Acquire) {
+        if index.0 <= services.cluster.status.applied() {
             return Err(StepRefused::Full);
         }
         let store = self.layout.store_at(index);
@@ -146,8 +146,7 @@ impl Answers for PeerHandler {
     }
 
     fn version(&self) -> VersionInfo {
-        let membership =
-            self.services().ok().map(|services| services.cluster.view.read().membership.clone());
+        let membership = self.services().ok().map(|services| services.cluster.membership());
         drystone_datadir::version::info(membership.as_deref())
     }
 
@@ -214,7 +213,7 @@ impl Answers for PeerHandler {
                 return Err(HashKvRefused::Other("the member is quarantined".to_owned()));
             }
             let own = Authority::of_this_member();
-            let snapshot = services.cluster.view.read().reader(&own).snapshot();
+            let snapshot = services.cluster.view().reader(&own).snapshot();
             let current = snapshot.revision();
             let hashed =
                 crate::integrity::corrupt::hash(&services.reader, snapshot, revision).await;
@@ -295,8 +294,7 @@ impl Answers for PeerHandler {
         Box::pin(async move {
             let services = services.map_err(|error| error.to_string())?;
             services.reader.confirm_read().await.map_err(|error| error.message().to_owned())?;
-            Ok(drystone_datadir::version::downgrade(&services.cluster.view.read().membership)
-                .is_some())
+            Ok(drystone_datadir::version::downgrade(&services.cluster.view().membership).is_some())
         })
     }
 }

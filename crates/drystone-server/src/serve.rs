@@ -32,7 +32,7 @@ use publish::publish_and_serve;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 
@@ -181,7 +181,7 @@ impl Server {
                 cluster: services.cluster.id,
                 member: services.cluster.member,
                 membership: &services.cluster.membership(),
-                applied: services.cluster.status.applied.load(Ordering::Acquire),
+                applied: services.cluster.status.applied(),
                 store: services.cluster.store_size(),
             },
             initialized,
@@ -235,29 +235,26 @@ impl Server {
     }
 
     fn start_background_tasks(&mut self) {
+        let Services { cluster, proposer, authorizer, .. } = &*self.services;
         let stop = || self.stop.subscribe();
-        let followed = self.services.cluster.clone();
+        let followed = cluster.clone();
         let peers = move || followed.transport.get().map(Transport::peers).unwrap_or_default();
-        let registry = self.services.cluster.metrics.registry.clone();
+        let registry = cluster.metrics.registry.clone();
         let mut tasks = vec![
-            tokio::spawn(version::keep(self.services.proposer.clone(), stop())),
-            tokio::spawn(level::raise(self.services.proposer.clone(), stop())),
-            tokio::spawn(version::end_downgrades(self.services.proposer.clone(), stop())),
-            tokio::spawn(damage::check_periodically(self.services.proposer.clone(), stop())),
-            tokio::spawn(corrupt::check_periodically(self.services.proposer.clone(), stop())),
-            tokio::spawn(corrupt::check_compactions(self.services.proposer.clone(), stop())),
-            tokio::spawn(digest::compare_periodically(self.services.cluster.clone(), stop())),
+            tokio::spawn(version::keep(proposer.clone(), stop())),
+            tokio::spawn(level::raise(proposer.clone(), stop())),
+            tokio::spawn(version::end_downgrades(proposer.clone(), stop())),
+            tokio::spawn(damage::check_periodically(proposer.clone(), stop())),
+            tokio::spawn(corrupt::check_periodically(proposer.clone(), stop())),
+            tokio::spawn(corrupt::check_compactions(proposer.clone(), stop())),
+            tokio::spawn(digest::compare_periodically(cluster.clone(), stop())),
             tokio::spawn(follow_peers(registry, peers, stop())),
-            tokio::spawn(follow_keys(self.services.authorizer.tokens.clone(), stop())),
-            tokio::spawn(auto_compact(self.services.proposer.clone(), stop())),
-            tokio::spawn(backup::archive(
-                self.services.cluster.clone(),
-                self.backup.clone(),
-                stop(),
-            )),
+            tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
+            tokio::spawn(auto_compact(proposer.clone(), stop())),
+            tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
-        if self.services.cluster.config.auto_join {
-            tasks.push(tokio::spawn(regain_vote(self.services.cluster.clone(), stop())));
+        if cluster.config.auto_join {
+            tasks.push(tokio::spawn(regain_vote(cluster.clone(), stop())));
         }
         self.tasks.extend(tasks);
     }
@@ -325,7 +322,7 @@ impl Server {
     /// Whether this member leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.services.cluster.status.is_leader.load(Ordering::Acquire)
+        self.services.cluster.status.is_leader()
     }
 
     /// Starts an election now if this member knows no leader, instead of after an election timeout.
@@ -342,7 +339,7 @@ impl Server {
 
     /// Answers open calls, transfers leadership, flushes the store and ends all threads.
     pub async fn stop(mut self) {
-        milestones::closing(&self.services.cluster.config);
+        milestones::shutdown(&self.services.cluster.config, "closing");
         // Clients first, while this member can still serve them: etcd's client does not repeat a
         // write that was refused.
         self.services.cluster.closing.send_replace(true);
@@ -368,14 +365,14 @@ impl Server {
         if tokio::task::spawn_blocking(move || end_threads(&ending, threads)).await.is_err() {
             tracing::error!("shutdown failed: a task panicked");
         }
-        milestones::closed(&services.cluster.config);
+        milestones::shutdown(&services.cluster.config, "closed");
     }
 
     /// Transfers leadership, so that the other members need not wait for an election timeout.
     async fn hand_over(&self) {
-        let alone = self.services.cluster.view.read().membership.members().count() < 2;
+        let alone = self.services.cluster.view().membership.members().count() < 2;
         let status = &self.services.cluster.status;
-        if alone || !status.is_leader.load(Ordering::Acquire) {
+        if alone || !status.is_leader() {
             milestones::keeps_leadership(self.services.cluster.member, status.leader(), alone);
             return;
         }
@@ -385,13 +382,10 @@ impl Server {
         {
             return;
         }
-        let deadline = Instant::now() + HAND_OVER_MAX;
-        let handed_over = || !status.is_leader.load(Ordering::Acquire) && status.leader().is_some();
-        while !handed_over() && Instant::now() < deadline {
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
+        let cluster = &self.services.cluster;
+        cluster.leader_becomes(HAND_OVER_MAX, |it| it.is_some_and(|it| it != cluster.member)).await;
         // Other members send proposals here until they know the new leader. They are forwarded.
-        tokio::time::sleep(self.services.cluster.config.heartbeat_interval).await;
+        tokio::time::sleep(cluster.config.heartbeat_interval).await;
     }
 }
 
@@ -406,7 +400,7 @@ fn end_threads(services: &Services, threads: Threads) {
         }
     }
     // The next start need not apply again what is flushed now.
-    let backend = services.cluster.view.read().backend(&Authority::of_this_member()).clone();
+    let backend = services.cluster.view().backend(&Authority::of_this_member()).clone();
     if let Err(error) = backend.flush() {
         tracing::error!(%error, "failed to flush the store");
     }

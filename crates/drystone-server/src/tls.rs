@@ -111,7 +111,7 @@ fn log_rejected(endpoint: &str, remote: Option<SocketAddr>, why: &Rejected) {
         _ => (None, vec![], vec![]),
     };
     let server_name = server_name.unwrap_or_default();
-    let error = with_sources(why);
+    let error = drystone_types::text::with_sources(why);
     tracing::warn!(
         "remote-addr" = remote,
         "server-name" = server_name,
@@ -120,16 +120,6 @@ fn log_rejected(endpoint: &str, remote: Option<SocketAddr>, why: &Rejected) {
         error,
         "rejected connection on {endpoint} endpoint"
     );
-}
-
-fn with_sources(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(deeper) = source {
-        text = format!("{text}: {deeper}");
-        source = deeper.source();
-    }
-    text
 }
 
 /// The error for a rejected connection that was logged already.

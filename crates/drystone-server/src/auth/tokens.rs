@@ -1,5 +1,6 @@
 //! Authentication tokens (`--auth-token`).
 
+use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
 use drystone_auth::{
     Claims, Jwt, JwtError, JwtSpec, SIMPLE_TOKENS_MAX, SimpleTokens, TokenSpec, WORD_LETTERS,
@@ -212,11 +213,7 @@ pub(crate) async fn follow_keys(tokens: Arc<Tokens>, mut stop: watch::Receiver<b
     if !matches!(*tokens, Tokens::Jwt(_)) {
         return;
     }
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(KEYS_PAUSE) => {}
-            _ = stop.changed() => return,
-        }
+    while sleep_unless_stopped(KEYS_PAUSE, &mut stop).await {
         let tokens = tokens.clone();
         if tokio::task::spawn_blocking(move || tokens.follow_keys()).await.is_err() {
             return;

@@ -2,6 +2,7 @@
 //! `bootstrapExistingClusterNoWAL` in `server/etcdserver/bootstrap.go`).
 
 use crate::bootstrap::lost::was_started;
+use crate::member::transport::parse_urls;
 use anyhow::{Context, anyhow, bail};
 use drystone_config::Config;
 use drystone_datadir::version::OWN;
@@ -29,7 +30,7 @@ impl Joining {
     /// From a member's response about its cluster.
     pub(crate) fn new(cluster_info: &ClusterInfo, member: MemberId) -> Self {
         let others = cluster_info.members.iter().filter(|other| other.member() != member);
-        let others = others.map(|other| (other.member(), parse(&other.peer_urls))).collect();
+        let others = others.map(|other| (other.member(), parse_urls(&other.peer_urls))).collect();
         Self { cluster: cluster_info.cluster, member, others }
     }
 }
@@ -61,7 +62,7 @@ pub(crate) fn other_urls(config: &Config) -> Vec<PeerUrl> {
     let others = config.initial_cluster.iter().filter(|(name, _)| *name != config.name);
     let mut urls: Vec<&String> = others.flat_map(|(_, urls)| urls).collect();
     urls.sort();
-    urls.into_iter().filter_map(|url| url.parse().ok()).collect()
+    parse_urls(urls)
 }
 
 /// The first response that matches `--initial-cluster`. A member that lags may not know this one
@@ -155,7 +156,7 @@ pub(crate) async fn check_versions(
     own: MemberId,
 ) -> anyhow::Result<()> {
     let others = cluster_info.members.iter().filter(|member| member.member() != own);
-    let urls: Vec<PeerUrl> = others.flat_map(|member| parse(&member.peer_urls)).collect();
+    let urls: Vec<PeerUrl> = others.flat_map(|member| parse_urls(&member.peer_urls)).collect();
     let downgrade = join_all(urls.iter().map(|url| fetch.downgrade_enabled(url)));
     let versions = join_all(urls.iter().map(|url| fetch.version(url)));
     let (downgrade, versions) = futures::future::join(downgrade, versions).await;
@@ -187,10 +188,6 @@ fn versions_go_together(versions: &[VersionInfo], is_downgraded: bool) -> bool {
     let mut decided =
         versions.iter().filter_map(|version| version.cluster.parse::<ApiVersion>().ok());
     !versions.is_empty() && decided.all(|version| allowed.contains(&version.release()))
-}
-
-fn parse(urls: &[String]) -> Vec<PeerUrl> {
-    urls.iter().filter_map(|url| url.parse().ok()).collect()
 }
 
 /// Formats the cluster as etcd does.

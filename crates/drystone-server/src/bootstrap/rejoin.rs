@@ -14,7 +14,9 @@
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
 use crate::bootstrap::lost::{lost_its_data, was_started};
 use crate::member::cluster::Cluster;
+use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
+use crate::periodic::sleep_unless_stopped;
 use anyhow::bail;
 use drystone_config::{ClusterState, Config};
 use drystone_datadir::Layout;
@@ -23,7 +25,7 @@ use drystone_machine::{Member, member_id};
 use drystone_member::Founding;
 use drystone_member::rejoin::{Decision, Note, Situation, Stage};
 use drystone_peer::{
-    CallError, ClusterInfo, Fetch, FetchError, MemberInfo, PeerUrl, ReplaceRefused, Replacement,
+    CallError, ClusterInfo, Fetch, FetchError, MemberInfo, ReplaceRefused, Replacement,
 };
 use drystone_types::MemberId;
 use drystone_wal::Identity;
@@ -193,8 +195,7 @@ impl PeerAnswers {
 async fn ask_others(fetch: &Fetch, config: &Config) -> PeerAnswers {
     let others = config.initial_cluster.iter().filter(|(name, _)| *name != config.name);
     let answers = join_all(others.map(|(_, urls)| async {
-        let urls: Vec<PeerUrl> = urls.iter().filter_map(|url| url.parse().ok()).collect();
-        join_all(urls.iter().map(|url| fetch.members(url))).await
+        join_all(parse_urls(urls.iter()).iter().map(|url| fetch.members(url))).await
     }))
     .await;
     let is_new = |answer: &Result<_, _>| matches!(answer, Err(CallError::NewMember));
@@ -249,7 +250,7 @@ async fn request_replacement(
     };
     let mut urls = other_urls(config);
     for member in cluster_info.members.iter().filter(|member| member.member() != note.old) {
-        let more = member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok());
+        let more = parse_urls(&member.peer_urls).into_iter();
         urls.extend(
             more.filter(|url| !config.initial_advertise_peer_urls.contains(&url.to_string())),
         );
@@ -311,9 +312,8 @@ pub(crate) async fn regain_vote(cluster: Arc<Cluster>, mut stop: watch::Receiver
             Some(_) => request_vote(&cluster).await,
             None => {}
         }
-        tokio::select! {
-            () = tokio::time::sleep(PAUSE) => {}
-            _ = stop.changed() => return,
+        if !sleep_unless_stopped(PAUSE, &mut stop).await {
+            return;
         }
     }
     match cluster.layout.clear_rejoining() {

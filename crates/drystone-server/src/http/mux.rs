@@ -76,7 +76,7 @@ pub(crate) async fn for_clients(
 }
 
 fn version(cluster: &Cluster) -> Response<Body> {
-    let membership = cluster.view.read().membership.clone();
+    let membership = cluster.membership();
     let body = drystone_peer::version_to_json(&drystone_datadir::version::info(Some(&membership)));
     answers::of_type(StatusCode::OK, JSON, body)
 }

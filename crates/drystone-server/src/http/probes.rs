@@ -62,7 +62,7 @@ impl Check {
     async fn run(self, reader: &Reader) -> Result<(), String> {
         let is_quarantined = reader.cluster.quarantine.get().is_some();
         match self {
-            Self::DataCorruption if reader.cluster.view.read().alarms.is_set(Alarm::Corrupt) => {
+            Self::DataCorruption if reader.cluster.view().alarms.is_set(Alarm::Corrupt) => {
                 Err(format!("alarm activated: {}", Alarm::Corrupt.name()))
             }
             Self::DataCorruption if is_quarantined => Err("the member is quarantined".to_owned()),
@@ -72,7 +72,7 @@ impl Check {
             Self::SerializableRead if is_quarantined => Ok(()),
             Self::SerializableRead => read(reader, true).await,
             Self::LinearizableRead => read(reader, false).await,
-            Self::NonLearner if reader.cluster.status.is_learner.load(Ordering::Acquire) => {
+            Self::NonLearner if reader.cluster.status.is_learner() => {
                 Err("not supported for learner".to_owned())
             }
             Self::NonLearner => Ok(()),
@@ -202,7 +202,7 @@ async fn unhealthy_reason(
     serializable: bool,
 ) -> Option<String> {
     let raised = {
-        let view = reader.cluster.view.read();
+        let view = reader.cluster.view();
         let mut names = view.alarms.list(None).map(|(_, alarm)| alarm.name());
         names.find(|name| excluded.iter().all(|excluded| excluded != name))
     };

@@ -5,7 +5,6 @@ use crate::limits::admission::descriptors;
 use crate::member::cluster::Cluster;
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::json;
-use std::sync::atomic::Ordering;
 use tonic::body::Body;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=utf-8");
@@ -14,8 +13,8 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=ut
 /// is the part of it that is not backed by files.
 pub(crate) fn vars(cluster: &Cluster) -> Response<Body> {
     let status = &cluster.status;
-    let is_leader = status.is_leader.load(Ordering::Acquire);
-    let is_learner = status.is_learner.load(Ordering::Acquire);
+    let is_leader = status.is_leader();
+    let is_learner = status.is_learner();
     let state = match (is_leader, is_learner, status.leader()) {
         (true, _, _) => "StateLeader",
         (false, false, None) => "StateCandidate",
@@ -30,11 +29,11 @@ pub(crate) fn vars(cluster: &Cluster) -> Response<Body> {
             "raft.status",
             json!({
                 "id": cluster.member.to_string(),
-                "term": status.term.load(Ordering::Acquire),
-                "commit": status.committed.load(Ordering::Acquire),
+                "term": status.term(),
+                "commit": status.committed(),
                 "lead": status.leader().map_or_else(|| "0".to_owned(), |id| id.to_string()),
                 "raftState": state,
-                "applied": status.applied.load(Ordering::Acquire),
+                "applied": status.applied(),
             }),
         ),
     ];

@@ -5,17 +5,18 @@ use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
+use crate::member::transport::parse_urls;
+use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_machine::Alarm;
 use drystone_member::{CompactionVerdict, PeriodicAnswer, judge_periodic};
 use drystone_mvcc::{HashKv, OpError, Snapshot};
-use drystone_peer::{FetchError, HashKvRefused, PeerUrl};
+use drystone_peer::{FetchError, HashKvRefused};
 use drystone_types::MemberId;
 use futures::future::join_all;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -46,13 +47,13 @@ pub(super) async fn ask_some(
     revision: i64,
     is_asked: impl Fn(MemberId) -> bool,
 ) -> Vec<(MemberId, PeerHash)> {
-    let membership = cluster.view.read().membership.clone();
+    let membership = cluster.membership();
     let fetch = &cluster.fetch.with_timeout(HASH_SILENCE_MAX);
     let others = membership.members().filter(|member| member.member_id() != cluster.member);
     let others: Vec<_> = others.filter(|member| is_asked(member.member_id())).collect();
     join_all(others.into_iter().map(|member| async move {
         let mut answer = Err(NoHash::Other("it has no peer URL".to_owned()));
-        for url in member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
+        for url in parse_urls(&member.peer_urls) {
             match fetch.hash_kv(&url, cluster.id, revision).await {
                 Ok(hash) => return (member.member_id(), Ok(hash)),
                 Err(FetchError::Refused(HashKvRefused::Compacted)) => {
@@ -81,8 +82,7 @@ pub(crate) async fn hash(
     snapshot: Snapshot,
     revision: i64,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
-    let remembered =
-        reader.cluster.view.read().reader(&Authority::of_this_member()).compaction_hashes();
+    let remembered = reader.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
     if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
         return Ok(Ok(hash));
     }
@@ -104,22 +104,14 @@ pub(super) async fn own_hash(reader: &Reader, snapshot: Snapshot) -> anyhow::Res
     hash(reader, snapshot, 0).await?.context("cannot hash the store")
 }
 
-/// Waits for the next check; false when the server stops.
-async fn pause(interval: Duration, stop: &mut watch::Receiver<bool>) -> bool {
-    tokio::select! {
-        () = tokio::time::sleep(interval) => true,
-        _ = stop.changed() => false,
-    }
-}
-
 /// Compares whole stores every `--corrupt-check-time`, while this member leads.
 pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     let interval = proposer.cluster.config.corrupt_check_interval;
     if interval.is_zero() {
         return;
     }
-    while pause(interval, &mut stop).await {
-        if !proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+    while sleep_unless_stopped(interval, &mut stop).await {
+        if !proposer.cluster.status.is_leader() {
             continue;
         }
         if let Err(error) = check_peers(&proposer).await {
@@ -157,8 +149,9 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
         return;
     }
     let mut checked = 0;
-    while pause(proposer.cluster.config.compact_hash_check_interval, &mut stop).await {
-        if proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+    while sleep_unless_stopped(proposer.cluster.config.compact_hash_check_interval, &mut stop).await
+    {
+        if proposer.cluster.status.is_leader() {
             let hashes = check_newest_compaction(&proposer, &mut checked).await;
             tracing::info!("number-of-hashes-checked" = hashes, "finished compaction hash check");
         }
@@ -167,8 +160,7 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
 
 /// Compares the newest compaction for which all members have a hash. Returns how many were checked.
 async fn check_newest_compaction(proposer: &Proposer, checked: &mut i64) -> usize {
-    let hashes =
-        proposer.cluster.view.read().reader(&Authority::of_this_member()).compaction_hashes();
+    let hashes = proposer.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
     let unchecked = hashes.into_iter().take_while(|hash| hash.revision > *checked);
     let unchecked: Vec<HashKv> = unchecked.collect();
     for (number, hash) in (1..).zip(&unchecked) {
@@ -213,12 +205,12 @@ async fn check_newest_compaction(proposer: &Proposer, checked: &mut i64) -> usiz
 
 /// A snapshot of the current keys.
 pub(super) fn frozen(cluster: &Cluster) -> Snapshot {
-    cluster.view.read().reader(&Authority::of_this_member()).snapshot()
+    cluster.view().reader(&Authority::of_this_member()).snapshot()
 }
 
 /// Raises the CORRUPT alarm, which stops writes. Only an operator clears it.
 pub(super) async fn raise(proposer: &Proposer, member: MemberId) {
-    if proposer.cluster.view.read().alarms.raised_by(member, Alarm::Corrupt).is_some() {
+    if proposer.cluster.view().alarms.raised_by(member, Alarm::Corrupt).is_some() {
         return;
     }
     let alarm = AlarmRequest {

@@ -3,6 +3,7 @@
 use crate::auth::access::Authority;
 use crate::integrity::corrupt::raise;
 use crate::member::proposer::Proposer;
+use crate::periodic::sleep_unless_stopped;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -12,13 +13,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Looks for damage that reads have found, until `stop` is set.
 pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     let mut reported = None;
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(INTERVAL) => {}
-            _ = stop.changed() => return,
-        }
+    while sleep_unless_stopped(INTERVAL, &mut stop).await {
         let store = proposer.cluster.quarantine.store();
-        let damage = proposer.cluster.view.read().backend(&Authority::of_this_member()).damage();
+        let damage = proposer.cluster.view().backend(&Authority::of_this_member()).damage();
         let Some(error) = damage else { continue };
         if reported.replace(store) != Some(store) {
             tracing::error!(%error, "the store is damaged: replace this member, or restore a backup");

@@ -6,9 +6,10 @@
 
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
+use crate::member::transport::parse_urls;
+use crate::periodic::sleep_unless_stopped;
 use drystone_member::{Comparison, DigestStatus, compare};
 use drystone_mvcc::DigestMark;
-use drystone_peer::PeerUrl;
 use drystone_types::MemberId;
 use futures::future::join_all;
 use std::sync::Arc;
@@ -25,11 +26,7 @@ const NARROW_QUESTIONS: usize = 8;
 /// Compares digests until `stop` is set.
 pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut reported = DigestStatus::Sound;
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(INTERVAL) => {}
-            _ = stop.changed() => return,
-        }
+    while sleep_unless_stopped(INTERVAL, &mut stop).await {
         if cluster.quarantine.get().is_some() {
             cluster.quarantine.persist();
             continue;
@@ -70,36 +67,29 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
 
 /// Compares this member's digests with those of all others.
 async fn compare_once(cluster: &Cluster) -> DigestStatus {
-    let own = own_marks(cluster);
-    let membership = cluster.view.read().membership.clone();
+    let own = cluster.view().reader(&Authority::of_this_member()).digest_marks();
+    let membership = cluster.membership();
     let members = membership.members().count();
     if members < 2 || own.len() < 2 {
         return DigestStatus::Sound;
     }
     let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
-    let others = membership.members().map(|member| member.member_id());
-    let others = others.filter(|member| *member != cluster.member);
-    let revisions = &revisions;
+    let others = membership.members().filter(|member| member.member_id() != cluster.member);
     let answers =
-        others.map(|member| async move { (member, ask(cluster, member, revisions).await) });
+        others.map(|it| async { (it.member_id(), ask(cluster, it.member_id(), &revisions).await) });
     let answers = join_all(answers).await;
     DigestStatus::of(&own, &answers, members)
 }
 
-fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {
-    cluster.view.read().reader(&Authority::of_this_member()).digest_marks()
-}
-
 /// This member's digests at `revisions`, as far as they are still kept.
 pub(crate) fn marks_at(cluster: &Cluster, revisions: &[i64]) -> Vec<DigestMark> {
-    cluster.view.read().reader(&Authority::of_this_member()).digests_at(revisions)
+    cluster.view().reader(&Authority::of_this_member()).digests_at(revisions)
 }
 
 /// The digests of another member at `revisions`; empty if it does not respond.
 async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Vec<DigestMark> {
-    let membership = cluster.view.read().membership.clone();
-    let urls = membership.member(member).map(|member| member.peer_urls.clone());
-    for url in urls.unwrap_or_default().iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
+    let urls = cluster.membership().member(member).map(|member| parse_urls(&member.peer_urls));
+    for url in urls.unwrap_or_default() {
         if let Ok(marks) = cluster.fetch.digests(&url, cluster.id, revisions).await {
             let mark = |mark: &drystone_peer::DigestMark| DigestMark {
                 revision: mark.revision,
@@ -114,7 +104,7 @@ async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Vec<Dige
 /// The first revision in which this member and `other` differ, or the first one after it for which
 /// both still have digests. `None` if the other does not respond.
 async fn first_difference(cluster: &Cluster, other: MemberId) -> Option<i64> {
-    let mut own = own_marks(cluster);
+    let mut own = cluster.view().reader(&Authority::of_this_member()).digest_marks();
     let mut found = None;
     for _ in 0..NARROW_QUESTIONS {
         let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();

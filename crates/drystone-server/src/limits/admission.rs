@@ -1,6 +1,6 @@
 //! Limits on connections: in total, for each address, and by rate.
 
-use super::pace::Pace;
+use super::pace::AcceptRate;
 use drystone_config::Config;
 use parking_lot::Mutex;
 use rustix::process::{Resource, Rlimit};
@@ -52,7 +52,7 @@ pub(crate) struct Admission {
     per_address_max: usize,
     /// Number of open connections by address. There are no more entries than connections.
     addresses: Mutex<HashMap<IpAddr, usize>>,
-    pace: Mutex<Pace>,
+    pace: Mutex<AcceptRate>,
 }
 
 /// Counts one open connection until it is dropped.
@@ -69,13 +69,17 @@ impl Admission {
     /// # Errors
     /// There are too few descriptors for any connection.
     pub(crate) fn open(config: &Config) -> anyhow::Result<Arc<Self>> {
-        let pace = Pace::new(config.connections_per_second_per_address);
+        let pace = AcceptRate::new(config.connections_per_second_per_address);
         Self::new(descriptors(), config.connections_per_address_max, pace)
     }
 
     /// As many connections as `descriptors` allow, and `per_address_max` from one address, where 0
     /// means half of all.
-    fn new(descriptors: u64, per_address_max: usize, pace: Pace) -> anyhow::Result<Arc<Self>> {
+    fn new(
+        descriptors: u64,
+        per_address_max: usize,
+        pace: AcceptRate,
+    ) -> anyhow::Result<Arc<Self>> {
         let reserved = RESERVED_DESCRIPTORS + STORES * u64::from(store_files(descriptors));
         if descriptors <= reserved {
             anyhow::bail!(
@@ -93,10 +97,10 @@ impl Admission {
     /// Separate limits for health checks and metrics, which so work even if clients use up all
     /// connections.
     pub(crate) fn for_probes() -> Arc<Self> {
-        Self::of(PROBE_CONNECTIONS_MAX, PROBE_CONNECTIONS_MAX, Pace::new(0))
+        Self::of(PROBE_CONNECTIONS_MAX, PROBE_CONNECTIONS_MAX, AcceptRate::new(0))
     }
 
-    fn of(all: usize, per_address_max: usize, pace: Pace) -> Arc<Self> {
+    fn of(all: usize, per_address_max: usize, pace: AcceptRate) -> Arc<Self> {
         let room = Arc::new(Semaphore::new(all));
         let (addresses, pace) = (Mutex::default(), Mutex::new(pace));
         Arc::new(Self { room, per_address_max, addresses, pace })
@@ -168,7 +172,7 @@ mod tests {
     const LEAST: u64 = 190;
 
     fn of(clients: u64, per_address_max: usize) -> Arc<Admission> {
-        Admission::new(LEAST + clients, per_address_max, Pace::new(100)).unwrap()
+        Admission::new(LEAST + clients, per_address_max, AcceptRate::new(100)).unwrap()
     }
 
     async fn slot(admission: &Arc<Admission>, address: &str) -> Option<ConnectionSlot> {
@@ -210,7 +214,7 @@ mod tests {
     fn too_few_descriptors_are_refused_with_etcds_error() {
         let text = "file descriptor limit of etcd process is too low; please set higher";
         for descriptors in [0, RESERVED_DESCRIPTORS, LEAST] {
-            let error = Admission::new(descriptors, 0, Pace::new(0)).unwrap_err().to_string();
+            let error = Admission::new(descriptors, 0, AcceptRate::new(0)).unwrap_err().to_string();
             assert!(error.starts_with(text), "{error}");
         }
     }
@@ -219,7 +223,7 @@ mod tests {
     #[test]
     fn clients_leave_the_store_its_files_also_while_a_snapshot_is_installed() {
         for limit in [LEAST + 1, 1_024, 4_096, 65_536, 1 << 20, u64::MAX] {
-            let admission = Admission::new(limit, 0, Pace::new(0)).unwrap();
+            let admission = Admission::new(limit, 0, AcceptRate::new(0)).unwrap();
             let clients = u64::try_from(admission.room.available_permits()).unwrap();
             let stores = 2 * u64::from(store_files(limit));
             assert!(clients >= 1 && clients + stores + 150 <= limit, "{limit}: {clients}");

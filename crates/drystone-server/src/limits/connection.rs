@@ -158,7 +158,8 @@ pub(crate) async fn close(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) ->
 }
 
 /// A connection that fails if its client neither reads nor sends anything for too long. It returns
-/// the [`FirstBytes`] again before all others.
+/// the [`FirstBytes`] again before all others. Unlike the peers' write deadline, it counts a
+/// read as progress.
 pub(crate) struct Guarded<C> {
     connection: C,
     first: FirstBytes,

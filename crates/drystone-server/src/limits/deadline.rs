@@ -14,24 +14,12 @@ use tokio::time::error::Elapsed;
 use tokio::time::{Timeout, timeout};
 use tonic::Status;
 use tonic::body::Body;
-use tower::{Layer, Service};
+use tower::Service;
 
 /// Cancels calls whose `grpc-timeout` has passed.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct DeadlineLayer;
-
-impl<S> Layer<S> for DeadlineLayer {
-    type Service = Deadline<S>;
-
-    fn layer(&self, inner: S) -> Deadline<S> {
-        Deadline { inner }
-    }
-}
-
-/// See [`DeadlineLayer`].
 #[derive(Clone, Debug)]
 pub(crate) struct Deadline<S> {
-    inner: S,
+    pub(crate) inner: S,
 }
 
 type Answer = Result<Response<Body>, Infallible>;

@@ -18,7 +18,7 @@ const LOOK_AT: usize = 1_024;
 /// When new connections may start, by address. An address is forgotten once its connections are no
 /// longer ahead of the configured rate.
 #[derive(Debug)]
-pub(crate) struct Pace {
+pub(crate) struct AcceptRate {
     /// Time between two connections from an address; zero means no limit.
     step: Duration,
     /// When the next connection from an address would be due at the configured rate.
@@ -26,7 +26,7 @@ pub(crate) struct Pace {
     look_at: usize,
 }
 
-impl Pace {
+impl AcceptRate {
     /// Allows so many connections a second from each address; 0 means no limit.
     pub(crate) fn new(per_second: u32) -> Self {
         let step = Duration::from_secs(1).checked_div(per_second).unwrap_or_default();
@@ -64,8 +64,8 @@ mod tests {
     const STEP: Duration = Duration::from_millis(10);
 
     /// A rate limit, and a time that is well after the clock's origin.
-    fn pace() -> (Pace, Instant) {
-        (Pace::new(PER_SECOND), Instant::now() + AHEAD_MAX)
+    fn pace() -> (AcceptRate, Instant) {
+        (AcceptRate::new(PER_SECOND), Instant::now() + AHEAD_MAX)
     }
 
     #[test]
@@ -87,7 +87,7 @@ mod tests {
 
     #[test]
     fn without_a_pace_all_begin_at_once() {
-        let mut pace = Pace::new(0);
+        let mut pace = AcceptRate::new(0);
         let now = Instant::now();
         for _ in 0..10_000 {
             assert_eq!(pace.begin(HERE, now), Some(now));

@@ -2,12 +2,12 @@
 
 use crate::auth::access::Authority;
 use crate::member::proposer::Proposer;
+use crate::periodic::sleep_unless_stopped;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use drystone_config::AutoCompaction;
 use drystone_member::{Compactor, Retention};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -23,11 +23,10 @@ pub(crate) async fn auto_compact(proposer: Arc<Proposer>, mut stop: watch::Recei
     let mut compactor = Compactor::new(retention, proposer.cluster.now());
     loop {
         compactor.sample(proposer.cluster.revision());
-        tokio::select! {
-            () = tokio::time::sleep(compactor.pause()) => {}
-            _ = stop.changed() => return,
+        if !sleep_unless_stopped(compactor.pause(), &mut stop).await {
+            return;
         }
-        let leads = proposer.cluster.status.is_leader.load(Ordering::Acquire);
+        let leads = proposer.cluster.status.is_leader();
         let revision = proposer.cluster.revision();
         let Some(target) = compactor.turn(proposer.cluster.now(), revision, leads) else {
             continue;

@@ -13,38 +13,48 @@ use drystone_datadir::Layout;
 use drystone_machine::{Machine, Member, Membership};
 use drystone_peer::{Fetch, PeerUrl, Transport};
 use drystone_types::{Applied, ClusterId, MemberId};
-use parking_lot::RwLock;
+use parking_lot::{RwLock, RwLockReadGuard};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-/// Pause between two checks of the leader.
-const LEADER_PAUSE: Duration = Duration::from_millis(10);
-
-/// Raft's progress and leadership. One thread writes each number, all may read them.
+/// Raft's progress and leadership. Only the member's threads write, each its own numbers.
 #[derive(Debug, Default)]
 pub(crate) struct Status {
-    pub(crate) leader: AtomicU64,
+    pub(super) leader: AtomicU64,
     /// When the current leader was first seen, in [`Cluster::now`]'s time.
-    pub(crate) elected_millis: AtomicU64,
-    pub(crate) term: AtomicU64,
-    pub(crate) is_leader: AtomicBool,
+    pub(super) elected_millis: AtomicU64,
+    pub(super) term: AtomicU64,
+    pub(super) is_leader: AtomicBool,
+    pub(super) leader_changed: Notify,
+    pub(super) is_load_high: AtomicBool,
     /// Asks the member's thread to start an election.
     pub(crate) should_campaign: AtomicBool,
     /// This member has no vote (yet).
-    pub(crate) is_learner: AtomicBool,
-    pub(crate) committed: AtomicU64,
-    pub(crate) applied: AtomicU64,
-    pub(crate) applied_term: AtomicU64,
-    pub(crate) flushed: AtomicU64,
-    pub(crate) persisted: AtomicU64,
+    pub(super) is_learner: AtomicBool,
+    pub(super) committed: AtomicU64,
+    pub(super) applied: AtomicU64,
+    pub(super) applied_term: AtomicU64,
+    pub(super) flushed: AtomicU64,
+    pub(super) persisted: AtomicU64,
     /// The bytes that count against the quota, as of the newest applied entry.
-    pub(crate) live_bytes: AtomicU64,
+    pub(super) live_bytes: AtomicU64,
+}
+
+macro_rules! getters {
+    ($type:ty: $($name:ident),+) => {
+        $(pub(crate) fn $name(&self) -> $type {
+            self.$name.load(Ordering::Acquire)
+        })+
+    };
 }
 
 impl Status {
+    getters!(u64: term, committed, applied, applied_term, flushed, live_bytes);
+    getters!(bool: is_leader, is_learner);
+
     pub(crate) fn leader(&self) -> Option<MemberId> {
         match self.leader.load(Ordering::Acquire) {
             0 => None,
@@ -62,7 +72,7 @@ pub(crate) struct Cluster {
     pub(crate) layout: Layout,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) status: Status,
-    pub(crate) view: Arc<RwLock<View>>,
+    pub(super) view: Arc<RwLock<View>>,
     /// Notified each time `view` was replaced.
     pub(crate) view_changed: Notify,
     /// Set once at start, before any message is sent.
@@ -84,16 +94,17 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The state of a member whose `machine` has applied the log up to `applied`.
+    /// The state of a member whose `machine` has applied the log up to `applied`, among `members`.
     pub(crate) fn open(
         (id, member): (ClusterId, MemberId),
         config: Config,
         layout: Layout,
         metrics: Arc<Metrics>,
-        (machine, applied): (&Machine, Applied),
+        (machine, applied, members): (&Machine, Applied, &Membership),
         fetch: Fetch,
     ) -> anyhow::Result<Self> {
         let status = Status {
+            is_learner: members.member(member).is_some_and(|own| own.is_learner).into(),
             applied: applied.index.0.into(),
             applied_term: applied.term.0.into(),
             flushed: applied.index.0.into(),
@@ -120,6 +131,11 @@ impl Cluster {
         })
     }
 
+    /// The applied state. The apply thread waits while this is held.
+    pub(crate) fn view(&self) -> RwLockReadGuard<'_, View> {
+        self.view.read()
+    }
+
     pub(crate) fn has_leader(&self) -> bool {
         self.status.leader().is_some()
     }
@@ -142,7 +158,7 @@ impl Cluster {
     /// Bytes that the store takes, and how many of them are live, as reported to clients.
     pub(crate) fn db_bytes(&self) -> (u64, u64) {
         let size = self.store_size();
-        let in_use_bytes = match self.status.live_bytes.load(Ordering::Acquire) {
+        let in_use_bytes = match self.status.live_bytes() {
             // Without keys the store still holds the cluster's own records.
             0 => size.in_use_bytes,
             live_bytes => live_bytes,
@@ -163,7 +179,7 @@ impl Cluster {
             cluster_id: self.id.0,
             member_id: self.member.0,
             revision,
-            raft_term: self.status.applied_term.load(Ordering::Acquire),
+            raft_term: self.status.applied_term(),
         })
     }
 
@@ -172,7 +188,7 @@ impl Cluster {
         if let Some(header) = header {
             header.cluster_id = self.id.0;
             header.member_id = self.member.0;
-            header.raft_term = self.status.applied_term.load(Ordering::Acquire);
+            header.raft_term = self.status.applied_term();
         }
     }
 
@@ -183,8 +199,10 @@ impl Cluster {
         wanted: impl Fn(Option<MemberId>) -> bool,
     ) -> bool {
         let seen = async {
+            let mut changed = self.status.leader_changed.notified();
             while !wanted(self.status.leader()) {
-                tokio::time::sleep(LEADER_PAUSE).await;
+                changed.await;
+                changed = self.status.leader_changed.notified();
             }
         };
         tokio::time::timeout(limit, seen).await.is_ok()

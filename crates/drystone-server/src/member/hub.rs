@@ -3,15 +3,16 @@
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
 use crate::auth::access::{Authority, Authorized, cancel_reason};
+use crate::member::cluster::Cluster;
 use crate::member::view::View;
 use crate::member::wait::receive;
 use crate::observability::metrics::{Metrics, PendingResponses};
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, TrySendError};
+use crossbeam_channel::{Receiver, Sender, TrySendError};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
+use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_auth::Auth;
-use drystone_member::drive::HubPause;
-use drystone_member::drive::{Room, WATCH_TICK, WatchDriver, WatchLoop};
+use drystone_member::drive::{HubPause, Room, WATCH_TICK, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Response, Stats, StreamId, WatchId};
@@ -19,7 +20,7 @@ use parking_lot::{Mutex, RwLock};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 
 /// Capacity of the hub's command queue.
@@ -33,12 +34,14 @@ const PIECE_BYTES: usize = 1 << 20;
 const WAITING_BYTES_MAX: usize = 256 << 20;
 /// Approximate size of a short piece.
 const SHORT_PIECE_BYTES: usize = 4 << 10;
-/// Pause before a command is offered again to a full queue.
-const FULL_PAUSE: Duration = Duration::from_millis(1);
 /// Revisions of history that are read before new commands and events are handled again. History is
 /// read in pieces of up to 1,000 revisions and a few MiB, and a piece is always completed. So this
 /// is one piece of small values, and a few of large ones.
 const CATCH_UP_REVISIONS: usize = 8;
+/// Events are merged into a response up to this size. With one more write of the usual maximum size it
+/// stays below the 4 MiB that gRPC's libraries accept by default.
+const RESPONSE_BYTES_MAX: usize = 2_304 << 10;
+const _: () = assert!(RESPONSE_BYTES_MAX + drystone_api::limits::REQUEST_BYTES_MAX < 4 << 20);
 /// Bytes of events that may wait in the feed.
 const FEED_BYTES_MAX: usize = 64 << 20;
 
@@ -78,6 +81,8 @@ pub(crate) struct HubHandle {
     commands: Sender<Command>,
     feed: Arc<Mutex<Feed>>,
     is_notified: Arc<AtomicBool>,
+    /// Notified when the hub has taken commands, or has stopped.
+    has_room: Arc<Notify>,
 }
 
 impl HubHandle {
@@ -85,7 +90,7 @@ impl HubHandle {
     pub(crate) fn new(revision: i64, compacted: i64) -> (Self, Receiver<Command>) {
         let (commands, receiver) = crossbeam_channel::bounded(COMMANDS_MAX);
         let feed = Arc::new(Mutex::new(Feed::new(revision, compacted, FEED_BYTES_MAX)));
-        (Self { commands, feed, is_notified: Arc::default() }, receiver)
+        (Self { commands, feed, is_notified: Arc::default(), has_room: Arc::default() }, receiver)
     }
 
     /// Passes events to the hub without blocking. `revision` and `compacted` are the store's.
@@ -108,12 +113,13 @@ impl HubHandle {
     /// Sends a command; waits while the queue is full. False if the hub has stopped.
     pub(crate) async fn send(&self, mut command: Command) -> bool {
         loop {
+            let has_room = self.has_room.notified();
             match self.commands.try_send(command) {
                 Ok(()) => return true,
                 Err(TrySendError::Disconnected(_)) => return false,
                 Err(TrySendError::Full(back)) => command = back,
             }
-            tokio::time::sleep(FULL_PAUSE).await;
+            has_room.await;
         }
     }
 
@@ -139,7 +145,23 @@ pub(crate) struct HubThread {
 }
 
 impl HubThread {
-    pub(crate) fn new(
+    pub(crate) fn of(
+        cluster: &Cluster,
+        seed: u64,
+        hub: HubHandle,
+        queue: Receiver<Command>,
+    ) -> Self {
+        let config = drystone_watch::Config {
+            fragment_bytes: cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
+            response_bytes_max: RESPONSE_BYTES_MAX,
+            progress_interval: cluster.config.watch_progress_interval,
+            ..drystone_watch::Config::default()
+        };
+        let (view, metrics) = (cluster.view.clone(), cluster.metrics.clone());
+        Self::new(config, seed, hub, queue, view, cluster.origin, metrics)
+    }
+
+    fn new(
         config: drystone_watch::Config,
         seed: u64,
         handle: HubHandle,
@@ -163,26 +185,22 @@ impl HubThread {
     /// Runs until [`Command::Stop`].
     pub(crate) fn run(mut self) {
         let (mut is_busy, mut pause) = (false, HubPause::default());
-        loop {
+        'run: loop {
             if is_busy {
                 // Catching up may take long: let threads with shorter work run first.
                 std::thread::yield_now();
             }
             let wait = if is_busy { Duration::ZERO } else { WATCH_TICK };
-            match receive(&self.commands, wait) {
-                Ok(Command::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(command) => {
-                    self.take(command);
-                    // Only the commands that are queued now, so that new ones cannot starve events.
-                    let waiting = self.commands.len();
-                    for command in self.commands.try_iter().take(waiting).collect::<Vec<_>>() {
-                        if matches!(command, Command::Stop) {
-                            return;
-                        }
-                        self.take(command);
+            if let Ok(first) = receive(&self.commands, wait) {
+                // Only the commands that are queued now, so that new ones cannot starve events.
+                let rest = Vec::from_iter(self.commands.try_iter().take(self.commands.len()));
+                self.driver.handle.has_room.notify_waiters();
+                for command in std::iter::once(first).chain(rest) {
+                    if matches!(command, Command::Stop) {
+                        break 'run;
                     }
+                    self.take(command);
                 }
-                Err(RecvTimeoutError::Timeout) => {}
             }
             let now = self.origin.elapsed();
             let round = crate::wakeups::batch(|| self.watches.round(&mut self.driver, now));
@@ -200,6 +218,8 @@ impl HubThread {
                 std::thread::sleep(pause.after(responses, self.origin.elapsed()));
             }
         }
+        drop(self.commands);
+        self.driver.handle.has_room.notify_waiters();
     }
 
     fn take(&mut self, command: Command) {

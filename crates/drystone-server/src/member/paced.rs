@@ -43,7 +43,7 @@ impl Read for PacedView<'_> {
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
         let applied = || self.applied.load(Ordering::Relaxed);
-        let mut pace = Pace::new(Instant::now(), applied());
+        let mut pace = ScanThrottle::new(Instant::now(), applied());
         self.view.scan(table, bounds, &mut |key, value| {
             if let Some(pause) = pace.pause(Instant::now(), applied()) {
                 std::thread::sleep(pause);
@@ -55,13 +55,13 @@ impl Read for PacedView<'_> {
 }
 
 /// Decides when a scan pauses.
-struct Pace {
+struct ScanThrottle {
     slice_began: Instant,
     applied: u64,
     busy_until: Instant,
 }
 
-impl Pace {
+impl ScanThrottle {
     fn new(now: Instant, applied: u64) -> Self {
         Self { slice_began: now, applied, busy_until: now }
     }
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn a_scan_pauses_only_while_entries_are_applied() {
         let begun = Instant::now();
-        let mut pace = Pace::new(begun, 7);
+        let mut pace = ScanThrottle::new(begun, 7);
         assert_eq!(pace.pause(begun + SLICE, 7), None, "nobody writes");
         assert_eq!(pace.pause(begun + SLICE * 3 / 2, 8), None, "the slice is not over");
         assert_eq!(pace.pause(begun + SLICE * 2, 8), Some(SLICE * PAUSE_TIMES));

@@ -168,13 +168,13 @@ impl Proposer {
         permit: &mut Option<Permit>,
         deadline: Instant,
     ) -> Result<Answer, EtcdError> {
-        let committed = self.cluster.status.committed.load(Ordering::Acquire);
-        let applied = self.cluster.status.applied.load(Ordering::Acquire);
+        let committed = self.cluster.status.committed();
+        let applied = self.cluster.status.applied();
         if committed.saturating_sub(applied) > class.lag_max() {
             return Err(EtcdError::RequestTooManyRequests);
         }
         let (_guard, mut answer) = self.register_waiter(id);
-        if let Some(proposal) = self.consensus.try_propose_directly(Input::Propose { id, data }) {
+        if let Some(proposal) = self.consensus.try_round(Input::Propose { id, data }) {
             inbox::offer(&self.consensus.inbox, class, proposal)?;
         }
         // A proposal that was lost with its leader must not hold up others until it times out.
@@ -255,7 +255,7 @@ impl Proposer {
 
     /// Whether the quota allows what a command adds.
     pub(crate) fn has_room(&self, request: &InternalRaftRequest) -> bool {
-        let live = self.cluster.status.live_bytes.load(Ordering::Acquire);
+        let live = self.cluster.status.live_bytes();
         self.cluster.config.quota().admits(live, quota::cost(request))
     }
 
@@ -264,7 +264,7 @@ impl Proposer {
     async fn raise_no_space(&self) {
         let propose = || {
             tracing::warn!(
-                live_bytes = self.cluster.status.live_bytes.load(Ordering::Acquire),
+                live_bytes = self.cluster.status.live_bytes(),
                 quota_bytes = self.cluster.config.quota_backend_bytes,
                 "the store is at its quota: raising the NOSPACE alarm"
             );
@@ -275,7 +275,7 @@ impl Proposer {
     }
 
     fn raised_no_space(&self) -> bool {
-        self.cluster.view.read().alarms.raised_by(self.cluster.member, Alarm::NoSpace).is_some()
+        self.cluster.view().alarms.raised_by(self.cluster.member, Alarm::NoSpace).is_some()
     }
 
     /// Proposes a change of this member's own alarm without waiting for the result.

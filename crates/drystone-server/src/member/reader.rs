@@ -97,7 +97,7 @@ impl Reader {
         // The state machine publishes permissions before keys, so they are checked after the
         // snapshot was taken.
         let snapshot = {
-            let view = self.cluster.view.read();
+            let view = self.cluster.view();
             if !view.has_keys() {
                 return Err(EtcdError::TimeoutWaitAppliedIndex);
             }
@@ -109,6 +109,6 @@ impl Reader {
 
     /// A snapshot for the rest of a read whose revision the caller was allowed to read.
     pub(crate) fn snapshot_for_rest(&self, authority: &Authority) -> Snapshot {
-        self.cluster.view.read().reader(authority).snapshot()
+        self.cluster.view().reader(authority).snapshot()
     }
 }

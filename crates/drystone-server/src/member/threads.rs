@@ -6,18 +6,18 @@
 //! wait for each other.
 
 mod apply;
-mod consensus;
+mod handover;
 mod rounds;
 
 pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
-pub(crate) use consensus::run_member;
+pub(crate) use handover::run_member;
 pub(crate) use rounds::{Consensus, Rounds};
 
 use crate::auth::access::Authority;
 use crate::member::inputs::{Input, ReadToken};
-use crate::member::wait::{log_batch, wait};
-use crossbeam_channel::{Receiver, RecvTimeoutError};
-use drystone_member::drive::{CommitRate, LogInput, LogLoop, LogLoopConfig, SyncDelay};
+use crate::member::wait::{log_batch, receive};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig, SyncDelay};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use parking_lot::Mutex;
@@ -29,13 +29,7 @@ use tokio::sync::oneshot;
 /// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
 /// acknowledged, and a restart continues from the durable state.
 pub(crate) fn fatal(what: &str, error: &dyn std::error::Error) -> ! {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(inner) = source {
-        text.push_str(": ");
-        text.push_str(&inner.to_string());
-        source = inner.source();
-    }
+    let text = drystone_types::text::with_sources(error);
     tracing::error!(level = "fatal", error = %text, "{what}; the process exits");
     drystone_logging::flush();
     // Not `process::exit`: that destroys RocksDB's globals while other threads use them.
@@ -52,16 +46,18 @@ pub(super) fn release(reads: Vec<ReadToken>) {
 }
 
 /// The log's thread: writes entries in batches, with one sync for each batch.
-pub(crate) fn run_log(consensus: &Consensus, log: LogWriter, inputs: &Receiver<LogInput>) {
+pub(crate) fn run_log(
+    consensus: &Consensus,
+    log: LogWriter,
+    inputs: &Receiver<LogInput>,
+    synced: &Sender<()>,
+) {
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(Mutex::new(log.reader()));
     let mut log = LogLoop::new(log, LogLoopConfig::default());
-    let (mut rate, mut delay, origin) =
-        (CommitRate::default(), SyncDelay::default(), Instant::now());
+    let (mut delay, origin) = (SyncDelay::default(), Instant::now());
     loop {
-        let committed = consensus.cluster.status.committed.load(Ordering::Acquire);
-        rate.update(committed, origin.elapsed());
-        let first = match wait(inputs, log.idle_pause().unwrap_or(Duration::MAX), rate.is_high()) {
+        let first = match receive(inputs, log.idle_pause().unwrap_or(Duration::MAX)) {
             Ok(first) => first,
             Err(RecvTimeoutError::Timeout) => {
                 // Idle time is used to prepare the next segment, and to mark the last batch as
@@ -73,12 +69,14 @@ pub(crate) fn run_log(consensus: &Consensus, log: LogWriter, inputs: &Receiver<L
             Err(RecvTimeoutError::Disconnected) => break,
         };
         let work = consensus.cluster.metrics.log.work.mark();
-        let batch = log_batch(first, inputs, (&mut delay, origin), rate.is_high());
+        let is_load_high = consensus.cluster.status.is_load_high.load(Ordering::Relaxed);
+        let batch = log_batch(first, inputs, (&mut delay, origin), is_load_high);
         let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
         if let Some(number) = number {
             consensus.cluster.status.persisted.store(number, Ordering::Release);
+            let _ = synced.try_send(());
         }
         // These messages acknowledge entries or votes, so they must follow the sync.
         if let (false, Some(transport)) = (send.is_empty(), consensus.cluster.transport.get()) {
@@ -113,7 +111,7 @@ fn read_back(consensus: &Consensus, reader: &Arc<Mutex<LogReader>>, wanted: Vec<
 /// The flusher's thread: flushes the store on request, one flush at a time.
 pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
     while requests.recv().is_ok() {
-        let backend = consensus.cluster.view.read().backend(&Authority::of_this_member()).clone();
+        let backend = consensus.cluster.view().backend(&Authority::of_this_member()).clone();
         match backend.flush() {
             Ok(durable) => {
                 consensus.cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);

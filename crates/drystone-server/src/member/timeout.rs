@@ -56,7 +56,7 @@ fn reached_since(cluster: &Cluster, leader: MemberId, began: Instant) -> bool {
     if leader != cluster.member {
         return reached(leader);
     }
-    let membership = cluster.view.read().membership.clone();
+    let membership = cluster.membership();
     let (mut voters, mut in_reach) = (0, 0);
     for member in membership.members().filter(|member| !member.is_learner) {
         voters += 1;

@@ -11,8 +11,11 @@ pub(crate) fn follow(transport: &Transport, membership: &Membership) {
         }
     }
     for member in membership.members() {
-        let urls: Vec<PeerUrl> =
-            member.peer_urls.iter().filter_map(|url| url.parse().ok()).collect();
-        transport.add_peer(member.member_id(), urls);
+        transport.add_peer(member.member_id(), parse_urls(&member.peer_urls));
     }
+}
+
+/// The valid ones of a member's peer URLs.
+pub(crate) fn parse_urls<'a>(urls: impl IntoIterator<Item = &'a String>) -> Vec<PeerUrl> {
+    urls.into_iter().filter_map(|url| url.parse().ok()).collect()
 }

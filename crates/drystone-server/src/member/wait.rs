@@ -1,8 +1,4 @@
-//! How the member's threads wait for input: under high load they yield first, otherwise they sleep.
-//!
-//! A thread that yields lets others add to its next batch, and fewer batches cost less processor time
-//! and fewer syncs. But a message does not wake it: if another program uses the processor, the thread
-//! waits for the end of that program's time slice, which takes milliseconds.
+//! How the member's threads wait for input.
 
 use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
 use drystone_member::drive::{LogInput, SyncDelay};
@@ -15,16 +11,12 @@ pub(super) fn log_batch(
     (delay, origin): (&mut SyncDelay, Instant),
     is_load_high: bool,
 ) -> impl Iterator<Item = LogInput> {
-    let entries = |input: &LogInput| match input {
-        LogInput::Append(append) => append.entries.len(),
-        _ => 0,
-    };
-    delay.begin(entries(&first), is_load_high, origin.elapsed());
+    delay.begin(first.entries(), is_load_high, origin.elapsed());
     let rest = std::iter::from_fn(move || {
         let Some(deadline) = delay.deadline() else { return inputs.try_recv().ok() };
         let input = receive(inputs, deadline.saturating_sub(origin.elapsed())).ok();
         match &input {
-            Some(input) => delay.add(entries(input)),
+            Some(input) => delay.add(input.entries()),
             None => delay.expired(origin.elapsed()),
         }
         input
@@ -32,16 +24,8 @@ pub(super) fn log_batch(
     std::iter::once(first).chain(rest)
 }
 
-/// Waits for an input. Under high load it yields before it sleeps.
-pub(super) fn wait<T>(
-    inputs: &Receiver<T>,
-    timeout: Duration,
-    is_load_high: bool,
-) -> Result<T, RecvTimeoutError> {
-    if is_load_high { inputs.recv_timeout(timeout) } else { receive(inputs, timeout) }
-}
-
-/// [`Receiver::recv_timeout`] without the yields that it makes before it sleeps.
+/// [`Receiver::recv_timeout`] without the yields that it makes before it sleeps. A message does not
+/// wake a thread that has yielded: it may wait milliseconds for the end of another program's time slice.
 pub(super) fn receive<T>(inputs: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
     if let Ok(input) = inputs.try_recv() {
         return Ok(input);

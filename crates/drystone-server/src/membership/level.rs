@@ -4,11 +4,10 @@
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
+use crate::member::transport::parse_urls;
 use drystone_machine::{FeatureLevel, HistoryId, Member};
-use drystone_peer::PeerUrl;
 use futures::future::join_all;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -22,7 +21,7 @@ pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<boo
         let _ = proposer.cluster.ready.subscribe().wait_for(|ready| *ready).await;
         // A follower tries too, later: it has skipped the leader's entry if it ran an earlier
         // release then.
-        if !proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+        if !proposer.cluster.status.is_leader() {
             tokio::time::sleep(INTERVAL).await;
         }
         while !try_to_raise(&proposer).await {
@@ -65,7 +64,7 @@ async fn supported(cluster: &Cluster, member: &Member) -> Option<FeatureLevel> {
     if member.member_id() == cluster.member {
         return Some(FeatureLevel::SUPPORTED);
     }
-    for url in member.peer_urls.iter().filter_map(|url| url.parse::<PeerUrl>().ok()) {
+    for url in parse_urls(&member.peer_urls) {
         if let Ok(level) = cluster.fetch.feature_level(&url).await {
             return Some(FeatureLevel(level));
         }

@@ -12,7 +12,6 @@ use drystone_member::NotReady;
 use drystone_peer::{FetchError, PromoteRefused};
 use drystone_types::MemberId;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::{Mutex, oneshot};
 
@@ -190,7 +189,7 @@ impl Reconfigurer {
                     }
                 }
             }
-            if self.cluster.status.is_leader.load(Ordering::Acquire) {
+            if self.cluster.status.is_leader() {
                 return self.promote_here(authority, id).await.map(|()| self.cluster.members());
             }
             tokio::time::sleep(FORWARD_PAUSE).await;
@@ -202,7 +201,7 @@ impl Reconfigurer {
     /// # Errors
     /// [`EtcdError::NotLeader`], [`EtcdError::BadLeaderTransferee`], or a timeout.
     pub(crate) async fn move_leader(&self, _: &Authority, to: MemberId) -> Result<(), EtcdError> {
-        if !self.cluster.status.is_leader.load(Ordering::Acquire) {
+        if !self.cluster.status.is_leader() {
             return Err(EtcdError::NotLeader);
         }
         if self.cluster.membership().member(to).is_none_or(|member| member.is_learner) {

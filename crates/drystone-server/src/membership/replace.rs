@@ -12,7 +12,6 @@ use drystone_api::errors::EtcdError;
 use drystone_discovery::same_text;
 use drystone_machine::{Change, Member, Membership};
 use drystone_peer::{ReplaceRefused, Replacement};
-use std::sync::atomic::Ordering;
 
 /// The steps that remain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +34,7 @@ impl Reconfigurer {
         &self,
         replacement: Replacement,
     ) -> Result<Vec<Member>, ReplaceRefused> {
-        if !self.cluster.status.is_leader.load(Ordering::Acquire) {
+        if !self.cluster.status.is_leader() {
             return Err(ReplaceRefused::NotLeader);
         }
         let _alone =

@@ -6,13 +6,13 @@
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
+use crate::periodic::sleep_unless_stopped;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use drystone_datadir::version::{OWN, cluster, downgrade, may_lower, release};
 use drystone_peer::{ApiVersion, Fetch, PeerUrl};
 use futures::future::join_all;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -85,7 +85,7 @@ pub(crate) async fn decided(proposer: &Proposer) {
         {
             return;
         }
-        if proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+        if proposer.cluster.status.is_leader() {
             update(proposer, &proposer.cluster.fetch.with_timeout(FIRST_ASK_TIMEOUT)).await;
         }
         // A change of the leader does not notify `view_changed`.
@@ -97,14 +97,13 @@ pub(crate) async fn decided(proposer: &Proposer) {
 pub(crate) async fn keep(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     loop {
         let now = cluster(&proposer.cluster.membership());
-        if now.is_some() && proposer.cluster.status.is_leader.load(Ordering::Acquire) {
+        if now.is_some() && proposer.cluster.status.is_leader() {
             update(&proposer, &proposer.cluster.fetch).await;
         }
         let is_oldest = now.is_none_or(|version| version == ApiVersion::OLDEST);
         let pause = if is_oldest { FIRST_VERSION_PAUSE } else { VERSION_INTERVAL };
-        tokio::select! {
-            () = tokio::time::sleep(pause) => {}
-            _ = stop.changed() => return,
+        if !sleep_unless_stopped(pause, &mut stop).await {
+            return;
         }
     }
 }
@@ -140,15 +139,9 @@ pub(crate) async fn end_downgrades(proposer: Arc<Proposer>, mut stop: watch::Rec
     if interval.is_zero() {
         return;
     }
-    loop {
-        tokio::select! {
-            () = tokio::time::sleep(interval) => {}
-            _ = stop.changed() => return,
-        }
-        let target = downgrade(&proposer.cluster.view.read().membership);
-        let Some(target) =
-            target.filter(|_| proposer.cluster.status.is_leader.load(Ordering::Acquire))
-        else {
+    while sleep_unless_stopped(interval, &mut stop).await {
+        let target = downgrade(&proposer.cluster.view().membership);
+        let Some(target) = target.filter(|_| proposer.cluster.status.is_leader()) else {
             continue;
         };
         let done = members(&proposer.cluster, &proposer.cluster.fetch)

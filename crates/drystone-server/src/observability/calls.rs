@@ -35,7 +35,7 @@ use std::task::{self, Poll, ready};
 use std::time::Duration;
 use tonic::Status;
 use tonic::body::Body;
-use tower::{Layer, Service};
+use tower::Service;
 
 /// Where calls are reported to.
 #[derive(Debug)]
@@ -96,21 +96,9 @@ impl Observers {
 
 /// Reports all calls to the observers. It must wrap all layers that may refuse a call.
 #[derive(Clone, Debug)]
-pub(crate) struct CallObserverLayer(pub(crate) Arc<Observers>);
-
-impl<S> Layer<S> for CallObserverLayer {
-    type Service = CallObserver<S>;
-
-    fn layer(&self, inner: S) -> CallObserver<S> {
-        CallObserver { inner, observers: self.0.clone() }
-    }
-}
-
-/// See [`CallObserverLayer`].
-#[derive(Clone, Debug)]
 pub(crate) struct CallObserver<S> {
-    inner: S,
-    observers: Arc<Observers>,
+    pub(crate) inner: S,
+    pub(crate) observers: Arc<Observers>,
 }
 
 type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;

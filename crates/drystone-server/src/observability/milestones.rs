@@ -4,6 +4,7 @@
 use drystone_auth::TokenSpec;
 use drystone_backend::Size;
 use drystone_config::{AutoCompaction, Bootstrap, ClusterState, Config, format_nanoseconds};
+use drystone_go::format_bytes;
 use drystone_go::format_duration;
 use drystone_machine::Membership;
 use drystone_types::{ClusterId, MemberId};
@@ -144,26 +145,13 @@ pub(crate) fn started(started: &Started<'_>, initialized: bool) {
 fn skipping_defragmentation(size: Size, threshold: u64) {
     tracing::info!(
         "current-db-size-bytes" = size.allocated_bytes,
-        "current-db-size" = units(size.allocated_bytes),
+        "current-db-size" = format_bytes(size.allocated_bytes),
         "current-db-size-in-use-bytes" = size.in_use_bytes,
-        "current-db-size-in-use" = units(size.in_use_bytes),
+        "current-db-size-in-use" = format_bytes(size.in_use_bytes),
         "bootstrap-defrag-threshold-bytes" = threshold,
-        "bootstrap-defrag-threshold" = units(threshold),
+        "bootstrap-defrag-threshold" = format_bytes(threshold),
         "Skipping defragmentation"
     );
-}
-
-/// A number of bytes with units of 1000, as Go's humanize library formats it.
-fn units(bytes: u64) -> String {
-    const UNITS: [&str; 7] = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
-    if bytes < 10 {
-        return format!("{bytes} B");
-    }
-    let exponent = bytes.ilog(1000);
-    #[expect(clippy::cast_precision_loss, reason = "two digits are shown")]
-    let scaled = bytes as f64 / 1000_f64.powi(exponent.cast_signed());
-    let (value, unit) = ((scaled * 10.0 + 0.5).floor() / 10.0, UNITS[exponent as usize]);
-    if value < 10.0 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
 }
 
 /// All listeners are bound. Clients are served once the member is published to the cluster.
@@ -179,25 +167,14 @@ pub(crate) fn serving(config: &Config, member: MemberId) {
     );
 }
 
-/// Shutdown begins.
-pub(crate) fn closing(config: &Config) {
+/// Shutdown begins (`closing`) or is complete (`closed`).
+pub(crate) fn shutdown(config: &Config, state: &str) {
     tracing::info!(
         name = config.name,
         "data-dir" = %config.data_dir.display(),
         "advertise-peer-urls" = ?config.initial_advertise_peer_urls,
         "advertise-client-urls" = ?config.advertise_client_urls,
-        "closing etcd server"
-    );
-}
-
-/// Shutdown is complete.
-pub(crate) fn closed(config: &Config) {
-    tracing::info!(
-        name = config.name,
-        "data-dir" = %config.data_dir.display(),
-        "advertise-peer-urls" = ?config.initial_advertise_peer_urls,
-        "advertise-client-urls" = ?config.advertise_client_urls,
-        "closed etcd server"
+        "{state} etcd server"
     );
 }
 
@@ -218,6 +195,7 @@ pub(crate) fn keeps_leadership(member: MemberId, leader: Option<MemberId>, alone
 mod tests {
     use super::*;
     use drystone_config::{LogFormat, Parsed, parse};
+    use drystone_go::format_bytes;
     use drystone_logging::testing::logged;
 
     /// The line that etcd 3.7.1 writes for these sizes.
@@ -237,7 +215,10 @@ mod tests {
         ] {
             assert_eq!(line[key], value, "{key} in {line}");
         }
-        assert_eq!((units(0), units(9), units(999)), ("0 B".into(), "9 B".into(), "999 B".into()));
+        assert_eq!(
+            (format_bytes(0), format_bytes(9), format_bytes(999)),
+            ("0 B".into(), "9 B".into(), "999 B".into())
+        );
     }
 
     #[test]

@@ -4,13 +4,13 @@ use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::limits::memory::MemoryLimitLayer;
 use crate::member::cluster::Cluster;
-use crate::member::hub::{Command, HubHandle, HubThread};
+use crate::member::hub::{HubHandle, HubThread};
 use crate::member::inbox::INBOX_MAX;
 use crate::member::proposer::Proposer;
 use crate::member::threads::{
     ApplyLinks, ApplyThread, OnApplied, Rounds, run_flusher, run_log, run_member,
 };
-use crate::member::transport::follow;
+use crate::member::transport::{follow, parse_urls};
 use crate::membership::reconfigure::Reconfigurer;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
@@ -20,13 +20,11 @@ use crate::services::authorizer::Authorizer;
 use crate::tls;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
-use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_config::Config;
 use drystone_datadir::{Layout, restored_state};
 use drystone_machine::Membership;
-use drystone_peer::{Dial, Fetch, PeerUrl, Transport};
+use drystone_peer::{Dial, Fetch, Transport};
 use std::path::Path;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -34,9 +32,6 @@ use tokio::runtime::Handle;
 
 /// How long a request to another member may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
-/// Events are merged into a response up to this size. With one more write of the usual maximum size it
-/// stays below the 4 MiB that gRPC's libraries accept by default.
-const WATCH_RESPONSE_BYTES_MAX: usize = 2_304 << 10;
 
 /// The threads of a member.
 #[derive(Debug)]
@@ -59,10 +54,8 @@ pub(super) fn launch(
     let dialer = tls::dialer(&config)?;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
-    let cluster =
-        Cluster::open((cluster, member), config, layout, metrics, (machine, applied), fetch)?;
-    let is_learner = membership.member(member).is_some_and(|member| member.is_learner);
-    cluster.status.is_learner.store(is_learner, Ordering::Release);
+    let state = (machine, applied, &membership);
+    let cluster = Cluster::open((cluster, member), config, layout, metrics, state, fetch)?;
     if membership.is_removed(member) {
         cluster.leave();
     }
@@ -72,6 +65,7 @@ pub(super) fn launch(
     let (to_log, log_inputs) = crossbeam_channel::unbounded();
     let (to_apply, apply_inputs) = crossbeam_channel::unbounded();
     let (flush, flushes) = crossbeam_channel::bounded(1);
+    let (on_sync, synced) = crossbeam_channel::bounded(1);
     let snapshot = machine.reader().snapshot();
     let (hub, hub_commands) = HubHandle::new(snapshot.revision(), snapshot.compacted());
     drop(snapshot);
@@ -84,9 +78,9 @@ pub(super) fn launch(
     }
 
     let rounds = Rounds::new(&proposer.cluster, node, to_log);
-    let links = apply_links(&services, backup.clone(), flush);
+    let links = apply_links(&services, backup.clone(), flush, synced);
     let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
-    let hub_thread = hub_thread(&services, hub_commands, seed);
+    let hub_thread = HubThread::of(&services.cluster, seed, services.hub.clone(), hub_commands);
     let (for_member, for_flusher) = (proposer.clone(), proposer.clone());
     let threads = vec![
         spawn("member", move || run_member(&for_member.consensus, rounds, &inputs))?,
@@ -94,7 +88,7 @@ pub(super) fn launch(
         spawn("watch", move || hub_thread.run())?,
         spawn("flush", move || run_flusher(&for_flusher.consensus, &flushes))?,
     ];
-    let log = spawn("log", move || run_log(&proposer.consensus, log, &log_inputs))?;
+    let log = spawn("log", move || run_log(&proposer.consensus, log, &log_inputs, &on_sync))?;
     Ok((services, backup, Threads { threads, log }))
 }
 
@@ -114,7 +108,12 @@ fn make_services(proposer: Arc<Proposer>, hub: HubHandle) -> anyhow::Result<Serv
     })
 }
 
-fn apply_links(services: &Services, backup: Option<Arc<Backup>>, flush: Sender<()>) -> ApplyLinks {
+fn apply_links(
+    services: &Services,
+    backup: Option<Arc<Backup>>,
+    flush: Sender<()>,
+    synced: Receiver<()>,
+) -> ApplyLinks {
     let cluster = services.cluster.clone();
     let open =
         move |dir: &Path| open_store(&cluster.config, &cluster.layout, &cluster.metrics, dir);
@@ -123,24 +122,13 @@ fn apply_links(services: &Services, backup: Option<Arc<Backup>>, flush: Sender<(
     };
     ApplyLinks {
         flush,
+        synced,
         hub: services.hub.clone(),
         tokens: services.authorizer.tokens.clone(),
         received: services.received.clone(),
         open_store: Box::new(open),
         on_applied: backup.map(archive),
     }
-}
-
-fn hub_thread(services: &Services, commands: Receiver<Command>, seed: u64) -> HubThread {
-    let config = drystone_watch::Config {
-        fragment_bytes: services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
-        response_bytes_max: WATCH_RESPONSE_BYTES_MAX,
-        progress_interval: services.cluster.config.watch_progress_interval,
-        ..drystone_watch::Config::default()
-    };
-    let (handle, view, metrics) =
-        (services.hub.clone(), services.cluster.view.clone(), services.cluster.metrics.clone());
-    HubThread::new(config, seed, handle, commands, view, services.cluster.origin, metrics)
 }
 
 /// Starts a thread in the runtime's context, so that both use the same clock.
@@ -162,11 +150,8 @@ fn connect(
     restored_state: Option<u64>,
     dialer: Arc<dyn Dial>,
 ) -> anyhow::Result<()> {
-    let parse = |urls: &[String]| -> Vec<PeerUrl> {
-        urls.iter().filter_map(|url| url.parse().ok()).collect()
-    };
     let mut config = drystone_peer::Config::new(services.cluster.member, services.cluster.id);
-    config.peer_urls = parse(&services.cluster.config.initial_advertise_peer_urls);
+    config.peer_urls = parse_urls(&services.cluster.config.initial_advertise_peer_urls);
     config.token_hash = Some(crate::bootstrap::founding::token_hash(&services.cluster.config));
     config.read_timeout = services.cluster.config.raft_read_timeout;
     config.write_timeout = services.cluster.config.raft_write_timeout;

@@ -12,7 +12,6 @@ use drystone_api::errors::EtcdError;
 use drystone_auth::token_index;
 use prost::Message;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 /// Makes the [`Authority`] that a service needs to read or propose.
 #[derive(Debug)]
@@ -98,7 +97,7 @@ impl Authorizer {
     /// that. Otherwise returns `error`.
     async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
         let index = caller.token().and_then(token_index);
-        let applied = self.cluster.status.applied.load(Ordering::Acquire);
+        let applied = self.cluster.status.applied();
         if error != EtcdError::InvalidAuthToken || index.is_none_or(|index| index < applied) {
             return Err(error);
         }

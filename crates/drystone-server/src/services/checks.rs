@@ -6,13 +6,12 @@ use futures::future::{BoxFuture, Either, FutureExt as _, Ready, ready};
 use http::{HeaderMap, Request, Response};
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio_stream::{Stream, StreamExt as _};
 use tonic::Status;
 use tonic::body::Body;
-use tower::{Layer, Service};
+use tower::Service;
 
 /// Methods that a learner serves besides serializable reads.
 const FOR_LEARNERS: [&str; 2] = ["/etcdserverpb.Maintenance/Status", SNAPSHOT];
@@ -26,9 +25,6 @@ pub(crate) const REQUIRE_LEADER: &str = "hasleader";
 
 /// A stream with `hasleader` ends after so many election timeouts without a leader.
 const LEADERLESS_CHECKS_MAX: u32 = 3;
-
-/// How often a call that waits for a leader looks for one.
-const LEADER_POLL: Duration = Duration::from_millis(5);
 
 /// True for methods that report the member's state and not keys. They work in quarantine too.
 fn reports_member_state(path: &str) -> bool {
@@ -60,7 +56,7 @@ impl CallRules {
     /// # Errors
     /// Why the member does not serve the call now. With [`EtcdError::NoLeader`] the call may wait.
     pub(crate) fn check(self, cluster: &Cluster) -> Result<(), EtcdError> {
-        if !self.is_for_learners && cluster.status.is_learner.load(Ordering::Acquire) {
+        if !self.is_for_learners && cluster.status.is_learner() {
             Err(EtcdError::NotSupportedForLearner)
         } else if !self.reports_member_state && cluster.quarantine.get().is_some() {
             Err(EtcdError::Corrupt)
@@ -71,26 +67,6 @@ impl CallRules {
         } else {
             Ok(())
         }
-    }
-}
-
-/// Refuses calls by their [`CallRules`]. One that needs a leader waits an election timeout for it.
-#[derive(Clone, Debug)]
-pub(crate) struct CallChecksLayer {
-    cluster: Arc<Cluster>,
-}
-
-impl CallChecksLayer {
-    pub(crate) fn new(cluster: Arc<Cluster>) -> Self {
-        Self { cluster }
-    }
-}
-
-impl<S> Layer<S> for CallChecksLayer {
-    type Service = CallChecks<S>;
-
-    fn layer(&self, inner: S) -> CallChecks<S> {
-        CallChecks { inner, cluster: self.cluster.clone() }
     }
 }
 
@@ -131,11 +107,11 @@ pub(crate) fn until_leaderless<T: Send>(
     }
 }
 
-/// See [`CallChecksLayer`].
+/// Refuses calls by their [`CallRules`]. One that needs a leader waits an election timeout for it.
 #[derive(Clone, Debug)]
 pub(crate) struct CallChecks<S> {
-    inner: S,
-    cluster: Arc<Cluster>,
+    pub(super) inner: S,
+    pub(super) cluster: Arc<Cluster>,
 }
 
 type Answer = Result<Response<Body>, Infallible>;
@@ -146,15 +122,10 @@ async fn call_with_leader<S>(mut inner: S, cluster: Arc<Cluster>, request: Reque
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
 {
-    let led = async {
-        while !cluster.has_leader() {
-            tokio::time::sleep(LEADER_POLL).await;
-        }
-    };
-    match tokio::time::timeout(cluster.config.election_timeout(), led).await {
-        Ok(()) => inner.call(request).await,
-        Err(_) => Ok(Status::from(EtcdError::NoLeader).into_http()),
+    if cluster.leader_becomes(cluster.config.election_timeout(), |leader| leader.is_some()).await {
+        return inner.call(request).await;
     }
+    Ok(Status::from(EtcdError::NoLeader).into_http())
 }
 
 impl<S> Service<Request<Body>> for CallChecks<S>

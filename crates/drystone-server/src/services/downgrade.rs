@@ -34,13 +34,13 @@ pub(crate) async fn serve(
         }
         DowngradeAction::Cancel => {
             proposer.reader.confirm_read().await?;
-            let under_way = version::downgrade(&proposer.cluster.view.read().membership).is_some();
+            let under_way = version::downgrade(&proposer.cluster.view().membership).is_some();
             if under_way {
                 proposer.propose(&authority, set_downgrade(None)).await?;
             }
         }
     }
-    let cluster = version::cluster(&proposer.cluster.view.read().membership);
+    let cluster = version::cluster(&proposer.cluster.view().membership);
     Ok(DowngradeResponse {
         header: proposer.cluster.header(proposer.cluster.revision()),
         version: cluster.map(short).unwrap_or_default(),
@@ -51,7 +51,7 @@ pub(crate) async fn serve(
 async fn check(reader: &Reader, text: &str) -> Result<ApiVersion, EtcdError> {
     let target = target(text).ok_or(EtcdError::WrongDowngradeVersionFormat)?;
     reader.confirm_read().await?;
-    let membership = reader.cluster.view.read().membership.clone();
+    let membership = reader.cluster.membership();
     let cluster = version::cluster(&membership).ok_or(EtcdError::ClusterVersionUnavailable)?;
     if !version::may_lower(cluster, target) {
         return Err(EtcdError::InvalidDowngradeTargetVersion);

@@ -29,8 +29,8 @@ pub(crate) struct ElectionService {
 }
 
 impl ElectionService {
-    pub(crate) fn new(services: &Arc<Services>) -> Self {
-        Self { recipes: Recipes::new(services.clone()), cluster: services.cluster.clone() }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self { recipes: Recipes::new(services), cluster: services.cluster.clone() }
     }
 }
 

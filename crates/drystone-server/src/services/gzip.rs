@@ -32,26 +32,16 @@ const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// Decompresses requests and compresses responses around services without compression.
 #[derive(Clone, Debug)]
-pub(crate) struct GzipLayer {
-    /// Maximum size of a request, compressed and decompressed.
-    pub(crate) request_bytes_max: usize,
-    pub(crate) memory_limit: MemoryLimitLayer,
-}
-
-impl<S: Clone> Layer<S> for GzipLayer {
-    type Service = GzipService<S>;
-
-    fn layer(&self, inner: S) -> GzipService<S> {
-        let decompress = Decompress { inner: inner.clone(), bytes_max: self.request_bytes_max };
-        GzipService { inner, decompress: self.memory_limit.layer(decompress) }
-    }
-}
-
-/// See [`GzipLayer`].
-#[derive(Clone, Debug)]
 pub(crate) struct GzipService<S> {
     inner: S,
     decompress: MemoryLimit<Decompress<S>>,
+}
+
+impl<S: Clone> GzipService<S> {
+    /// `bytes_max` limits a request, compressed and decompressed.
+    pub(super) fn new(inner: S, bytes_max: usize, memory: &MemoryLimitLayer) -> Self {
+        Self { decompress: memory.layer(Decompress { inner: inner.clone(), bytes_max }), inner }
+    }
 }
 
 type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;

@@ -27,7 +27,6 @@ use drystone_machine::{Answer, convert};
 use drystone_mvcc::{RangeQuery, Txn, validate};
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Instant;
 use tokio::sync::oneshot;
 use tokio_stream::Stream;
@@ -71,7 +70,7 @@ impl KvService {
         request: RangeRequest,
     ) -> Result<(RangeQuery, Authority), Status> {
         let serializable = request.serializable;
-        if !serializable && self.cluster.status.is_learner.load(Ordering::Acquire) {
+        if !serializable && self.cluster.status.is_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
         let query = convert::range(request.clone());
@@ -132,11 +131,8 @@ impl KvService {
     /// is no timeout but the caller's.
     async fn swept(&self, _: &Authority) -> Result<(), EtcdError> {
         let (reply, swept) = oneshot::channel();
-        self.proposer
-            .consensus
-            .apply
-            .send(ApplyInput::Swept(reply))
-            .map_err(|_| EtcdError::Stopped)?;
+        // If the thread has ended, the reply is dropped.
+        let _ = self.proposer.consensus.apply.send(ApplyInput::Swept(reply));
         swept.await.map_err(|_| EtcdError::Stopped)
     }
 
@@ -221,7 +217,7 @@ impl KvService {
         request: TxnRequest,
         txn: Txn,
     ) -> Result<raw::TxnResponse, Status> {
-        if !all_serializable(&request) {
+        if !convert::is_serializable(&request) {
             self.confirm_read(caller).await?;
         }
         let (_, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
@@ -232,17 +228,6 @@ impl KvService {
         self.cluster.complete(&mut response.header);
         Ok(response)
     }
-}
-
-/// True when every range of both branches is serializable. A transaction without operations is
-/// linearizable here (etcd answers it from local state).
-fn all_serializable(request: &TxnRequest) -> bool {
-    use drystone_api::etcdserverpb::request_op::Request;
-    let mut ops = request.success.iter().chain(&request.failure).peekable();
-    ops.peek().is_some()
-        && ops.all(
-            |op| matches!(&op.request, Some(Request::RequestRange(range)) if range.serializable),
-        )
 }
 
 fn unexpected(answer: &Answer) -> Status {
@@ -369,12 +354,15 @@ mod tests {
             success,
             failure,
         };
-        assert!(!all_serializable(&txn(vec![], vec![])), "it only compares");
-        assert!(!all_serializable(&txn(vec![range(true)], vec![range(false)])));
-        assert!(all_serializable(&txn(vec![range(true)], vec![range(true)])));
+        assert!(!convert::is_serializable(&txn(vec![], vec![])), "it only compares");
+        assert!(!convert::is_serializable(&txn(vec![range(true)], vec![range(false)])));
+        assert!(convert::is_serializable(&txn(vec![range(true)], vec![range(true)])));
         let put = op(request_op::Request::RequestPut(PutRequest::default()));
-        assert!(!all_serializable(&txn(vec![range(true), put], vec![])));
+        assert!(!convert::is_serializable(&txn(vec![range(true), put], vec![])));
         let nested = op(request_op::Request::RequestTxn(txn(vec![range(true)], vec![])));
-        assert!(!all_serializable(&txn(vec![nested], vec![])), "what is nested is not looked at");
+        assert!(
+            !convert::is_serializable(&txn(vec![nested], vec![])),
+            "what is nested is not looked at"
+        );
     }
 }

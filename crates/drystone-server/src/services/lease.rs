@@ -37,7 +37,7 @@ const FORWARD_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct LeaseService {
     cluster: Arc<Cluster>,
     reader: Arc<Reader>,
-    proposer: Arc<Proposer>,
+    pub(super) proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
 }
 
@@ -75,10 +75,6 @@ pub(crate) async fn time_to_live_here(
     })
 }
 
-fn leads(cluster: &Cluster) -> bool {
-    cluster.status.is_leader.load(std::sync::atomic::Ordering::Acquire)
-}
-
 /// True for errors after which a retry, maybe with another leader, can succeed.
 fn may_pass(error: EtcdError) -> bool {
     matches!(error, EtcdError::NotPrimaryLessor | EtcdError::LeaderChanged)
@@ -90,7 +86,7 @@ async fn time_to_live(
 ) -> Result<LeaseTimeToLiveResponse, EtcdError> {
     let deadline = Instant::now() + proposer.cluster.config.request_timeout();
     loop {
-        if leads(&proposer.cluster) {
+        if proposer.cluster.status.is_leader() {
             match time_to_live_here(proposer, request).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,
@@ -129,8 +125,7 @@ async fn pause(cluster: &Cluster, deadline: Instant) -> Result<(), EtcdError> {
 
 fn leader_url(cluster: &Cluster) -> Option<PeerUrl> {
     let leader = cluster.status.leader()?;
-    let membership = cluster.view.read().membership.clone();
-    membership.member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())
+    cluster.membership().member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())
 }
 
 #[tonic::async_trait]

@@ -9,7 +9,6 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::v3lockpb::lock_server::Lock;
 use drystone_api::v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse};
-use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
 /// Serves `v3lockpb.Lock`.
@@ -19,8 +18,8 @@ pub(crate) struct LockService {
 }
 
 impl LockService {
-    pub(crate) fn new(services: &Arc<Services>) -> Self {
-        Self { recipes: Recipes::new(services.clone()) }
+    pub(crate) fn new(services: &Services) -> Self {
+        Self { recipes: Recipes::new(services) }
     }
 }
 

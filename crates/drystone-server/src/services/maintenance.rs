@@ -22,7 +22,6 @@ use drystone_machine::Answer;
 use drystone_types::MemberId;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
@@ -68,7 +67,7 @@ impl MaintenanceService {
                 quarantine.revision
             ));
         }
-        let alarms = self.cluster.view.read().alarms.clone();
+        let alarms = self.cluster.view().alarms.clone();
         errors.extend(
             alarms
                 .list(None)
@@ -82,7 +81,7 @@ impl MaintenanceService {
 /// purge goes on if the caller gives up.
 async fn defragment(cluster: &Cluster) -> Result<(), BackendError> {
     // Not held, because a snapshot of the leader may replace the store.
-    let backend = || cluster.view.read().backend(&Authority::of_this_member()).clone();
+    let backend = || cluster.view().backend(&Authority::of_this_member()).clone();
     let purged = async || {
         while backend().is_purging() {
             tokio::time::sleep(PURGE_POLL).await;
@@ -129,17 +128,17 @@ impl Maintenance for MaintenanceService {
         let (caller, request) = split(request);
         let cluster = &self.cluster;
         self.authorizer.authorize(&caller, request).await?;
-        let membership = cluster.view.read().membership.clone();
+        let membership = cluster.membership();
         let is_learner = membership.member(cluster.member).is_some_and(|member| member.is_learner);
         let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
         Ok(Response::new(StatusResponse {
             header: cluster.header(cluster.revision()),
             version: crate::ETCD_VERSION.to_owned(),
             db_size: i64::try_from(allocated_bytes).unwrap_or(i64::MAX),
-            leader: cluster.status.leader.load(Ordering::Acquire),
-            raft_index: cluster.status.committed.load(Ordering::Acquire),
-            raft_term: cluster.status.applied_term.load(Ordering::Acquire),
-            raft_applied_index: cluster.status.applied.load(Ordering::Acquire),
+            leader: cluster.status.leader().map_or(0, |id| id.0),
+            raft_index: cluster.status.committed(),
+            raft_term: cluster.status.applied_term(),
+            raft_applied_index: cluster.status.applied(),
             errors: self.errors(),
             db_size_in_use: i64::try_from(in_use_bytes).unwrap_or(i64::MAX),
             is_learner,
@@ -155,7 +154,7 @@ impl Maintenance for MaintenanceService {
     async fn hash(&self, request: Request<HashRequest>) -> Result<Response<HashResponse>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        let backend = self.cluster.view.read().backend(&authority).clone();
+        let backend = self.cluster.view().backend(&authority).clone();
         let metrics = self.cluster.metrics.clone();
         let permit = self.reader.hashing.clone().acquire_owned().await;
         let permit = permit.map_err(|_| Status::from(EtcdError::Stopped))?;

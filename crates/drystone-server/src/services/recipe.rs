@@ -25,7 +25,6 @@ use drystone_api::raw::{self, kv_server::Kv as _};
 use drystone_types::LeaseId;
 use prost::Message as _;
 use std::future::Future;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio_stream::StreamExt as _;
@@ -40,25 +39,28 @@ const SESSION_RENEWAL: Duration = Duration::from_secs(20);
 /// Makes a [`Recipe`] for each caller.
 #[derive(Clone, Debug)]
 pub(crate) struct Recipes {
-    services: Arc<Services>,
+    kv: KvService,
+    lease: LeaseService,
+    watch: WatchService,
 }
 
 impl Recipes {
-    pub(crate) fn new(services: Arc<Services>) -> Self {
-        Self { services }
+    pub(crate) fn new(services: &Services) -> Self {
+        let (kv, lease) = (KvService::new(services), LeaseService::new(services));
+        Self { kv, lease, watch: WatchService::new(services) }
     }
 
     /// A recipe with the credentials of a request, and the request's message.
     pub(crate) fn of<T>(&self, request: Request<T>) -> (Recipe, T) {
         let (metadata, extensions, message) = request.into_parts();
-        (Recipe { services: self.services.clone(), metadata, extensions }, message)
+        (Recipe { services: self.clone(), metadata, extensions }, message)
     }
 }
 
 /// The inner calls of a recipe, with the caller's credentials.
 #[derive(Clone, Debug)]
 pub(crate) struct Recipe {
-    services: Arc<Services>,
+    services: Recipes,
     metadata: MetadataMap,
     extensions: Extensions,
 }
@@ -173,19 +175,15 @@ impl Recipe {
         Request::from_parts(self.metadata.clone(), self.extensions.clone(), message)
     }
 
-    fn kv(&self) -> KvService {
-        KvService::new(&self.services)
-    }
-
     pub(crate) async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
-        plain(self.kv().txn(self.asks(request)).await?.into_inner())
+        plain(self.services.kv.txn(self.asks(request)).await?.into_inner())
     }
 
     /// Repeats a read that a change of leader interrupted. The caller would get that error as
     /// UNKNOWN, which clients do not retry.
     pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Status> {
         loop {
-            match self.kv().range(self.asks(request.clone())).await {
+            match self.services.kv.range(self.asks(request.clone())).await {
                 Err(error) if error.message() == EtcdError::LeaderChanged.message() => {}
                 answer => return plain(answer?.into_inner()),
             }
@@ -196,7 +194,7 @@ impl Recipe {
         &self,
         request: DeleteRangeRequest,
     ) -> Result<raw::DeleteRangeResponse, Status> {
-        Ok(self.kv().delete_range(self.asks(request)).await?.into_inner())
+        Ok(self.services.kv.delete_range(self.asks(request)).await?.into_inner())
     }
 
     /// The oldest key of a queue: the holder of the lock, or the leader.
@@ -210,7 +208,7 @@ impl Recipe {
             return Ok(Session { lease, ours: false });
         }
         let grant = self.asks(LeaseGrantRequest { ttl: SESSION_TTL_SECONDS, id: 0 });
-        let granted = LeaseService::new(&self.services).lease_grant(grant).await?;
+        let granted = self.services.lease.lease_grant(grant).await?;
         Ok(Session { lease: granted.into_inner().id, ours: true })
     }
 
@@ -271,7 +269,7 @@ impl Recipe {
     pub(crate) async fn leave(&self, claim: &Claim) {
         if claim.session.ours {
             let revoke = self.asks(LeaseRevokeRequest { id: claim.session.lease });
-            let revoked = LeaseService::new(&self.services).lease_revoke(revoke).await;
+            let revoked = self.services.lease.lease_revoke(revoke).await;
             if let Err(error) = revoked {
                 tracing::debug!(%error, "failed to revoke the lease of a cancelled lock or election");
             }
@@ -322,7 +320,7 @@ impl Recipe {
         }
         loop {
             tokio::time::sleep(SESSION_RENEWAL).await;
-            match renew(&self.services.proposer, LeaseId(session.lease)).await {
+            match renew(&self.services.lease.proposer, LeaseId(session.lease)).await {
                 Ok(None) => return EtcdError::SessionExpired,
                 Ok(Some(_)) => {}
                 Err(error) => {
@@ -342,8 +340,7 @@ impl Recipe {
         let create = WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
         let create = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         let requests = tokio_stream::once(Ok(create)).chain(tokio_stream::pending());
-        let responses =
-            WatchService::new(&self.services).open(self.asks(Box::pin(requests))).await?;
+        let responses = self.services.watch.open(self.asks(Box::pin(requests))).await?;
         Ok(WatchedQueue { responses })
     }
 

@@ -16,7 +16,7 @@ use std::task::{Context, Poll};
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::body::Body;
-use tower::{Layer, Service};
+use tower::Service;
 
 /// Calls that last until the client ends them or a lock is released.
 const LONG_CALLS: [&str; 6] = [
@@ -30,22 +30,10 @@ const LONG_CALLS: [&str; 6] = [
 
 /// Ends long-running calls when shutdown begins.
 #[derive(Clone, Debug)]
-pub(crate) struct ShutdownLayer(pub(crate) Arc<watch::Sender<bool>>);
-
-impl<S> Layer<S> for ShutdownLayer {
-    type Service = ShutdownService<S>;
-
-    fn layer(&self, inner: S) -> ShutdownService<S> {
-        ShutdownService { inner, closing: self.0.clone() }
-    }
-}
-
-/// See [`ShutdownLayer`].
-#[derive(Clone, Debug)]
 pub(crate) struct ShutdownService<S> {
-    inner: S,
+    pub(super) inner: S,
     /// True once shutdown begins.
-    closing: Arc<watch::Sender<bool>>,
+    pub(super) closing: Arc<watch::Sender<bool>>,
 }
 
 type Answer = Result<Response<Body>, Infallible>;

@@ -55,7 +55,7 @@ fn send(
     out: &mpsc::Sender<Item>,
 ) -> anyhow::Result<Outcome> {
     let (view, version) = {
-        let member = cluster.view.read();
+        let member = cluster.view();
         let version = drystone_datadir::version::storage(&member.membership);
         (member.backend(authority).view()?, version)
     };

@@ -3,22 +3,22 @@
 //! Most calls of KV take [`super::unary`] instead. A new rule for all calls belongs in
 //! [`super::checks::CallRules`], which both use.
 
-use crate::limits::deadline::{Deadline, DeadlineLayer};
+use crate::limits::deadline::Deadline;
 use crate::limits::memory::MemoryLimit;
-use crate::observability::calls::{CallObserver, CallObserverLayer};
+use crate::observability::calls::CallObserver;
 use crate::services::Services;
 use crate::services::auth::AuthService;
-use crate::services::checks::{CallChecks, CallChecksLayer};
+use crate::services::checks::CallChecks;
 use crate::services::cluster::ClusterService;
 use crate::services::election::ElectionService;
 use crate::services::framing::WholeMessages;
-use crate::services::gzip::{GzipLayer, GzipService};
+use crate::services::gzip::GzipService;
 use crate::services::kv::KvService;
 use crate::services::kv::wire::PiecewiseRange;
 use crate::services::lease::LeaseService;
 use crate::services::lock::LockService;
 use crate::services::maintenance::MaintenanceService;
-use crate::services::shutdown::{ShutdownLayer, ShutdownService};
+use crate::services::shutdown::ShutdownService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
 use drystone_api::etcdserverpb::auth_server::AuthServer;
 use drystone_api::etcdserverpb::cluster_server::ClusterServer;
@@ -30,7 +30,6 @@ use drystone_api::raw::kv_server::KvServer;
 use drystone_api::v3electionpb::election_server::ElectionServer;
 use drystone_api::v3lockpb::lock_server::LockServer;
 use http::Response;
-use std::sync::Arc;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tower::Layer as _;
@@ -47,7 +46,7 @@ pub(crate) type Grpc = GzipService<
 >;
 
 /// The services of this member.
-pub(crate) fn grpc(services: &Arc<Services>) -> Grpc {
+pub(crate) fn grpc(services: &Services) -> Grpc {
     let receive_max = services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
     let send_max = drystone_api::limits::RESPONSE_BYTES_MAX;
     let kv = KvService::new(services);
@@ -68,15 +67,13 @@ pub(crate) fn grpc(services: &Arc<Services>) -> Grpc {
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.
-    let whole = WholeMessages { inner: routes, bytes_max: receive_max };
-    let limited = services.memory_limit.clone().layer(whole);
-    let checked = CallChecksLayer::new(services.cluster.clone()).layer(limited);
-    let with_deadline = DeadlineLayer.layer(checked);
-    let shutdown = ShutdownLayer(services.cluster.closing.clone()).layer(with_deadline);
-    let go_texts: fn(Response<Body>) -> Response<Body> = crate::services::texts::go_texts;
+    let inner = WholeMessages { inner: routes, bytes_max: receive_max };
+    let inner = services.memory_limit.layer(inner);
+    let inner = CallChecks { inner, cluster: services.cluster.clone() };
+    let inner = Deadline { inner };
+    let inner = ShutdownService { inner, closing: services.cluster.closing.clone() };
+    let inner = MapResponse::new(inner, crate::services::texts::go_texts as fn(_) -> _);
     // Around all layers that may refuse a call, so that refused calls are observed too.
-    let observed =
-        CallObserverLayer(services.observers.clone()).layer(MapResponse::new(shutdown, go_texts));
-    GzipLayer { request_bytes_max: receive_max, memory_limit: services.memory_limit.clone() }
-        .layer(observed)
+    let inner = CallObserver { inner, observers: services.observers.clone() };
+    GzipService::new(inner, receive_max, &services.memory_limit)
 }

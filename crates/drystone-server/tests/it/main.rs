@@ -9,6 +9,7 @@ mod discovery;
 mod downgrade;
 mod download;
 mod floods;
+mod handover;
 mod http;
 mod ledger;
 mod members;

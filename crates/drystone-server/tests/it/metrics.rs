@@ -32,7 +32,7 @@ async fn get(address: SocketAddr, header: &str) -> (String, Vec<u8>) {
     (head, answer[ends + 4..].to_vec())
 }
 
-async fn scrape(address: SocketAddr) -> Scrape {
+pub(crate) async fn scrape(address: SocketAddr) -> Scrape {
     #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
     let (_, body) = get(address, "").await;
     Scrape::parse(std::str::from_utf8(&body).unwrap()).unwrap()

@@ -49,8 +49,8 @@ fn size(registry: &Registry, name: &'static str, value: usize) {
 fn member(cluster: &Cluster, registry: &Registry) {
     let status = &cluster.status;
     flag(registry, metric!("etcd_server_has_leader"), status.leader().is_some());
-    flag(registry, metric!("etcd_server_is_leader"), status.is_leader.load(Ordering::Acquire));
-    flag(registry, metric!("etcd_server_is_learner"), status.is_learner.load(Ordering::Acquire));
+    flag(registry, metric!("etcd_server_is_leader"), status.is_leader());
+    flag(registry, metric!("etcd_server_is_learner"), status.is_learner());
     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
     let quota = cluster.config.quota_backend_bytes as f64;
     level(registry, metric!("etcd_server_quota_backend_bytes"), quota);
@@ -91,18 +91,17 @@ fn certificates(services: &Services, registry: &Registry) {
 }
 
 fn raft(proposer: &Proposer, registry: &Registry) {
-    let load = |number: &std::sync::atomic::AtomicU64| number.load(Ordering::Acquire);
     let status = &proposer.cluster.status;
     // Read `applied` first, so that it is never ahead of `committed`.
-    let applied = load(&status.applied);
-    let committed = load(&status.committed).max(applied);
+    let applied = status.applied();
+    let committed = status.committed().max(applied);
     number(registry, metric!("etcd_server_proposals_committed_total"), committed);
     number(registry, metric!("etcd_server_proposals_applied_total"), applied);
     size(registry, metric!("etcd_server_proposals_pending"), proposer.consensus.waiters.len());
     size(registry, metric!("drystone_waiters"), proposer.consensus.waiters.len());
     number(registry, metric!("drystone_apply_lag_entries"), committed - applied);
-    number(registry, metric!("drystone_raft_term"), load(&status.term));
-    number(registry, metric!("drystone_flushed_index"), load(&status.flushed));
+    number(registry, metric!("drystone_raft_term"), status.term());
+    number(registry, metric!("drystone_flushed_index"), status.flushed());
 }
 
 fn queues(services: &Services, registry: &Registry) {
@@ -122,7 +121,7 @@ fn queues(services: &Services, registry: &Registry) {
 
 fn keys(cluster: &Cluster, registry: &Registry) {
     let own = Authority::of_this_member();
-    let reader = cluster.view.read().reader(&own).clone();
+    let reader = cluster.view().reader(&own).clone();
     let snapshot = reader.snapshot();
     size(registry, metric!("etcd_debugging_mvcc_keys_total"), snapshot.keys());
     for (name, revision) in [
@@ -136,18 +135,14 @@ fn keys(cluster: &Cluster, registry: &Registry) {
     let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
     number(registry, metric!("etcd_mvcc_db_total_size_in_bytes"), allocated_bytes);
     number(registry, metric!("etcd_mvcc_db_total_size_in_use_in_bytes"), in_use_bytes);
-    number(
-        registry,
-        metric!("drystone_live_bytes"),
-        cluster.status.live_bytes.load(Ordering::Acquire),
-    );
+    number(registry, metric!("drystone_live_bytes"), cluster.status.live_bytes());
     size(registry, metric!("drystone_value_cache_bytes"), reader.cached_bytes());
     size(registry, metric!("drystone_value_cache_bytes_max"), cluster.config.value_cache_bytes);
 }
 
 fn cluster(cluster: &Cluster, registry: &Registry) {
     let (membership, alarms) = {
-        let view = cluster.view.read();
+        let view = cluster.view();
         (view.membership.clone(), view.alarms.clone())
     };
     let mut shown = cluster.metrics.shown.lock();

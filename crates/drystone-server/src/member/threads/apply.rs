@@ -10,7 +10,7 @@ use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
 use crate::member::snapshots::Received;
 use crate::member::view::View;
-use crate::member::wait::wait;
+use crate::member::wait::receive;
 use crate::observability::metrics::Batch;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_api::errors::EtcdError;
@@ -23,8 +23,7 @@ use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
 use drystone_member::Applier;
 use drystone_member::Decision;
 use drystone_member::drive::{
-    AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, CommitRate,
-    Swept,
+    AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
@@ -37,11 +36,6 @@ use std::time::{Duration, Instant};
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Revisions that one step of a compaction looks at: a fifth of a millisecond.
 const SWEEP_STEP_REVISIONS: usize = 100;
-/// The most queued inputs whose entries are added to a batch. The expiry of leases and the steps of a
-/// compaction wait until that batch is applied.
-const JOINED_INPUTS_MAX: usize = 4;
-/// Pause before checking again whether the log has recorded a received snapshot.
-const INSTALL_PAUSE: Duration = Duration::from_millis(1);
 
 /// The apply thread: it runs the apply loop.
 pub(crate) struct ApplyThread {
@@ -59,6 +53,8 @@ pub(crate) struct ApplyThread {
 /// The other parts of the server that the apply thread uses.
 pub(crate) struct ApplyLinks {
     pub(crate) flush: Sender<()>,
+    /// Has a message after each sync of the log.
+    pub(crate) synced: Receiver<()>,
     pub(crate) hub: HubHandle,
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) received: Received,
@@ -101,7 +97,6 @@ impl ApplyThread {
 
     /// Runs until [`ApplyInput::Stop`].
     pub(crate) fn run(mut self) {
-        let (mut rate, origin, mut next) = (CommitRate::default(), Instant::now(), None);
         loop {
             let now = self.cluster.now();
             if now >= self.next_quota_check {
@@ -119,14 +114,13 @@ impl ApplyThread {
             if self.apply.is_sweep_due(now) {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
-            let committed = self.cluster.status.committed.load(Ordering::Acquire);
-            let receive = || {
-                rate.update(committed, origin.elapsed());
-                wait(&self.inputs, self.apply.wait(now), rate.is_high())
-            };
-            match next.take().map_or_else(receive, Ok) {
+            match receive(&self.inputs, self.apply.wait(now)) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-                Ok(input) => next = self.take(input),
+                Ok(input) => {
+                    if let Some(answer) = self.apply.take(input, self.cluster.now()) {
+                        self.reply(answer);
+                    }
+                }
                 Err(RecvTimeoutError::Timeout) => {}
             }
             self.apply_all().unwrap_or_else(|e| fatal("failed to apply committed entries", &e));
@@ -154,22 +148,6 @@ impl ApplyThread {
         }
     }
 
-    /// Handles an input, and the entries that are queued behind it, so that they share a batch.
-    /// Returns the input after these, which must wait until they are applied.
-    fn take(&mut self, input: ApplyInput) -> Option<ApplyInput> {
-        let now = self.cluster.now();
-        if let Some(answer) = self.apply.take(input, now) {
-            self.reply(answer);
-        }
-        for input in self.inputs.try_iter().take(JOINED_INPUTS_MAX) {
-            match input {
-                ApplyInput::Work(_) => drop(self.apply.take(input, now)),
-                other => return Some(other),
-            }
-        }
-        None
-    }
-
     fn apply_all(&mut self) -> Result<(), MachineError> {
         while self.apply.has_work() {
             let now = self.cluster.now();
@@ -187,7 +165,9 @@ impl ApplyThread {
                 }
                 // The store must not be replaced before the log has recorded the snapshot: after a
                 // crash the log would not match the store.
-                ApplyStep::WaitForLog => std::thread::sleep(INSTALL_PAUSE),
+                ApplyStep::WaitForLog => {
+                    self.links.synced.recv().expect("the log syncs all appends")
+                }
                 ApplyStep::Install(snapshot) => self.install(&snapshot)?,
             }
         }
@@ -224,7 +204,7 @@ impl ApplyThread {
             events: &batch.done.events,
             took,
             expected: self.cluster.config.warning_apply_duration,
-            is_leader: self.cluster.status.is_leader.load(Ordering::Acquire),
+            is_leader: self.cluster.status.is_leader(),
         });
     }
 
@@ -294,7 +274,7 @@ impl ApplyThread {
     fn drop_keys(&mut self, next: &Path) -> Result<(), MachineError> {
         let old = self.apply.machine().backend().clone();
         self.apply.clear()?;
-        let view = self.cluster.view.read().clone().without_keys(self.apply.machine());
+        let view = self.cluster.view().clone().without_keys(self.apply.machine());
         let last = std::mem::replace(&mut *self.cluster.view.write(), view);
         // Dropping the keys may take long, so it is done after the lock is released.
         drop(last);

@@ -1,8 +1,4 @@
-//! Rounds of the consensus loop, and the threads that may run them.
-//!
-//! The member's thread runs rounds for the inputs of its inbox, and for ticks. Waking it takes longer
-//! than a short round, and a write would wake it twice. So under low load a worker runs the round of
-//! its proposal, and the log's thread that of its sync, if no other round is running or due.
+//! Rounds of the consensus loop, and their effects. `handover.rs` decides which thread runs them.
 
 use super::{fatal, release, send};
 use crate::member::cluster::Cluster;
@@ -12,7 +8,7 @@ use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_member::drive::{
-    CommitRate, ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput,
+    ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, DirectRounds, LogInput,
     Progress,
 };
 use drystone_member::{Leadership, Node};
@@ -23,10 +19,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-/// Proposals between two syncs that may have a round of their own. Further ones go through the inbox,
-/// where they share rounds and messages.
-const DIRECT_PROPOSALS_MAX: usize = 4;
-
 /// The consensus loop. Only the member's thread waits for its lock; the others try it.
 #[derive(Debug)]
 pub(crate) struct Rounds {
@@ -35,9 +27,8 @@ pub(crate) struct Rounds {
     /// Origin of the loop's time. This is real time, not the runtime's clock, which tests may
     /// pause: the other members' election timeouts go on meanwhile.
     origin: Instant,
-    load: CommitRate,
-    /// Proposals since the last sync that had a round of their own.
-    direct_proposals: usize,
+    direct: DirectRounds,
+    pub(super) is_load_high: bool,
 }
 
 impl Rounds {
@@ -48,15 +39,22 @@ impl Rounds {
             ..ConsensusLoopConfig::new(tick)
         };
         let core = ConsensusLoop::new(config, node, tick);
-        Self { core, log, origin: Instant::now(), load: CommitRate::default(), direct_proposals: 0 }
+        Self {
+            core,
+            log,
+            origin: Instant::now(),
+            direct: DirectRounds::default(),
+            is_load_high: false,
+        }
     }
 
     pub(super) fn until_tick(&self) -> Duration {
         self.core.next_tick().saturating_sub(self.origin.elapsed())
     }
 
-    pub(super) fn is_load_high(&self) -> bool {
-        self.load.is_high()
+    /// Whether another thread than the member's may run a round now.
+    pub(super) fn admit_direct(&mut self, has_proposal: bool) -> bool {
+        self.direct.admit(has_proposal, self.until_tick())
     }
 
     /// Whether the current round has enough inputs.
@@ -82,20 +80,19 @@ impl Rounds {
         // The other threads have stored these counters. A stale value only delays a step.
         let progress = Progress {
             persisted: status.persisted.load(Ordering::Acquire),
-            applied: LogIndex(status.applied.load(Ordering::Acquire)),
-            flushed: LogIndex(status.flushed.load(Ordering::Acquire)),
+            applied: LogIndex(status.applied()),
+            flushed: LogIndex(status.flushed()),
             is_quarantined: consensus.cluster.quarantine.get().is_some(),
         };
-        if progress.persisted > self.core.reported().persisted {
-            self.direct_proposals = 0;
-        }
         let (now, is_waiting) = (self.origin.elapsed(), |id| consensus.waiters.contains_key(&id));
         let round = self.core.finish_round(now, progress, is_waiting);
         if round.is_heartbeat_late {
             consensus.cluster.metrics.late_ticks.increment(1);
         }
         round.carry_out(&mut Driver { consensus, log: &self.log });
-        self.load.update(status.committed.load(Ordering::Acquire), now);
+        let committed = status.committed();
+        self.is_load_high = self.direct.after_round(committed, progress.persisted, now);
+        status.is_load_high.store(self.is_load_high, Ordering::Relaxed);
     }
 
     /// Ends the loop, and with it the log's inputs.
@@ -127,52 +124,11 @@ impl Consensus {
         Self { cluster, inbox, apply, waiters: DashMap::new(), rounds: Mutex::new(None) }
     }
 
-    /// Wakes the member's thread after a counter changed.
-    pub(crate) fn wake(&self) {
-        // A full inbox keeps the thread awake anyway.
-        let _ = self.inbox.try_send(Input::Wake);
-    }
-
     /// Sends the result of a proposal to its waiter, if there is one.
     pub(crate) fn answer(&self, id: u64, answer: Result<Answer, EtcdError>) {
         if let Some((_, waiter)) = self.waiters.remove(&id) {
             let _ = waiter.send(answer);
         }
-    }
-
-    /// Runs a round for a proposal on this thread. Returns the proposal if it must go to the inbox.
-    pub(crate) fn try_propose_directly(&self, proposal: Input) -> Option<Input> {
-        let mut proposal = Some(proposal);
-        self.with_idle_rounds(|rounds| {
-            if let Some(proposal) =
-                proposal.take_if(|_| rounds.direct_proposals < DIRECT_PROPOSALS_MAX)
-            {
-                rounds.direct_proposals += 1;
-                rounds.take(self, proposal);
-                rounds.finish(self);
-            }
-        });
-        proposal
-    }
-
-    /// As [`Self::wake`], but runs the round on this thread if it may.
-    pub(super) fn run_round_or_wake(&self) {
-        if self.with_idle_rounds(|rounds| rounds.finish(self)).is_none() {
-            self.wake();
-        }
-    }
-
-    /// Calls `run` if another thread than the member's may run a round now. Never waits.
-    fn with_idle_rounds(&self, run: impl FnOnce(&mut Rounds)) -> Option<()> {
-        if !self.inbox.is_empty() {
-            return None;
-        }
-        let mut slot = self.rounds.try_lock()?;
-        // Taken out, so that a panic ends the loop also in a program that unwinds.
-        let mut rounds = slot.take_if(|it| !it.is_load_high() && !it.until_tick().is_zero())?;
-        run(&mut rounds);
-        *slot = Some(rounds);
-        Some(())
     }
 }
 
@@ -186,7 +142,7 @@ fn exit_unless_harmless(consensus: &Consensus, error: &StepError) {
         )
     };
     // It may have been sent before that member was removed.
-    if consensus.cluster.view.read().membership.is_removed(*leader) {
+    if consensus.cluster.view().membership.is_removed(*leader) {
         return;
     }
     // Without the mark, each restart would acknowledge writes alone until the next heartbeat.
@@ -241,6 +197,7 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
         }
         status.term.store(leadership.term.0, Ordering::Release);
         status.is_leader.store(leadership.is_leader, Ordering::Release);
+        status.leader_changed.notify_waiters();
     }
 
     fn committed(&mut self, index: LogIndex) {
@@ -248,7 +205,7 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     }
 
     fn applied(&self) -> LogIndex {
-        LogIndex(self.consensus.cluster.status.applied.load(Ordering::Acquire))
+        LogIndex(self.consensus.cluster.status.applied())
     }
 
     fn send(&mut self, messages: Vec<Message>) {

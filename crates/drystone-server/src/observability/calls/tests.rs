@@ -10,8 +10,12 @@ use http::HeaderValue;
 use http_body_util::{BodyExt as _, Full, StreamBody};
 use std::task::Context;
 
-fn layer_of(calls: Arc<Calls>) -> CallObserverLayer {
-    CallObserverLayer(Arc::new(Observers { calls, slow: Duration::MAX, access: None, spans: None }))
+fn observers_of(calls: Arc<Calls>, slow: Duration) -> Arc<Observers> {
+    Arc::new(Observers { calls, slow, access: None, spans: None })
+}
+
+fn observed(observers: &Arc<Observers>, inner: Answering) -> CallObserver<Answering> {
+    CallObserver { inner, observers: observers.clone() }
 }
 
 /// Reads a request whole, then answers with a message and a code.
@@ -58,11 +62,11 @@ const WATCH: &str = "/etcdserverpb.Watch/Watch";
 async fn calls_are_counted_by_how_they_end_with_their_messages_and_bytes() {
     let registry = Arc::new(Registry::new());
     let calls = Calls::new(&registry, true);
-    let layer = layer_of(calls);
-    let mut well = layer.layer(Answering("0"));
+    let observers = observers_of(calls, Duration::MAX);
+    let mut well = observed(&observers, Answering("0"));
     let answer = well.call(request(PUT, Some("3.5"))).await.unwrap();
     answer.into_body().collect().await.unwrap();
-    let mut refused = layer.layer(Answering("8"));
+    let mut refused = observed(&observers, Answering("8"));
     let answer = refused.call(request(PUT, None)).await.unwrap();
     answer.into_body().collect().await.unwrap();
     // Its caller goes away before it has read the answer, or before there is one.
@@ -100,11 +104,11 @@ async fn calls_are_counted_by_how_they_end_with_their_messages_and_bytes() {
 #[tokio::test]
 async fn series_of_locks_come_with_their_first_use_and_versions_are_bounded() {
     let registry = Arc::new(Registry::new());
-    let layer = layer_of(Calls::new(&registry, false));
+    let observers = observers_of(Calls::new(&registry, false), Duration::MAX);
     let text = registry.render();
     assert!(!text.contains("v3lockpb") && !text.contains("grpc_server_handling_seconds"));
     assert_eq!(text.matches("\ngrpc_server_handled_total{").count(), 45 * 17);
-    let mut service = layer.layer(Answering("0"));
+    let mut service = observed(&observers, Answering("0"));
     for n in 0..100 {
         let version = format!("4.{n}");
         service.call(request("/v3lockpb.Lock/Unlock", Some(&version))).await.unwrap();
@@ -119,9 +123,7 @@ async fn series_of_locks_come_with_their_first_use_and_versions_are_bounded() {
 /// The lines that calls with these requests leave, when none may take longer than `slow`.
 fn lines_of(slow: Duration, least: &str, requests: Vec<Request<Body>>) -> Vec<serde_json::Value> {
     let calls = Calls::new(&Arc::new(Registry::new()), false);
-    let mut service =
-        CallObserverLayer(Arc::new(Observers { calls, slow, access: None, spans: None }))
-            .layer(Answering("0"));
+    let mut service = observed(&observers_of(calls, slow), Answering("0"));
     let lines = logged_from(LogFormat::Json, least, || {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
@@ -187,7 +189,7 @@ async fn an_access_log_that_hangs_holds_no_call_up_and_counts_what_it_loses() {
     let calls = Calls::new(&Arc::new(Registry::new()), false);
     let access = Some(AccessLog::over(log, 1));
     let observers = Arc::new(Observers { calls, slow: Duration::MAX, access, spans: None });
-    let mut service = CallObserverLayer(observers.clone()).layer(Answering("0"));
+    let mut service = observed(&observers, Answering("0"));
     {
         let _hung = kept.gate.lock();
         let put = PutRequest { key: "/a/b".into(), value: "a secret".into(), ..Default::default() };

@@ -1,5 +1,6 @@
 //! Metrics of other members: round trip times and snapshots.
 
+use crate::periodic::sleep_unless_stopped;
 use drystone_metrics::{Registry, metric};
 use drystone_peer::{PeerStatus, Phase, Transfer};
 use drystone_types::MemberId;
@@ -32,9 +33,8 @@ pub(crate) async fn follow_peers(
                 registry.histogram(name, &labels).record(round_trip);
             }
         }
-        tokio::select! {
-            () = tokio::time::sleep(PROBES_PAUSE) => {}
-            _ = stop.changed() => return,
+        if !sleep_unless_stopped(PROBES_PAUSE, &mut stop).await {
+            return;
         }
     }
 }

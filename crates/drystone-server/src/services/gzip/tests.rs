@@ -98,8 +98,7 @@ impl Service<Request<Body>> for Echo {
 
 #[tokio::test]
 async fn an_answer_is_compressed_if_its_client_accepts_that() {
-    let gzip = GzipLayer { request_bytes_max: 10_000, memory_limit: MemoryLimitLayer::new() };
-    let service = gzip.layer(Echo);
+    let service = GzipService::new(Echo, 10_000, &MemoryLimitLayer::new());
     let clear = plain(&[b'x'; 5_000]);
     for (encoding, accepted, answers) in [
         (None, Some("gzip"), None),

@@ -1,7 +1,7 @@
 //! Renewals of leases. Those that have arrived on a stream form a batch, which takes one check of
 //! permissions, one forward to the leader and one confirmation of its leadership.
 
-use super::{LeaseService, leader_url, leads, may_pass, pause};
+use super::{LeaseService, leader_url, may_pass, pause};
 use crate::auth::access::{Authority, Caller};
 use crate::member::inbox::Class;
 use crate::member::inputs::{ApplyInput, LeaseBatch};
@@ -101,7 +101,7 @@ async fn renew_all(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdErr
     }
     let deadline = Instant::now() + proposer.cluster.config.request_timeout();
     loop {
-        if leads(&proposer.cluster) {
+        if proposer.cluster.status.is_leader() {
             match renew_here(proposer, ids).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,

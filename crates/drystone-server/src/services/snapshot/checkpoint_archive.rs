@@ -59,7 +59,7 @@ impl Checkpoint {
             manifest: Vec::new(),
             version: String::new(),
         };
-        let backend = cluster.view.read().backend(authority).clone();
+        let backend = cluster.view().backend(authority).clone();
         let applied = backend.checkpoint(&dir).context("cannot make a checkpoint")?;
         for entry in fs::read_dir(&dir)? {
             let entry = entry?;
@@ -67,7 +67,7 @@ impl Checkpoint {
             made.files.push((name, entry.path(), entry.metadata()?.len()));
         }
         made.files.sort();
-        let membership = cluster.view.read().membership.clone();
+        let membership = cluster.membership();
         made.version = drystone_datadir::version::storage(&membership).unwrap_or_default();
         made.manifest = manifest(cluster, applied, &made.version);
         Ok(made)

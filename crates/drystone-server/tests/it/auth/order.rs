@@ -76,6 +76,16 @@ async fn the_fast_path_and_the_layers_refuse_alike() {
     let guarded = Guarded::start(&[]).await;
     let alice = Some(guarded.alice.as_str());
     let large = |bytes| put("open/1", &"v".repeat(bytes), 0);
+    let handled = async |code: Code| {
+        let seen = crate::metrics::scrape(guarded.server.client_addresses()[0]).await;
+        let labels = [
+            ("grpc_code", &*format!("{code:?}")),
+            ("grpc_method", "Put"),
+            ("grpc_service", "etcdserverpb.KV"),
+            ("grpc_type", "unary"),
+        ];
+        seen.value("grpc_server_handled_total", &labels).unwrap_or_default()
+    };
     for (token, put, code) in [
         (None, put("open/1", "v", 0), Code::InvalidArgument),
         (Some("never.issued"), put("open/1", "v", 0), Code::Unauthenticated),
@@ -89,7 +99,9 @@ async fn the_fast_path_and_the_layers_refuse_alike() {
         for padding in [1, 4_000] {
             let mut request = by(token, put.clone());
             request.metadata_mut().insert("padding", "p".repeat(padding).parse().unwrap());
+            let before = handled(code).await;
             let status = guarded.kv().put(request).await.unwrap_err();
+            assert_eq!(handled(code).await - before, 1.0, "{code:?}, padding of {padding}");
             let headers = status.metadata().clone().into_headers();
             refusals.push((status.code(), status.message().to_owned(), headers));
         }
