@@ -43,7 +43,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: {{ $value | humanize }} leader changes in 15 minutes.'
-          description: 'Slow disks, a slow network or overloaded processors cause elections. Compare fsync and round trips.'
+          description: 'Slow disks, a slow network or overloaded CPUs cause elections. Compare fsync and round trips.'
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
           100 * sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{job=~".*(etcd|drystone).*",grpc_code=~"Unknown|DeadlineExceeded|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss"}[5m]))
@@ -167,7 +167,7 @@ groups:
           severity: warning
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanize }} committed entries to apply.'
-          description: 'From 5,000 on, proposals are refused. Look at the store and at the processors.'
+          description: 'From 5,000 on, proposals are refused. Look at the store and at the CPUs.'
       - alert: drystoneRequestsRefused
         expr: |
           sum by (job, instance, reason) (rate(drystone_refused_total{job=~".*(etcd|drystone).*"}[5m])) > 1
