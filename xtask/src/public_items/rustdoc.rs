@@ -64,9 +64,13 @@ impl Library {
     /// Adds the item that programs name by `path`, and all items of a module.
     fn add(&self, item: &Item, path: &str, items: &mut Items) -> anyhow::Result<()> {
         let ItemEnum::Module(module) = &item.inner else {
-            // A re-export may rename a function.
-            let unnamed = |fact: String| fact.replacen(&format!("fn {}", name(item)), "fn", 1);
-            let facts = self.facts(item).into_iter().map(unnamed);
+            let mut facts = self.facts(item);
+            // Without its name, which a re-export may change.
+            if let (ItemEnum::Function(_), [signature]) = (&item.inner, &mut facts[..])
+                && let Some((start, end)) = signature.find("fn ").zip(signature.find(['(', '<']))
+            {
+                signature.replace_range(start..end, "fn");
+            }
             items.entry(path.to_owned()).or_default().extend(facts);
             return Ok(());
         };
