@@ -67,7 +67,7 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
 
 /// Compares this member's digests with those of all others.
 async fn compare_once(cluster: &Cluster) -> DigestStatus {
-    let own = cluster.view().reader(&Authority::of_this_member()).digest_marks();
+    let own = own_marks(cluster);
     let membership = cluster.membership();
     let members = membership.members().count();
     if members < 2 || own.len() < 2 {
@@ -79,6 +79,10 @@ async fn compare_once(cluster: &Cluster) -> DigestStatus {
         others.map(|it| async { (it.member_id(), ask(cluster, it.member_id(), &revisions).await) });
     let answers = join_all(answers).await;
     DigestStatus::of(&own, &answers, members)
+}
+
+fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {
+    cluster.view().reader(&Authority::of_this_member()).digest_marks()
 }
 
 /// This member's digests at `revisions`, as far as they are still kept.
@@ -104,7 +108,7 @@ async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Vec<Dige
 /// The first revision in which this member and `other` differ, or the first one after it for which
 /// both still have digests. `None` if the other does not respond.
 async fn first_difference(cluster: &Cluster, other: MemberId) -> Option<i64> {
-    let mut own = cluster.view().reader(&Authority::of_this_member()).digest_marks();
+    let mut own = own_marks(cluster);
     let mut found = None;
     for _ in 0..NARROW_QUESTIONS {
         let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();

@@ -69,8 +69,7 @@ pub(crate) fn run_log(
             Err(RecvTimeoutError::Disconnected) => break,
         };
         let work = consensus.cluster.metrics.log.work.mark();
-        let is_load_high = consensus.cluster.status.is_load_high.load(Ordering::Relaxed);
-        let batch = log_batch(first, inputs, (&mut delay, origin), is_load_high);
+        let batch = log_batch(first, inputs, (&mut delay, origin), consensus.is_load_high());
         let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));

@@ -9,7 +9,7 @@ mod product;
 use crossbeam_channel::RecvTimeoutError;
 use drystone_member::drive::DirectRounds;
 use shuttle::scheduler::RandomScheduler;
-use shuttle::sync::atomic::{AtomicU64, Ordering};
+use shuttle::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use shuttle::sync::{Condvar, Mutex, MutexGuard};
 use shuttle::thread;
 use std::collections::VecDeque;
@@ -76,15 +76,21 @@ struct Consensus {
     inbox: Receiver<Input>,
     rounds: Monitor<Option<Rounds>>,
     persisted: AtomicU64,
+    is_load_high: AtomicBool,
     /// The proposals and the last sync of the rounds that have finished.
     seen: Monitor<(Vec<u64>, u64)>,
+}
+
+impl Consensus {
+    fn is_load_high(&self) -> bool {
+        self.is_load_high.load(Ordering::SeqCst)
+    }
 }
 
 #[derive(Default)]
 struct Rounds {
     proposals: Vec<u64>,
     direct: DirectRounds,
-    is_load_high: bool,
     /// Entries that each sync commits. With many, the load becomes high.
     entries_per_sync: u64,
     stops: Arc<AtomicU64>,
@@ -117,7 +123,8 @@ impl Rounds {
         };
         consensus.seen.when(|_| true, record);
         let committed = persisted * self.entries_per_sync;
-        self.is_load_high = self.direct.after_round(committed, persisted, Duration::ZERO);
+        let is_load_high = self.direct.after_round(committed, persisted, Duration::ZERO);
+        consensus.is_load_high.store(is_load_high, Ordering::SeqCst);
     }
 
     fn stop(self) {

@@ -26,7 +26,7 @@ pub(crate) fn run_member(consensus: &Consensus, mut rounds: Rounds, inbox: &Rece
             Ok(input) => rounds.take(consensus, input),
             Err(RecvTimeoutError::Timeout) => false,
         };
-        let mut yields = if rounds.is_load_high { YIELDS_MAX } else { 0 };
+        let mut yields = if consensus.is_load_high() { YIELDS_MAX } else { 0 };
         // Handle more inputs in the same round: they share one append, one sync and one message
         // to each member.
         while !rounds.is_full() {

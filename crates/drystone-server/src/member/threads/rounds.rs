@@ -28,7 +28,6 @@ pub(crate) struct Rounds {
     /// pause: the other members' election timeouts go on meanwhile.
     origin: Instant,
     direct: DirectRounds,
-    pub(super) is_load_high: bool,
 }
 
 impl Rounds {
@@ -39,13 +38,7 @@ impl Rounds {
             ..ConsensusLoopConfig::new(tick)
         };
         let core = ConsensusLoop::new(config, node, tick);
-        Self {
-            core,
-            log,
-            origin: Instant::now(),
-            direct: DirectRounds::default(),
-            is_load_high: false,
-        }
+        Self { core, log, origin: Instant::now(), direct: DirectRounds::default() }
     }
 
     pub(super) fn until_tick(&self) -> Duration {
@@ -90,9 +83,8 @@ impl Rounds {
             consensus.cluster.metrics.late_ticks.increment(1);
         }
         round.carry_out(&mut Driver { consensus, log: &self.log });
-        let committed = status.committed();
-        self.is_load_high = self.direct.after_round(committed, progress.persisted, now);
-        status.is_load_high.store(self.is_load_high, Ordering::Relaxed);
+        let is_load_high = self.direct.after_round(status.committed(), progress.persisted, now);
+        status.is_load_high.store(is_load_high, Ordering::Relaxed);
     }
 
     /// Ends the loop, and with it the log's inputs.
@@ -122,6 +114,10 @@ impl Consensus {
         apply: Sender<ApplyInput>,
     ) -> Self {
         Self { cluster, inbox, apply, waiters: DashMap::new(), rounds: Mutex::new(None) }
+    }
+
+    pub(super) fn is_load_high(&self) -> bool {
+        self.cluster.status.is_load_high.load(Ordering::Relaxed)
     }
 
     /// Sends the result of a proposal to its waiter, if there is one.
