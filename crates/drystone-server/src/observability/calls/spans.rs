@@ -94,7 +94,8 @@ impl Spans {
     pub(super) fn begin(&self, record: &Record, headers: &HeaderMap) -> Option<Box<CallSpan>> {
         let method = record.series.method;
         let parent = self.parents.extract_with_context(&Context::new(), &Headers(headers));
-        let began = SystemTime::now();
+        // All other times of the call are offsets from this one, so they keep their order.
+        let began = SystemTime::now() - record.began.elapsed();
         let builder = self
             .tracer
             .span_builder(format!("{}/{}", method.service, method.name))
@@ -125,7 +126,7 @@ impl Spans {
         if FAULTS.contains(&code) {
             span.set_status(Status::error(""));
         }
-        span.end();
+        span.end_with_timestamp(began + took);
     }
 
     /// Adds the inner span with etcd's name and the recorded steps.

@@ -84,9 +84,12 @@ async fn a_watcher_receives_nothing_that_was_written_after_its_permission_was_re
     assert!(!hers.create("open/2", "").await.canceled);
     kv.put(by(root, put("open/2", "again", 0))).await.unwrap();
     assert_eq!(hers.value().await, "again");
-    for value in ["before", "hidden", "seen", "again"] {
-        assert_eq!(theirs.value().await, value);
+    // Nobody waited for these between the puts, so a response may have several.
+    let mut values = Vec::new();
+    while values.len() < 4 {
+        values.extend(theirs.next().await.events.into_iter().map(|event| event.kv.unwrap().value));
     }
+    assert_eq!(values, ["before", "hidden", "seen", "again"]);
 
     auth.user_delete(by(root, AuthUserDeleteRequest { name: ALICE.into() })).await.unwrap();
     for _ in 0..2 {
