@@ -69,6 +69,9 @@ async fn watches() {
     let (_cluster, mut client) = start(3).await;
     let mut stream =
         client.watch("w/", Some(WatchOptions::new().with_prefix().with_prev_key())).await.unwrap();
+    // The call returns before the watch exists.
+    let first = tokio::time::timeout(ANSWER, stream.message()).await.unwrap().unwrap();
+    assert!(first.unwrap().created());
     client.put("w/1", "a", None).await.unwrap();
     client.put("w/1", "b", None).await.unwrap();
     client.delete("w/1", None).await.unwrap();
@@ -95,8 +98,13 @@ async fn leases() {
     let options = etcd_client::LeaseTimeToLiveOptions::new().with_keys();
     let left = client.lease_time_to_live(lease, Some(options)).await.unwrap();
     assert_eq!((left.granted_ttl(), left.keys()), (1000, &[b"k".to_vec()][..]));
-    let listed = client.leases().await.unwrap();
-    assert!(listed.leases().iter().any(|status| status.id() == lease));
+    // A member lists the leases that it has applied, and any of the three may be asked.
+    let listed = async {
+        while !client.leases().await.unwrap().leases().iter().any(|status| status.id() == lease) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+    };
+    tokio::time::timeout(ANSWER, listed).await.unwrap();
     client.lease_revoke(lease).await.unwrap();
     assert_eq!(client.get("k", None).await.unwrap().count(), 0);
 }

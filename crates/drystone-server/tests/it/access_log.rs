@@ -143,7 +143,11 @@ async fn every_kind_of_call_has_its_line_and_none_holds_a_secret() {
     let flag = format!("--drystone-access-log={}", path.display());
     let (server, channel) = server(&folder.path().join("data"), &[&flag]).await;
     let mut called = call_everything(&channel).await;
-    called.extend(["/etcdserverpb.Auth/UserAdd", "/etcdserverpb.Auth/Authenticate"]);
+    called.extend([
+        "/etcdserverpb.Auth/UserAdd",
+        "/etcdserverpb.Auth/Authenticate",
+        "/etcdserverpb.Auth/UserList",
+    ]);
     let token = guard(&channel).await;
     drop(channel);
     server.stop().await;

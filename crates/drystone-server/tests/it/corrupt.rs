@@ -60,6 +60,13 @@ async fn write(channel: &Channel, key: &str, value: &str) {
     eventually(|| async { KvClient::new(channel.clone()).put(put(key, value)).await.ok() }).await;
 }
 
+/// Waits until the member has applied all that any member has answered.
+async fn catch_up(server: &Server) {
+    let channel = connect(server).await;
+    let range = RangeRequest { key: "a".into(), ..Default::default() };
+    eventually(|| async { KvClient::new(channel.clone()).range(range.clone()).await.ok() }).await;
+}
+
 fn store_of_stopped(folder: &Path) -> RocksBackend {
     let stores = folder.join("member/store");
     let current = std::fs::read_to_string(stores.join("CURRENT")).unwrap();
@@ -97,6 +104,8 @@ async fn a_member_whose_store_was_altered_on_disk_does_not_start() {
     let [a, b, c] = start(&configs).await;
     let channel = connect(&c).await;
     write(&channel, "a", "what-was-written").await;
+    catch_up(&a).await;
+    catch_up(&b).await;
     c.stop().await;
     damage(folders[2].path(), "what-was-written");
     let refused = Server::start(configs[2].clone()).await.unwrap_err().to_string();
@@ -245,6 +254,7 @@ async fn a_store_that_was_altered_is_found_although_the_others_have_compacted_si
     }
     let compaction = CompactionRequest { revision: 4, physical: true };
     KvClient::new(sound).compact(compaction).await.unwrap();
+    catch_up(&b).await;
     let c = Server::start(configs[2].clone()).await.unwrap();
     c.ready().await;
     let range = RangeRequest { key: "a".into(), ..Default::default() };

@@ -178,6 +178,11 @@ async fn a_learner_joins_is_promoted_and_the_leader_is_removed() {
     let again = cluster.member_add(again).await.unwrap_err();
     assert_eq!(again.message(), "etcdserver: Peer URLs already exists");
 
+    // The leader may apply the change later than the member that has answered.
+    for member in &members {
+        let list = pb::MemberListRequest { linearizable: true };
+        member.cluster().await.member_list(list).await.unwrap();
+    }
     let promote = pb::MemberPromoteRequest { id: learner.id };
     for member in &members {
         // Followers forward the request to the leader, so that every member returns the same

@@ -20,6 +20,10 @@ pub(super) async fn cluster(folders: &[TempDir; 3]) -> ([Server; 3], [Channel; 3
         [0, 1, 2].map(|n| connect(format!("http://{}", servers[n].client_addresses()[0])));
     let channels = [a.await, b.await, c.await];
     guard(&channels[0]).await;
+    // A member ignores tokens until it has applied that. This call waits for it.
+    for channel in &channels {
+        AuthClient::new(channel.clone()).auth_status(AuthStatusRequest {}).await.unwrap();
+    }
     (servers, channels)
 }
 

@@ -139,9 +139,14 @@ async fn a_profile_shows_the_busy_function_and_only_one_is_taken_at_a_time() {
     busy.join().unwrap();
 
     // A long profile, which is cancelled after another one was refused.
-    let long = tokio::spawn(async move { get(to, "/debug/pprof/profile?seconds=300").await });
+    let begin = || tokio::spawn(async move { get(to, "/debug/pprof/profile?seconds=300").await });
+    let mut long = begin();
     let turned_away = async {
         loop {
+            // It is refused itself if the short one comes first.
+            if long.is_finished() {
+                long = begin();
+            }
             let answer = get(to, "/debug/pprof/profile?seconds=301").await;
             assert_eq!(answer.status, 400, "{}", answer.body);
             let request = Request::get("/debug/pprof/profile?seconds=1");

@@ -62,6 +62,11 @@ impl Site {
         all
     }
 
+    /// Waits until the log of member `n`, which a thread of its own writes, has this text.
+    fn wait_for_log(&self, n: usize, text: &str) {
+        self.awaited(|| if self.log(n).contains(text) { Ok(()) } else { Err(text.to_owned()) });
+    }
+
     /// Puts a key exactly once.
     fn put(&self, n: usize, key: &str) {
         self.ask(n, "get ready");
@@ -130,8 +135,7 @@ fn members_form_a_cluster_only_from_one_state_whose_revision_is_above_the_archiv
     let said = site.restore(0, &[0, 1], &[&["--to-revision=2"], &bump[..]].concat()).unwrap();
     site.restore(1, &[0, 1], &bump).unwrap();
     (0..2).for_each(|n| site.start(n, &[0, 1], &["--feature-gates=InitialCorruptCheck=false"]));
-    let refusal = "restored from other data";
-    site.awaited(|| site.log(0).contains(refusal).then_some(()).ok_or("no refusal".to_owned()));
+    site.wait_for_log(0, "restored from other data");
     assert!(!site.log(0).contains("ready to serve"));
     site.kill(1);
 
@@ -210,7 +214,7 @@ fn the_leader_notices_an_emptied_archive_and_fills_it_again() {
     fs::rename(site.path("archive"), site.path("gone")).unwrap();
     site.put(0, "d");
     assert_eq!(site.awaited(|| site.revision_at(&[])), 5);
-    has(&site.log(0), "the backup cannot be restored");
+    site.wait_for_log(0, "the backup cannot be restored");
 }
 
 #[test]
@@ -259,6 +263,6 @@ fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
     site.archived(1, 5);
     site.signal("CONT", &[0]);
     site.archived(2, 4);
-    has(&site.log(0), "mixes two clusters");
+    site.wait_for_log(0, "mixes two clusters");
     assert_eq!(site.revision_at(&[]), Ok(4));
 }
