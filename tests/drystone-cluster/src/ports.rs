@@ -1,8 +1,10 @@
 //! Free loopback ports.
 
+use std::collections::VecDeque;
 use std::io;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 /// Below the range that Linux gives to outgoing connections, so that no client takes a port
 /// between our look and the server's `bind`.
@@ -11,6 +13,11 @@ const COUNT: u16 = 20_000;
 
 /// Where this process looks next: a random start keeps parallel test programs apart.
 static NEXT: AtomicU16 = AtomicU16::new(0);
+
+/// The UDP ports with the numbers of the newest ones. They keep other test programs from a port whose
+/// server has not started yet, or restarts.
+static CLAIMS: Mutex<VecDeque<UdpSocket>> = Mutex::new(VecDeque::new());
+const CLAIMS_MAX: usize = 128;
 
 /// `count` different loopback ports that could be bound a moment ago.
 ///
@@ -28,7 +35,13 @@ pub fn free_ports(count: usize) -> io::Result<Vec<u16>> {
             return Ok(ports);
         }
         let port = FIRST + NEXT.fetch_add(1, Ordering::Relaxed) % COUNT;
-        if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
+        let address = (Ipv4Addr::LOCALHOST, port);
+        if let Ok(claim) = UdpSocket::bind(address)
+            && TcpListener::bind(address).is_ok()
+        {
+            let mut claims = CLAIMS.lock().unwrap_or_else(PoisonError::into_inner);
+            claims.push_front(claim);
+            claims.truncate(CLAIMS_MAX);
             ports.push(port);
         }
     }

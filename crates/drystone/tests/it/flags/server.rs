@@ -2,10 +2,8 @@
 
 use super::{Way, command, row};
 use crate::drystone;
-use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Child, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::{Duration, Instant};
 
 /// Timeout of all waits for a server, on a busy machine.
@@ -28,17 +26,7 @@ pub(super) struct Running {
 
 /// A free port. It is below the range that the system uses for outgoing connections.
 pub(super) fn port() -> u16 {
-    const FIRST: u16 = 10_000;
-    const COUNT: u16 = 20_000;
-    static NEXT: AtomicU16 = AtomicU16::new(0);
-    let begin = std::process::id().wrapping_mul(131) % u32::from(COUNT);
-    loop {
-        let step = u32::from(NEXT.fetch_add(1, Ordering::Relaxed));
-        let port = FIRST + u16::try_from((begin + step) % u32::from(COUNT)).unwrap();
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
+    drystone_cluster::free_ports(1).unwrap()[0]
 }
 
 /// A URL of a free port.
