@@ -167,8 +167,9 @@ fn with_raw_services_only(mut descriptors: FileDescriptorSet) -> FileDescriptorS
     descriptors
 }
 
-/// Comments serve the generator; the stored descriptors only describe the wire format.
+/// Comments serve the generator; the stored descriptors only describe etcd's wire format.
 fn without_source(mut descriptors: FileDescriptorSet) -> FileDescriptorSet {
+    descriptors.file.retain(|file| file.package() != "drystonepb");
     for file in &mut descriptors.file {
         file.source_code_info = None;
     }

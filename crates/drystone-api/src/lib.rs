@@ -113,12 +113,17 @@ generated!(
     health,
     "grpc.health.v1.rs"
 );
+generated!(
+    /// Drystone's own services.
+    drystonepb,
+    "drystonepb.rs"
+);
 
 pub mod errors;
 pub mod limits;
 pub mod raw;
 mod secrets;
 
-/// The compiled descriptors of everything in `proto/`: a serialized
+/// The compiled descriptors of everything in `proto/` but [`drystonepb`]: a serialized
 /// `google.protobuf.FileDescriptorSet` without source information.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("generated/descriptor.bin");

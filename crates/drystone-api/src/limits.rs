@@ -94,9 +94,7 @@ pub const fn request_timeout(election_timeout: Duration) -> Duration {
 /// rounded up.
 ///
 /// etcd rounds down to whole heartbeats first, which gives a second less where the election timeout
-/// is an odd number of them. Members apply this number to each grant, so all must have the same
-/// one: it can become etcd's when the cluster's version is 3.8, which no member of the first
-/// release joins.
+/// is an odd number of them. So does Drystone from feature level 3 on.
 ///
 /// ```
 /// use drystone_api::limits::{ELECTION_TIMEOUT, lease_ttl_seconds_min};

@@ -4,7 +4,6 @@ use crate::batch::{Batch, LoggedEntry, Settings, State};
 use crate::chain::{Chain, Link};
 use crate::plan::Target;
 use crate::{Error, ImageHeader, Invalid};
-use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::leasepb::Lease;
 use drystone_backend::{Backend, Read, Table};
 use drystone_machine::{EntrySettings, Machine, MachineConfig};
@@ -213,7 +212,10 @@ impl Replay {
 /// Opens the machine, with `settings` for the entries that carry none.
 fn open(store: &Arc<dyn Backend>, settings: Settings) -> Result<Machine, Error> {
     let learners_max = usize::try_from(settings.learners_max).unwrap_or(usize::MAX);
-    EntrySettings::new(learners_max, settings.lease_ttl_seconds_min).set_fallback(&**store)?;
+    // The image of an open cluster has its own.
+    if drystone_machine::Migration::of(&**store)? != drystone_machine::Migration::Open {
+        EntrySettings::new(learners_max, settings.lease_ttl_seconds_min).set_fallback(&**store)?;
+    }
     Ok(Machine::open(store.clone(), MachineConfig::default())?)
 }
 
@@ -222,8 +224,8 @@ fn writes(entry: &Entry) -> bool {
     if entry.kind != EntryKind::Normal {
         return false;
     }
-    // An entry that cannot be decoded gets its error when it is applied.
-    InternalRaftRequest::decode(entry.data.clone()).is_ok_and(|request| {
+    // What cannot be decoded here is a deep transaction, or gets its error when it is applied.
+    drystone_machine::decode_request(&entry.data).ok().is_none_or(|request| {
         request.put.is_some()
             || request.txn.is_some()
             || request.delete_range.is_some()

@@ -7,6 +7,7 @@ mod tests;
 
 use crate::Error;
 use crate::record::{Permission, Role, User};
+use crate::{name, order};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use rpds::RedBlackTreeMapSync;
@@ -239,7 +240,7 @@ impl Auth {
             return Err(Error::UserNotFound);
         }
         self.password_revisions.remove_mut(name);
-        out.delete(Table::AuthUsers, name.to_owned());
+        out.delete(Table::AuthUsers, name::to_bytes(name).into_owned());
         self.changed(out);
         Ok(())
     }
@@ -330,7 +331,7 @@ impl Auth {
         if !self.roles.remove_mut(name) {
             return Err(Error::RoleNotFound);
         }
-        out.delete(Table::AuthRoles, name.to_owned());
+        out.delete(Table::AuthRoles, name::to_bytes(name).into_owned());
         let holders = self.users.iter().filter(|(_, user)| user.has_role(name));
         let holders: Vec<(String, Arc<User>)> =
             holders.map(|(name, user)| (name.clone(), user.clone())).collect();
@@ -356,11 +357,7 @@ impl Auth {
         role: &str,
         permission: Permission,
     ) -> Result<(), Error> {
-        if permission.key.is_empty() || permission.range().is_empty() {
-            return Err(Error::InvalidManagement);
-        }
-        let found = self.role(role).ok_or(Error::RoleNotFound)?;
-        let mut permissions = found.permissions().to_vec();
+        let mut permissions = self.permissions_before(role, &permission)?;
         let mut replaced = false;
         for same in permissions.iter_mut().filter(|old| is_on(old, &permission)) {
             same.kind = permission.kind;
@@ -373,6 +370,39 @@ impl Auth {
         self.put_role(out, role, Role::new(permissions));
         self.changed(out);
         Ok(())
+    }
+
+    /// [`Auth::grant_permission`] for a cluster with members of etcd: it replaces only the first
+    /// permission of that key.
+    ///
+    /// # Errors
+    /// As [`Auth::grant_permission`].
+    pub fn grant_permission_as_etcd(
+        &mut self,
+        out: &mut Batch,
+        role: &str,
+        permission: Permission,
+    ) -> Result<(), Error> {
+        let mut permissions = self.permissions_before(role, &permission)?;
+        match permissions.iter_mut().find(|old| old.key == permission.key) {
+            Some(first) if is_on(first, &permission) => first.kind = permission.kind,
+            _ => order::insert(&mut permissions, permission),
+        }
+        self.put_role(out, role, Role::new(permissions));
+        self.changed(out);
+        Ok(())
+    }
+
+    /// The permissions of a role, if `granted` can be added to them.
+    fn permissions_before(
+        &self,
+        role: &str,
+        granted: &Permission,
+    ) -> Result<Vec<Permission>, Error> {
+        if granted.key.is_empty() || granted.range().is_empty() {
+            return Err(Error::InvalidManagement);
+        }
+        Ok(self.role(role).ok_or(Error::RoleNotFound)?.permissions().to_vec())
     }
 
     /// Revokes the permission on exactly this range, given in the fields of requests, from a role.
@@ -398,17 +428,23 @@ impl Auth {
     }
 
     fn put_user(&mut self, out: &mut Batch, name: &str, user: User) {
-        out.put(Table::AuthUsers, name.to_owned(), user.encode(name));
+        out.put(Table::AuthUsers, name::to_bytes(name).into_owned(), user.encode(name));
         self.users.insert_mut(name.to_owned(), Arc::new(user));
     }
 
     fn put_role(&mut self, out: &mut Batch, name: &str, role: Role) {
-        out.put(Table::AuthRoles, name.to_owned(), role.encode(name));
+        out.put(Table::AuthRoles, name::to_bytes(name).into_owned(), role.encode(name));
         self.roles.insert_mut(name.to_owned(), Arc::new(role));
     }
 
     fn changed(&mut self, out: &mut Batch) {
         self.revision += 1;
+        self.store_revision(out);
+    }
+
+    /// Writes the revision, which a store otherwise has only after the first change. An etcd that gets
+    /// a snapshot without it counts from 0, not from 1.
+    pub fn store_revision(&self, out: &mut Batch) {
         out.put(Table::Auth, REVISION_KEY, self.revision.to_be_bytes().to_vec());
     }
 }

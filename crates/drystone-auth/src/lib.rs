@@ -61,6 +61,8 @@ mod access;
 mod auth;
 mod error;
 mod jwt;
+pub mod name;
+mod order;
 mod password;
 mod record;
 mod simple;

@@ -3,6 +3,7 @@
 
 mod wire;
 
+use crate::name;
 use crate::spans::Spans;
 use bytes::Bytes;
 use drystone_types::KeyRange;
@@ -63,10 +64,12 @@ impl User {
 
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
         let mut out = Writer::default();
-        out.bytes(Self::NAME, name.as_bytes());
+        out.bytes(Self::NAME, &name::to_bytes(name));
         out.bytes(Self::PASSWORD, &self.password);
-        for role in &self.roles {
-            out.element(Self::ROLES, role.as_bytes());
+        let mut roles: Vec<_> = self.roles.iter().map(|role| name::to_bytes(role)).collect();
+        roles.sort();
+        for role in &roles {
+            out.element(Self::ROLES, role);
         }
         if let Some(no_password) = self.no_password {
             let mut options = Writer::default();
@@ -220,7 +223,7 @@ impl Permission {
 /// A role: its permissions, and their merged ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Role {
-    /// By ascending key; those with the same key in the order they were granted.
+    /// By ascending key.
     permissions: Vec<Permission>,
     readable: Spans,
     writable: Spans,
@@ -255,7 +258,7 @@ impl Role {
 
     pub(crate) fn encode(&self, name: &str) -> Vec<u8> {
         let mut out = Writer::default();
-        out.bytes(Self::NAME, name.as_bytes());
+        out.bytes(Self::NAME, &name::to_bytes(name));
         for permission in &self.permissions {
             out.element(Self::PERMISSIONS, &permission.encode());
         }
@@ -285,11 +288,7 @@ impl Role {
 }
 
 fn read_name(bytes: &[u8]) -> Result<String, &'static str> {
-    match std::str::from_utf8(bytes) {
-        Ok("") => Err("a name is empty"),
-        Ok(name) => Ok(name.to_owned()),
-        Err(_) => Err("a name is not UTF-8"),
-    }
+    if bytes.is_empty() { Err("a name is empty") } else { Ok(name::from_bytes(bytes)) }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ mod endpoint;
 mod kv;
 mod lease;
 mod member;
+mod migrate;
 mod mirror;
 mod queue;
 mod range;
@@ -59,6 +60,10 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
         Action::DowngradeValidate => downgrade::validate(context).await,
         Action::DowngradeEnable => downgrade::enable(context).await,
         Action::DowngradeCancel => downgrade::cancel(context).await,
+        Action::MigrateCheck => migrate::check(context).await,
+        Action::MigrateStatus => migrate::status(context).await,
+        Action::MigrateFinish => migrate::finish(context).await,
+        Action::MigrateReopen => migrate::reopen(context).await,
         Action::EndpointStatus => endpoint::status(context).await,
         Action::EndpointHealth => endpoint::health(context).await,
         Action::EndpointHashKv => endpoint::hash_kv(context).await,

@@ -341,6 +341,12 @@ impl Settings {
         self
     }
 
+    /// With a token in place of a password: a learner takes no login.
+    pub(crate) fn with_token(mut self, token: Option<String>) -> Settings {
+        self.config.credentials = token.map_or(Credentials::None, Credentials::Token);
+        self
+    }
+
     /// A client of some endpoints, with a token if there is a password.
     pub(crate) async fn client(&self, endpoints: &[String]) -> Result<Client, Failure> {
         let bad = |message: String| Failure::new(Exit::BAD_CONNECTION, message);

@@ -17,6 +17,11 @@ pub(crate) async fn maintenance(
     client: &Client,
     patience: Duration,
 ) -> Result<MaintenanceClient<WithToken>, Error> {
+    with_token(client, patience).await.map(MaintenanceClient::new)
+}
+
+/// The same connections for any service.
+pub(crate) async fn with_token(client: &Client, patience: Duration) -> Result<WithToken, Error> {
     let transport = client.transport();
     connect(client, patience).await?;
     let token = match token(client).await? {
@@ -28,7 +33,7 @@ pub(crate) async fn maintenance(
         }
         None => None,
     };
-    Ok(MaintenanceClient::new(WithToken { transport, token }))
+    Ok(WithToken { transport, token })
 }
 
 /// Applies the client's timeout to a whole call.
@@ -62,7 +67,7 @@ async fn connect(client: &Client, patience: Duration) -> Result<(), Error> {
 }
 
 /// The token of the client's user; `None` without a user, and when auth is disabled.
-async fn token(client: &Client) -> Result<Option<String>, Error> {
+pub(crate) async fn token(client: &Client) -> Result<Option<String>, Error> {
     let (name, password) = match &client.config().credentials {
         Credentials::None => return Ok(None),
         Credentials::Token(token) => return Ok(Some(token.clone())),

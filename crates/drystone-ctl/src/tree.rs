@@ -194,6 +194,7 @@ const COMMANDS: &[Command] = &[
     ),
     group("check", "Put a load on the servers and judge the result", &[], CHECK),
     group("downgrade", "Prepare the cluster for the previous minor version", &[], DOWNGRADE),
+    group("migrate", "Replace etcd by Drystone while it runs, or go back", &[], MIGRATE),
     group("auth", "Enable or disable auth", &[], AUTH),
     group("user", "Manage users", &[], USER),
     group("role", "Manage roles and their permissions", &[], ROLE),
@@ -283,6 +284,35 @@ const DOWNGRADE: &[Command] = &[
     ),
     leaf("enable", "<target version>", "Begin a downgrade", &[], Action::DowngradeEnable),
     leaf("cancel", "", "Cancel the downgrade", &[], Action::DowngradeCancel),
+];
+
+const MIGRATE: &[Command] = &[
+    leaf(
+        "check",
+        "",
+        "Name what stands in the way of a migration; changes nothing",
+        &[],
+        Action::MigrateCheck,
+    ),
+    leaf(
+        "status",
+        "",
+        "Print what each member runs, whether they agree, and the next step",
+        &[],
+        Action::MigrateStatus,
+    ),
+    leaf("finish", "", "Close the cluster to etcd", &[], Action::MigrateFinish),
+    leaf(
+        "reopen",
+        "",
+        "Open the cluster to etcd",
+        &[Flag::text(
+            "to",
+            "",
+            "minor version of that etcd, such as 3.6; by default the cluster's",
+        )],
+        Action::MigrateReopen,
+    ),
 ];
 
 const AUTH: &[Command] = &[

@@ -9,7 +9,7 @@
 //! member/store/CURRENT          name of the store in use
 //! member/store/quarantine.json  mark of a store that differs from the majority's
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
-//! member/snap/                  empty; start scripts for etcd take it as the sign of data
+//! member/snap/                  start scripts for etcd take it as the sign of data
 //! member/snapshots/             checkpoints on their way to or from other members
 //! ```
 
@@ -17,8 +17,9 @@ mod records;
 
 pub use records::StoredIdentity;
 
-use crate::storage::Storage;
+use crate::storage::{Storage, open_offline};
 use anyhow::{Context, bail};
+use drystone_backend::Backend;
 use drystone_types::LogIndex;
 use drystone_wal::{Disk, FsDisk, Wal};
 use std::fs::{self, File, TryLockError};
@@ -53,6 +54,12 @@ impl Layout {
     /// The file system of the log.
     pub fn log_disk(&self) -> Arc<dyn Disk> {
         self.storage.as_ref().map_or(Arc::new(FsDisk), |storage| storage.disk())
+    }
+
+    /// Opens or creates a store beside the one in use.
+    pub fn open_other_store(&self, dir: &Path) -> anyhow::Result<Arc<dyn Backend>> {
+        FsDisk.create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        self.storage.as_ref().map_or_else(|| open_offline(dir), |storage| storage.open_store(dir))
     }
 
     /// Creates missing directories durably, with access for this user only. Existing directories

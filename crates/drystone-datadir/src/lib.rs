@@ -7,6 +7,7 @@
 //! * A small file is replaced atomically and durably.
 //! * No member starts from a directory that a restore or an import has not finished.
 
+pub mod etcd;
 mod import;
 mod layout;
 mod log;

@@ -5,6 +5,7 @@
 use drystone_config::ETCD_VERSION;
 use drystone_machine::Membership;
 use drystone_peer::{ApiVersion, VersionInfo};
+use drystone_types::etcd::MINOR_MIN;
 
 /// The server's own version, as other members see it.
 pub const OWN: ApiVersion = ApiVersion::new(3, 7, 1);
@@ -30,6 +31,15 @@ pub fn cluster(membership: &Membership) -> Option<ApiVersion> {
 pub fn storage(membership: &Membership) -> Option<String> {
     let version = cluster(membership)?;
     (version.release() >= STORAGE_VERSION_SINCE).then(|| release(version).to_string())
+}
+
+/// The version that this server reports to other members. In an open cluster that is the cluster's, so
+/// that no leader raises it, and the same etcd can come back.
+pub fn for_peers(membership: &Membership) -> ApiVersion {
+    let is_held = |version: &ApiVersion| {
+        membership.is_open_to_etcd() && (MINOR_MIN..OWN.minor).contains(&version.minor)
+    };
+    cluster(membership).filter(is_held).unwrap_or(OWN)
 }
 
 /// The versions for `/version`. `membership` is `None` before this member knows its cluster.

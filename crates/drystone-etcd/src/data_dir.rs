@@ -1,18 +1,18 @@
 //! A data directory: the database and the log that continues it.
 
 use crate::log::Log;
-use crate::{Error, SnapshotMembers, snap, v2};
+use crate::{Error, SnapshotMembers, snap};
 use drystone_backend::{Backend as _, Read as _, Table};
 use drystone_snapshot::SnapshotFile;
+use drystone_types::etcd::MINOR_MAX;
 use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
+use prost::Message as _;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// The newest minor version of etcd 3 whose data is known.
-const MINOR_MAX: u64 = 7;
 /// Entries before the end of the database that are kept for members that lag behind (etcd: 5,000).
 const CATCH_UP_ENTRIES: u64 = 5_000;
 
@@ -171,9 +171,12 @@ impl DataDir {
             return Err(Error::Entry { index: start.next(), reason }.into());
         }
         self.log.entries(start, |mut entry: Entry| {
-            if entry.kind == EntryKind::Normal {
-                entry.data = v2::translate(entry.data)
-                    .map_err(|reason| Error::Entry { index: entry.index, reason })?;
+            // Other entries keep their bytes.
+            if entry.kind == EntryKind::Normal
+                && let Some(request) = drystone_machine::translate_v2(&entry.data)
+            {
+                let request = request.map_err(|reason| Error::Entry { index: entry.index, reason });
+                entry.data = request?.encode_to_vec().into();
             }
             take(entry)
         })

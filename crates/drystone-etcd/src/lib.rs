@@ -3,9 +3,10 @@
 //! # What it is
 //! [`DataDir::open`] finds the newest database and reads the whole log next to it: the member's
 //! identity, term and vote, and every entry that the database does not contain yet.
-//! [`DataDir::entries`] returns these entries as Drystone's log holds them. The few requests of the
+//! [`DataDir::entries`] returns these entries. The few requests of the
 //! old v2 store that etcd 3.4 and 3.5 still write are translated.
 //! [`DataDir::snapshot_members`] returns the members that these entries change.
+//! [`LogWriter`], [`snap_file`] and [`v2_store`] make the files of a new directory.
 //!
 //! # What it is not
 //! It changes nothing in the directory, and does not convert the data itself.
@@ -31,10 +32,10 @@ mod log;
 mod snap;
 #[cfg(test)]
 mod testing;
-mod v2;
 
 pub use data_dir::DataDir;
 pub use error::Error;
 pub use log::records::{Damage, Records};
+pub use log::writer::LogWriter;
 pub use log::{Log, Torn};
-pub use snap::SnapshotMembers;
+pub use snap::{SnapshotMembers, snap_file, v2_store};

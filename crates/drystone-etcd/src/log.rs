@@ -1,6 +1,7 @@
 //! etcd's log: a directory of segments.
 
 pub(crate) mod records;
+pub(crate) mod writer;
 
 use crate::Error;
 use drystone_api::walpb;

@@ -2,10 +2,11 @@
 
 use crate::Error;
 use drystone_api::{raftpb, snappb};
+use drystone_machine::Membership;
 use drystone_types::{Applied, ConfState, LogIndex, MemberId};
 use prost::Message as _;
 use serde::Deserialize;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
@@ -23,6 +24,38 @@ pub struct SnapshotMembers {
     pub records: BTreeMap<MemberId, String>,
     /// The removed members of the v2 store.
     pub removed: Vec<MemberId>,
+    /// The cluster's version in the v2 store.
+    pub version: Option<String>,
+    /// Whether clients have keys in the v2 store.
+    pub has_v2_keys: bool,
+}
+
+impl SnapshotMembers {
+    /// Reads the data of a snapshot of raft, which is a v2 store or empty.
+    ///
+    /// # Errors
+    /// What is wrong with it.
+    pub fn read(index: LogIndex, conf_state: ConfState, data: &[u8]) -> Result<Self, String> {
+        let mut members = Self { index, conf_state, ..Self::default() };
+        if data.is_empty() {
+            return Ok(members);
+        }
+        let V2Store { root } = serde_json::from_slice(data).map_err(|e| e.to_string())?;
+        for (id, node) in root.by_member("members")? {
+            // `raftAttributes` and `attributes` each have some fields of the record.
+            let mut record = Map::from_iter([("id".to_owned(), id.0.into())]);
+            for (_, part) in node.children() {
+                let fields = serde_json::from_str::<Map<String, Value>>(&part.value);
+                record.extend(fields.map_err(|error| format!("member {id}: {error}"))?);
+            }
+            members.records.insert(id, Value::Object(record).to_string());
+        }
+        members.removed =
+            root.by_member("removed_members")?.into_iter().map(|(id, _)| id).collect();
+        members.version = root.at(&["0", "version"]).map(|node| node.value.clone());
+        members.has_v2_keys = root.at(&["1"]).is_some_and(|keys| keys.children().next().is_some());
+        Ok(members)
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -43,10 +76,33 @@ impl Node {
         self.children.iter().flatten()
     }
 
+    fn at(&self, path: &[&str]) -> Option<&Self> {
+        path.iter().try_fold(self, |node, name| node.children.as_ref()?.get(*name))
+    }
+
+    fn folder(&mut self, path: &[&str]) -> &mut BTreeMap<String, Self> {
+        path.iter().fold(self.children.get_or_insert_default(), |folder, name| {
+            folder.entry((*name).to_owned()).or_default().children.get_or_insert_default()
+        })
+    }
+
+    fn set(&mut self, folder: &[&str], name: &str, value: &impl ToString) {
+        self.folder(folder)
+            .insert(name.to_owned(), Self { value: value.to_string(), children: None });
+    }
+
+    fn to_json(&self, path: &str) -> Value {
+        let child = |(name, child): (&String, &Self)| {
+            (name.clone(), child.to_json(&format!("{}/{name}", path.trim_end_matches('/'))))
+        };
+        let children =
+            self.children.as_ref().map(|all| all.iter().map(child).collect::<Map<_, _>>());
+        json!({"Path": path, "Value": self.value, "Children": children})
+    }
+
     /// The nodes in a folder of the cluster's own keys, which are named by member ids.
     fn by_member(&self, folder: &str) -> Result<Vec<(MemberId, &Self)>, String> {
-        let path = ["0", folder];
-        let folder = path.iter().try_fold(self, |node, name| node.children.as_ref()?.get(*name));
+        let folder = self.at(&["0", folder]);
         let nodes = folder.into_iter().flat_map(Self::children).map(|(name, node)| {
             let id = u64::from_str_radix(name, 16).map_err(|_| format!("{name:?} is not an id"))?;
             Ok((MemberId(id), node))
@@ -65,22 +121,34 @@ pub(crate) fn members(
     if at.index.0 == 0 {
         return Ok(SnapshotMembers::default());
     }
-    let path = dir.join(format!("{:016x}-{:016x}.snap", at.term.0, at.index.0));
+    let path = dir.join(name(at));
     let found = match (fs::read(&path), logged) {
         (Ok(bytes), _) => decode(&bytes, at.index),
         (Err(error), _) if error.kind() != io::ErrorKind::NotFound => {
             return Err(Error::io(&path)(error));
         }
-        (Err(_), Some(logged)) => Ok(without_records(at.index, logged)),
+        (Err(_), Some(logged)) => SnapshotMembers::read(at.index, conf_state(logged), &[]),
         (Err(_), None) => Err("it does not exist".to_owned()),
     };
     found.map_err(|reason| Error::Members { path, reason })
 }
 
-fn without_records(index: LogIndex, conf: &raftpb::ConfState) -> SnapshotMembers {
+fn name(at: Applied) -> String {
+    format!("{:016x}-{:016x}.snap", at.term.0, at.index.0)
+}
+
+fn conf_state(conf: &raftpb::ConfState) -> ConfState {
     let ids = |ids: &[u64]| ids.iter().copied().map(MemberId).collect();
-    let conf_state = ConfState { voters: ids(&conf.voters), learners: ids(&conf.learners) };
-    SnapshotMembers { index, conf_state, ..SnapshotMembers::default() }
+    ConfState { voters: ids(&conf.voters), learners: ids(&conf.learners) }
+}
+
+pub(crate) fn conf_message(conf: &ConfState) -> raftpb::ConfState {
+    let ids = |ids: &[MemberId]| ids.iter().map(|id| id.0).collect();
+    raftpb::ConfState {
+        voters: ids(&conf.voters),
+        learners: ids(&conf.learners),
+        ..Default::default()
+    }
 }
 
 fn decode(bytes: &[u8], index: LogIndex) -> Result<SnapshotMembers, String> {
@@ -91,20 +159,41 @@ fn decode(bytes: &[u8], index: LogIndex) -> Result<SnapshotMembers, String> {
     let snapshot = raftpb::Snapshot::decode(&*file.data).map_err(|error| error.to_string())?;
     let metadata = snapshot.metadata.filter(|metadata| metadata.index == index.0);
     let conf = metadata.and_then(|metadata| metadata.conf_state);
-    let mut members = without_records(index, &conf.ok_or("it is not the snapshot of that entry")?);
-    if snapshot.data.is_empty() {
-        return Ok(members);
+    let conf = conf.ok_or("it is not the snapshot of that entry")?;
+    SnapshotMembers::read(index, conf_state(&conf), &snapshot.data)
+}
+
+/// The data of a snapshot of raft. etcd 3.5 takes members and version from it, and 3.6 panics without.
+#[must_use]
+pub fn v2_store(membership: &Membership) -> Vec<u8> {
+    let mut root = Node::default();
+    root.folder(&["1"]);
+    for member in membership.members() {
+        let folder = ["0", "members", &member.member_id().to_string()];
+        let raft = json!({"peerURLs": member.peer_urls, "isLearner": member.is_learner});
+        root.set(&folder, "raftAttributes", &raft);
+        root.set(
+            &folder,
+            "attributes",
+            &json!({"name": member.name, "clientURLs": member.client_urls}),
+        );
     }
-    let V2Store { root } = serde_json::from_slice(&snapshot.data).map_err(|e| e.to_string())?;
-    for (id, node) in root.by_member("members")? {
-        // `raftAttributes` and `attributes` each have some fields of the record.
-        let mut record = Map::from_iter([("id".to_owned(), id.0.into())]);
-        for (_, part) in node.children() {
-            let fields = serde_json::from_str::<Map<String, Value>>(&part.value);
-            record.extend(fields.map_err(|error| format!("member {id}: {error}"))?);
-        }
-        members.records.insert(id, Value::Object(record).to_string());
+    for id in membership.removed() {
+        root.set(&["0", "removed_members"], &id.to_string(), &"");
     }
-    members.removed = root.by_member("removed_members")?.into_iter().map(|(id, _)| id).collect();
-    Ok(members)
+    if let Some(version) = membership.version() {
+        root.set(&["0"], "version", &version);
+    }
+    // etcd decodes this into a store that has all other fields already.
+    json!({"Root": root.to_json("/")}).to_string().into_bytes()
+}
+
+/// The name and the content of the `.snap` file for a store that ends `at` an entry.
+#[must_use]
+pub fn snap_file(at: Applied, membership: &Membership) -> (String, Vec<u8>) {
+    let conf_state = Some(conf_message(&membership.conf_state()));
+    let metadata =
+        Some(raftpb::SnapshotMetadata { conf_state, index: at.index.0, term: at.term.0 });
+    let data = raftpb::Snapshot { data: v2_store(membership).into(), metadata }.encode_to_vec();
+    (name(at), snappb::Snapshot { crc: crc32c::crc32c(&data), data: data.into() }.encode_to_vec())
 }

@@ -32,16 +32,7 @@ impl TestLog {
     }
 
     pub(crate) fn record(&mut self, kind: i64, data: Vec<u8>) {
-        if kind != 4 {
-            self.checksum = crc32c::crc32c_append(self.checksum, &data);
-        }
-        let record = walpb::Record { r#type: kind, crc: self.checksum, data: data.into() };
-        let record = record.encode_to_vec();
-        let padding = record.len().wrapping_neg() % 8;
-        let flag = if padding == 0 { 0 } else { 0x80 | padding as u64 };
-        self.bytes.extend((record.len() as u64 | flag << 56).to_le_bytes());
-        self.bytes.extend(record);
-        self.bytes.extend(vec![0; padding]);
+        self.bytes.extend(crate::log::writer::frame(kind, data, &mut self.checksum));
     }
 
     pub(crate) fn entry(&mut self, term: u64, index: u64, data: &[u8]) {

@@ -1,11 +1,13 @@
 //! Alarms: replicated, stored, and checked before writes.
 
-use drystone_api::etcdserverpb::{AlarmMember, AlarmType};
+use drystone_api::etcdserverpb::{
+    AlarmMember, AlarmRequest, AlarmType, alarm_request::AlarmAction,
+};
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
 use drystone_types::MemberId;
 use prost::Message;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Bound, ControlFlow};
 
 /// The kind of an alarm that can be set.
@@ -76,6 +78,8 @@ impl RaisedBy {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Alarms {
     set: BTreeMap<(MemberId, Alarm), RaisedBy>,
+    /// Alarms of numbers that mean nothing. etcd stores and lists them.
+    unknown: BTreeSet<(u64, i32)>,
 }
 
 impl Alarms {
@@ -87,13 +91,15 @@ impl Alarms {
         let mut alarms = Self::default();
         let mut broken = None;
         store.scan(Table::Alarm, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-            let record = AlarmMember::decode(key).ok();
-            match record
-                .and_then(|record| Some((record.member_id, Alarm::from_number(record.alarm)?)))
-            {
-                Some((member, alarm)) => {
-                    let by = RaisedBy::from_value(value);
-                    alarms.set.insert((MemberId(member), alarm), by);
+            match AlarmMember::decode(key).ok().filter(|record| record.alarm != 0) {
+                Some(AlarmMember { member_id, alarm }) => {
+                    if let Some(alarm) = Alarm::from_number(alarm) {
+                        alarms
+                            .set
+                            .insert((MemberId(member_id), alarm), RaisedBy::from_value(value));
+                    } else {
+                        alarms.unknown.insert((member_id, alarm));
+                    }
                     ControlFlow::Continue(())
                 }
                 None => {
@@ -158,6 +164,32 @@ impl Alarms {
             out.delete(Table::Alarm, record(member, alarm));
         }
         clears
+    }
+
+    /// Applies `request` to the alarms of unknown kinds, and returns those for its response.
+    pub(crate) fn apply_unknown(
+        &mut self,
+        request: &AlarmRequest,
+        out: &mut Batch,
+    ) -> Vec<AlarmMember> {
+        let AlarmRequest { action, member_id, alarm } = *request;
+        let named = AlarmMember { member_id, alarm };
+        match AlarmAction::try_from(action) {
+            Ok(AlarmAction::Get) => {
+                let all =
+                    self.unknown.iter().map(|&(member_id, alarm)| AlarmMember { member_id, alarm });
+                return all.filter(|set| alarm == 0 || alarm == set.alarm).collect();
+            }
+            Ok(AlarmAction::Activate) if AlarmType::try_from(alarm).is_err() => {
+                self.unknown.insert((member_id, alarm));
+                out.put(Table::Alarm, named.encode_to_vec(), Vec::new());
+            }
+            Ok(AlarmAction::Deactivate) if self.unknown.remove(&(member_id, alarm)) => {
+                out.delete(Table::Alarm, named.encode_to_vec());
+            }
+            _ => return Vec::new(),
+        }
+        vec![named]
     }
 }
 

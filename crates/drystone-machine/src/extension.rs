@@ -6,7 +6,7 @@
 /// The fields. Their numbers are far above etcd's.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Extension {
-    /// With `lease_grant`: the proposer's minimum TTL.
+    /// With `lease_grant` or `is_open`: the proposer's minimum TTL.
     #[prost(int64, optional, tag = "60001")]
     pub(crate) ttl_seconds_min: Option<i64>,
     /// With `cluster_member_attr_set`: the feature level to raise the cluster to.
@@ -21,4 +21,10 @@ pub(crate) struct Extension {
     /// With `cluster_member_attr_set`: the history id that replaces the cluster's.
     #[prost(fixed64, tag = "60005")]
     pub(crate) new_history: u64,
+    /// With `cluster_member_attr_set`: opens the cluster to etcd, or closes it.
+    #[prost(bool, optional, tag = "60006")]
+    pub(crate) is_open: Option<bool>,
+    /// With `is_open`: the proposer's limit of learners.
+    #[prost(uint64, tag = "60007")]
+    pub(crate) learners_max: u64,
 }

@@ -15,7 +15,8 @@ const KEY: &[u8] = b"drystoneHistory";
 pub struct HistoryId(pub u64);
 
 impl HistoryId {
-    /// That of a cluster below [`FeatureLevel::HISTORY_ID`](crate::FeatureLevel::HISTORY_ID).
+    /// That of a cluster below [`FeatureLevel::HISTORY_ID`](crate::FeatureLevel::HISTORY_ID), and of one
+    /// that is open to etcd.
     pub const NONE: Self = Self(0);
 
     /// The id in a store.
@@ -48,7 +49,10 @@ impl HistoryId {
     }
 
     pub(crate) fn store(self, out: &mut Batch) {
-        out.put(Table::Meta, KEY, self.to_string());
+        match self {
+            Self::NONE => out.delete(Table::Meta, KEY),
+            _ => out.put(Table::Meta, KEY, self.to_string()),
+        }
     }
 }
 

@@ -16,14 +16,17 @@ const KEY: &[u8] = b"drystoneFeatureLevel";
 pub struct FeatureLevel(pub u32);
 
 impl FeatureLevel {
-    /// The level of etcd, of releases that know no levels, and of every new cluster.
+    /// The level of releases that know no levels, and of every new cluster.
     pub const INITIAL: Self = Self(0);
     /// Stores have no fallback settings of their own: see [`EntrySettings`](crate::EntrySettings).
     pub const NO_LOCAL_SETTINGS: Self = Self(1);
     /// Entries can set a [`HistoryId`](crate::HistoryId).
     pub const HISTORY_ID: Self = Self(2);
+    /// Entries are checked as etcd checks them. A cluster that is open to etcd stays at this level: see
+    /// [`Migration`](crate::Migration).
+    pub const ETCD_RULES: Self = Self(3);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::HISTORY_ID;
+    pub const SUPPORTED: Self = Self::ETCD_RULES;
 
     /// The level of a store.
     ///

@@ -45,8 +45,9 @@
 //! # Invariants
 //! * An entry is applied once: those at or below the applied mark are skipped.
 //! * The store never contains a part of a batch, nor a batch without its mark.
-//! * While auth is enabled, no entry changes or shows anything that the user in its header may not
-//!   change or read. Members' own proposals carry [`Identity::server`].
+//! * While auth is enabled, no entry changes or shows keys, users or roles that the user in its header
+//!   may not change or read. Members' own proposals carry [`Identity::server`]. As in etcd, compactions,
+//!   alarms and grants of leases are checked only by the member that proposes them.
 //! * A refused request changes only the applied mark.
 //! * Readers see new permissions before new keys, so that no snapshot shows a key to a user who has
 //!   lost the permission for it.
@@ -60,11 +61,13 @@ mod call;
 mod change;
 pub mod convert;
 mod corrupt;
+mod decode;
 mod extension;
 mod history;
 mod level;
 mod machine;
 mod membership;
+mod migration;
 mod outcome;
 pub mod quota;
 mod settings;
@@ -72,6 +75,7 @@ mod settings;
 pub use alarm::{Alarm, Alarms, RaisedBy};
 pub use auth_reader::AuthReader;
 pub use call::{Attachments, Call, NoAttachments, header, identity, needs};
+pub use decode::{decode_request, translate_v2, writes_v2_key};
 pub use drystone_auth::{Auth, Denied, Identity, Need};
 pub use drystone_lease::{Renewed, TimeToLive};
 pub use history::HistoryId;
@@ -81,5 +85,6 @@ pub use membership::{
     Change, ChangeContext, ChangeError, Downgrade, MEMBERS_MAX, Member, Membership, cluster_id,
     member_id,
 };
+pub use migration::Migration;
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
 pub use settings::EntrySettings;

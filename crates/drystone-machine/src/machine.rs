@@ -1,11 +1,13 @@
 //! Applies committed entries to the store, leases, membership, alarms and auth.
 
 mod auth;
+mod rules;
 
 use crate::alarm::{Alarm, Alarms, RaisedBy};
 use crate::auth_reader::AuthReader;
 use crate::call::{Call, identity};
 use crate::convert;
+use crate::decode::{decode_any_depth, decode_request, txn_depth};
 use crate::extension::Extension;
 use crate::level::FeatureLevel;
 use crate::membership::{Change, ChangeError, Membership};
@@ -18,18 +20,22 @@ use drystone_api::etcdserverpb::{
     self, AlarmMember, AlarmResponse, CompactionResponse, InternalRaftRequest,
     LeaseCheckpointResponse, LeaseGrantResponse, LeaseRevokeResponse, alarm_request::AlarmAction,
 };
-use drystone_api::limits::QUOTA_LEASE_BYTES;
+use drystone_api::limits::{QUOTA_LEASE_BYTES, TXN_DEPTH_MAX};
 use drystone_api::raw;
-use drystone_auth::Auth;
+use drystone_auth::{Auth, Identity};
 use drystone_backend::{Backend, BackendError, Batch, Table};
 use drystone_lease::{Lessor, Renewed, TimeToLive};
-use drystone_mvcc::{LeaseChange, Leases, OpError, Reader, Store};
+use drystone_mvcc::{LeaseChange, Leases, Op, OpError, Reader, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Applied, Entry, EntryKind, LeaseId, LogIndex, MemberId};
 use prost::Message;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Stack for each level of a transaction, and for the store below them. Only what is used takes memory.
+const LEVEL_STACK_BYTES: usize = 16 << 10;
+const STORE_STACK_BYTES: usize = 2 << 20;
 
 /// Settings of a [`Machine`]. None of them changes what an entry does.
 #[derive(Clone, Debug)]
@@ -134,6 +140,7 @@ impl Machine {
                 Some(EntrySettings::new(config.learners_max, config.lease.ttl_seconds_min))
             }
             FeatureLevel::INITIAL => EntrySettings::fallback_of(backend.as_ref())?,
+            _ if membership.is_open_to_etcd() => EntrySettings::fallback_of(backend.as_ref())?,
             _ => None,
         };
         let store = Store::open(backend.clone(), config.store)?;
@@ -352,32 +359,13 @@ impl Machine {
                 output.leader_entry = Some(entry.term);
                 Ok(())
             }
-            EntryKind::Normal => {
-                let mut request: InternalRaftRequest = decode(entry)?;
-                if let Some(grant) = &mut request.lease_grant {
-                    let carried = decode::<Extension>(entry)?.ttl_seconds_min;
-                    grant.ttl = grant.ttl.max(carried.unwrap_or(self.fallback.ttl_seconds_min));
-                }
-                if request.cluster_member_attr_set.is_some() {
-                    let extension = decode(entry)?;
-                    self.raise_feature_level(&extension)?;
-                    self.set_history(&extension);
-                }
-                let id = request_id(&request);
-                output.cluster_changed |= request.alarm.is_some()
-                    || request.cluster_version_set.is_some()
-                    || request.downgrade_info_set.is_some()
-                    || request.cluster_member_attr_set.is_some();
-                let answer = match self.refused_by_clock(&request, now) {
-                    Some(refused) => Err(refused),
-                    None => self.apply_permitted(entry.index, request, now, output)?,
-                };
-                if answer.is_err() {
-                    mark!("machine.request_refused");
-                }
-                output.outcomes.push(Outcome { request: id, answer });
-                Ok(())
-            }
+            EntryKind::Normal => match decode_request(&entry.data) {
+                Ok(request) => self.apply_normal(entry, request, now, output),
+                Err(reason) => match txn_depth(&entry.data) {
+                    ..=TXN_DEPTH_MAX => Err(unknown(entry.index, &reason)),
+                    depth => self.apply_deep_txn(entry, depth, now, output),
+                },
+            },
             EntryKind::ConfChange => self.apply_conf_change(entry, output),
             EntryKind::ConfChangeV2 => {
                 Err(unknown(entry.index, "it changes several members at once"))
@@ -385,29 +373,60 @@ impl Machine {
         }
     }
 
-    fn raise_feature_level(&mut self, extension: &Extension) -> Result<(), MachineError> {
-        let level = FeatureLevel(extension.feature_level);
-        // A member may have been added since the proposer asked.
-        let is_supported =
-            self.membership.members().all(|member| extension.supported_by.contains(&member.id));
-        if level > self.membership.feature_level() && is_supported {
-            mark!("machine.feature_level_raised");
-            refuse_unsupported(level)?;
-            self.membership.set_feature_level(level, &mut self.batch);
-            EntrySettings::remove_fallback(&mut self.batch);
-            self.fallback = EntrySettings::default();
+    fn apply_normal(
+        &mut self,
+        entry: &Entry,
+        mut request: InternalRaftRequest,
+        now: Duration,
+        output: &mut Output,
+    ) -> Result<(), MachineError> {
+        if let Some(grant) = &mut request.lease_grant {
+            let carried = extension(entry)?.ttl_seconds_min;
+            grant.ttl = grant.ttl.max(carried.unwrap_or(self.fallback.ttl_seconds_min));
         }
+        if request.cluster_member_attr_set.is_some() {
+            self.change_rules(&extension(entry)?)?;
+        }
+        let id = request_id(&request);
+        output.cluster_changed |= request.alarm.is_some()
+            || request.cluster_version_set.is_some()
+            || request.downgrade_info_set.is_some()
+            || request.cluster_member_attr_set.is_some();
+        let answer = match self.refused_by_clock(&request, now) {
+            Some(refused) => Err(refused),
+            None => self.apply_permitted(entry.index, request, now, output)?,
+        };
+        if answer.is_err() {
+            mark!("machine.request_refused");
+        }
+        output.outcomes.push(Outcome { request: id, answer });
         Ok(())
     }
 
-    fn set_history(&mut self, extension: &Extension) {
-        let history = self.membership.history().after(extension);
-        if history != self.membership.history()
-            && self.membership.feature_level() >= FeatureLevel::HISTORY_ID
-        {
-            mark!("machine.history_id_set");
-            self.membership.set_history(history, &mut self.batch);
-        }
+    /// Applies a transaction that only etcd proposes, on a stack that fits it. No caller waits here, so
+    /// its answer, which is as deep, is dropped there too.
+    #[expect(clippy::disallowed_methods, reason = "only a stack: nothing runs concurrently")]
+    fn apply_deep_txn(
+        &mut self,
+        entry: &Entry,
+        depth: usize,
+        now: Duration,
+        output: &mut Output,
+    ) -> Result<(), MachineError> {
+        let apply = || {
+            let request =
+                decode_any_depth(&entry.data).map_err(|why| unknown(entry.index, &why))?;
+            self.apply_normal(entry, request, now, &mut Output::default())
+        };
+        let stack_bytes = STORE_STACK_BYTES + depth * LEVEL_STACK_BYTES;
+        std::thread::scope(|scope| {
+            let thread =
+                std::thread::Builder::new().stack_size(stack_bytes).spawn_scoped(scope, apply);
+            let thread = thread.map_err(|error| BackendError::io("allocate a stack", error))?;
+            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
+        })?;
+        output.outcomes.push(Outcome { request: 0, answer: Ok(Answer::Empty) });
+        Ok(())
     }
 
     /// Checks permissions first, then alarms, then applies.
@@ -422,8 +441,7 @@ impl Machine {
             unknown(index, "it contains a request that this version does not support")
         })?;
         let caller = identity(request.header.as_ref());
-        let permitted = self.permit_lease(caller.as_ref(), &call);
-        if let Err(denied) = permitted.and_then(|()| self.permit(caller.as_ref(), &call)) {
+        if let Err(denied) = self.permit_entry(caller.as_ref(), &call) {
             mark!("machine.permission_denied");
             return Ok(Err(denied));
         }
@@ -442,7 +460,9 @@ impl Machine {
         request: InternalRaftRequest,
         now: Duration,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
-        let by = decided_by(&request);
+        // etcd neither records who raised an alarm nor asks who clears it.
+        let is_own = request_id(&request) == 0 && !self.membership.is_open_to_etcd();
+        let by = if is_own { RaisedBy::Itself } else { RaisedBy::Operator };
         if let Some(put) = request.put {
             self.put(put)
         } else if let Some(txn) = request.txn {
@@ -464,7 +484,7 @@ impl Machine {
         } else if let Some(revoke) = request.lease_revoke {
             self.revoke(LeaseId(revoke.id))
         } else if let Some(checkpoint) = request.lease_checkpoint {
-            Ok(self.checkpoint(&checkpoint))
+            Ok(self.checkpoint(&checkpoint, identity(request.header.as_ref())))
         } else if let Some(alarm) = request.alarm {
             Ok(self.alarm(&alarm, by))
         } else if let Some(set) = request.cluster_version_set {
@@ -557,12 +577,34 @@ impl Machine {
         &mut self,
         request: etcdserverpb::TxnRequest,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
-        let txn = convert::txn(request);
-        let outcome = self.store.txn(&mut self.batch, &txn, &LeaseLookup(&self.lessor));
+        let mut txn = convert::txn(request);
+        let run = if self.has_etcd_rules() { Store::txn_as_etcd } else { Store::txn };
+        let outcome = run(&mut self.store, &mut self.batch, &txn, &LeaseLookup(&self.lessor));
+        if matches!(outcome, Err(OpError::Compacted { .. } | OpError::FutureRevision { .. }))
+            && self.skips_failing_reads()
+        {
+            for branch in [&mut txn.success, &mut txn.failure] {
+                branch.retain(|op| !matches!(op, Op::Range(_)));
+            }
+            match run(&mut self.store, &mut self.batch, &txn, &LeaseLookup(&self.lessor)) {
+                Ok(written) => update_attachments(&mut self.lessor, &written.lease_changes),
+                Err(error) => return Ok(Err(convert::refusal(error)?)),
+            }
+            // There is no response without the reads, and a refusal would deny the writes.
+            return Ok(Err(EtcdError::Timeout));
+        }
         answer(outcome, |outcome| {
             update_attachments(&mut self.lessor, &outcome.lease_changes);
             Answer::Txn(convert::txn_response(outcome))
         })
+    }
+
+    /// Before 3.7, all members of etcd but the proposer apply a transaction without its outermost reads,
+    /// and so do not notice that one fails. They are the majority, unless there is one voter.
+    fn skips_failing_reads(&self) -> bool {
+        self.membership.is_open_to_etcd()
+            && matches!(self.membership.version(), Some("3.4.0" | "3.5.0" | "3.6.0"))
+            && self.membership.conf_state().voters.len() > 1
     }
 
     fn grant(
@@ -601,11 +643,17 @@ impl Machine {
     fn checkpoint(
         &mut self,
         request: &etcdserverpb::LeaseCheckpointRequest,
+        caller: Option<Identity>,
     ) -> Result<Answer, EtcdError> {
+        // A leader may have decided on it just before the cluster was opened. No leader of etcd would
+        // clear it at a renewal.
+        let is_late = self.membership.is_open_to_etcd() && caller == Some(Identity::server());
         let checkpoints: Vec<(LeaseId, i64)> = request
             .checkpoints
             .iter()
             .map(|checkpoint| (LeaseId(checkpoint.id), checkpoint.remaining_ttl))
+            .filter(|(id, _)| !self.has_etcd_rules() || self.lessor.exists(*id))
+            .filter(|(_, remaining_seconds)| !is_late || *remaining_seconds == 0)
             .collect();
         self.lessor.checkpoint(&mut self.batch, &checkpoints).map_err(|e| lease_refusal(&e))?;
         Ok(Answer::LeaseCheckpoint(LeaseCheckpointResponse {
@@ -621,7 +669,7 @@ impl Machine {
         let member = MemberId(request.member_id);
         let alarm = Alarm::from_number(request.alarm);
         let alarms: Vec<(MemberId, Alarm)> = match AlarmAction::try_from(request.action) {
-            // An unknown kind of alarm is never set; 0 requests all kinds.
+            // 0 requests all kinds.
             Ok(AlarmAction::Get) if alarm.is_none() && request.alarm != 0 => Vec::new(),
             Ok(AlarmAction::Get) => self.alarms.list(alarm).collect(),
             Ok(AlarmAction::Activate) => match alarm {
@@ -640,10 +688,13 @@ impl Machine {
             // Refused before it is proposed; members of etcd would panic on such an entry.
             Err(_) => Vec::new(),
         };
-        let alarms = alarms
+        let mut alarms: Vec<_> = alarms
             .into_iter()
             .map(|(member, alarm)| AlarmMember { member_id: member.0, alarm: alarm.number() })
             .collect();
+        if self.has_etcd_rules() {
+            alarms.extend(self.alarms.apply_unknown(request, &mut self.batch));
+        }
         Ok(Answer::Alarm(AlarmResponse { header: convert::header(self.store.revision()), alarms }))
     }
 
@@ -738,17 +789,12 @@ fn request_id(request: &InternalRaftRequest) -> u64 {
     }
 }
 
-/// The origin of a request. Requests of the API always have a waiting caller.
-fn decided_by(request: &InternalRaftRequest) -> RaisedBy {
-    if request_id(request) == 0 { RaisedBy::Itself } else { RaisedBy::Operator }
-}
-
 fn refuse_unsupported(level: FeatureLevel) -> Result<(), MachineError> {
     if level > FeatureLevel::SUPPORTED { Err(MachineError::FeatureLevel(level)) } else { Ok(()) }
 }
 
-fn decode<T: Message + Default>(entry: &Entry) -> Result<T, MachineError> {
-    T::decode(entry.data.clone()).map_err(|error| unknown(entry.index, &error.to_string()))
+fn extension(entry: &Entry) -> Result<Extension, MachineError> {
+    Extension::decode(entry.data.clone()).map_err(|error| unknown(entry.index, &error.to_string()))
 }
 
 fn unknown(index: LogIndex, reason: &str) -> MachineError {

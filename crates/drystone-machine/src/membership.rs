@@ -7,6 +7,7 @@
 use crate::corrupt::corrupt;
 use crate::history::HistoryId;
 use crate::level::FeatureLevel;
+use crate::migration::Migration;
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
@@ -146,6 +147,7 @@ pub struct Membership {
     downgrade: Downgrade,
     feature_level: FeatureLevel,
     history: HistoryId,
+    migration: Migration,
 }
 
 impl Membership {
@@ -155,7 +157,8 @@ impl Membership {
     /// [`BackendError::Corrupt`] when a record cannot be read.
     pub fn load(store: &dyn Read) -> Result<Self, BackendError> {
         let (feature_level, history) = (FeatureLevel::of(store)?, HistoryId::of(store)?);
-        let mut loaded = Self { feature_level, history, ..Self::default() };
+        let mut loaded =
+            Self { feature_level, history, migration: Migration::of(store)?, ..Self::default() };
         let mut broken = None;
         let everything = (Bound::Unbounded, Bound::Unbounded);
         store.scan(
@@ -222,6 +225,11 @@ impl Membership {
         self.removed.contains(&id)
     }
 
+    /// The removed members, by ascending id.
+    pub fn removed(&self) -> impl Iterator<Item = MemberId> {
+        self.removed.iter().copied()
+    }
+
     /// The cluster's version, such as `3.7.0`, once the leader has set it.
     #[must_use]
     pub fn version(&self) -> Option<&str> {
@@ -238,6 +246,18 @@ impl Membership {
     #[must_use]
     pub fn history(&self) -> HistoryId {
         self.history
+    }
+
+    /// Whether the cluster is or was open to etcd.
+    #[must_use]
+    pub fn migration(&self) -> Migration {
+        self.migration
+    }
+
+    /// True while members may be etcd.
+    #[must_use]
+    pub fn is_open_to_etcd(&self) -> bool {
+        self.migration == Migration::Open
     }
 
     /// The downgrade in progress, if there is one.
@@ -359,6 +379,11 @@ impl Membership {
     pub(crate) fn set_feature_level(&mut self, level: FeatureLevel, out: &mut Batch) {
         level.store(out);
         self.feature_level = level;
+    }
+
+    pub(crate) fn set_migration(&mut self, migration: Migration, out: &mut Batch) {
+        migration.store(out);
+        self.migration = migration;
     }
 
     pub(crate) fn set_history(&mut self, history: HistoryId, out: &mut Batch) {

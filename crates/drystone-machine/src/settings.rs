@@ -62,15 +62,19 @@ impl EntrySettings {
     }
 
     /// Makes these the fallback settings of a store, durably. They hold while it is at feature
-    /// level 0.
+    /// level 0, or open to etcd.
     ///
     /// # Errors
     /// When the store cannot be written.
     pub fn set_fallback(&self, store: &dyn Backend) -> Result<(), BackendError> {
         let mut batch = Batch::new();
-        batch.put(Table::Meta, FALLBACK, serde_json::to_vec(self).expect("numbers are JSON"));
+        self.store_fallback(&mut batch);
         store.write(&batch)?;
         store.flush().map(drop)
+    }
+
+    pub(crate) fn store_fallback(&self, out: &mut Batch) {
+        out.put(Table::Meta, FALLBACK, serde_json::to_vec(self).expect("numbers are JSON"));
     }
 
     pub(crate) fn remove_fallback(out: &mut Batch) {

@@ -4,8 +4,8 @@ use crate::lead::{Decision, LeaderCommand};
 use crate::node::Leadership;
 use drystone_backend::{Backend, MemBackend};
 use drystone_machine::{
-    EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, NotPrimary, Outcome,
-    Renewed, TokenChange,
+    EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Migration, NotPrimary,
+    Outcome, Renewed, TokenChange,
 };
 use drystone_probe::{mark, mutant};
 use drystone_raft::ConfChange;
@@ -72,7 +72,7 @@ pub struct Applier<R> {
 }
 
 impl<R> Applier<R> {
-    /// Opens the machine over `backend`. A store at feature level 0 without fallback settings gets
+    /// Opens the machine over `backend`. A store that needs fallback settings and has none gets
     /// those of `config`, so that later starts apply entries as this one does.
     ///
     /// # Errors
@@ -239,7 +239,8 @@ impl<R> Applier<R> {
 
 /// Whether a store applies entries by fallback settings that it does not have yet.
 pub(crate) fn lacks_fallback(store: &dyn Backend) -> Result<bool, MachineError> {
-    Ok(FeatureLevel::of(store)? == FeatureLevel::INITIAL
+    Ok((FeatureLevel::of(store)? == FeatureLevel::INITIAL
+        || Migration::of(store)? == Migration::Open)
         && EntrySettings::fallback_of(store)?.is_none())
 }
 

@@ -53,6 +53,7 @@
 //! `examples/single.rs` drives a cluster of one member through a put; `tests/it` drives three
 //! through crashes.
 
+mod agreement;
 mod applier;
 mod bootstrap;
 mod compactor;
@@ -71,6 +72,7 @@ mod revokes;
 pub mod start;
 mod watch;
 
+pub use agreement::{Agreement, NoSuchRevision};
 pub use applier::{Applier, ApplierConfig, Done};
 pub use bootstrap::{Founding, FoundingError};
 pub use compactor::{Compactor, Retention};

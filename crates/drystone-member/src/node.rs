@@ -292,6 +292,11 @@ impl<R> Node<R> {
         }
     }
 
+    /// Makes every new member begin with a snapshot, until the next start.
+    pub(crate) fn withhold_first_entry(&mut self) {
+        self.replica.compact_log(LogIndex(1));
+    }
+
     /// Takes entries that [`Effects::read_log`] requested, as many as were read; none when they are
     /// gone.
     pub fn log_read(&mut self, entries: Vec<Entry>) {

@@ -1,11 +1,9 @@
 //! Revokes of leases that are in the log and not applied yet.
 
 use crate::lead::{Decision, LeaderCommand};
-use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_probe::mark;
 use drystone_raft::Replica;
 use drystone_types::{Entry, EntryKind, LeaseId, LogIndex};
-use prost::Message as _;
 use std::collections::BTreeMap;
 
 /// The revokes at the end of a leader's log. Each entry is looked at once.
@@ -54,7 +52,7 @@ impl PendingRevokes {
                 continue;
             }
             // What cannot be decoded ends the member when it is applied, not here.
-            let request = InternalRaftRequest::decode(entry.data.clone());
+            let request = drystone_machine::decode_request(&entry.data);
             if let Some(revoke) = request.ok().and_then(|request| request.lease_revoke) {
                 self.revoked.insert(LeaseId(revoke.id), entry.index);
             }

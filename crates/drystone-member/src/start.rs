@@ -164,7 +164,10 @@ pub fn force(
     let member = machine.membership().member(own).cloned().unwrap_or_default();
     let attributes = Attributes { name: member.name, client_urls: member.client_urls };
     let set = ClusterMemberAttrSetRequest { member_id: own.0, member_attributes: Some(attributes) };
-    let request = InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() };
+    // etcd panics on an entry without a header.
+    let header = Some(drystone_machine::header(0, None));
+    let request =
+        InternalRaftRequest { header, cluster_member_attr_set: Some(set), ..Default::default() };
     let data = [request.encode_to_vec(), history.replace()].concat().into();
     let HardState { term, commit, .. } = &mut forced.hard_state;
     *commit = commit.next();

@@ -6,7 +6,7 @@
 
 use crate::intervals::Intervals;
 use crate::request::{DeleteRange, Op, Put, RangeQuery, SortOrder, SortTarget, Txn};
-use drystone_types::RangeEnd;
+use drystone_types::{KeyRange, RangeEnd};
 
 #[cfg(test)]
 mod tests;
@@ -95,6 +95,35 @@ pub fn txn(txn: &Txn, ops_max: usize) -> Result<(), InvalidRequest> {
     writes(&txn.success)?;
     writes(&txn.failure)?;
     Ok(())
+}
+
+/// True when `txn` can delete a key and then put it with `ignore_value` or `ignore_lease`. [`txn()`]
+/// accepts some of those, as etcd does, whose members then panic.
+#[must_use]
+pub fn reuses_deleted_key(txn: &Txn) -> bool {
+    /// `deleted` has what may be deleted before `txn`, and gets what it deletes.
+    fn reuses<'a>(txn: &'a Txn, deleted: &mut Vec<&'a KeyRange>) -> bool {
+        let (before, mut own) = (deleted.len(), Vec::new());
+        for branch in [&txn.success, &txn.failure] {
+            for op in branch {
+                match op {
+                    Op::DeleteRange(delete) => deleted.push(&delete.range),
+                    Op::Put(put)
+                        if (put.ignore_value || put.ignore_lease)
+                            && deleted.iter().any(|range| range.contains(&put.key)) =>
+                    {
+                        return true;
+                    }
+                    Op::Txn(nested) if reuses(nested, deleted) => return true,
+                    _ => {}
+                }
+            }
+            own.extend(deleted.drain(before..));
+        }
+        deleted.append(&mut own);
+        false
+    }
+    reuses(txn, &mut Vec::new())
 }
 
 /// True when `txn` is nested no deeper than [`TXN_DEPTH_MAX`].

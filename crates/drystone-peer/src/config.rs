@@ -75,7 +75,8 @@ pub struct Config {
     pub snapshot_read_timeout: Duration,
     /// How long a receiver may take to sync a whole snapshot before it responds.
     pub snapshot_settle_timeout: Duration,
-    /// Delay before another snapshot is sent to a receiver that had too little disk space.
+    /// Delay before another snapshot is sent to a receiver that had too little disk space, and after
+    /// a failed one from or to etcd.
     pub snapshot_no_room_pause: Duration,
 }
 

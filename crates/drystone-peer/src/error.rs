@@ -66,6 +66,9 @@ pub enum CallError {
     /// The response has an unexpected content.
     #[error("the peer's response is not {0}")]
     Malformed(&'static str),
+    /// The peer is an etcd that this member refuses.
+    #[error("refused a member that runs etcd: {0}")]
+    RefusedEtcd(String),
     /// The peer is no Drystone, and does not support native snapshots.
     #[error("the peer does not support native snapshots")]
     NoNativeSnapshot,

@@ -12,8 +12,8 @@ use crate::info::{
     replacement_to_json,
 };
 use crate::{
-    CallError, ClusterInfo, Dial, ForwardedClient, HashKv, HashKvRefused, MemberInfo, PeerUrl,
-    PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
+    ApiVersion, CallError, ClusterInfo, Dial, ForwardedClient, HashKv, HashKvRefused, MemberInfo,
+    PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
 };
 use bytes::Bytes;
 use drystone_types::{ClusterId, MemberId};
@@ -55,6 +55,19 @@ pub enum FetchError<R: std::error::Error + 'static> {
     /// The member refused.
     #[error(transparent)]
     Refused(R),
+}
+
+/// The program that a member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Program {
+    /// etcd of this version.
+    Etcd(ApiVersion),
+    /// Drystone.
+    Drystone {
+        /// Whether its cluster is open to etcd.
+        is_open_to_etcd: bool,
+    },
 }
 
 #[derive(Clone)]
@@ -133,6 +146,21 @@ impl Fetch {
         let (answer, body) = self.send(url, OutgoingRequest::get("/version")).await?;
         accept(&answer, &body)?;
         Ok(headers::text(&answer.headers, &headers::FEATURE_LEVEL).parse().unwrap_or(0))
+    }
+
+    /// `GET /raft/probing`, and `/version` of an etcd: what runs at `url`.
+    ///
+    /// # Errors
+    /// When a call failed.
+    pub async fn program(&self, url: &PeerUrl) -> Result<Program, CallError> {
+        let (answer, body) = self.send(url, OutgoingRequest::get("/raft/probing")).await?;
+        accept(&answer, &body)?;
+        if headers::native_snapshot(&answer.headers) {
+            let is_open_to_etcd = headers::text(&answer.headers, &headers::OPEN_TO_ETCD) == "true";
+            return Ok(Program::Drystone { is_open_to_etcd });
+        }
+        let version = self.version(url).await?.server.parse();
+        version.map(Program::Etcd).map_err(|_| CallError::Malformed("a version"))
     }
 
     /// `GET /downgrade/enabled`: whether a downgrade is in progress.

@@ -1,6 +1,7 @@
 //! The interface between the transport and its member.
 
-use crate::{DigestMark, HashKv, MemberInfo, Replacement, VersionInfo};
+use crate::{ApiVersion, DigestMark, HashKv, MemberInfo, Replacement, VersionInfo};
+use bytes::Bytes;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
@@ -9,7 +10,8 @@ use drystone_types::MemberId;
 use futures::future::BoxFuture;
 use std::any::Any;
 use std::fmt;
-use std::path::PathBuf;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// Input for the member. No method may block: they are called on network tasks, and some of them
@@ -34,6 +36,11 @@ pub trait Inbox: Send + Sync + 'static {
 
     /// A peer reports that this member was removed from the cluster: it should stop. Called once.
     fn removed_from_cluster(&self);
+
+    /// Why no raft messages are taken from an etcd of this version; `None` if they are.
+    fn refuses_etcd(&self, _version: ApiVersion) -> Option<String> {
+        None
+    }
 }
 
 /// Why a message was refused.
@@ -61,7 +68,7 @@ pub trait Snapshots: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the file system cannot report it.
-    fn snapshot_room(&self) -> std::io::Result<Option<u64>> {
+    fn snapshot_room(&self) -> io::Result<Option<u64>> {
         Ok(None)
     }
 
@@ -69,7 +76,7 @@ pub trait Snapshots: Send + Sync + 'static {
     ///
     /// # Errors
     /// When the state is gone or cannot be read: the snapshot counts as not delivered.
-    fn open_snapshot(&self, message: &Message) -> std::io::Result<SnapshotSource>;
+    fn open_snapshot(&self, message: &Message) -> io::Result<SnapshotSource>;
 
     /// A snapshot was received: `dir` contains its files, all of them synced and verified, and
     /// belongs to the member from now on. The member steps `message` once it has recorded `dir`.
@@ -81,6 +88,36 @@ pub trait Snapshots: Send + Sync + 'static {
 
     /// A transfer began or ended: for metrics. Must not block.
     fn transferred(&self, _transfer: &Transfer) {}
+
+    /// The conversion for peers that are etcd. Without one they exchange no snapshots with this member.
+    /// Must not block.
+    fn for_etcd(&self) -> Option<Box<dyn EtcdSnapshots>> {
+        None
+    }
+}
+
+/// Converts one snapshot from or to etcd's database. The methods run on blocking threads.
+pub trait EtcdSnapshots: Send {
+    /// Prepares the state that belongs to `message`, a MsgSnap, and returns the message's data.
+    ///
+    /// # Errors
+    /// Why etcd must not get it.
+    fn plan(&mut self, message: &Message) -> io::Result<Bytes>;
+
+    /// Writes the planned database without long pauses: etcd gives up after 5 s of silence. Returns its
+    /// length.
+    ///
+    /// # Errors
+    /// Those of the state and of `out`.
+    fn write(&mut self, out: &mut dyn Write) -> io::Result<u64>;
+
+    /// Reads the database that came with `message` to its end, and creates the directory `to` with the
+    /// synced files for [`Snapshots::snapshot_received`]. Other files beside it are deleted afterwards.
+    ///
+    /// # Errors
+    /// Why it cannot be used. etcd sends no checksum.
+    fn read(&mut self, message: &Message, database: &mut dyn io::Read, to: &Path)
+    -> io::Result<()>;
 }
 
 /// A snapshot transfer.
@@ -142,6 +179,12 @@ pub trait Answers: Send + Sync + 'static {
     /// The highest feature level that this member supports, for `/version`.
     fn feature_level(&self) -> u32 {
         0
+    }
+
+    /// Whether this member's cluster is open to etcd. Then etcd gets no hashes: for one that differs it
+    /// would stop the writes of the whole cluster.
+    fn is_open_to_etcd(&self) -> bool {
+        false
     }
 
     /// A hash of the data that this member's cluster was restored from, if it is known. Peers with

@@ -2,6 +2,7 @@
 
 use crate::{ApiVersion, Config};
 use drystone_types::MemberId;
+use http::header::USER_AGENT;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
 pub(crate) const SERVER_FROM: HeaderName = HeaderName::from_static("x-server-from");
@@ -19,6 +20,8 @@ pub(crate) const SNAPSHOT_BYTES: HeaderName = HeaderName::from_static("x-dryston
 pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-token-hash");
 /// The highest feature level that a member supports.
 pub(crate) const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-drystone-feature-level");
+/// `true` or `false`: whether a member's cluster is open to etcd.
+pub(crate) const OPEN_TO_ETCD: HeaderName = HeaderName::from_static("x-drystone-open-to-etcd");
 /// A hash of the data that a member's cluster was restored from.
 pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-drystone-restored-state");
 /// Marks the responses of a member that belongs to no cluster yet.
@@ -32,6 +35,7 @@ pub(crate) fn own(config: &Config, restored_state: Option<u64>) -> HeaderMap {
     headers.insert(SERVER_VERSION, value(&config.version));
     headers.insert(MIN_CLUSTER_VERSION, value(&ApiVersion::OLDEST));
     headers.insert(CLUSTER_ID, value(&config.cluster));
+    headers.insert(USER_AGENT, HeaderValue::from_static("drystone"));
     if let Some(hash) = restored_state {
         headers.insert(RESTORED_STATE, value(&format!("{hash:016x}")));
     }
@@ -64,6 +68,11 @@ pub(crate) fn version(headers: &HeaderMap, name: &HeaderName) -> Option<ApiVersi
 pub(crate) fn parse_member(text: &str) -> Option<MemberId> {
     let sound = (1..=16).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_hexdigit());
     if sound { u64::from_str_radix(text, 16).ok().map(MemberId) } else { None }
+}
+
+/// Whether etcd sent a request. Earlier releases of Drystone name no user agent.
+pub(crate) fn is_from_etcd(headers: &HeaderMap) -> bool {
+    text(headers, &USER_AGENT).starts_with("Go-http-client")
 }
 
 /// Whether the peer supports snapshots in this crate's framing.

@@ -77,10 +77,10 @@ mod version;
 pub use config::{Config, ConfigError};
 pub use digest::DigestMark;
 pub use error::CallError;
-pub use fetch::{Fetch, FetchError};
+pub use fetch::{Fetch, FetchError, Program};
 pub use handler::{
-    Answers, ForwardedClient, Handler, HashKvRefused, Inbox, LeaseRefused, Phase, PromoteRefused,
-    ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
+    Answers, EtcdSnapshots, ForwardedClient, Handler, HashKvRefused, Inbox, LeaseRefused, Phase,
+    PromoteRefused, ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
 };
 pub use info::{
     ClusterInfo, HashKv, MemberInfo, Replacement, VersionInfo, members_from_json, members_to_json,

@@ -61,7 +61,7 @@ impl Transport {
             refusal_pace: LogPace::default(),
         };
         let inner = Inner {
-            snapshot_receives: Semaphore::new(shared.config.snapshot_receives_max),
+            snapshot_receives: Arc::new(Semaphore::new(shared.config.snapshot_receives_max)),
             shared: Arc::new(shared),
             known_peers: RwLock::default(),
         };

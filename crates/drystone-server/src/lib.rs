@@ -44,6 +44,7 @@ mod integrity;
 mod limits;
 mod member;
 mod membership;
+mod migration;
 mod observability;
 mod observe;
 mod peers;

@@ -2,8 +2,10 @@
 
 use crate::auth::access::{Authority, Caller};
 use crate::member::inputs::Input;
-use crate::member::snapshots::{outgoing, remove_outgoing};
+use crate::member::snapshots::{outgoing, remove_outgoing, room};
 use crate::membership::convert::member_info;
+use crate::migration::programs::{CLOSED, obstacle};
+use crate::migration::snapshots::Converter;
 use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
 use crossbeam_channel::TrySendError;
@@ -15,9 +17,9 @@ use drystone_api::etcdserverpb::{
 use drystone_datadir::{Layout, move_folder};
 use drystone_mvcc::OpError;
 use drystone_peer::{
-    Answers, DigestMark, HashKv, HashKvRefused, Inbox, LeaseRefused, MemberInfo, PassedOn,
-    PromoteRefused, ReplaceRefused, Replacement, SnapshotFile, SnapshotSource, Snapshots,
-    StepRefused, Transfer, VersionInfo,
+    Answers, ApiVersion, DigestMark, EtcdSnapshots, HashKv, HashKvRefused, Inbox, LeaseRefused,
+    MemberInfo, PassedOn, PromoteRefused, ReplaceRefused, Replacement, SnapshotFile,
+    SnapshotSource, Snapshots, StepRefused, Transfer, VersionInfo,
 };
 use drystone_raft::Message;
 use drystone_types::{LogIndex, MemberId};
@@ -25,9 +27,6 @@ use futures::future::BoxFuture;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
-
-/// Disk space reserved for the log while a snapshot is received: two segments.
-const LOG_ROOM_BYTES: u64 = 2 * drystone_datadir::SEGMENT_BYTES as u64;
 
 /// The handler of the transport. The reference is weak, because the transport is reachable from the
 /// services.
@@ -76,6 +75,11 @@ impl Inbox for PeerHandler {
         self.services().is_ok_and(|services| services.cluster.view().membership.is_removed(id))
     }
 
+    fn refuses_etcd(&self, version: ApiVersion) -> Option<String> {
+        // Auth does not count here: enabling it must not split the cluster.
+        if self.is_open_to_etcd() { obstacle(version, false) } else { Some(CLOSED.to_owned()) }
+    }
+
     fn removed_from_cluster(&self) {
         if let Ok(services) = self.services() {
             services.cluster.leave();
@@ -95,9 +99,12 @@ impl Snapshots for PeerHandler {
     }
 
     fn snapshot_room(&self) -> io::Result<Option<u64>> {
-        let found = rustix::fs::statvfs(self.layout.snapshots())?;
-        let free_bytes = found.f_bavail.saturating_mul(found.f_frsize);
-        Ok(Some(free_bytes.saturating_sub(LOG_ROOM_BYTES)))
+        room(&self.layout).map(Some)
+    }
+
+    fn for_etcd(&self) -> Option<Box<dyn EtcdSnapshots>> {
+        let cluster = self.services().ok()?.cluster.clone();
+        cluster.is_open_to_etcd().then(|| Box::new(Converter::new(cluster)) as _)
     }
 
     fn open_snapshot(&self, message: &Message) -> io::Result<SnapshotSource> {
@@ -147,7 +154,15 @@ impl Answers for PeerHandler {
 
     fn version(&self) -> VersionInfo {
         let membership = self.services().ok().map(|services| services.cluster.membership());
-        drystone_datadir::version::info(membership.as_deref())
+        let mut info = drystone_datadir::version::info(membership.as_deref());
+        if let Some(membership) = membership {
+            info.server = drystone_datadir::version::for_peers(&membership).to_string();
+        }
+        info
+    }
+
+    fn is_open_to_etcd(&self) -> bool {
+        self.services().is_ok_and(|services| services.cluster.is_open_to_etcd())
     }
 
     fn restored_state(&self) -> Option<u64> {

@@ -248,6 +248,7 @@ impl Server {
             tokio::spawn(corrupt::check_periodically(proposer.clone(), stop())),
             tokio::spawn(corrupt::check_compactions(proposer.clone(), stop())),
             tokio::spawn(digest::compare_periodically(cluster.clone(), stop())),
+            tokio::spawn(self.services.comparer.clone().run(stop())),
             tokio::spawn(follow_peers(registry, peers, stop())),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),

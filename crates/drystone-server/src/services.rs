@@ -13,6 +13,7 @@ pub(crate) mod kv;
 pub(crate) mod lease;
 pub(crate) mod lock;
 pub(crate) mod maintenance;
+pub(crate) mod migration;
 pub(crate) mod recipe;
 pub(crate) mod shutdown;
 pub(crate) mod snapshot;
@@ -28,6 +29,7 @@ use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::member::snapshots::Received;
 use crate::membership::reconfigure::Reconfigurer;
+use crate::migration::agreement::Comparer;
 use crate::observability::calls::Observers;
 use crate::services::authorizer::Authorizer;
 use drystone_config::Listeners;
@@ -41,6 +43,7 @@ pub(crate) struct Services {
     pub(crate) proposer: Arc<Proposer>,
     pub(crate) authorizer: Arc<Authorizer>,
     pub(crate) reconfigurer: Arc<Reconfigurer>,
+    pub(crate) comparer: Arc<Comparer>,
     pub(crate) hub: HubHandle,
     pub(crate) received: Received,
     /// Limits the memory that requests and responses take.

@@ -26,6 +26,7 @@
 
 pub mod address;
 pub mod auth;
+pub mod etcd;
 mod event;
 pub mod field;
 mod ids;

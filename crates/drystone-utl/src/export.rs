@@ -1,6 +1,7 @@
-//! `export`: a data directory or a native snapshot becomes a snapshot that etcd restores.
+//! `export`: a data directory or a native snapshot becomes a snapshot that etcd restores, or a data
+//! directory becomes one of etcd.
 
-use crate::cancel::remove_if_cancelled;
+use crate::cancel::{advise_if_cancelled, remove_if_cancelled};
 use crate::failure::Failure;
 use crate::print::{progress, reading};
 use crate::snapshot::Snapshot;
@@ -9,6 +10,7 @@ use anyhow::{Context, bail};
 use clap::Args;
 use drystone_backend::{Backend, Table};
 use drystone_datadir::DataDir;
+use drystone_datadir::etcd::{Database, write_data_dir};
 use drystone_snapshot::Export as Plan;
 use std::fs::{self, File, TryLockError};
 use std::ops::{Bound, ControlFlow};
@@ -29,9 +31,18 @@ pub(crate) struct Export {
     /// Instead of a data directory: a snapshot of a server with --native-snapshot.
     #[arg(long, value_name = "FILE")]
     from_snapshot: Option<PathBuf>,
+    /// Instead of a snapshot: the data directory to create, in which etcd goes on as the same member.
+    #[arg(long, value_name = "DIR", requires = "data_dir", conflicts_with_all = ["files", "from_snapshot"])]
+    to_data_dir: Option<PathBuf>,
+    /// Separate directory for etcd's log.
+    #[arg(long, value_name = "DIR", requires = "to_data_dir")]
+    to_wal_dir: Option<PathBuf>,
 }
 
 pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
+    if let (Some(from), Some(to)) = (&args.data_dir, &args.to_data_dir) {
+        return to_data_dir(args, from, to);
+    }
     let [path] = args.files.as_slice() else {
         return Err(Failure::arguments("export requires exactly one argument"));
     };
@@ -58,6 +69,32 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
         }
         _ => bail!("export requires either --data-dir or --from-snapshot"),
     }
+}
+
+fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
+    let to_wal = args.to_wal_dir.as_deref();
+    drystone_datadir::check_unused(to, to_wal)?;
+    let dir = DataDir::open(from, args.wal_dir.as_deref())?;
+    let workspace = crate::offline::workspace(from)?;
+    let bytes = crate::space::bytes_below(&dir.store_path()?);
+    let store = reading("loading the store", bytes, || dir.copy_state(&workspace.path("store")))?;
+    let view = store.view()?;
+    let database = reading("computing the size", bytes, || Database::plan(view))?;
+    check_space(to, database.bytes())?;
+    advise_if_cancelled(format!("{} is incomplete: empty it, and export again", to.display()))?;
+    let bar = progress("writing the database", database.bytes())?;
+    write_data_dir(&dir, &database, (to, to_wal), |out| database.write(bar.wrap_write(out)))?;
+    bar.finish_and_clear();
+    eprintln!(
+        "exported member {} of cluster {}; its database has {} bytes, which --quota-backend-bytes must \
+         exceed. Start etcd {} with --data-dir={}. Once either directory has run, never start the other",
+        dir.member(),
+        dir.cluster(),
+        database.bytes(),
+        database.membership().version().unwrap_or_default().trim_end_matches(".0"),
+        to.display()
+    );
+    Ok(())
 }
 
 /// Says which acknowledged writes the snapshot may lack.

@@ -1,23 +1,15 @@
 //! `import`: a data directory of etcd becomes one of Drystone.
 
-mod members;
-mod source;
-
 use crate::print::{copying, progress};
 use crate::resume::{announce, check_remaining_space, identify};
 use anyhow::Context;
 use clap::Args;
 use drystone_datadir::NewDataDir;
 use drystone_etcd::DataDir;
-use drystone_types::Entry;
-use drystone_wal::{Identity, Marker, SnapshotMark, Wal};
-use members::Members;
-use source::Source;
+use indicatif::ProgressBar;
+use std::cell::LazyCell;
 use std::fs;
 use std::path::PathBuf;
-
-/// Bytes of entries that are written to the log at once.
-const BATCH_BYTES: usize = 8 << 20;
 
 #[derive(Debug, Args)]
 pub(crate) struct Import {
@@ -57,22 +49,24 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     });
     checked.with_context(|| format!("{} is damaged", path.display()))?;
     checking.finish_and_clear();
-    let members = Members::find(&found)?;
-    let copied = Source { database, members: members.tables()? };
+    let import = drystone_datadir::etcd::Import::new(&found)?;
 
     let source = format!("import of {}, entry {}", identify(path)?, found.applied().index);
     let dir = NewDataDir::begin(&args.data_dir, args.wal_dir.as_deref(), Some(&source))?;
     announce(&dir, &args.data_dir)?;
-    dir.import(
-        Identity { cluster: found.cluster(), member: found.member() },
+    let writing =
+        LazyCell::new(|| progress("copying the log", found.last().0 - found.start().index.0));
+    import.write(
+        dir,
         |store| {
             copying("copying the database", database, |progress| {
-                drystone_snapshot::copy(&copied, found.applied(), store, progress)
+                drystone_snapshot::copy(import.records(), found.applied(), store, progress)
             })
         },
-        |wal| write_log(&found, wal),
+        || writing.iter().for_each(|bar| bar.inc(1)),
     )?;
-    for line in members.describe() {
+    writing.iter().for_each(ProgressBar::finish_and_clear);
+    for line in import.describe_members() {
         eprintln!("{line}");
     }
     eprintln!(
@@ -84,31 +78,5 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
         found.last(),
         args.data_dir.display()
     );
-    Ok(())
-}
-
-/// Writes the new log: entries, then term and vote.
-fn write_log(found: &DataDir, wal: &mut Wal) -> anyhow::Result<()> {
-    let start = found.start();
-    if start.index.0 > 0 {
-        let at = Marker { index: start.index, term: start.term };
-        wal.mark_snapshot(&SnapshotMark { at, ..SnapshotMark::default() })?;
-    }
-    let writing = progress("copying the log", found.last().0 - start.index.0)?;
-    let mut batch: Vec<Entry> = Vec::new();
-    let mut batch_bytes = 0;
-    found.entries(|entry| {
-        batch_bytes += entry.data.len();
-        batch.push(entry);
-        writing.inc(1);
-        if batch_bytes >= BATCH_BYTES {
-            wal.append_and_sync(&batch, None)?;
-            batch.clear();
-            batch_bytes = 0;
-        }
-        anyhow::Ok(())
-    })?;
-    wal.append_and_sync(&batch, Some(found.hard_state()))?;
-    writing.finish_and_clear();
     Ok(())
 }

@@ -42,6 +42,8 @@ pub(super) struct Archiver<S> {
     /// The term in which this member led in the last round.
     term: Option<Term>,
     position: Option<Position>,
+    /// The history id in the newest object at `position`.
+    history: HistoryId,
     /// Dropping it cancels the image that is being written.
     image: Option<oneshot::Sender<()>>,
     /// The jobs that run.
@@ -69,6 +71,7 @@ impl<S: Source> Archiver<S> {
             schedule: Schedule::new(&config),
             term: None,
             position: None,
+            history: HistoryId::NONE,
             image: None,
             images: 0,
             is_checking: false,
@@ -150,6 +153,7 @@ impl<S: Source> Archiver<S> {
         let is_confirmed = self.confirm(occasion).await;
         let before = self.position.map(|position| position.index);
         if self.position.is_none() {
+            self.history = self.source.history();
             self.position = self.find().await?;
             self.schedule.timeline_found(self.position.and_then(|it| it.image), began);
         }
@@ -217,23 +221,28 @@ impl<S: Source> Archiver<S> {
             "began a new timeline of the backup"
         );
         self.source.recent().archived(position.index);
-        self.position = Some(position);
+        (self.position, self.history) = (Some(position), self.source.history());
         self.schedule.timeline_found(None, now);
         self.start_image(view);
         Ok(())
     }
 
-    /// Archives the entries up to `last`; false if they are gone.
+    /// Archives the entries up to `last`; false if they are gone, or of another history.
     async fn write_up_to(&mut self, last: LogIndex) -> Result<bool, Error> {
         while let Some(position) = self.position.filter(|position| position.index < last) {
             let Some(next) = self.next(position.index.next(), last).await else { return Ok(false) };
             let (history, settings) = (self.source.history(), self.config.settings);
+            // The cluster was opened to etcd and closed again since the last batch. A restore would
+            // refuse the next one.
+            if ![HistoryId::NONE, history].contains(&self.history) && history != HistoryId::NONE {
+                return Ok(false);
+            }
             let batch = self.source.compute(move || position.batch(history, settings, &next)).await;
             let invalid = |Invalid(reason)| Error::damaged("the next batch", reason);
             let (name, batch, after) = batch.ok_or(Error::Cancelled)?.map_err(invalid)?;
             let cluster = self.config.cluster;
             self.report.bytes += self.archive.put_log(cluster, after.timeline, name, batch).await?;
-            self.position = Some(after);
+            (self.position, self.history) = (Some(after), history);
             self.schedule.batch_written(self.source.now().steady_ms);
             self.source.recent().archived(after.index);
         }
@@ -274,6 +283,7 @@ impl<S: Source> Archiver<S> {
         };
         mark!("archive.former_leader_wrote");
         if self.position.is_none() {
+            self.history = self.source.history();
             self.position = self.find().await?;
         }
         self.write_up_to(last).await?;

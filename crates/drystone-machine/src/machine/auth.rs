@@ -1,14 +1,14 @@
 //! Permission checks of entries, and entries that change users and roles.
 
 use super::Machine;
-use crate::call::{Call, needs};
+use crate::call::{Attachments as _, Call, needs};
 use crate::convert;
 use crate::outcome::{Answer, AuthReply, Output, TokenChange};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
-use drystone_auth::{Error, Identity, decode_hash};
+use drystone_auth::{Error, Identity, ROOT, decode_hash};
 use drystone_probe::mark;
-use drystone_types::LogIndex;
+use drystone_types::{LeaseId, LogIndex};
 
 impl Machine {
     /// Checks whether `caller` may make `call` now, by the applied users, roles, permissions and
@@ -24,23 +24,29 @@ impl Machine {
         self.auth.decide(caller, &needs(call, &self.lessor)).map_err(convert::denial)
     }
 
-    /// Entries that grant or revoke leases require an existing user, which etcd does not check.
-    /// Members of the first release do, and all members must decide alike: this can be removed when
-    /// the cluster's version is 3.8. Until then a member proposes a grant for a caller that is not
-    /// a user in its own name.
-    pub(super) fn permit_lease(
+    /// [`Machine::permit`] for an entry. etcd checks less there than before it proposes, and its own
+    /// entries name no user.
+    pub(super) fn permit_entry(
         &self,
         caller: Option<&Identity>,
         call: &Call<'_>,
     ) -> Result<(), EtcdError> {
-        let is_unknown_user = caller.is_some_and(|caller| self.auth.user(&caller.user).is_none());
-        match call {
-            Call::LeaseGrant(_) | Call::LeaseRevoke(_)
-                if self.auth.is_enabled() && is_unknown_user =>
-            {
+        if self.auth.is_open_to(caller) {
+            return Ok(());
+        }
+        let user = caller.map(|caller| self.auth.user(&caller.user));
+        match (call, self.has_etcd_rules()) {
+            (Call::LeaseGrant(_) | Call::LeaseRevoke(_), false) if user == Some(None) => {
                 Err(EtcdError::PermissionDenied)
             }
-            _ => Ok(()),
+            (Call::Alarm(_) | Call::Compact(_) | Call::LeaseGrant(_), true) => Ok(()),
+            (Call::LeaseRevoke(revoke), true)
+                if user.flatten().is_some_and(|user| user.has_role(ROOT))
+                    || self.lessor.attached(LeaseId(revoke.id)).is_empty() =>
+            {
+                Ok(())
+            }
+            _ => self.permit(caller, call),
         }
     }
 
@@ -101,6 +107,9 @@ impl Machine {
             Call::RoleDelete(role) => auth.delete_role(out, &role.role),
             Call::RoleGrantPermission(grant) => match grant.perm.clone() {
                 None => return Some(Err(Refusal::PermissionNotGiven)),
+                Some(given) if self.membership.is_open_to_etcd() => {
+                    auth.grant_permission_as_etcd(out, &grant.name, convert::permission(given))
+                }
                 Some(given) => auth.grant_permission(out, &grant.name, convert::permission(given)),
             },
             Call::RoleRevokePermission(revoke) => {

@@ -281,6 +281,12 @@ impl<C: Replies> ConsensusLoop<C> {
         self.next_tick
     }
 
+    /// Makes every new member begin with a snapshot. Call it in each round if the cluster is or was open
+    /// to etcd: a log does not show by which rules it begins, and etcd knows only its own.
+    pub fn withhold_first_entry(&mut self) {
+        self.node.withhold_first_entry();
+    }
+
     /// See [`Node::campaign`].
     pub fn campaign(&mut self) {
         self.node.campaign();

@@ -3,10 +3,8 @@
 //! Those releases took it from `--max-learners` and did not store it. If the flag was changed with
 //! the upgrade, and the store lost its last entries in a crash, the flag would give other members.
 
-use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_machine::{Change, Membership};
 use drystone_types::{Entry, EntryKind, MemberId};
-use prost::Message as _;
 
 /// `configured`, unless the entries contradict it: then the lowest limit that they agree with. A
 /// learner that never started leaves no sign of whether it was accepted.
@@ -41,7 +39,7 @@ pub(super) fn earlier_limit(
 /// the leader found it ready for promotion.
 fn member_shown_by(entry: &Entry) -> Option<MemberId> {
     if entry.kind == EntryKind::Normal {
-        let request = InternalRaftRequest::decode(entry.data.clone()).ok()?;
+        let request = drystone_machine::decode_request(&entry.data).ok()?;
         return request.cluster_member_attr_set.map(|set| MemberId(set.member_id));
     }
     match Change::decode(&entry.data) {

@@ -13,6 +13,9 @@ use drystone_backend::Batch;
 use drystone_probe::{mark, mutant};
 use std::collections::BTreeSet;
 
+/// The compacted revision before the first compaction. etcd reads the newest revision there.
+const NEVER_COMPACTED: i64 = -1;
+
 impl Store {
     /// Runs a transaction. Everything it changes has one revision.
     ///
@@ -33,11 +36,41 @@ impl Store {
         txn: &Txn,
         leases: &dyn Leases,
     ) -> Result<TxnOutcome, OpError> {
+        refuse_deep(txn)?;
+        self.run(out, txn, leases, 0)
+    }
+
+    /// [`Store::txn`] with all that etcd accepts: a read at revision -1 before the first compaction,
+    /// and any depth. The caller's stack must fit the depth.
+    ///
+    /// # Errors
+    /// The others of [`Store::txn`].
+    pub fn txn_as_etcd(
+        &mut self,
+        out: &mut Batch,
+        txn: &Txn,
+        leases: &dyn Leases,
+    ) -> Result<TxnOutcome, OpError> {
+        self.run(out, txn, leases, NEVER_COMPACTED)
+    }
+
+    fn run(
+        &mut self,
+        out: &mut Batch,
+        txn: &Txn,
+        leases: &dyn Leases,
+        revision_min: i64,
+    ) -> Result<TxnOutcome, OpError> {
         let path = if mutant!("mvcc.txn_decided_on_published_state") {
             let State { tree, revision, compacted, .. } = &**self.shared.published.load();
-            decide(&self.shared.view(tree, (*revision, *compacted), &[], &[]), txn, Some(leases))?
+            decide(
+                &self.shared.view(tree, (*revision, *compacted), &[], &[]),
+                txn,
+                Some(leases),
+                revision_min,
+            )?
         } else {
-            decide(&self.view(), txn, Some(leases))?
+            decide(&self.view(), txn, Some(leases), revision_min)?
         };
         let mut change = Change::new(self, out);
         let responses = execute(&mut change, path.branch(txn), &path.nested)?;
@@ -61,7 +94,8 @@ impl Path {
 
 /// Runs a transaction that only reads.
 pub(crate) fn read_only(view: &View<'_>, txn: &Txn) -> Result<TxnOutcome, OpError> {
-    let path = decide(view, txn, None)?;
+    refuse_deep(txn)?;
+    let path = decide(view, txn, None, NEVER_COMPACTED)?;
     let responses = read(view, path.branch(txn), &path.nested)?;
     let Path { succeeded, .. } = path;
     let revision = view.revision;
@@ -114,14 +148,26 @@ fn execute(
     Ok(responses)
 }
 
+fn refuse_deep(txn: &Txn) -> Result<(), OpError> {
+    if validate::is_shallow(txn) { Ok(()) } else { Err(OpError::TooDeep) }
+}
+
 /// Determines the path of a transaction and checks that nothing on it can fail. Without `leases`
 /// the path must not contain a write.
-fn decide(view: &View<'_>, txn: &Txn, leases: Option<&dyn Leases>) -> Result<Path, OpError> {
-    if !validate::is_shallow(txn) {
-        return Err(OpError::TooDeep);
-    }
+fn decide(
+    view: &View<'_>,
+    txn: &Txn,
+    leases: Option<&dyn Leases>,
+    revision_min: i64,
+) -> Result<Path, OpError> {
     let path = path(view, txn)?;
-    let mut check = Check { view, leases, written: BTreeSet::new(), deleted: Intervals::default() };
+    let mut check = Check {
+        view,
+        leases,
+        revision_min,
+        written: BTreeSet::new(),
+        deleted: Intervals::default(),
+    };
     check.ops(path.branch(txn), &path.nested)?;
     Ok(path)
 }
@@ -147,6 +193,8 @@ fn path(view: &View<'_>, txn: &Txn) -> Result<Path, OpError> {
 struct Check<'a> {
     view: &'a View<'a>,
     leases: Option<&'a dyn Leases>,
+    /// Reads below this revision count as compacted.
+    revision_min: i64,
     /// Keys that exist at this point because the transaction wrote them.
     written: BTreeSet<&'a [u8]>,
     /// Keys that do not exist at this point, unless written, because it deleted them.
@@ -186,12 +234,8 @@ impl<'a> Check<'a> {
     }
 
     /// The transaction's own revision cannot be read by its number: it does not exist yet.
-    ///
-    /// etcd reads the newest revision at -1 if nothing was ever compacted. Transactions that write
-    /// are refused for it all the same: members of the first release refuse them, and all members
-    /// must decide alike until the cluster's version is 3.8.
     fn read_revision(&self, revision: i64) -> Result<(), OpError> {
-        if revision < 0 && (self.leases.is_some() || revision < self.view.compacted) {
+        if revision < 0 && revision < self.revision_min.max(self.view.compacted) {
             mark!("mvcc.txn_read_of_negative_revision");
             return Err(OpError::Compacted { compacted: self.view.compacted });
         }

@@ -4,7 +4,7 @@ use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
 use crate::codec::{CodecError, FrameDecoder, Item, MsgAppDecoder};
 use crate::headers;
-use crate::{ApiVersion, CallError};
+use crate::{ApiVersion, CallError, Fetch, PeerUrl, Program};
 use bytes::BytesMut;
 use drystone_raft::Message;
 use http::{Method, StatusCode};
@@ -27,7 +27,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
     let url = peer.url()?;
     let opened = async {
         let mut connection = peer.shared.connect(&url).await?;
-        let body = open(peer, kind, &mut connection).await?;
+        let body = open(peer, &url, kind, &mut connection).await?;
         Ok((connection, body))
     };
     let (connection, body) = match opened.await {
@@ -55,6 +55,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
 
 async fn open(
     peer: &Peer,
+    url: &PeerUrl,
     kind: StreamKind,
     connection: &mut Connection,
 ) -> Result<Incoming, CallError> {
@@ -68,12 +69,20 @@ async fn open(
     }
     // An etcd that does not support a newer minor checks it from its side; here every peer with the
     // same protocol is accepted.
-    match headers::version(answer.headers(), &headers::SERVER_VERSION) {
-        Some(version) if version.release() >= ApiVersion::OLDEST.release() => {}
+    let version = match headers::version(answer.headers(), &headers::SERVER_VERSION) {
+        Some(version) if version.release() >= ApiVersion::OLDEST.release() => version,
         _ => {
             let text = headers::text(answer.headers(), &headers::SERVER_VERSION);
             return Err(CallError::Incompatible(text.chars().take(64).collect()));
         }
+    };
+    // Earlier releases of Drystone lack the header too, so a probe decides.
+    if !headers::native_snapshot(answer.headers())
+        && let Some(reason) = peer.shared.handler.refuses_etcd(version)
+        && let Program::Etcd(_) =
+            Fetch::new(peer.shared.dialer.clone(), config.read_timeout).program(url).await?
+    {
+        return Err(CallError::RefusedEtcd(reason));
     }
     Ok(answer.into_body())
 }

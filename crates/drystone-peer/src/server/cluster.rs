@@ -5,8 +5,8 @@ use crate::call::{Body, collect};
 use crate::clock::to_rfc3339;
 use crate::digest::{DigestAnswer, DigestRequest, REVISIONS_MAX, to_json};
 use crate::headers::{
-    CLUSTER_ID, FEATURE_LEVEL, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, SNAPSHOT_BYTES, TOKEN_HASH,
-    text, value,
+    CLUSTER_ID, FEATURE_LEVEL, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, OPEN_TO_ETCD, SNAPSHOT_BYTES,
+    TOKEN_HASH, is_from_etcd, text, value,
 };
 use crate::info::{
     common_name_from_json, hash_kv_request_from_json, hash_kv_to_json, members_to_json,
@@ -45,6 +45,7 @@ pub(crate) async fn probing(transport: &Arc<Inner>, headers: &HeaderMap) -> Answ
     let json = serde_json::to_string(&probe).unwrap_or_default() + "\n";
     let mut answer = reply::body("text/plain; charset=utf-8", json);
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
+    answer.headers_mut().insert(OPEN_TO_ETCD, value(&transport.shared.handler.is_open_to_etcd()));
     answer
 }
 
@@ -109,8 +110,12 @@ async fn answer_hash_kv(
     transport: &Arc<Inner>,
     request: Request<Incoming>,
 ) -> Result<Answer, Answer> {
+    let is_withheld = is_from_etcd(request.headers()) && transport.shared.handler.is_open_to_etcd();
     let body = read_in_cluster(transport, request).await?;
     let bad = |text| reply::text(StatusCode::BAD_REQUEST, text);
+    if is_withheld {
+        return Err(bad("this member is Drystone, and compares its hash with etcd's itself"));
+    }
     let revision =
         hash_kv_request_from_json(&body).map_err(|_| bad("error unmarshalling request"))?;
     let mut hashing = transport.shared.handler.hash_kv(revision);

@@ -4,11 +4,12 @@ use super::{Answer, reply};
 use crate::call::collect;
 use crate::codec::decode_message;
 use crate::headers::{
-    MIN_CLUSTER_VERSION, PEER_URLS, RAFT_TO, RESTORED_STATE, SERVER_FROM, SERVER_VERSION,
-    native_snapshot, parse_member, text, value, version,
+    MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO, RESTORED_STATE,
+    SERVER_FROM, SERVER_VERSION, is_from_etcd, native_snapshot, parse_member, text, value, version,
 };
 use crate::peer::deliver::{NotDelivered, admit, deliver};
 use crate::peer::{Shared, StreamKind};
+use crate::snapshot::etcd;
 use crate::snapshot::receive::{ReceiveError, receive};
 use crate::stream_out::StreamBody;
 use crate::transport::Inner;
@@ -64,6 +65,14 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
         }
         return Some(reply::text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
     }
+    let etcd = versions.0.filter(|_| is_from_etcd(headers));
+    if let Some(reason) = etcd.and_then(|version| shared.handler.refuses_etcd(version)) {
+        if shared.refusal_pace.is_due() {
+            let remote_member = text(headers, &SERVER_FROM);
+            tracing::error!(remote_member, reason, "refused a member that runs etcd");
+        }
+        return Some(reply::text(StatusCode::PRECONDITION_FAILED, &reason));
+    }
     let (remote, local) = (text(headers, &RESTORED_STATE), text(&shared.headers, &RESTORED_STATE));
     if remote != local && !remote.is_empty() && !local.is_empty() {
         if shared.refusal_pace.is_due() {
@@ -97,6 +106,7 @@ pub(crate) fn stream<B>(transport: &Arc<Inner>, request: &Request<B>, path: &str
     let answer = open_stream(transport, request.headers(), path).unwrap_or_else(|refused| refused);
     let mut answer = reply::with_cluster(answer, shared.config.cluster);
     answer.headers_mut().insert(SERVER_VERSION, value(&shared.config.version));
+    answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     answer
 }
 
@@ -175,8 +185,7 @@ pub(crate) async fn snapshot(transport: &Arc<Inner>, request: Request<Incoming>)
     }
     let answer = take_snapshot(transport, request).await.unwrap_or_else(reply::closing);
     let mut answer = reply::with_cluster(answer, transport.shared.config.cluster);
-    let native = crate::headers::NATIVE_SNAPSHOT_1;
-    answer.headers_mut().insert(crate::headers::NATIVE_SNAPSHOT, native);
+    answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     answer
 }
 
@@ -233,12 +242,19 @@ async fn take_in(
         return Err(refused);
     }
     remember(transport, &head.headers);
-    if !native_snapshot(&head.headers) {
-        // The sender is an etcd: its snapshot is a bbolt file.
+    let unsupported = || {
         let text = "only native snapshots are taken (X-Drystone-Snapshot: 1)";
-        return Err(reply::text(StatusCode::NOT_IMPLEMENTED, text));
-    }
-    let Ok(_permit) = transport.snapshot_receives.try_acquire() else {
+        reply::text(StatusCode::NOT_IMPLEMENTED, text)
+    };
+    let converter = match native_snapshot(&head.headers) {
+        true => None,
+        false => Some(shared.handler.for_etcd().ok_or_else(unsupported)?),
+    };
+    let Ok(permit) = Arc::clone(&transport.snapshot_receives).try_acquire_owned().map(Arc::new)
+    else {
+        if converter.is_some() {
+            etcd::hold_back(shared).await;
+        }
         let text = "failed to save KV snapshot (another one is being received)";
         return Err(reply::text(StatusCode::INTERNAL_SERVER_ERROR, text));
     };
@@ -251,7 +267,11 @@ async fn take_in(
         incoming.begin(message.from);
         Ok(())
     };
-    let (message, dir) = receive(shared, body, admit).await.map_err(|error| match error {
+    let received = match converter {
+        Some(converter) => etcd::receive(shared, body, admit, converter, permit.clone()).await,
+        None => receive(shared, body, admit).await,
+    };
+    let (message, dir) = received.map_err(|error| match error {
         ReceiveError::Refused(answer) => answer,
         ReceiveError::Message(reason) => {
             let text = format!("failed to decode raft message ({reason})");

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 /// The largest MsgSnap, as in etcd 3.7.1.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
 /// The most pieces that wait for the disk.
-const PIECES_WAITING: usize = 4;
+pub(super) const PIECES_WAITING: usize = 4;
 /// The most written files that wait to be synced. A disk with slow syncs delays the sender only
 /// when it is this many files behind.
 const UNSYNCED_MAX: usize = 4;
@@ -49,15 +49,19 @@ impl From<FrameError> for ReceiveError {
 }
 
 /// Reads a body piece by piece.
-struct Reader<'a> {
+pub(super) struct Reader<'a> {
     shared: &'a Shared,
     body: Incoming,
-    buf: BytesMut,
+    pub(super) buf: BytesMut,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
+    pub(super) fn new(shared: &'a Shared, body: Incoming) -> Self {
+        Self { shared, body, buf: BytesMut::new() }
+    }
+
     /// Waits for more bytes. False at the end of the body.
-    async fn more(&mut self) -> Result<bool, String> {
+    pub(super) async fn more(&mut self) -> Result<bool, String> {
         let after = self.shared.config.snapshot_read_timeout;
         loop {
             let frame = timeout(after, self.body.frame()).await;
@@ -71,7 +75,7 @@ impl Reader<'_> {
         }
     }
 
-    async fn message(&mut self) -> Result<Message, ReceiveError> {
+    pub(super) async fn message(&mut self) -> Result<Message, ReceiveError> {
         let mut length = None;
         loop {
             if length.is_none() && self.buf.len() >= 8 {
@@ -97,7 +101,7 @@ pub(crate) async fn receive(
     body: Incoming,
     mut admit: impl FnMut(&Message) -> Result<(), Answer>,
 ) -> Result<(Message, PathBuf), ReceiveError> {
-    let mut reader = Reader { shared, body, buf: BytesMut::new() };
+    let mut reader = Reader::new(shared, body);
     let message = reader.message().await?;
     admit(&message).map_err(ReceiveError::Refused)?;
     let meta = message.snapshot.as_ref();

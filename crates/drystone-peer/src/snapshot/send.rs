@@ -5,7 +5,7 @@ use crate::call::{Body, Connection, Limits, empty, refusal};
 use crate::codec::encode_frame;
 use crate::headers::{NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, SNAPSHOT_BYTES, native_snapshot, value};
 use crate::peer::Peer;
-use crate::{CallError, PeerUrl, Phase, SnapshotFile, SnapshotSource, Transfer};
+use crate::{CallError, EtcdSnapshots, PeerUrl, Phase, SnapshotFile, SnapshotSource, Transfer};
 use bytes::{Bytes, BytesMut};
 use drystone_raft::Message;
 use futures::stream;
@@ -14,7 +14,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufWriter, Read, Write};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -42,7 +42,8 @@ pub(crate) fn start(peer: &Arc<Peer>, message: Message) {
     let task = async move {
         let peer = task_peer;
         let began = Instant::now();
-        let sent = peer.stop.run_until_cancelled(send(&peer, &message)).await;
+        let mut is_etcd = false;
+        let sent = peer.stop.run_until_cancelled(send(&peer, message, &mut is_etcd)).await;
         let outcome = sent.unwrap_or(Err(CallError::Stopped));
         peer.snapshots_in_flight.fetch_sub(1, Ordering::Relaxed);
         drop(permit);
@@ -63,7 +64,7 @@ pub(crate) fn start(peer: &Arc<Peer>, message: Message) {
         };
         let transfer = Transfer { peer: Some(peer.id), incoming: false, phase };
         peer.shared.handler.transferred(&transfer);
-        if matches!(outcome, Err(CallError::NoRoom(_))) {
+        if outcome.as_ref().is_err_and(|error| is_etcd || matches!(error, CallError::NoRoom(_))) {
             // After this report raft requests the next snapshot, which must be created first.
             let pause = sleep(peer.shared.config.snapshot_no_room_pause);
             peer.stop.run_until_cancelled(pause).await;
@@ -84,9 +85,15 @@ fn report(peer: &Peer, delivered: bool) {
     peer.shared.handler.report_snapshot(peer.id, delivered);
 }
 
-async fn send(peer: &Arc<Peer>, message: &Message) -> Result<u64, CallError> {
+async fn send(peer: &Arc<Peer>, message: Message, is_etcd: &mut bool) -> Result<u64, CallError> {
     let url = peer.url()?;
-    let sent = send_to(peer, &url, message).await;
+    let mut sent = send_to(peer, &url, &message).await;
+    if let Err(CallError::NoNativeSnapshot) = sent
+        && let Some(converter) = peer.shared.handler.for_etcd()
+    {
+        *is_etcd = true;
+        sent = send_to_etcd(peer, &url, message, converter).await;
+    }
     match &sent {
         Err(CallError::Removed) => peer.shared.removed(peer.id),
         // The peer is healthy, or was not called.
@@ -97,12 +104,42 @@ async fn send(peer: &Arc<Peer>, message: &Message) -> Result<u64, CallError> {
     sent
 }
 
-async fn send_to(peer: &Arc<Peer>, url: &PeerUrl, message: &Message) -> Result<u64, CallError> {
+async fn connect(peer: &Peer, url: &PeerUrl) -> Result<Connection, CallError> {
     let shared = &peer.shared;
-    let config = &shared.config;
     // The receiver may accept nothing as long as its disk hangs.
-    let limits = Limits { write: config.snapshot_write_timeout, ..shared.limits() };
-    let mut connection = Connection::open(&*shared.dialer, url, limits, &shared.tasks).await?;
+    let limits = Limits { write: shared.config.snapshot_write_timeout, ..shared.limits() };
+    Connection::open(&*shared.dialer, url, limits, &shared.tasks).await
+}
+
+async fn send_to_etcd(
+    peer: &Peer,
+    url: &PeerUrl,
+    mut message: Message,
+    mut converter: Box<dyn EtcdSnapshots>,
+) -> Result<u64, CallError> {
+    let shared = &peer.shared;
+    let plan = move || {
+        let data = converter.plan(&message)?;
+        if let Some(snapshot) = &mut message.snapshot {
+            snapshot.data = data;
+        }
+        Ok((message, converter))
+    };
+    let planned = shared.tasks.spawn_blocking_on(plan, &shared.runtime).await;
+    let (message, mut converter) =
+        planned.map_err(|_| CallError::Stopped)?.map_err(CallError::SnapshotSource)?;
+    let piece_bytes = shared.config.snapshot_chunk_bytes;
+    let write = move |pieces: &mut Pieces| {
+        let mut out = BufWriter::with_capacity(piece_bytes, pieces);
+        converter.write(&mut out).and_then(|bytes| out.flush().map(|()| bytes))
+    };
+    // Only now, since etcd closes a connection that is silent.
+    post(peer, connect(peer, url).await?, shared.headers.clone(), &message, write).await
+}
+
+async fn send_to(peer: &Peer, url: &PeerUrl, message: &Message) -> Result<u64, CallError> {
+    let shared = &peer.shared;
+    let mut connection = connect(peer, url).await?;
 
     let (source_for, opening) = (message.clone(), Arc::clone(&shared.handler));
     let open = move || opening.open_snapshot(&source_for);
@@ -112,18 +149,56 @@ async fn send_to(peer: &Arc<Peer>, url: &PeerUrl, message: &Message) -> Result<u
     agree(&mut connection, bytes).await?;
     tracing::info!(peer = %peer.id, bytes, files = source.files.len(), "sending database snapshot");
 
+    let mut headers = shared.headers.clone();
+    headers.insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
+    let piece_bytes = shared.config.snapshot_chunk_bytes;
+    post(peer, connection, headers, message, move |out| read_files(source, piece_bytes, out)).await
+}
+
+/// The body of a request, for a blocking writer.
+struct Pieces(mpsc::Sender<Piece>);
+
+impl Pieces {
+    fn send(&self, piece: Bytes) -> io::Result<()> {
+        let sent = self.0.blocking_send(Ok(piece));
+        sent.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the connection ended"))
+    }
+}
+
+impl Write for Pieces {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.send(Bytes::copy_from_slice(bytes)).map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// Posts `message` and what `write` makes on a blocking thread. Returns the bytes that this reports.
+async fn post(
+    peer: &Peer,
+    mut connection: Connection,
+    mut headers: HeaderMap,
+    message: &Message,
+    write: impl FnOnce(&mut Pieces) -> io::Result<u64> + Send + 'static,
+) -> Result<u64, CallError> {
+    let (shared, config) = (&peer.shared, &peer.shared.config);
     let mut head = BytesMut::new();
     encode_frame(message, &mut head);
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
-    let piece_bytes = config.snapshot_chunk_bytes;
-    let read = move || read_files(source, head.freeze(), piece_bytes, &pieces);
+    let read = move || {
+        let mut out = Pieces(pieces);
+        out.send(head.freeze()).and_then(|()| write(&mut out)).inspect_err(|error| {
+            // The body must not end as if it were complete. If it was dropped, it needs no error.
+            let _ = out.0.blocking_send(Err(io::Error::new(error.kind(), error.to_string())));
+        })
+    };
     let reader = shared.tasks.spawn_blocking_on(read, &shared.runtime);
 
     let (all_taken, taken) = oneshot::channel();
     let body = paced(waiting, config.snapshot_bytes_per_second, all_taken);
-    let mut headers = shared.headers.clone();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
-    headers.insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     let answer = connection.start(Method::POST, "/raft/snapshot", headers, body)?;
     tokio::pin!(answer);
     // While bytes are sent, the connection's write timeout applies; afterwards, this one.
@@ -151,7 +226,8 @@ async fn send_to(peer: &Arc<Peer>, url: &PeerUrl, message: &Message) -> Result<u
     if answer.status() != StatusCode::NO_CONTENT {
         return Err(refusal(&connection, answer).await);
     }
-    Ok(bytes)
+    drop(connection);
+    reader.await.map_err(|_| CallError::Stopped)?.map_err(CallError::SnapshotSource)
 }
 
 /// Asks whether the peer supports this framing and has space for so many bytes, on the connection
@@ -202,37 +278,18 @@ fn paced(
     BodyExt::boxed_unsync(StreamBody::new(frames))
 }
 
-/// Reads all files on a blocking thread, a piece at a time. An error is also sent to the body,
-/// which must not end as if it were complete.
-fn read_files(
-    source: SnapshotSource,
-    head: Bytes,
-    piece_bytes: usize,
-    pieces: &mpsc::Sender<Piece>,
-) -> io::Result<()> {
-    let send = |piece: Bytes| {
-        let sent = pieces.blocking_send(Ok(piece));
-        sent.map_err(|_| io::Error::new(io::ErrorKind::BrokenPipe, "the connection ended"))
-    };
-    let outcome = (|| {
-        send(head)?;
-        let mut buf = vec![0; piece_bytes];
-        let mut total = 0;
-        for file in &source.files {
-            read_file(file, &mut buf, &send)?;
-            total += file.bytes;
-        }
-        let files = u32::try_from(source.files.len()).map_err(io::Error::other)?;
-        let mut end = BytesMut::new();
-        put_end(&mut end, files, total);
-        send(end.freeze())
-    })();
-    if let Err(error) = &outcome {
-        let copy = io::Error::new(error.kind(), error.to_string());
-        // If the body was dropped, it does not need the error.
-        let _ = pieces.blocking_send(Err(copy));
+/// Reads all files, a piece at a time, and returns their bytes.
+fn read_files(source: SnapshotSource, piece_bytes: usize, out: &Pieces) -> io::Result<u64> {
+    let mut buf = vec![0; piece_bytes];
+    let mut total = 0;
+    for file in &source.files {
+        read_file(file, &mut buf, &|piece| out.send(piece))?;
+        total += file.bytes;
     }
-    outcome
+    let files = u32::try_from(source.files.len()).map_err(io::Error::other)?;
+    let mut end = BytesMut::new();
+    put_end(&mut end, files, total);
+    out.send(end.freeze()).map(|()| total)
 }
 
 fn read_file(

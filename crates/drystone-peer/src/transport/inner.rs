@@ -17,7 +17,7 @@ pub(super) struct KnownPeers {
 
 pub(crate) struct Inner {
     pub(crate) shared: Arc<Shared>,
-    pub(crate) snapshot_receives: Semaphore,
+    pub(crate) snapshot_receives: Arc<Semaphore>,
     pub(super) known_peers: RwLock<KnownPeers>,
 }
 

@@ -3,8 +3,10 @@
 use crate::bootstrap::founding::StartMode;
 use crate::bootstrap::recover::{Parts, Store, log_settings, resume};
 use crate::observability::metrics::Metrics;
+use drystone_backend::Batch;
 use drystone_config::Config;
-use drystone_datadir::{Layout, OpenLog, founding_log};
+use drystone_datadir::{Layout, OpenLog, founding_log, make_room, move_folder};
+use drystone_machine::{Auth, Migration};
 use drystone_member::start::Origin;
 use drystone_wal::{Identity, Recovered, Wal};
 
@@ -24,10 +26,26 @@ pub(crate) fn create(
         // The leader sends it entries or a snapshot.
         StartMode::Joiner(joining) => {
             let owner = Identity { cluster: joining.cluster, member: joining.member };
-            let identity = layout.set_identity(owner, Origin::Empty)?;
+            let origin = if joining.is_open_to_etcd { Origin::Unknown } else { Origin::Empty };
+            let identity = layout.set_identity(owner, origin)?;
             let wal = Wal::create(disk, layout.wal(), wal_config, owner)?;
+            if joining.is_open_to_etcd {
+                create_open_store(layout)?;
+            }
             OpenLog { wal, recovered: Recovered::default(), identity }
         }
     };
     resume(config, layout, metrics, seed, log, Store { dir: layout.current_store()?, store: None })
+}
+
+/// Creates an empty store that is open to etcd. It gets its name last, so that no crash leaves a closed one.
+fn create_open_store(layout: &Layout) -> anyhow::Result<()> {
+    let [scratch, copy] = ["first", "first-copy"].map(|name| layout.snapshots().join(name));
+    make_room(&scratch).and_then(|()| make_room(&copy))?;
+    let (store, mut batch) = (layout.open_other_store(&scratch)?, Batch::new());
+    Migration::begin(&mut batch);
+    Auth::default().store_revision(&mut batch);
+    store.write(&batch)?;
+    store.checkpoint(&copy)?;
+    Ok(move_folder(&copy, &layout.current_store()?)?)
 }

@@ -3,11 +3,12 @@
 
 use crate::bootstrap::lost::was_started;
 use crate::member::transport::parse_urls;
+use crate::migration::programs::supported;
 use anyhow::{Context, anyhow, bail};
 use drystone_config::Config;
 use drystone_datadir::version::OWN;
 use drystone_discovery::{same_text, same_urls};
-use drystone_peer::{ApiVersion, ClusterInfo, Fetch, MemberInfo, PeerUrl, VersionInfo};
+use drystone_peer::{ApiVersion, ClusterInfo, Fetch, MemberInfo, PeerUrl, Program, VersionInfo};
 use drystone_types::{ClusterId, MemberId};
 use futures::future::join_all;
 use std::time::Duration;
@@ -24,14 +25,22 @@ pub(crate) struct Joining {
     pub(crate) member: MemberId,
     /// The other members. Their messages must be accepted before the log contains the membership.
     pub(crate) others: Vec<(MemberId, Vec<PeerUrl>)>,
+    pub(crate) is_open_to_etcd: bool,
 }
 
 impl Joining {
-    /// From a member's response about its cluster.
-    pub(crate) fn new(cluster_info: &ClusterInfo, member: MemberId) -> Self {
+    /// From a member's response about its cluster, and from what the members run.
+    pub(crate) fn new(cluster_info: &ClusterInfo, member: MemberId, programs: &[Program]) -> Self {
         let others = cluster_info.members.iter().filter(|other| other.member() != member);
         let others = others.map(|other| (other.member(), parse_urls(&other.peer_urls))).collect();
-        Self { cluster: cluster_info.cluster, member, others }
+        // An etcd may be one that the cluster refuses, so Drystone's word counts.
+        let says = |is_open_to_etcd| programs.contains(&Program::Drystone { is_open_to_etcd });
+        Self {
+            cluster: cluster_info.cluster,
+            member,
+            others,
+            is_open_to_etcd: says(true) || !says(false),
+        }
     }
 }
 
@@ -47,14 +56,14 @@ pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
     if was_started(own) {
         bail!(crate::bootstrap::lost::lost_its_data(own.member(), config));
     }
-    check_versions(&fetch, &cluster_info, own.member()).await?;
+    let programs = check_versions(&fetch, &cluster_info, own.member()).await?;
     let learners = cluster_info.members.iter().filter(|member| member.is_learner).count();
     if learners > config.learners_max {
         bail!("membership: too many learner members in cluster");
     }
     let (cluster, member) = (cluster_info.cluster, own.member());
     tracing::info!(%cluster, %member, "joining a running cluster");
-    Ok(Joining::new(&cluster_info, own.member()))
+    Ok(Joining::new(&cluster_info, own.member(), &programs))
 }
 
 /// The peer URLs of the other members of `--initial-cluster`, sorted.
@@ -149,21 +158,29 @@ async fn own_entry<'a>(
 }
 
 /// Checks that at least one other member responds, and that this member supports the cluster's
-/// version.
+/// version. Returns the programs of those that respond.
 pub(crate) async fn check_versions(
     fetch: &Fetch,
     cluster_info: &ClusterInfo,
     own: MemberId,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Vec<Program>> {
     let others = cluster_info.members.iter().filter(|member| member.member() != own);
-    let urls: Vec<PeerUrl> = others.flat_map(|member| parse_urls(&member.peer_urls)).collect();
+    let urls: Vec<PeerUrl> =
+        others.clone().flat_map(|member| parse_urls(&member.peer_urls)).collect();
     let downgrade = join_all(urls.iter().map(|url| fetch.downgrade_enabled(url)));
     let versions = join_all(urls.iter().map(|url| fetch.version(url)));
-    let (downgrade, versions) = futures::future::join(downgrade, versions).await;
+    let others: Vec<_> =
+        others.map(|member| (member.member(), member.peer_urls.as_slice())).collect();
+    let (downgrade, versions, programs) =
+        tokio::join!(downgrade, versions, supported(fetch, others.into_iter(), false));
+    let programs = programs.context("incompatible with current running cluster")?;
     let is_downgraded = downgrade.into_iter().flatten().any(|enabled| enabled);
     let versions: Vec<VersionInfo> = versions.into_iter().flatten().collect();
-    if versions_go_together(&versions, is_downgraded) {
-        return Ok(());
+    if versions_go_together(&versions, is_downgraded) && !programs.is_empty() {
+        return Ok(programs);
+    }
+    if is_downgraded {
+        bail!("incompatible with current running cluster: finish or cancel its downgrade first");
     }
     let clusters: Vec<&str> = versions.iter().map(|version| version.cluster.as_str()).collect();
     tracing::error!(
@@ -263,7 +280,7 @@ mod tests {
         check_members(&config, &cluster_info).await.unwrap();
         let own = own_entry(&config, &cluster_info).await.unwrap();
         assert_eq!(own.id, 7);
-        let joining = Joining::new(&cluster_info, own.member());
+        let joining = Joining::new(&cluster_info, own.member(), &[]);
         assert_eq!(joining.others.len(), 1);
         assert_eq!(joining.others[0].0, MemberId(1));
     }

@@ -149,7 +149,7 @@ pub(super) fn how_to_replace(own: MemberId, config: &Config) -> String {
     format!("{}. {automatic}", commands(own, config))
 }
 
-fn commands(own: MemberId, config: &Config) -> String {
+pub(super) fn commands(own: MemberId, config: &Config) -> String {
     format!(
         "replace the member: etcdctl member remove {own}, then etcdctl member add {} \
          --peer-urls={}, and start it with an empty data directory{} and \

@@ -40,6 +40,10 @@ pub(crate) async fn open(
     seed: u64,
 ) -> anyhow::Result<Opened> {
     layout.refuse_unfinished()?;
+    // Held until there is a log, which has a lock of its own.
+    let is_used = || format!("{} is in use by another process", config.data_dir.display());
+    let _lock = layout.lock()?.with_context(is_used)?;
+    crate::migration::convert::in_place(config, layout, metrics).await?;
     layout.refuse_etcd()?;
     if layout.etcd_database().exists() {
         tracing::warn!(
@@ -48,9 +52,6 @@ pub(crate) async fn open(
              `drystone utl snapshot restore` into a new data directory"
         );
     }
-    // Held until there is a log, which has a lock of its own.
-    let is_used = || format!("{} is in use by another process", config.data_dir.display());
-    let _lock = layout.lock()?.with_context(is_used)?;
     let initialized = Wal::exists(&*layout.log_disk(), layout.wal())?;
     if initialized {
         milestones::starting(config, true);

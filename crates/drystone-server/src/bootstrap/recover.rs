@@ -8,7 +8,7 @@ use drystone_backend::Backend;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
-use drystone_machine::{MachineConfig, Membership};
+use drystone_machine::{FeatureLevel, MachineConfig, Membership};
 use drystone_member::start::{self, OnDisk, Start};
 use drystone_member::{Applier, ApplierConfig, LogWriter, Node, NodeConfig};
 use drystone_raft::{Recovered, Replica};
@@ -191,7 +191,8 @@ pub(super) fn resume(
     let store = store.map_or_else(|| open_store(config, layout, metrics, &dir), Ok)?;
     layout.sync_stores()?;
     let log = (&mut wal, &mut recovered);
-    let applier = start::resume(identity.origin, store, log, applier_config(config))?;
+    let settings = applier_config(config, FeatureLevel::of(&*store)?);
+    let applier = start::resume(identity.origin, store, log, settings)?;
     if config.force_new_cluster {
         layout.refuse_quarantined("--force-new-cluster")?;
         let (own, urls) = (identity.owner.member, &config.initial_advertise_peer_urls);
@@ -311,13 +312,14 @@ fn assemble(
     })
 }
 
-fn applier_config(config: &Config) -> ApplierConfig {
+fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
     ApplierConfig {
         machine: MachineConfig {
             store: drystone_mvcc::Config::default()
                 .with_value_cache_bytes(config.value_cache_bytes),
             lease: drystone_lease::Config {
-                ttl_seconds_min: config.lease_ttl_seconds_min(),
+                ttl_seconds_min: crate::migration::programs::settings(config, level)
+                    .ttl_seconds_min,
                 expiry_retry: EXPIRY_RETRY,
                 checkpoint_interval: Some(CHECKPOINT_INTERVAL),
                 ..drystone_lease::Config::default()

@@ -25,7 +25,7 @@ use drystone_machine::{Member, member_id};
 use drystone_member::Founding;
 use drystone_member::rejoin::{Decision, Note, Situation, Stage};
 use drystone_peer::{
-    CallError, ClusterInfo, Fetch, FetchError, MemberInfo, ReplaceRefused, Replacement,
+    CallError, ClusterInfo, Fetch, FetchError, MemberInfo, Program, ReplaceRefused, Replacement,
 };
 use drystone_types::MemberId;
 use drystone_wal::Identity;
@@ -101,7 +101,14 @@ pub(crate) async fn rejoin(
         }
         Decision::FirstStart(_) | Decision::NotMember => return Ok(None),
     };
-    check_versions(&fetch, &cluster_info, note.old).await?;
+    let programs = check_versions(&fetch, &cluster_info, note.old).await?;
+    // Only a leader of Drystone can replace a member, and etcd may lead at any time.
+    if situation.note.is_none() && programs.iter().any(|it| matches!(it, Program::Etcd(_))) {
+        bail!(
+            "this member lost its data, and --auto-join does not work while members run etcd; {}",
+            crate::bootstrap::lost::commands(note.old, config)
+        );
+    }
     layout.create()?;
     layout.set_rejoining(&note)?;
     tracing::warn!(
@@ -111,7 +118,7 @@ pub(crate) async fn rejoin(
     );
     let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
     layout.set_rejoining(&Note { stage: Stage::Learning, ..note })?;
-    Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new)))
+    Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new, &programs)))
 }
 
 /// A member that an operator added joins under its id, also with the flags of a founding member.
@@ -125,9 +132,9 @@ async fn first_start(
     if founding.id_of(&config.name) == Some(id) {
         return Ok(None);
     }
-    check_versions(fetch, cluster_info, id).await?;
+    let programs = check_versions(fetch, cluster_info, id).await?;
     tracing::info!(cluster = %cluster_info.cluster, member = %id, "joining a running cluster");
-    Ok(Some(Joining::new(cluster_info, id)))
+    Ok(Some(Joining::new(cluster_info, id, &programs)))
 }
 
 /// The running cluster; `None` if this member may found it.

@@ -67,7 +67,7 @@ pub(super) async fn ask_some(
     .await
 }
 
-pub(super) fn as_kv(hash: &drystone_peer::HashKv) -> HashKv {
+pub(crate) fn as_kv(hash: &drystone_peer::HashKv) -> HashKv {
     HashKv {
         hash: hash.hash,
         compact_revision: hash.compact_revision,
@@ -82,8 +82,7 @@ pub(crate) async fn hash(
     snapshot: Snapshot,
     revision: i64,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
-    let remembered = reader.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
-    if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
+    if let Some(hash) = remembered(&reader.cluster, revision) {
         return Ok(Ok(hash));
     }
     let permit = reader.hashing.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?;
@@ -99,8 +98,20 @@ pub(crate) async fn hash(
     hashed.transpose().ok_or(EtcdError::Stopped)
 }
 
+/// The hash that was taken during the compaction at `revision`.
+pub(crate) fn remembered(cluster: &Cluster, revision: i64) -> Option<HashKv> {
+    let hashes = cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+    hashes.into_iter().find(|hash| hash.revision == revision)
+}
+
+/// Whether this member compares hashes for the cluster. In one that is open to etcd it must not raise
+/// CORRUPT, since it may be the one that differs: see [`crate::migration::agreement`].
+fn is_checking(cluster: &Cluster) -> bool {
+    cluster.status.is_leader() && !cluster.is_open_to_etcd()
+}
+
 /// The hash of a snapshot at its newest revision.
-pub(super) async fn own_hash(reader: &Reader, snapshot: Snapshot) -> anyhow::Result<HashKv> {
+pub(crate) async fn own_hash(reader: &Reader, snapshot: Snapshot) -> anyhow::Result<HashKv> {
     hash(reader, snapshot, 0).await?.context("cannot hash the store")
 }
 
@@ -111,7 +122,7 @@ pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch:
         return;
     }
     while sleep_unless_stopped(interval, &mut stop).await {
-        if !proposer.cluster.status.is_leader() {
+        if !is_checking(&proposer.cluster) {
             continue;
         }
         if let Err(error) = check_peers(&proposer).await {
@@ -151,7 +162,7 @@ pub(crate) async fn check_compactions(proposer: Arc<Proposer>, mut stop: watch::
     let mut checked = 0;
     while sleep_unless_stopped(proposer.cluster.config.compact_hash_check_interval, &mut stop).await
     {
-        if proposer.cluster.status.is_leader() {
+        if is_checking(&proposer.cluster) {
             let hashes = check_newest_compaction(&proposer, &mut checked).await;
             tracing::info!("number-of-hashes-checked" = hashes, "finished compaction hash check");
         }
@@ -204,7 +215,7 @@ async fn check_newest_compaction(proposer: &Proposer, checked: &mut i64) -> usiz
 }
 
 /// A snapshot of the current keys.
-pub(super) fn frozen(cluster: &Cluster) -> Snapshot {
+pub(crate) fn frozen(cluster: &Cluster) -> Snapshot {
     cluster.view().reader(&Authority::of_this_member()).snapshot()
 }
 

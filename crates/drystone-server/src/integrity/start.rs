@@ -27,6 +27,10 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
         return Ok(None);
     }
     let recheck = Recheck { store: reader.cluster.quarantine.store() };
+    // Asking all members of etcd at once would pause all writes, and a member that exits cannot vote.
+    if reader.cluster.is_open_to_etcd() {
+        return Ok(Some(recheck));
+    }
     let mut is_incomplete = found.revision() <= 1;
     if reader.cluster.membership().members().count() < 2 {
         return Ok(is_incomplete.then_some(recheck));

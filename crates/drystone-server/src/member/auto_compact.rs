@@ -2,6 +2,7 @@
 
 use crate::auth::access::Authority;
 use crate::member::proposer::Proposer;
+use crate::migration::proposals::check_compaction;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
@@ -48,12 +49,17 @@ async fn compact(
         Retention::Period(period) => ("periodic", format!("compact-period {period:?}")),
         Retention::Revisions(kept) => ("revision", format!("revision-compaction-retention {kept}")),
     };
+    let own = Authority::of_this_member();
+    if let Err(refusal) = check_compaction(&proposer.reader, &own, revision).await {
+        tracing::warn!(revision, kept, error = refusal.message(), "skipped auto {mode} compaction");
+        return false;
+    }
     tracing::info!(revision, kept, "starting auto {mode} compaction");
     let began = proposer.cluster.now();
     let compaction = CompactionRequest { revision, physical: false };
     let request = InternalRaftRequest { compaction: Some(compaction), ..Default::default() };
     let took = |now: Duration| format!("{:?}", now.saturating_sub(began));
-    match proposer.propose(&Authority::of_this_member(), request).await {
+    match proposer.propose(&own, request).await {
         Ok(_) | Err(EtcdError::Compacted) => {
             let took = took(proposer.cluster.now());
             tracing::info!(revision, kept, took, "completed auto {mode} compaction");

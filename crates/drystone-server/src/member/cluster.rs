@@ -10,7 +10,7 @@ use drystone_auth::Auth;
 use drystone_backend::Size;
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_machine::{Machine, Member, Membership};
+use drystone_machine::{Machine, Member, Membership, Migration};
 use drystone_peer::{Fetch, PeerUrl, Transport};
 use drystone_types::{Applied, ClusterId, MemberId};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -34,6 +34,8 @@ pub(crate) struct Status {
     pub(crate) should_campaign: AtomicBool,
     /// This member has no vote (yet).
     pub(super) is_learner: AtomicBool,
+    /// The cluster is or was open to etcd.
+    pub(super) has_migrated: AtomicBool,
     pub(super) committed: AtomicU64,
     pub(super) applied: AtomicU64,
     pub(super) applied_term: AtomicU64,
@@ -53,7 +55,7 @@ macro_rules! getters {
 
 impl Status {
     getters!(u64: term, committed, applied, applied_term, flushed, live_bytes);
-    getters!(bool: is_leader, is_learner);
+    getters!(bool: is_leader, is_learner, has_migrated);
 
     pub(crate) fn leader(&self) -> Option<MemberId> {
         match self.leader.load(Ordering::Acquire) {
@@ -105,6 +107,7 @@ impl Cluster {
     ) -> anyhow::Result<Self> {
         let status = Status {
             is_learner: members.member(member).is_some_and(|own| own.is_learner).into(),
+            has_migrated: (members.migration() != Migration::Never).into(),
             applied: applied.index.0.into(),
             applied_term: applied.term.0.into(),
             flushed: applied.index.0.into(),
@@ -228,6 +231,10 @@ impl Cluster {
 
     pub(crate) fn membership(&self) -> Arc<Membership> {
         self.view.read().membership.clone()
+    }
+
+    pub(crate) fn is_open_to_etcd(&self) -> bool {
+        self.status.has_migrated() && self.view.read().membership.is_open_to_etcd()
     }
 
     pub(crate) fn leader_urls(&self) -> Vec<PeerUrl> {

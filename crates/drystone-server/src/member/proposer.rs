@@ -11,13 +11,14 @@ use crate::member::reader::Reader;
 use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
 use crate::member::writes::WriteQueues;
+use crate::migration::programs::settings;
 use crate::observability::metrics::{Kind, kind_of};
 use bytes::Bytes;
 use crossbeam_channel::Sender;
 use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
-use drystone_machine::{Alarm, Answer, Change, EntrySettings, header, quota};
+use drystone_machine::{Alarm, Answer, Change, header, quota};
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
@@ -98,9 +99,12 @@ impl Proposer {
         request.header = Some(header(id, authority.who()));
         let class = Class::of(&request);
         let admitted = self.admit(&request).map(|()| {
-            let ttl_seconds_min = self.cluster.config.lease_ttl_seconds_min();
-            let settings = EntrySettings::new(self.cluster.config.learners_max, ttl_seconds_min);
-            let mut data = settings.encode(&request);
+            // Only grants carry settings, and other writes need not look at the level.
+            let level = || self.cluster.membership().feature_level();
+            let mut data = match request.lease_grant {
+                Some(_) => settings(&self.cluster.config, level()).encode(&request),
+                None => request.encode_to_vec(),
+            };
             data.append(&mut extension);
             data
         });

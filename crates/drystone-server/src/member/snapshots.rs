@@ -12,8 +12,17 @@ use std::time::Duration;
 /// How often to check whether a replaced store still has readers.
 const IDLE_PAUSE: Duration = Duration::from_millis(500);
 
+/// Disk space reserved for the log while a snapshot is received: two segments.
+const LOG_ROOM_BYTES: u64 = 2 * drystone_datadir::SEGMENT_BYTES as u64;
+
 /// Received snapshots that wait to be installed, by index.
 pub(crate) type Received = Arc<Mutex<BTreeMap<LogIndex, PathBuf>>>;
+
+/// The disk space that another copy of the data may take.
+pub(crate) fn room(layout: &Layout) -> std::io::Result<u64> {
+    let found = rustix::fs::statvfs(layout.member())?;
+    Ok(found.f_bavail.saturating_mul(found.f_frsize).saturating_sub(LOG_ROOM_BYTES))
+}
 
 /// The path of a checkpoint while it is sent to a member.
 pub(crate) fn outgoing(layout: &Layout, index: LogIndex, to: MemberId) -> PathBuf {

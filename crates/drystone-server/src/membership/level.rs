@@ -6,6 +6,7 @@ use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::transport::parse_urls;
 use drystone_machine::{FeatureLevel, HistoryId, Member};
+use drystone_peer::Fetch;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<boo
         if !proposer.cluster.status.is_leader() {
             tokio::time::sleep(INTERVAL).await;
         }
-        while !try_to_raise(&proposer).await {
+        while !try_to_raise(&proposer, &proposer.cluster.fetch).await {
             tokio::time::sleep(INTERVAL).await;
         }
     };
@@ -35,14 +36,15 @@ pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<boo
 }
 
 /// True when there is nothing left to do.
-async fn try_to_raise(proposer: &Proposer) -> bool {
+pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     let membership = proposer.cluster.membership();
     let from = membership.feature_level();
     if from >= FeatureLevel::SUPPORTED {
         return true;
     }
     let published =
-        join_all(membership.members().map(|member| supported(&proposer.cluster, member))).await;
+        join_all(membership.members().map(|member| supported(&proposer.cluster, fetch, member)))
+            .await;
     let Some(level) = from.next(published) else { return false };
     let mut extension = level.raise(membership.members().map(Member::member_id));
     extension.extend(HistoryId(rand::random()).set_first());
@@ -60,12 +62,12 @@ async fn try_to_raise(proposer: &Proposer) -> bool {
 }
 
 /// The highest level that a member supports; `None` if it does not respond.
-async fn supported(cluster: &Cluster, member: &Member) -> Option<FeatureLevel> {
+async fn supported(cluster: &Cluster, fetch: &Fetch, member: &Member) -> Option<FeatureLevel> {
     if member.member_id() == cluster.member {
         return Some(FeatureLevel::SUPPORTED);
     }
     for url in parse_urls(&member.peer_urls) {
-        if let Ok(level) = cluster.fetch.feature_level(&url).await {
+        if let Ok(level) = fetch.feature_level(&url).await {
             return Some(FeatureLevel(level));
         }
     }

@@ -50,6 +50,13 @@ impl Reconfigurer {
         if self.cluster.config.strict_reconfig_check {
             self.quorum_check(&self.cluster.membership()).may_add(is_learner)?;
         }
+        // etcd applies the entry by its own --max-learners, which cannot be asked.
+        if is_learner && self.cluster.is_open_to_etcd() {
+            self.proposer.reader.confirm_read().await?;
+            if !self.cluster.membership().conf_state().learners.is_empty() {
+                return Err(EtcdError::TooManyLearners);
+            }
+        }
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let id = member_id(&peer_urls, "", Some(now.as_secs()));
         let member = Member { id: id.0, peer_urls, is_learner, ..Member::default() };

@@ -9,7 +9,7 @@ use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
-use drystone_datadir::version::{OWN, cluster, downgrade, may_lower, release};
+use drystone_datadir::version::{cluster, downgrade, for_peers, may_lower, release};
 use drystone_peer::{ApiVersion, Fetch, PeerUrl};
 use futures::future::join_all;
 use std::sync::Arc;
@@ -57,7 +57,7 @@ async fn members(cluster: &Cluster, fetch: &Fetch) -> Vec<Option<ApiVersion>> {
     let membership = cluster.membership();
     join_all(membership.members().map(|member| async {
         if member.member_id() == cluster.member {
-            return Some(OWN);
+            return Some(for_peers(&membership));
         }
         for url in &member.peer_urls {
             let Ok(url) = url.parse::<PeerUrl>() else { continue };
@@ -86,7 +86,10 @@ pub(crate) async fn decided(proposer: &Proposer) {
             return;
         }
         if proposer.cluster.status.is_leader() {
-            update(proposer, &proposer.cluster.fetch.with_timeout(FIRST_ASK_TIMEOUT)).await;
+            let fetch = proposer.cluster.fetch.with_timeout(FIRST_ASK_TIMEOUT);
+            // First, so that the first client of a new cluster gets today's rules.
+            super::level::try_to_raise(proposer, &fetch).await;
+            update(proposer, &fetch).await;
         }
         // A change of the leader does not notify `view_changed`.
         let _ = tokio::time::timeout(FIRST_VERSION_PAUSE, changed).await;
@@ -110,20 +113,18 @@ pub(crate) async fn keep(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool
 
 /// Sets the cluster's version if the members' versions require another one.
 async fn update(proposer: &Proposer, fetch: &Fetch) {
-    let versions = members(&proposer.cluster, fetch).await;
+    let mut versions = members(&proposer.cluster, fetch).await;
     // A new leader may not have applied yet what the previous one committed.
     if proposer.reader.confirm_read().await.is_err() {
         return;
     }
     let membership = proposer.cluster.membership();
+    // The cluster may have been opened to etcd meanwhile.
+    versions.push(Some(for_peers(&membership)));
     let now = cluster(&membership);
     let Some(version) = decide(now, &versions, downgrade(&membership)) else { return };
-    let request = InternalRaftRequest {
-        cluster_version_set: Some(ClusterVersionSetRequest { ver: version.to_string() }),
-        ..Default::default()
-    };
     let before = now.map(|version| version.to_string());
-    match proposer.propose(&Authority::of_this_member(), request).await {
+    match proposer.propose(&Authority::of_this_member(), set_version(version)).await {
         Ok(_) => tracing::info!(
             from = before.as_deref().unwrap_or("not_decided"),
             to = %version,
@@ -156,6 +157,12 @@ pub(crate) async fn end_downgrades(proposer: Arc<Proposer>, mut stop: watch::Rec
             Err(error) => tracing::warn!(%error, "failed to cancel downgrade"),
         }
     }
+}
+
+/// The request that sets the cluster's version.
+pub(crate) fn set_version(version: ApiVersion) -> InternalRaftRequest {
+    let set = ClusterVersionSetRequest { ver: version.to_string() };
+    InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() }
 }
 
 /// The request that starts a downgrade, or ends it.

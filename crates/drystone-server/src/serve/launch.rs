@@ -12,6 +12,7 @@ use crate::member::threads::{
 };
 use crate::member::transport::{follow, parse_urls};
 use crate::membership::reconfigure::Reconfigurer;
+use crate::migration::agreement::Comparer;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use crate::peers::PeerHandler;
@@ -98,6 +99,7 @@ fn make_services(proposer: Arc<Proposer>, hub: HubHandle) -> anyhow::Result<Serv
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
         observers: Observers::open(&cluster.config, cluster.metrics.calls.clone())?,
         reconfigurer: Arc::new(Reconfigurer::new(proposer.clone())),
+        comparer: Arc::new(Comparer::new(reader.clone())),
         cluster,
         reader,
         proposer,

@@ -33,7 +33,9 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         while !publish(&services.proposer).await {
             tokio::time::sleep(PUBLISH_PAUSE).await;
         }
-        if let Some(recheck) = recheck {
+        if services.cluster.is_open_to_etcd() {
+            services.comparer.before_serving().await;
+        } else if let Some(recheck) = recheck {
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;

@@ -14,7 +14,8 @@ use tonic::body::Body;
 use tower::Service;
 
 /// Methods that a learner serves besides serializable reads.
-const FOR_LEARNERS: [&str; 2] = ["/etcdserverpb.Maintenance/Status", SNAPSHOT];
+const FOR_LEARNERS: [&str; 3] = ["/etcdserverpb.Maintenance/Status", SNAPSHOT, MIGRATION_STATUS];
+const MIGRATION_STATUS: &str = "/drystonepb.Migration/Status";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 /// A learner serves serializable reads only. The KV service checks that, since it depends on the
 /// message.
@@ -28,7 +29,9 @@ const LEADERLESS_CHECKS_MAX: u32 = 3;
 
 /// True for methods that report the member's state and not keys. They work in quarantine too.
 fn reports_member_state(path: &str) -> bool {
-    ["/etcdserverpb.Maintenance/", "/grpc.health.v1."].iter().any(|open| path.starts_with(open))
+    ["/etcdserverpb.Maintenance/", "/grpc.health.v1.", MIGRATION_STATUS]
+        .iter()
+        .any(|open| path.starts_with(open))
         && path != SNAPSHOT
 }
 

@@ -63,7 +63,7 @@ async fn check(reader: &Reader, text: &str) -> Result<ApiVersion, EtcdError> {
 }
 
 /// Reads `X.Y` or `X.Y.Z`; the patch number is dropped.
-fn target(text: &str) -> Option<ApiVersion> {
+pub(super) fn target(text: &str) -> Option<ApiVersion> {
     let version = text.parse().or_else(|_| format!("{text}.0").parse()).ok()?;
     Some(version::release(version))
 }

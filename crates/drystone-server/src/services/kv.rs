@@ -9,6 +9,7 @@ use crate::member::cluster::Cluster;
 use crate::member::inputs::ApplyInput;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
+use crate::migration::proposals::{check_compaction, check_txn};
 use crate::observability::metrics::Kind;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
@@ -198,9 +199,12 @@ impl KvService {
             }
             return answer;
         }
-        drop(txn);
+        let for_etcd = Some(txn).filter(|_| self.cluster.is_open_to_etcd());
         let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
+        if let Some(txn) = for_etcd {
+            Box::pin(check_txn(&self.reader, &authority, txn)).await?;
+        }
         let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
         match self.proposer.propose(&authority, proposal).await? {
             Answer::Txn(mut response) => {
@@ -309,6 +313,7 @@ impl Kv for KvService {
         let (caller, request) = split(request);
         let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
+        check_compaction(&self.reader, &authority, request.revision).await?;
         let physical = request.physical;
         let proposal = InternalRaftRequest { compaction: Some(request), ..Default::default() };
         let answer = self.proposer.propose(&authority, proposal).await;

@@ -138,7 +138,7 @@ impl Lease for LeaseService {
         let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (mut request, mut authority) = authorized.into_parts();
         // A certificate's common name need not be a user. Such callers may grant leases, as in
-        // etcd, but the state machine accepts grants from users only (`Machine::permit_lease`).
+        // etcd, but below feature level 3 the state machine accepts grants from users only.
         let auth = self.cluster.auth();
         if authority.who().is_some_and(|who| auth.user(&who.user).is_none()) {
             authority = authority.in_own_name();
@@ -173,9 +173,12 @@ impl Lease for LeaseService {
         let (caller, request) = split(request);
         let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
-        // An entry cannot name a certificate without a common name. It gets the answer that the state
-        // machine gives to other names that are no users (`Machine::permit_lease`).
-        if authority.who().is_some_and(|who| who.user.is_empty()) {
+        // An entry cannot name a certificate without a common name. Below feature level 3 it gets the
+        // answer for other names that are no users (`Machine::permit_entry`).
+        if authority.who().is_some_and(|who| who.user.is_empty())
+            && self.cluster.membership().feature_level()
+                < drystone_machine::FeatureLevel::ETCD_RULES
+        {
             return Err(EtcdError::PermissionDenied.into());
         }
         let proposal = InternalRaftRequest { lease_revoke: Some(request), ..Default::default() };

@@ -18,8 +18,10 @@ use crate::services::kv::wire::PiecewiseRange;
 use crate::services::lease::LeaseService;
 use crate::services::lock::LockService;
 use crate::services::maintenance::MaintenanceService;
+use crate::services::migration::MigrationService;
 use crate::services::shutdown::ShutdownService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
+use drystone_api::drystonepb::migration_server::MigrationServer;
 use drystone_api::etcdserverpb::auth_server::AuthServer;
 use drystone_api::etcdserverpb::cluster_server::ClusterServer;
 use drystone_api::etcdserverpb::lease_server::LeaseServer;
@@ -64,6 +66,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(ClusterServer::new(ClusterService::new(services))))
         .add_service(sized!(MaintenanceServer::new(MaintenanceService::new(services))))
         .add_service(sized!(AuthServer::new(AuthService::new(services))))
+        .add_service(sized!(MigrationServer::new(MigrationService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.

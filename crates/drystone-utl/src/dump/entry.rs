@@ -11,7 +11,7 @@ pub(super) fn line(entry: &Entry, is_committed: bool) -> Line {
     let (index, term) = (entry.index.0, entry.term.0);
     let request = match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => "first entry of a leader".to_owned(),
-        EntryKind::Normal => InternalRaftRequest::decode(entry.data.clone())
+        EntryKind::Normal => drystone_machine::decode_request(&entry.data)
             .map_or_else(|error| format!("unknown: {error}"), |request| describe(&request)),
         EntryKind::ConfChange => ConfChange::decode(entry.data.clone())
             .map_or_else(|error| format!("unknown: {error}"), |change| describe_change(&change)),

@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The resident memory of the client's only server. The error is a line for the user.
 pub(super) async fn resident_bytes(client: &Client) -> Result<f64, String> {
-    let page = tokio::time::timeout(TIMEOUT, page(client)).await;
+    let page = tokio::time::timeout(TIMEOUT, page(client, "/metrics")).await;
     let page = page.unwrap_or_else(|_| Err("context deadline exceeded".into()));
     let page = page.map_err(|error| format!("fetch error: {error}"))?;
     value(&String::from_utf8_lossy(&page)).ok_or_else(|| format!("could not find: {RESIDENT}"))
@@ -32,13 +32,16 @@ fn value(page: &str) -> Option<f64> {
     value.split_whitespace().next()?.parse().ok()
 }
 
-async fn page(client: &Client) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
+pub(crate) async fn page(
+    client: &Client,
+    path: &str,
+) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
     let config = client.config();
     let endpoint = config.endpoints.first().ok_or("no endpoint")?;
-    let request = Request::get("/metrics").header(HOST, endpoint.authority().as_str());
+    let request = Request::get(path).header(HOST, endpoint.authority().as_str());
     // With TLS, servers answer this on their HTTP/2 connections too; without it, etcd does not.
     let response = if endpoint.is_secure(config.tls.is_some()) {
-        client.transport().call(Request::get("/metrics").body(Default::default())?).await?
+        client.transport().call(Request::get(path).body(Default::default())?).await?
     } else {
         let stream = SystemDialer.dial(endpoint).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;

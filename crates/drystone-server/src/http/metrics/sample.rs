@@ -73,6 +73,7 @@ fn member(cluster: &Cluster, registry: &Registry) {
         metric!("drystone_feature_level"),
         cluster.membership().feature_level().0.into(),
     );
+    flag(registry, metric!("drystone_migration_open"), cluster.is_open_to_etcd());
     let quarantine = cluster.quarantine.get().map_or(0, |quarantine| quarantine.revision);
     flag(registry, metric!("drystone_digest_set_aside"), cluster.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();

@@ -17,9 +17,9 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
-use drystone_machine::FeatureLevel;
 use drystone_machine::quota::QuotaMonitor;
 use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
+use drystone_machine::{FeatureLevel, Membership, Migration};
 use drystone_member::Applier;
 use drystone_member::Decision;
 use drystone_member::drive::{
@@ -103,9 +103,9 @@ impl ApplyThread {
                 self.next_quota_check = now + QUOTA_CHECK_INTERVAL;
                 self.check_quota();
             }
-            let level = self.apply.machine().membership().feature_level();
             let commands = self.apply.lease_commands(now).into_iter();
-            for command in commands.filter(|command| is_proposed(&command.decision, level)) {
+            let membership = self.apply.machine().membership();
+            for command in commands.filter(|command| is_proposed(&command.decision, membership)) {
                 // If the inbox is full, the lessor repeats the command after a pause.
                 if self.proposer.consensus.inbox.try_send(Input::Lead(command)).is_err() {
                     break;
@@ -352,6 +352,8 @@ impl ApplyDriver<Oneshot> for ApplyThread {
         let own = self.cluster.member;
         let is_learner = view.membership.member(own).is_some_and(|member| member.is_learner);
         self.cluster.status.is_learner.store(is_learner, Ordering::Release);
+        let has_migrated = view.membership.migration() != Migration::Never;
+        self.cluster.status.has_migrated.store(has_migrated, Ordering::Release);
         let is_removed = view.membership.is_removed(own);
         *self.cluster.view.write() = view;
         self.cluster.view_changed.notify_waiters();
@@ -385,21 +387,37 @@ impl ApplyDriver<Oneshot> for ApplyThread {
     }
 }
 
-/// At the initial level a member may be etcd. By default it applies the remaining time of a lease but
-/// never clears it, and would end the lease early although it is renewed.
-fn is_proposed(decision: &Decision, level: FeatureLevel) -> bool {
-    level > FeatureLevel::INITIAL || !matches!(decision, Decision::Checkpoint(_))
+/// By default etcd applies the remaining time of a lease but never clears it, and would end the lease
+/// early although it is renewed. At the initial level a member may be etcd too: earlier releases accept it.
+fn is_proposed(decision: &Decision, membership: &Membership) -> bool {
+    let may_have_etcd =
+        membership.is_open_to_etcd() || membership.feature_level() == FeatureLevel::INITIAL;
+    !may_have_etcd || !matches!(decision, Decision::Checkpoint(_))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use drystone_backend::{MemBackend, Table};
 
     #[test]
     fn leases_are_checkpointed_only_when_no_member_is_etcd() {
         let checkpoint = Decision::Checkpoint(vec![(LeaseId(1), 20)]);
-        assert!(!is_proposed(&checkpoint, FeatureLevel::INITIAL));
-        assert!(is_proposed(&checkpoint, FeatureLevel::NO_LOCAL_SETTINGS));
-        assert!(is_proposed(&Decision::Revoke(LeaseId(1)), FeatureLevel::INITIAL));
+        for (level, migration, expected) in [
+            ("0", None, false),
+            ("1", None, true),
+            ("3", Some("open"), false),
+            ("3", Some("finished"), true),
+        ] {
+            let (store, mut batch) = (MemBackend::new(), drystone_backend::Batch::new());
+            batch.put(Table::Meta, "drystoneFeatureLevel", level);
+            if let Some(migration) = migration {
+                batch.put(Table::Meta, "drystoneMigration", migration);
+            }
+            store.write(&batch).unwrap();
+            let membership = Membership::load(&store).unwrap();
+            assert_eq!(is_proposed(&checkpoint, &membership), expected);
+            assert!(is_proposed(&Decision::Revoke(LeaseId(1)), &membership));
+        }
     }
 }

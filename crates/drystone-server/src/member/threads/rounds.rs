@@ -70,6 +70,9 @@ impl Rounds {
         if status.should_campaign.swap(false, Ordering::AcqRel) {
             self.core.campaign();
         }
+        if status.has_migrated() {
+            self.core.withhold_first_entry();
+        }
         // The other threads have stored these counters. A stale value only delays a step.
         let progress = Progress {
             persisted: status.persisted.load(Ordering::Acquire),

@@ -72,6 +72,7 @@ const CLUSTER: &str = "etcdserverpb.Cluster";
 const AUTH: &str = "etcdserverpb.Auth";
 const MAINTENANCE: &str = "etcdserverpb.Maintenance";
 const HEALTH: &str = "grpc.health.v1.Health";
+const MIGRATION: &str = "drystonepb.Migration";
 const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
@@ -128,6 +129,9 @@ pub(super) const METHODS: &[Method] = &[
     later(ELECTION, "Leader", Form::Unary),
     later(ELECTION, "Observe", Form::ServerStream),
     later(ELECTION, "Resign", Form::Unary),
+    later(MIGRATION, "Status", Form::Unary),
+    later(MIGRATION, "Finish", Form::Unary),
+    later(MIGRATION, "Reopen", Form::Unary),
 ];
 
 #[cfg(test)]
@@ -137,6 +141,6 @@ mod tests {
     #[test]
     fn as_many_methods_as_etcd_has_are_there_from_the_start() {
         assert_eq!(METHODS.iter().filter(|method| method.at_start).count(), 45);
-        assert_eq!(METHODS.len(), 52);
+        assert_eq!(METHODS.len(), 55);
     }
 }

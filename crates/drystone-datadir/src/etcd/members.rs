@@ -6,20 +6,18 @@
 //! raft: the last snapshot, and the changes in the log after it.
 
 use anyhow::{Context as _, anyhow, ensure};
-use drystone_api::etcdserverpb::InternalRaftRequest;
-use drystone_backend::{Backend as _, Batch, MemBackend, Read as _, Table};
+use drystone_backend::{Backend as _, Batch, MemBackend};
 use drystone_etcd::{DataDir, SnapshotMembers};
 use drystone_machine::{Change, ChangeError, Member, Membership};
 use drystone_types::{Entry, EntryKind, MemberId};
-use prost::Message as _;
 use std::collections::BTreeSet;
-use std::ops::{Bound, ControlFlow};
 
 /// The limit of etcd 3.4 and 3.5.
 const LEARNERS_MAX: usize = 1;
 const ADVICE: &str = "Import another member's directory, or restore a snapshot";
 
 /// The members of an imported store.
+#[derive(Debug)]
 pub(super) struct Members {
     /// What the database says.
     stored: Membership,
@@ -58,15 +56,29 @@ impl Members {
             is_logged || members.actual.conf_state() == members.stored.conf_state(),
             "the log ends before the database, and they have different members. {ADVICE}"
         );
-        if let Some(member) = members.actual.members().find(|member| member.peer_urls.is_empty()) {
-            anyhow::bail!("no file has the peer URLs of member {}. {ADVICE}", member.member_id());
+        members.complete().map_err(|error| anyhow!("{error}. {ADVICE}"))
+    }
+
+    /// The members in a snapshot that etcd has sent with a database, which has `stored`.
+    pub(super) fn sent(snapshot: &SnapshotMembers, stored: Membership) -> anyhow::Result<Self> {
+        let mut members = Self::at(snapshot, stored)?;
+        if let Some(version) = &snapshot.version {
+            members.actual.set_version(version.clone(), &mut members.batch);
         }
-        for id in removed(dir)? {
-            if members.actual.member(id).is_none() && !members.changed_later.contains(&id) {
-                members.apply(Change::Remove(id));
+        members.complete()
+    }
+
+    /// Adds the removed members of the database.
+    fn complete(mut self) -> anyhow::Result<Self> {
+        if let Some(member) = self.actual.members().find(|member| member.peer_urls.is_empty()) {
+            anyhow::bail!("no file has the peer URLs of member {}", member.member_id());
+        }
+        for id in self.stored.removed() {
+            if self.actual.member(id).is_none() && !self.changed_later.contains(&id) {
+                self.actual.apply(Change::Remove(id), &mut self.batch);
             }
         }
-        Ok(members)
+        Ok(self)
     }
 
     fn at(snapshot: &SnapshotMembers, stored: Membership) -> anyhow::Result<Self> {
@@ -113,7 +125,7 @@ impl Members {
 
     /// Takes the name and the client URLs from an entry that has them.
     fn publish(&mut self, entry: &Entry) {
-        let request = InternalRaftRequest::decode(entry.data.clone()).ok();
+        let request = drystone_machine::decode_request(&entry.data).ok();
         if let Some(set) = request.and_then(|request| request.cluster_member_attr_set) {
             let (id, to) = (MemberId(set.member_id), set.member_attributes.unwrap_or_default());
             self.actual.set_attributes(id, to.name, to.client_urls, &mut self.batch);
@@ -155,17 +167,6 @@ fn subject(change: &Change) -> MemberId {
         Change::Add(member) | Change::Update(member) => member.member_id(),
         Change::Promote(id) | Change::Remove(id) => *id,
     }
-}
-
-/// The removed members in the database.
-fn removed(dir: &DataDir) -> anyhow::Result<Vec<MemberId>> {
-    let mut ids = Vec::new();
-    let all = (Bound::Unbounded, Bound::Unbounded);
-    dir.database().scan(Table::MembersRemoved, all, &mut |key, _| {
-        ids.extend(u64::from_str_radix(&String::from_utf8_lossy(key), 16).map(MemberId));
-        ControlFlow::Continue(())
-    })?;
-    Ok(ids)
 }
 
 #[cfg(test)]

@@ -19,10 +19,10 @@ struct V2Request {
     id: u64,
     #[prost(string, tag = "2")]
     method: String,
-    #[prost(string, tag = "3")]
-    path: String,
-    #[prost(string, tag = "4")]
-    value: String,
+    #[prost(bytes = "vec", tag = "3")]
+    path: Vec<u8>,
+    #[prost(bytes = "vec", tag = "4")]
+    value: Vec<u8>,
 }
 
 /// A request that may contain one of the v2 store.
@@ -41,33 +41,35 @@ struct Published {
     client_urls: Option<Vec<String>>,
 }
 
-/// The data of an entry with requests of the v2 store translated.
-pub(crate) fn translate(data: Bytes) -> Result<Bytes, String> {
-    // A leader's first entry.
-    if data.is_empty() {
-        return Ok(data);
-    }
-    let v2 = match InternalRaftRequest::decode(data.clone()) {
-        Ok(_) => Wrapped::decode(data.clone()).ok().and_then(|wrapped| wrapped.v2),
-        Err(error) => match V2Request::decode(data.clone()) {
-            Ok(v2) if !v2.method.is_empty() => Some(v2),
-            _ => return Err(error.to_string()),
-        },
-    };
-    v2.map_or(Ok(data), |v2| Ok(of_v3(&v2)?.encode_to_vec().into()))
+fn find(data: &Bytes) -> Option<V2Request> {
+    let wrapped = Wrapped::decode(data.clone()).ok().and_then(|wrapped| wrapped.v2);
+    let has_method = |v2: &V2Request| !v2.method.is_empty();
+    wrapped.filter(has_method).or_else(|| V2Request::decode(data.clone()).ok().filter(has_method))
+}
+
+/// The request of v3 with the same effect, if an entry has one of the v2 store.
+#[must_use]
+pub fn translate_v2(data: &Bytes) -> Option<Result<InternalRaftRequest, String>> {
+    find(data).map(|v2| of_v3(&v2))
+}
+
+/// Whether an entry writes a client's key to the v2 store, which Drystone does not keep.
+#[must_use]
+pub fn writes_v2_key(data: &Bytes) -> bool {
+    find(data).is_some_and(|v2| matches!(&*v2.method, "PUT" | "POST") && v2.path.starts_with(b"/1"))
 }
 
 fn of_v3(v2: &V2Request) -> Result<InternalRaftRequest, String> {
     let header = Some(RequestHeader { id: v2.id, ..RequestHeader::default() });
     let mut request = InternalRaftRequest { header, ..InternalRaftRequest::default() };
-    let member =
-        v2.path.strip_prefix(MEMBERS_PATH).and_then(|path| path.strip_suffix("/attributes"));
+    let (path, value) = (String::from_utf8_lossy(&v2.path), String::from_utf8_lossy(&v2.value));
+    let member = path.strip_prefix(MEMBERS_PATH).and_then(|path| path.strip_suffix("/attributes"));
     match member {
         _ if v2.method != "PUT" => {}
         Some(member) => {
             let member_id = u64::from_str_radix(member, 16).map_err(|error| error.to_string())?;
             let published: Published =
-                serde_json::from_str(&v2.value).map_err(|error| error.to_string())?;
+                serde_json::from_str(&value).map_err(|error| error.to_string())?;
             let attributes = Attributes {
                 name: published.name,
                 client_urls: published.client_urls.unwrap_or_default(),
@@ -78,8 +80,9 @@ fn of_v3(v2: &V2Request) -> Result<InternalRaftRequest, String> {
             });
             return Ok(request);
         }
-        None if v2.path == VERSION_PATH => {
-            request.cluster_version_set = Some(ClusterVersionSetRequest { ver: v2.value.clone() });
+        None if path == VERSION_PATH => {
+            request.cluster_version_set =
+                Some(ClusterVersionSetRequest { ver: value.into_owned() });
             return Ok(request);
         }
         None => {}
@@ -94,12 +97,11 @@ mod tests {
     use super::*;
 
     fn v2(method: &str, path: &str, value: &str) -> V2Request {
-        let [method, path, value] = [method, path, value].map(str::to_owned);
-        V2Request { id: 7, method, path, value }
+        V2Request { id: 7, method: method.into(), path: path.into(), value: value.into() }
     }
 
     fn translated(data: Vec<u8>) -> InternalRaftRequest {
-        InternalRaftRequest::decode(translate(data.into()).unwrap()).unwrap()
+        crate::decode_request(&data.into()).unwrap()
     }
 
     /// As etcd writes it: all fields, also empty ones.
@@ -136,7 +138,6 @@ mod tests {
             let found = translated(bare(&request));
             assert!(found.downgrade_version_test.is_some(), "{request:?}");
         }
-        assert!(translate(Bytes::from_static(b"\xff\xff")).is_err());
-        assert!(translate(Bytes::new()).unwrap().is_empty());
+        assert!(crate::decode_request(&Bytes::from_static(b"\xff\xff")).is_err());
     }
 }

@@ -1,0 +1,147 @@
+//! `migrate …`: replaces etcd by Drystone while it runs, and goes back (`docs/migration.md`).
+
+mod advice;
+mod survey;
+
+use std::time::Duration;
+
+use drystone_api::drystonepb::{FinishRequest, MigrationStatus, ReopenRequest};
+use serde_json::json;
+
+use crate::context::Context;
+use crate::direct;
+use crate::exit::{Exit, Failure};
+use crate::print::Format;
+use survey::{Member, Survey, service};
+
+const TITLES: [&str; 7] = ["ID", "NAME", "KIND", "VERSION", "ROLE", "LAG", "LAST EQUAL HASH"];
+/// Pause before a member is asked again whether it has applied a change.
+const POLL: Duration = Duration::from_millis(50);
+
+pub(crate) async fn check(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let survey = Survey::take(context).await?;
+    let mut obstacles = advice::obstacles(&survey);
+    obstacles.extend(survey.compare_data(context).await);
+    let mut notes = advice::notes(&survey);
+    notes.extend(advice::preparations(&survey));
+    if survey.format == Format::Json {
+        context.out(format!("{}\n", json!({"obstacles": obstacles, "notes": notes})))?;
+    } else {
+        let verdict = if obstacles.is_empty() { "No obstacle found.\n" } else { "" };
+        context.out(lines(&obstacles, &notes) + verdict)?;
+    }
+    Ok(if obstacles.is_empty() { Exit::SUCCESS } else { Exit::ERROR })
+}
+
+fn lines(obstacles: &[String], notes: &[String]) -> String {
+    let obstacles = obstacles.iter().map(|text| format!("Obstacle: {text}\n"));
+    obstacles.chain(notes.iter().map(|text| format!("Note: {text}\n"))).collect()
+}
+
+pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let survey = Survey::take(context).await?;
+    let (obstacles, notes) = (advice::obstacles(&survey), advice::notes(&survey));
+    let next = advice::next_step(&survey, !obstacles.is_empty());
+    if survey.format == Format::Json {
+        let member = |member: &Member| {
+            let equal = survey.last_equal(member);
+            json!({
+                "id": member.id(), "name": member.listed.name, "kind": member.kind(),
+                "version": member.version(), "role": member.role(), "lag": survey.lag(member),
+                "equal_revision": equal.map(|it| it.equal_revision),
+                "equal_seconds_ago": equal.map(|it| it.equal_seconds_ago),
+            })
+        };
+        let members: Vec<_> = survey.members.iter().map(member).collect();
+        let all = json!({
+            "open_to_etcd": survey.is_open(), "members": members, "obstacles": obstacles,
+            "notes": notes, "next_step": next,
+        });
+        return context.out(format!("{all}\n")).map(|()| Exit::SUCCESS);
+    }
+    let row = |member: &Member| {
+        let equal = survey.last_equal(member).map(|equal| {
+            format!("revision {}, {}s ago", equal.equal_revision, equal.equal_seconds_ago)
+        });
+        let lag = survey.lag(member).map(|entries| entries.to_string());
+        let name = member.listed.name.escape_debug().to_string();
+        let texts = [member.kind(), member.version(), member.role()].map(str::to_owned);
+        [&[member.id(), name], &texts[..], &[lag, equal].map(Option::unwrap_or_default)].concat()
+    };
+    let rows: Vec<_> = survey.members.iter().map(row).collect();
+    context.out(crate::format::table(&TITLES.map(str::to_owned), &rows))?;
+    let state = survey.drystones().next().map(|(_, status)| state(status)).unwrap_or_default();
+    context.out(format!("{state}{}Next step: {next}\n", lines(&obstacles, &notes)))?;
+    Ok(Exit::SUCCESS)
+}
+
+fn state(status: &MigrationStatus) -> String {
+    match status.open_to_etcd {
+        true => format!(
+            "The cluster is open to etcd {}.\n",
+            status.cluster_version.trim_end_matches(".0")
+        ),
+        false => "The cluster is closed to etcd.\n".to_owned(),
+    }
+}
+
+pub(crate) async fn finish(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let survey = Survey::take(context).await?;
+    if let Some(difference) = advice::differences(&survey).into_iter().next() {
+        return Err(Failure::new(Exit::ERROR, difference));
+    }
+    switch(context, &survey, None).await
+}
+
+pub(crate) async fn reopen(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let version = context.flags.text("to").to_owned();
+    let survey = Survey::take(context).await?;
+    switch(context, &survey, Some(ReopenRequest { version })).await
+}
+
+/// Opens or closes the cluster, and waits until the members know: one may be stopped next.
+async fn switch(
+    context: &mut Context<'_>,
+    survey: &Survey,
+    reopen: Option<ReopenRequest>,
+) -> Result<Exit, Failure> {
+    let drystones = || survey.reached().filter(|(_, reached)| reached.migration.is_some());
+    let voter =
+        drystones().find(|(member, _)| !member.listed.is_learner && !member.is_quarantined());
+    let Some((_, voter)) = voter else {
+        let text = "no voter that runs Drystone responds: see `drystone ctl migrate status`";
+        return Err(Failure::new(Exit::ERROR, text));
+    };
+    let switched = direct::limited(&voter.client, async {
+        let mut service = service(&voter.client).await?;
+        let answer = match reopen {
+            Some(request) => service.reopen(request).await,
+            None => service.finish(FinishRequest {}).await,
+        };
+        answer.map_err(|status| direct::refused(status.code(), status.message()))
+    });
+    let status = switched.await?.into_inner();
+    for (member, reached) in drystones() {
+        let known = direct::limited(&reached.client, async {
+            while survey::migration(&reached.client)
+                .await?
+                .is_some_and(|its| state(&its) != state(&status))
+            {
+                tokio::time::sleep(POLL).await;
+            }
+            Ok(())
+        });
+        if known.await.is_err() {
+            let text = format!("{member} has not applied the change yet: run the command again");
+            return Err(Failure::new(Exit::ERROR, text));
+        }
+    }
+    let json =
+        json!({"open_to_etcd": status.open_to_etcd, "cluster_version": status.cluster_version});
+    context.out(if survey.format == Format::Json {
+        format!("{json}\n")
+    } else {
+        state(&status)
+    })?;
+    Ok(Exit::SUCCESS)
+}

@@ -1,0 +1,147 @@
+//! What a survey means for the operator.
+
+use std::collections::BTreeSet;
+
+use drystone_go::format_bytes;
+use drystone_types::etcd;
+
+use super::survey::{Member, Survey};
+
+/// What must be resolved before the next member is replaced, each with its remedy.
+pub(super) fn obstacles(survey: &Survey) -> Vec<String> {
+    let mut all = differences(survey);
+    for member in &survey.members {
+        if let Err(reason) = &member.reached {
+            all.push(format!(
+                "{member} {reason}: start it, or remove it. If it is copying data, its log shows how far it is"
+            ));
+        }
+    }
+    let has_auth =
+        survey.reached().any(|(_, it)| it.auth.as_ref().is_some_and(|auth| auth.enabled));
+    let mut minors = BTreeSet::new();
+    for (member, reached) in survey.reached() {
+        if reached.status.leader == 0 {
+            all.push(format!("{member} has no leader: a majority must run, and reach it"));
+        }
+        let Some(version) = reached.etcd() else { continue };
+        minors.insert(format!("{}.{}", version[0], version[1]));
+        all.extend(etcd::obstacle(version, has_auth).map(|text| format!("{member}: {text}")));
+    }
+    let held = survey.drystones().next().map(|(_, it)| it.cluster_version.trim_end_matches(".0"));
+    match Vec::from_iter(minors).as_slice() {
+        [] => {}
+        [minor] if !survey.is_open() || held.is_some_and(|held| held != minor) => all.push(format!(
+            "the cluster is not open to etcd {minor}: run `drystone ctl migrate reopen --to {minor}`"
+        )),
+        [_] => {}
+        minors => all.push(format!("members run etcd {}: finish that upgrade", minors.join(" and "))),
+    }
+    if survey
+        .reached()
+        .any(|(_, it)| it.status.downgrade_info.as_ref().is_some_and(|it| it.enabled))
+    {
+        all.push(
+            "a downgrade is in progress: finish it, or run `etcdctl downgrade cancel`".to_owned(),
+        );
+    }
+    for alarm in survey.reached().flat_map(|(_, it)| it.alarms()).collect::<BTreeSet<_>>() {
+        all.push(format!("{alarm} is set: remove its cause, and run `etcdctl alarm disarm`"));
+    }
+    all
+}
+
+/// The obstacles that are differences of data.
+pub(super) fn differences(survey: &Survey) -> Vec<String> {
+    const REMEDY: &str = "and add it again with an empty data directory";
+    let mut all = survey.unequal_state();
+    for (member, status) in survey.drystones() {
+        if member.is_quarantined() {
+            all.push(format!(
+                "{member} differs from the majority, and is quarantined: remove it, {REMEDY}"
+            ));
+            continue;
+        }
+        for found in status.comparisons.iter().filter(|it| !it.difference.is_empty()) {
+            let other = survey.members.iter().find(|other| other.listed.id == found.member_id);
+            all.extend(other.filter(|other| !other.is_quarantined()).map(|other| {
+                format!(
+                    "{member} and {other} differ in their {}: remove the one that `etcdctl endpoint \
+                     hashkv --cluster` shows in the minority, {REMEDY}",
+                    found.difference
+                )
+            }));
+        }
+    }
+    all
+}
+
+/// What does not stop a migration, but may harm it.
+pub(super) fn notes(survey: &Survey) -> Vec<String> {
+    let versions: BTreeSet<_> = survey.reached().filter_map(|(_, it)| it.etcd()).collect();
+    let mut all: Vec<String> = versions.into_iter().flat_map(etcd::caveats).collect();
+    if survey.drystones().any(|(_, status)| status.has_backup)
+        && survey.reached().any(|(member, it)| member.is_leader() && it.etcd().is_some())
+    {
+        all.push(
+            "the continuous backup archives nothing while etcd leads: save snapshots".to_owned(),
+        );
+    }
+    all
+}
+
+/// What no member can be asked about.
+pub(super) fn preparations(survey: &Survey) -> Vec<String> {
+    let bytes = survey.reached().map(|(_, it)| it.status.db_size.unsigned_abs()).max().unwrap_or(0);
+    let mut all = vec![
+        "save a snapshot first: `etcdctl snapshot save FILE`".to_owned(),
+        format!(
+            "each Drystone needs {} of free disk space, twice the database",
+            format_bytes(bytes.saturating_mul(2))
+        ),
+        "give Drystone etcd's flags for timing, limits and auth".to_owned(),
+    ];
+    if survey.members.iter().filter(|member| !member.listed.is_learner).count() < 3 {
+        all.push(
+            "with fewer than three voters, writes pause while one is converted in place".to_owned(),
+        );
+    }
+    all
+}
+
+pub(super) fn next_step(survey: &Survey, has_obstacles: bool) -> String {
+    let etcds = survey.reached().filter(|(_, it)| it.etcd().is_some()).map(|(member, _)| member);
+    let drystones = || survey.drystones().map(|(member, _)| member);
+    let is_unchecked =
+        |member: &&Member| survey.members.len() > 1 && survey.last_equal(member).is_none();
+    if has_obstacles {
+        return "resolve the obstacles, and replace no member until then".to_owned();
+    }
+    if !survey.is_open() {
+        return "none; `drystone ctl migrate reopen --to VERSION` lets etcd join again".to_owned();
+    }
+    if let Some(member) = drystones().find(is_unchecked) {
+        return format!("wait until {member} has an equal hash");
+    }
+    if let Some(learner) = survey.members.iter().find(|member| member.listed.is_learner) {
+        return format!(
+            "promote {learner} with `etcdctl member promote {}`, or remove it",
+            learner.id()
+        );
+    }
+    match etcds.min_by_key(|member| member.is_leader()) {
+        Some(_) if drystones().next().is_none() => {
+            "run `drystone ctl migrate check`, then add Drystone as a learner".to_owned()
+        }
+        Some(member) if survey.members.len().is_multiple_of(2) => {
+            format!(
+                "remove {member} with `etcdctl member remove {}`, unless you are going back to etcd",
+                member.id()
+            )
+        }
+        Some(member) => format!(
+            "replace {member}, in place or by a new learner, unless you are going back to etcd"
+        ),
+        None => "run `drystone ctl migrate finish` when you no longer need the way back".to_owned(),
+    }
+}

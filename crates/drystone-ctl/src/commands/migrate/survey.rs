@@ -1,0 +1,334 @@
+//! Asks every member of a cluster what it runs and holds.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::Duration;
+
+use drystone_api::drystonepb::migration_client::MigrationClient;
+use drystone_api::drystonepb::{Comparison, MigrationStatus, MigrationStatusRequest};
+use drystone_api::etcdserverpb as pb;
+use drystone_client::{Client, Code, Error};
+use tokio::task::JoinSet;
+
+use crate::commands::check::memory::page;
+use crate::context::{Context, Limit, Settings};
+use crate::direct::{self, WithToken};
+use crate::exit::{Failure, call_message};
+use crate::print::Format;
+
+/// How often members are asked before a difference counts: a change may be on its way.
+const TRIES: usize = 3;
+const PAUSE: Duration = Duration::from_millis(300);
+
+#[derive(Debug)]
+pub(super) struct Survey {
+    pub(super) format: Format,
+    pub(super) members: Vec<Member>,
+}
+
+#[derive(Debug)]
+pub(super) struct Member {
+    pub(super) listed: pb::Member,
+    /// Or why it did not respond.
+    pub(super) reached: Result<Reached, String>,
+}
+
+#[derive(Debug)]
+pub(super) struct Reached {
+    pub(super) client: Client,
+    pub(super) status: pb::StatusResponse,
+    /// `None` for etcd.
+    pub(super) migration: Option<MigrationStatus>,
+    /// `None` for a member that does not serve these calls.
+    pub(super) auth: Option<pb::AuthStatusResponse>,
+    members: Option<BTreeSet<(u64, bool, Vec<String>)>>,
+}
+
+impl Reached {
+    async fn ask(settings: &Settings, endpoints: &[String], id: u64) -> Result<Self, String> {
+        let client = settings.client(endpoints).await.map_err(|failure| failure.message)?;
+        let status = client.status(pb::StatusRequest {}).await.map_err(|e| call_message(&e))?;
+        if status.header.as_ref().is_none_or(|header| header.member_id != id) {
+            return Err("another member answers there".to_owned());
+        }
+        let migration = migration(&client).await.map_err(|error| call_message(&error))?;
+        let (mut auth, mut members) = (None, None);
+        if !status.is_learner && status.leader != 0 {
+            auth = client.auth_status(pb::AuthStatusRequest {}).await.ok();
+            let list = client.member_list(pb::MemberListRequest { linearizable: true }).await.ok();
+            let in_raft = |it: pb::Member| (it.id, it.is_learner, it.peer_ur_ls);
+            members = list.map(|list| list.members.into_iter().map(in_raft).collect());
+        }
+        Ok(Self { client, status, migration, auth, members })
+    }
+
+    /// The alarms as `memberID:1 alarm:NOSPACE`. etcd varies the spaces.
+    pub(super) fn alarms(&self) -> BTreeSet<String> {
+        let alarms = self.status.errors.iter().filter(|error| error.contains("alarm:"));
+        alarms.map(|alarm| alarm.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
+    }
+
+    /// The version of an etcd.
+    pub(super) fn etcd(&self) -> Option<[u64; 3]> {
+        let mut numbers = self.status.version.split(['.', '-', '+']).map(str::parse);
+        self.migration
+            .is_none()
+            .then(|| [(); 3].map(|()| numbers.next().and_then(Result::ok).unwrap_or(0)))
+    }
+}
+
+pub(super) async fn service(client: &Client) -> Result<MigrationClient<WithToken>, Error> {
+    direct::with_token(client, Duration::ZERO).await.map(MigrationClient::new)
+}
+
+/// `None` from an etcd.
+pub(super) async fn migration(client: &Client) -> Result<Option<MigrationStatus>, Error> {
+    direct::limited(client, async {
+        match service(client).await?.status(MigrationStatusRequest {}).await {
+            Ok(status) => Ok(Some(status.into_inner())),
+            Err(status) if status.code() == Code::Unimplemented => Ok(None),
+            Err(status) => Err(direct::refused(status.code(), status.message())),
+        }
+    })
+    .await
+}
+
+impl Member {
+    /// At its client URLs, else at the `given` endpoints: those may be forwarded ports.
+    async fn ask(settings: Settings, listed: pb::Member, given: Vec<String>) -> Self {
+        let mut failure = None;
+        let has_started = !listed.client_ur_ls.is_empty();
+        let others = given.iter().filter(|url| has_started && !listed.client_ur_ls.contains(url));
+        for url in listed.client_ur_ls.iter().chain(others).cloned().collect::<Vec<_>>() {
+            match Reached::ask(&settings, std::slice::from_ref(&url), listed.id).await {
+                Ok(reached) => return Self { listed, reached: Ok(reached) },
+                Err(reason) => {
+                    failure.get_or_insert(format!("does not answer at {url} ({reason})"))
+                }
+            };
+        }
+        Self { listed, reached: Err(failure.unwrap_or_else(|| "has not started".to_owned())) }
+    }
+
+    pub(super) fn id(&self) -> String {
+        format!("{:x}", self.listed.id)
+    }
+
+    pub(super) fn kind(&self) -> &'static str {
+        match &self.reached {
+            Ok(Reached { migration: Some(_), .. }) => "Drystone",
+            Ok(_) => "etcd",
+            Err(_) => "unknown",
+        }
+    }
+
+    pub(super) fn version(&self) -> &str {
+        let Ok(reached) = &self.reached else { return "" };
+        reached.migration.as_ref().map_or(&reached.status.version, |status| &status.version)
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.reached.as_ref().is_ok_and(|reached| reached.status.leader == self.listed.id)
+    }
+
+    pub(super) fn role(&self) -> &'static str {
+        match (self.is_leader(), self.listed.is_learner) {
+            (true, _) => "leader",
+            (_, true) => "learner",
+            _ => "follower",
+        }
+    }
+
+    pub(super) fn is_quarantined(&self) -> bool {
+        let mut errors = self.reached.iter().flat_map(|reached| &reached.status.errors);
+        errors.any(|error| error.starts_with("quarantined"))
+    }
+}
+
+impl fmt::Display for Member {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.listed.name.as_str() {
+            "" => write!(f, "member {}", self.id()),
+            name => write!(f, "member {}", name.escape_debug()),
+        }
+    }
+}
+
+impl Survey {
+    pub(super) async fn take(context: &mut Context<'_>) -> Result<Self, Failure> {
+        if !context.args().is_empty() {
+            return Err(Failure::arguments("the commands of migrate take no arguments"));
+        }
+        let formats = [Format::Simple, Format::Table, Format::Json];
+        let settings = context.settings(&formats, Limit::Command, false)?;
+        let given = context.endpoints(&settings).await?;
+        let (settings, listed) = list(settings.without_retries(), &given).await?;
+        let mut survey = Self { format: settings.printer.format, members: Vec::new() };
+        for _ in 0..TRIES {
+            let ask = |it: &pb::Member| Member::ask(settings.clone(), it.clone(), given.clone());
+            survey.members = listed.iter().map(ask).collect::<JoinSet<_>>().join_all().await;
+            survey.members.sort_by_key(|member| (member.listed.name.clone(), member.listed.id));
+            if survey.unequal_state().is_empty() {
+                break;
+            }
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(survey)
+    }
+
+    pub(super) fn reached(&self) -> impl Iterator<Item = (&Member, &Reached)> {
+        self.members.iter().filter_map(|member| Some((member, member.reached.as_ref().ok()?)))
+    }
+
+    pub(super) fn drystones(&self) -> impl Iterator<Item = (&Member, &MigrationStatus)> {
+        self.reached().filter_map(|(member, reached)| Some((member, reached.migration.as_ref()?)))
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.drystones().all(|(_, status)| status.open_to_etcd)
+    }
+
+    /// The committed entries that a member has not applied.
+    pub(super) fn lag(&self, member: &Member) -> Option<u64> {
+        let committed = self.reached().map(|(_, reached)| reached.status.raft_index).max()?;
+        Some(committed.saturating_sub(member.reached.as_ref().ok()?.status.raft_applied_index))
+    }
+
+    /// The newest comparison that found a member equal to another one.
+    pub(super) fn last_equal(&self, member: &Member) -> Option<&Comparison> {
+        let id = member.listed.id;
+        let with_it = self.drystones().flat_map(|(asker, status)| {
+            status
+                .comparisons
+                .iter()
+                .filter(move |it| [asker.listed.id, it.member_id].contains(&id))
+        });
+        with_it.filter(|it| it.equal_revision > 0).min_by_key(|it| it.equal_seconds_ago)
+    }
+
+    /// What differs between members besides their keys.
+    pub(super) fn unequal_state(&self) -> Vec<String> {
+        let auth = |it: &Reached| {
+            let own = it.migration.as_ref().map(|status| status.auth_revision);
+            it.auth.as_ref().map(|auth| auth.auth_revision).or(own)
+        };
+        let all = [
+            unequal("auth revision", self.reached().map(|(member, it)| (member, auth(it)))),
+            unequal("alarms", self.reached().map(|(member, it)| (member, Some(it.alarms())))),
+            unequal(
+                "member list",
+                self.reached().map(|(member, it)| (member, it.members.as_ref())),
+            ),
+        ];
+        all.into_iter().flatten().collect()
+    }
+
+    /// The obstacles that only the keys show.
+    pub(super) async fn compare_data(&self, context: &mut Context<'_>) -> Vec<String> {
+        let mut found = None;
+        for _ in 0..TRIES {
+            found = self.compare_hashes(context).await.err();
+            if found.is_none() {
+                break;
+            }
+        }
+        let mut obstacles = Vec::from_iter(found);
+        for (member, reached) in
+            self.reached().filter(|(_, it)| it.etcd().is_some_and(|it| it[1] < 6))
+        {
+            let asked = direct::limited(&reached.client, async {
+                Ok(page(&reached.client, "/v2/stats/store").await)
+            });
+            if matches!(asked.await, Ok(Ok(_))) {
+                obstacles.push(format!(
+                    "{member} serves the v2 API, which Drystone does not have: move its keys to v3, \
+                     delete them, and restart it without --enable-v2"
+                ));
+            }
+        }
+        obstacles
+    }
+
+    /// One voter at a time: etcd applies nothing while it hashes.
+    async fn compare_hashes(&self, context: &mut Context<'_>) -> Result<(), String> {
+        let (mut revision, mut hashes) = (0, Vec::new());
+        for (member, Reached { client, .. }) in
+            self.reached().filter(|(_, it)| it.members.is_some())
+        {
+            if context.shows_progress {
+                context.err(format!("hashing the keys of {member}"));
+            }
+            let hash = async |revision| {
+                // After this it has the revision of the first member.
+                client.member_list(pb::MemberListRequest { linearizable: true }).await?;
+                let newest = client.hash_kv(pb::HashKvRequest { revision }).await?;
+                Ok((
+                    newest.header.map_or(0, |it| it.revision),
+                    newest.hash,
+                    newest.compact_revision,
+                ))
+            };
+            let failed = |error: Error| {
+                let error = call_message(&error);
+                format!(
+                    "{member} gave no hash ({error}): ask as root, with a longer --command-timeout"
+                )
+            };
+            // For the revision of a compaction members answer differently, unless none is named.
+            let is_idle = client
+                .status(pb::StatusRequest {})
+                .await
+                .map_err(failed)?
+                .header
+                .is_some_and(|it| it.revision == revision);
+            let mut answer = hash(if is_idle { 0 } else { revision }).await.map_err(failed)?;
+            if revision == 0 {
+                revision = answer.0;
+            } else if is_idle && answer.0 != revision {
+                answer = hash(revision).await.map_err(failed)?;
+            }
+            hashes.push((member, Some((answer.1, answer.2))));
+        }
+        unequal("hash", hashes.into_iter()).map_or(Ok(()), Err)
+    }
+}
+
+/// The members, and settings with a token, from the first endpoint that gives them. Learners and
+/// quarantined members do not.
+async fn list(
+    settings: Settings,
+    endpoints: &[String],
+) -> Result<(Settings, Vec<pb::Member>), Failure> {
+    let mut listed = Err(Failure::arguments("no endpoint is given"));
+    for endpoint in endpoints {
+        listed = async {
+            let client = settings.client(std::slice::from_ref(endpoint)).await?;
+            let list = client.member_list(pb::MemberListRequest { linearizable: false }).await?;
+            let token = direct::limited(&client, direct::token(&client)).await?;
+            Ok((settings.clone().with_token(token), list.members))
+        }
+        .await;
+        if listed.is_ok() {
+            break;
+        }
+    }
+    listed
+}
+
+/// Names the groups of members with equal values, if there are several.
+fn unequal<'a, T: PartialEq>(
+    what: &str,
+    values: impl Iterator<Item = (&'a Member, Option<T>)>,
+) -> Option<String> {
+    let mut groups: Vec<(T, String)> = Vec::new();
+    for (member, value) in values.filter_map(|(member, value)| Some((member, value?))) {
+        match groups.iter_mut().find(|(known, _)| *known == value) {
+            Some((_, names)) => *names += &format!(", {member}"),
+            None => groups.push((value, member.to_string())),
+        }
+    }
+    let names: Vec<String> = groups.into_iter().map(|(_, names)| names).collect();
+    let remedy = "remove those in the minority, and add them again with empty data directories";
+    (names.len() > 1)
+        .then(|| format!("members differ in their {what} ({}): {remedy}", names.join(" against ")))
+}

@@ -1,0 +1,137 @@
+//! A member's data for an etcd of the same cluster.
+
+use super::overlay::{CONF_STATE, Overlay};
+use crate::layout::{Layout, make_room, move_folder};
+use crate::offline::DataDir;
+use anyhow::{Context as _, ensure};
+use drystone_backend::{Backend as _, Batch, MemBackend, Read, Table, applied_of};
+use drystone_etcd::{LogWriter, snap_file};
+use drystone_machine::Membership;
+use drystone_snapshot::Export;
+use drystone_types::{HardState, MemberId};
+use drystone_wal::{Disk as _, FsDisk};
+use serde_json::json;
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+/// A store as the database of a member of etcd.
+#[derive(Debug)]
+pub struct Database {
+    membership: Membership,
+    records: Overlay,
+    export: Export,
+}
+
+impl Database {
+    /// Reads all of `view`, to compute the size.
+    ///
+    /// # Errors
+    /// When the store cannot be read, or its cluster is closed to etcd.
+    pub fn plan(view: Arc<dyn Read>) -> anyhow::Result<Self> {
+        let membership = Membership::load(&*view)?;
+        ensure!(
+            membership.is_open_to_etcd(),
+            "the cluster is closed to etcd: run `drystone ctl migrate reopen` while all members run. \
+             For a new cluster of etcd, export a snapshot instead"
+        );
+        let (small, mut batch) = (MemBackend::new(), Batch::new());
+        let conf = membership.conf_state();
+        let ids = |ids: &[MemberId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+        let conf = json!({"voters": ids(&conf.voters), "learners": ids(&conf.learners), "auto_leave": false});
+        batch.put(Table::Meta, CONF_STATE, conf.to_string());
+        small.write(&batch)?;
+        let records = Overlay::new(view, &[], small)?;
+        let export = Export::plan(&records, crate::version::storage(&membership).as_deref())?;
+        Ok(Self { membership, records, export })
+    }
+
+    /// The members and the version of the cluster.
+    #[must_use]
+    pub fn membership(&self) -> &Membership {
+        &self.membership
+    }
+
+    /// The length of the file.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.export.database_bytes()
+    }
+
+    /// Writes the file in small pieces.
+    ///
+    /// # Errors
+    /// Those of the store and of `out`.
+    pub fn write(&self, out: impl Write) -> anyhow::Result<()> {
+        Ok(self.export.write_database(&self.records, out)?)
+    }
+}
+
+/// Creates a data directory in which etcd goes on as the member of `from`, with its term, its vote and
+/// the entries after `database`. `write` calls [`Database::write`].
+///
+/// # Errors
+/// When the target has data, or a disk fails. What was created is removed then.
+pub fn write_data_dir(
+    from: &DataDir,
+    database: &Database,
+    (data_dir, wal_dir): (&Path, Option<&Path>),
+    write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let (at, membership) = (applied_of(&database.records)?, &database.membership);
+    let log = from.log(at.index.next())?;
+    ensure!(
+        membership.member(from.member()).is_some(),
+        "the member was removed, or has not caught up with its cluster: add an empty etcd instead"
+    );
+    // Such a member withholds its vote in every term (`drystone_raft::Replica::has_lost_entries`).
+    ensure!(
+        log.hard_state.vote != MemberId(u64::MAX) || log.last.term >= log.hard_state.term,
+        "the member has lost entries that it acknowledged: start it, and let it catch up first"
+    );
+    crate::check_unused(data_dir, wal_dir)?;
+    let layout = Layout::new(data_dir, wal_dir);
+    layout.refuse_unfinished()?;
+    let _lock = layout.lock()?.context("another process is writing there")?;
+    // The folder gets its name when all is written.
+    let part = data_dir.join("member.part");
+    let wal = wal_dir.map_or_else(|| part.join("wal"), Path::to_path_buf);
+    let segment = wal.join(LogWriter::<File>::NAME);
+    let written = (|| {
+        create(&part.join("snap").join("db"), write)?;
+        let (name, content) = snap_file(at, membership);
+        create(&part.join("snap").join(name), |out| Ok(out.write_all(&content)?))?;
+        create(&segment, |out| {
+            let owner = (from.cluster(), from.member());
+            let mut writer = LogWriter::new(out, owner, at, &membership.conf_state())?;
+            let mut entries = log.entries.into_iter().filter(|entry| entry.index > at.index);
+            entries.try_for_each(|entry| writer.entry(entry))?;
+            Ok(writer.finish(HardState { commit: at.index, ..log.hard_state })?)
+        })?;
+        anyhow::Ok(move_folder(&part, layout.member())?)
+    })();
+    if written.is_err() {
+        // The first error is the one to report.
+        let _ = (fs::remove_file(segment), make_room(&part));
+    }
+    written
+}
+
+/// Creates a file and its folder, durably and for the owner only.
+fn create(
+    path: &Path,
+    write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>,
+) -> anyhow::Result<()> {
+    let folder = path.parent().unwrap_or(path);
+    let create = || {
+        FsDisk.create_dir_all(folder)?;
+        let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+        let mut out = BufWriter::with_capacity(256 << 10, file);
+        write(&mut out)?;
+        out.into_inner()?.sync_all()?;
+        anyhow::Ok(FsDisk.sync_dir(folder)?)
+    };
+    create().with_context(|| format!("cannot write {}", path.display()))
+}

@@ -1,0 +1,190 @@
+//! Turns etcd's data directory into Drystone's (`docs/internals/formats/data-directory.md`).
+//!
+//! The import is written to a folder of its own, and etcd can go on until that is complete. Then a file
+//! in the log's folder keeps etcd from starting, and the files change places. After a crash in that part
+//! the next start repeats it. Only files move, since each folder may be a mount point.
+
+use crate::layout::{Layout, make_room, move_folder};
+use crate::new_data_dir::NewDataDir;
+use anyhow::{Context as _, ensure};
+use drystone_wal::{Disk as _, FsDisk, Wal};
+use std::fs::{self, File};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// The data directory of the import, in `member`.
+const STAGE: &str = "conversion";
+/// The folder for etcd's files, in each of the two that had them.
+const KEPT: &str = "etcd";
+/// etcd takes it for a segment that does not follow the others. Without any it would found a cluster.
+const GUARD: &str = "ffffffffffffffff-ffffffffffffffff.wal";
+
+/// The conversion of a data directory, whose lock the caller holds.
+#[derive(Debug)]
+pub struct InPlace<'a> {
+    layout: &'a Layout,
+    stage: Layout,
+}
+
+impl<'a> InPlace<'a> {
+    /// Completes a conversion that a crash interrupted while its files changed places. Returns the
+    /// conversion if the directory is still etcd's.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn find(layout: &'a Layout) -> anyhow::Result<Option<Self>> {
+        let found = Self { layout, stage: Layout::new(&layout.member().join(STAGE), None) };
+        if layout.wal().join(GUARD).exists() {
+            found.switch()?;
+        } else if layout.identity()?.is_some() {
+            make_room(found.stage.data_dir())?;
+        } else if layout.etcd_database().exists() && Wal::exists(&FsDisk, layout.wal())? {
+            return Ok(Some(found));
+        }
+        Ok(None)
+    }
+
+    /// The folders in which etcd's files are kept.
+    #[must_use]
+    pub fn kept(&self) -> [PathBuf; 2] {
+        [self.layout.wal().join(KEPT), self.layout.member().join("snap").join(KEPT)]
+    }
+
+    /// The directory for the import. An interrupted one of the same `source` is continued.
+    ///
+    /// # Errors
+    /// When files of an earlier conversion are in the way, and those of the disk.
+    pub fn begin(&self, source: &str) -> anyhow::Result<NewDataDir> {
+        for kept in self.kept() {
+            ensure!(
+                !kept.exists(),
+                "{} is from an earlier conversion: move it away",
+                kept.display()
+            );
+        }
+        // etcd may have run since an import was finished.
+        if self.stage.unfinished()?.is_none() {
+            make_room(self.stage.data_dir())?;
+        }
+        NewDataDir::begin(self.stage.data_dir(), None, Some(source))
+    }
+
+    /// Puts the finished import in the place of etcd's files.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    pub fn switch(&self) -> anyhow::Result<()> {
+        let switched = Self::STEPS.iter().try_for_each(|step| step(self));
+        let shown = self.layout.data_dir().display();
+        switched.with_context(|| format!("cannot finish the conversion of {shown}; start again"))
+    }
+
+    /// Each can be repeated, also after the later ones as long as the guard exists.
+    const STEPS: [fn(&Self) -> anyhow::Result<()>; 6] = [
+        Self::set_guard,
+        Self::move_etcd_aside,
+        Self::copy_identity,
+        Self::copy_log,
+        Self::move_stores,
+        Self::remove_guard,
+    ];
+
+    fn set_guard(&self) -> anyhow::Result<()> {
+        File::create(self.layout.wal().join(GUARD))?;
+        Ok(FsDisk.sync_dir(self.layout.wal())?)
+    }
+
+    fn move_etcd_aside(&self) -> anyhow::Result<()> {
+        // From then on the segments are Drystone's.
+        if self.layout.identity()?.is_some() {
+            return Ok(());
+        }
+        for kept in self.kept() {
+            let folder = kept.parent().unwrap_or(&kept);
+            FsDisk.create_dir_all(&kept)?;
+            // An etcd that was refused meanwhile has created an empty database.
+            for name in files(folder)?.iter().filter(|name| !kept.join(name).exists()) {
+                fs::rename(folder.join(name), kept.join(name))?;
+            }
+            FsDisk.sync_dir(&kept)?;
+            FsDisk.sync_dir(folder)?;
+        }
+        Ok(())
+    }
+
+    fn copy_identity(&self) -> anyhow::Result<()> {
+        let identity = self.stage.identity()?.context("the import is gone")?;
+        self.layout.set_identity(identity.owner, identity.origin).map(drop)
+    }
+
+    /// The log may be on another disk.
+    fn copy_log(&self) -> anyhow::Result<()> {
+        for name in files(self.stage.wal())?.iter().filter(|name| name.ends_with(".wal")) {
+            let to = self.layout.wal().join(name);
+            fs::copy(self.stage.wal().join(name), &to)?;
+            File::open(to)?.sync_all()?;
+        }
+        Ok(FsDisk.sync_dir(self.layout.wal())?)
+    }
+
+    fn move_stores(&self) -> anyhow::Result<()> {
+        if self.stage.stores().exists() {
+            move_folder(&self.stage.stores(), &self.layout.stores())?;
+        }
+        Ok(())
+    }
+
+    fn remove_guard(&self) -> anyhow::Result<()> {
+        fs::remove_file(self.layout.wal().join(GUARD))?;
+        FsDisk.sync_dir(self.layout.wal())?;
+        Ok(make_room(self.stage.data_dir())?)
+    }
+}
+
+/// The files in a folder, but the guard.
+fn files(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = FsDisk.list(folder)?;
+    names.retain(|name| name != GUARD && folder.join(name).is_file());
+    Ok(names)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_member::start::Origin;
+    use drystone_types::{ClusterId, MemberId};
+    use drystone_wal::Identity;
+
+    #[test]
+    fn the_next_start_completes_a_switch_that_ended_after_any_step() {
+        const SEGMENT: &str = "0000000000000000-0000000000000000.wal";
+        let write = |path: PathBuf, text: &str| {
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::write(path, text).unwrap();
+        };
+        let read = |path: PathBuf| fs::read_to_string(path).unwrap();
+        let owner = Identity { cluster: ClusterId(1), member: MemberId(2) };
+        for steps in 1..=InPlace::STEPS.len() {
+            let folder = tempfile::tempdir().unwrap();
+            let wal = (steps % 2 == 0).then(|| folder.path().join("log"));
+            let layout = Layout::new(&folder.path().join("data"), wal.as_deref());
+            write(layout.etcd_database(), "database");
+            write(layout.wal().join(SEGMENT), "old log");
+            let conversion = InPlace::find(&layout).unwrap().unwrap();
+            write(conversion.stage.wal().join(SEGMENT), "new log");
+            write(conversion.stage.stores().join("file"), "store");
+            conversion.stage.set_identity(owner, Origin::Unknown).unwrap();
+            InPlace::STEPS[..steps].iter().for_each(|step| step(&conversion).unwrap());
+            // As an etcd does before it finds the guard.
+            File::options().create(true).append(true).open(layout.etcd_database()).unwrap();
+
+            assert!(InPlace::find(&layout).unwrap().is_none());
+            let [log, snap] = conversion.kept();
+            assert_eq!([read(log.join(SEGMENT)), read(snap.join("db"))], ["old log", "database"]);
+            assert_eq!(read(layout.wal().join(SEGMENT)), "new log");
+            assert_eq!(read(layout.stores().join("file")), "store");
+            assert_eq!(layout.identity().unwrap().unwrap().owner, owner);
+            assert!(!layout.wal().join(GUARD).exists() && !conversion.stage.data_dir().exists());
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! Whether a cluster is open to members of etcd (`docs/internals/formats/feature-levels.md`).
+
+use crate::corrupt::corrupt;
+use crate::extension::Extension;
+use crate::level::FeatureLevel;
+use crate::settings::EntrySettings;
+use drystone_backend::{BackendError, Batch, Read, Table};
+use drystone_types::MemberId;
+use prost::Message as _;
+
+/// Key of the state in [`Table::Meta`]. A restore leaves it out, so a restored cluster is closed.
+const KEY: &[u8] = b"drystoneMigration";
+
+/// Whether a cluster is open to members of etcd.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Migration {
+    /// Drystone founded or restored it, and it was never open.
+    #[default]
+    Never,
+    /// Members may be etcd. Entries do exactly what they do there.
+    Open,
+    /// An operator has closed it.
+    Finished,
+}
+
+impl Migration {
+    /// The state in a store.
+    ///
+    /// # Errors
+    /// When the store cannot be read, or the record is damaged.
+    pub fn of(store: &dyn Read) -> Result<Self, BackendError> {
+        match store.get(Table::Meta, KEY)?.as_deref() {
+            None => Ok(Self::Never),
+            Some(b"open") => Ok(Self::Open),
+            Some(b"finished") => Ok(Self::Finished),
+            Some(_) => Err(corrupt(Table::Meta, KEY, "neither open nor finished")),
+        }
+    }
+
+    /// Adds the records of a store whose data or log comes from etcd.
+    pub fn begin(out: &mut Batch) {
+        FeatureLevel::ETCD_RULES.store(out);
+        Self::Open.store(out);
+    }
+
+    /// The bytes that make an encoded `cluster_member_attr_set` close an open cluster, unless it has a
+    /// member by then that is not among the `drystones`.
+    #[must_use]
+    pub fn finish(drystones: impl IntoIterator<Item = MemberId>) -> Vec<u8> {
+        let supported_by = drystones.into_iter().map(|id| id.0).collect();
+        Extension { is_open: Some(false), supported_by, ..Extension::default() }.encode_to_vec()
+    }
+
+    /// The bytes that make an encoded `cluster_member_attr_set` open a closed cluster, with `fallback`
+    /// for the entries of etcd.
+    #[must_use]
+    pub fn reopen(fallback: EntrySettings) -> Vec<u8> {
+        let extension = Extension {
+            is_open: Some(true),
+            ttl_seconds_min: Some(fallback.ttl_seconds_min),
+            learners_max: fallback.learners_max as u64,
+            ..Extension::default()
+        };
+        extension.encode_to_vec()
+    }
+
+    pub(crate) fn store(self, out: &mut Batch) {
+        match self {
+            Self::Never => out.delete(Table::Meta, KEY),
+            Self::Open => out.put(Table::Meta, KEY, "open"),
+            Self::Finished => out.put(Table::Meta, KEY, "finished"),
+        }
+    }
+}

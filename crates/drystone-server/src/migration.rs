@@ -1,0 +1,8 @@
+//! A cluster with members of etcd (`docs/migration.md`).
+
+pub(crate) mod agreement;
+pub(crate) mod convert;
+pub(crate) mod programs;
+mod progress;
+pub(crate) mod proposals;
+pub(crate) mod snapshots;

@@ -1,0 +1,96 @@
+//! Requests that are not proposed in an open cluster, because etcd would panic or differ from itself.
+
+use crate::auth::access::Authority;
+use crate::member::reader::Reader;
+use drystone_api::errors::EtcdError;
+use drystone_backend::Table;
+use drystone_machine::convert;
+use drystone_mvcc::{Op, OpError, RangeQuery, Txn, validate};
+use drystone_types::field::{self, Value};
+use drystone_types::{KeyRange, Revision};
+use std::collections::BTreeSet;
+use std::ops::{Bound, ControlFlow};
+use tonic::Status;
+
+/// Checks a transaction that writes.
+pub(crate) async fn check_txn(
+    reader: &Reader,
+    authority: &Authority,
+    mut txn: Txn,
+) -> Result<(), Status> {
+    if validate::reuses_deleted_key(&txn) {
+        return Err(EtcdError::KeyNotFound.into());
+    }
+    // Before 3.7 a read that fails does not stop the writes (`Machine::skips_failing_reads`).
+    for branch in [&mut txn.success, &mut txn.failure] {
+        let of_one_key = |op: &Op| match op {
+            Op::Range(query) if query.revision != 0 => {
+                let key = RangeQuery::new(KeyRange::key(query.range.start.clone()));
+                Some(Op::Range(RangeQuery { revision: query.revision, count_only: true, ..key }))
+            }
+            _ => None,
+        };
+        *branch = branch.iter().filter_map(of_one_key).collect();
+    }
+    let is_before_3_7 =
+        || drystone_datadir::version::for_peers(&reader.cluster.membership()).minor < 7;
+    if txn.success.is_empty() && txn.failure.is_empty() || !is_before_3_7() {
+        return Ok(());
+    }
+    reader.confirm_read().await?;
+    let snapshot = reader.snapshot(authority)?;
+    match blocking(move || snapshot.txn_read_only(&txn)).await? {
+        Err(error @ (OpError::Compacted { .. } | OpError::FutureRevision { .. })) => {
+            Err(convert::refusal(error).unwrap_or(EtcdError::Compacted).into())
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Checks a compaction. At a revision that deletes a key and creates it again, etcd removes the new
+/// value, and panics when it is read.
+pub(crate) async fn check_compaction(
+    reader: &Reader,
+    authority: &Authority,
+    revision: i64,
+) -> Result<(), Status> {
+    if !reader.cluster.is_open_to_etcd() || revision <= 0 {
+        return Ok(());
+    }
+    if revision > reader.cluster.revision() {
+        reader.confirm_read().await?;
+    }
+    // It may exist when the entry is applied, and is not checked then.
+    if revision > reader.cluster.revision() {
+        return Err(EtcdError::FutureRev.into());
+    }
+    let store = reader.cluster.view().backend(authority).clone();
+    let scan = move || {
+        let [from, to] = [revision, revision + 1].map(|main| Revision::first(main).to_key(false));
+        let (mut deleted, mut is_recreated) = (BTreeSet::new(), false);
+        let records = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
+        let scanned = store.scan(Table::Key, records, &mut |at, mut pair| {
+            if let Ok((1, Value::Bytes(key))) = field::take(&mut pair) {
+                is_recreated |= deleted.contains(key);
+                if matches!(Revision::from_key(at), Some((_, true))) {
+                    deleted.insert(key.to_vec());
+                }
+            }
+            ControlFlow::Continue(())
+        });
+        scanned.map(|()| is_recreated)
+    };
+    if blocking(scan).await?.map_err(|error| Status::internal(error.to_string()))? {
+        return Err(Status::failed_precondition(format!(
+            "revision {revision} deletes a key and creates it again; a compaction there would crash \
+             the members that run etcd: compact at another revision"
+        )));
+    }
+    Ok(())
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, EtcdError> {
+    tokio::task::spawn_blocking(work).await.map_err(|_| EtcdError::Stopped)
+}

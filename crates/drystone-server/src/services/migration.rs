@@ -1,0 +1,154 @@
+//! The Migration service: opens a cluster to etcd, and closes it.
+
+use crate::auth::access::{Authority, split};
+use crate::member::cluster::Cluster;
+use crate::member::proposer::Proposer;
+use crate::membership::version::set_version;
+use crate::migration::agreement::Comparer;
+use crate::migration::programs::{program, settings};
+use crate::services::Services;
+use crate::services::authorizer::Authorizer;
+use drystone_api::drystonepb::{
+    FinishRequest, MigrationStatus, MigrationStatusRequest, ReopenRequest, migration_server,
+};
+use drystone_api::etcdserverpb::DowngradeRequest;
+use drystone_datadir::version;
+use drystone_machine::{FeatureLevel, HistoryId, Member, Membership, Migration};
+use drystone_peer::{ApiVersion, Program};
+use drystone_types::MemberId;
+use drystone_types::etcd::{MINOR_MAX, MINOR_MIN};
+use std::sync::Arc;
+use tonic::{Request, Response, Status};
+
+type Answer = Result<Response<MigrationStatus>, Status>;
+
+/// Serves `drystonepb.Migration`.
+#[derive(Clone, Debug)]
+pub(crate) struct MigrationService {
+    cluster: Arc<Cluster>,
+    proposer: Arc<Proposer>,
+    authorizer: Arc<Authorizer>,
+    comparer: Arc<Comparer>,
+}
+
+impl MigrationService {
+    pub(crate) fn new(services: &Services) -> Self {
+        Self {
+            cluster: services.cluster.clone(),
+            proposer: services.proposer.clone(),
+            authorizer: services.authorizer.clone(),
+            comparer: services.comparer.clone(),
+        }
+    }
+
+    /// All calls need the permission of a downgrade.
+    async fn authorize<T>(&self, request: Request<T>) -> Result<(T, Authority), Status> {
+        let (caller, request) = split(request);
+        let authorized = self.authorizer.authorize(&caller, DowngradeRequest::default()).await?;
+        Ok((request, authorized.into_parts().1))
+    }
+
+    fn answer(&self) -> Answer {
+        let membership = self.cluster.membership();
+        Ok(Response::new(MigrationStatus {
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            cluster_version: membership.version().unwrap_or_default().to_owned(),
+            open_to_etcd: membership.is_open_to_etcd(),
+            auth_revision: self.cluster.auth().revision(),
+            has_backup: self.cluster.config.backup.is_some(),
+            comparisons: self.comparer.comparisons(),
+        }))
+    }
+
+    /// The members that run etcd. One that is down may run anything, and one that misses the opening
+    /// would refuse a leader of etcd.
+    async fn etcds(&self, membership: &Membership) -> Result<Vec<(MemberId, ApiVersion)>, Status> {
+        let mut etcds = Vec::new();
+        for member in
+            membership.members().filter(|member| member.member_id() != self.cluster.member)
+        {
+            let id = member.member_id();
+            match program(&self.cluster.fetch, &member.peer_urls).await {
+                Some(Program::Etcd(version)) => etcds.push((id, version)),
+                Some(_) => {}
+                None => return refuse(format!("member {id} does not respond: start or remove it")),
+            }
+        }
+        Ok(etcds)
+    }
+
+    async fn switch(
+        &self,
+        authority: &Authority,
+        extension: Vec<u8>,
+        to_open: bool,
+    ) -> Result<(), Status> {
+        self.proposer.propose_extended(authority, self.cluster.own_attributes(), extension).await?;
+        if self.cluster.is_open_to_etcd() != to_open {
+            return refuse("the cluster changed meanwhile: try again");
+        }
+        tracing::info!("{} the cluster to etcd", if to_open { "opened" } else { "closed" });
+        Ok(())
+    }
+}
+
+fn refuse<T>(reason: impl Into<String>) -> Result<T, Status> {
+    Err(Status::failed_precondition(reason))
+}
+
+#[tonic::async_trait]
+impl migration_server::Migration for MigrationService {
+    async fn status(&self, request: Request<MigrationStatusRequest>) -> Answer {
+        self.authorize(request).await?;
+        self.answer()
+    }
+
+    async fn finish(&self, request: Request<FinishRequest>) -> Answer {
+        self.proposer.reader.confirm_read().await?;
+        let (_, authority) = self.authorize(request).await?;
+        let membership = self.cluster.membership();
+        if membership.is_open_to_etcd() {
+            if let Some((id, version)) = self.etcds(&membership).await?.first() {
+                return refuse(format!("member {id} runs etcd {version}: replace or remove it"));
+            }
+            let mut extension = Migration::finish(membership.members().map(Member::member_id));
+            extension.extend(HistoryId(rand::random()).set_first());
+            self.switch(&authority, extension, false).await?;
+        }
+        self.answer()
+    }
+
+    async fn reopen(&self, request: Request<ReopenRequest>) -> Answer {
+        self.proposer.reader.confirm_read().await?;
+        let (request, authority) = self.authorize(request).await?;
+        let membership = self.cluster.membership();
+        let to = match request.version.trim_start_matches('v') {
+            "" => version::cluster(&membership),
+            text => super::downgrade::target(text),
+        };
+        let Some(to @ ApiVersion { major: 3, minor: MINOR_MIN..=MINOR_MAX, .. }) = to else {
+            let text = format!("the version must be one of 3.{MINOR_MIN} to 3.{MINOR_MAX}");
+            return Err(Status::invalid_argument(text));
+        };
+        if membership.downgrade().enabled {
+            return refuse("a downgrade is in progress: run `etcdctl downgrade cancel`");
+        }
+        let etcds = self.etcds(&membership).await?;
+        if let Some((id, version)) = etcds.iter().find(|(_, it)| it.release() != to.release()) {
+            return refuse(format!(
+                "member {id} runs etcd {version}: give that version, or remove it"
+            ));
+        }
+        if membership.feature_level() < FeatureLevel::ETCD_RULES {
+            return refuse(
+                "not all members are known to run this release of Drystone: upgrade or remove them",
+            );
+        }
+        if !membership.is_open_to_etcd() {
+            let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);
+            self.switch(&authority, Migration::reopen(fallback), true).await?;
+        }
+        self.proposer.propose(&authority, set_version(to)).await?;
+        self.answer()
+    }
+}

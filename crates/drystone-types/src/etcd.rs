@@ -1,0 +1,71 @@
+//! The releases of etcd that can be in a cluster with Drystone (`docs/migration.md`).
+
+/// The oldest minor version of etcd 3.
+pub const MINOR_MIN: u64 = 5;
+/// The newest minor version of etcd 3.
+pub const MINOR_MAX: u64 = 7;
+
+/// Why etcd `major.minor.patch` cannot be a member, and what to do. `has_auth` is whether the cluster is
+/// known to have auth enabled.
+#[must_use]
+pub fn obstacle([major, minor, patch]: [u64; 3], has_auth: bool) -> Option<String> {
+    const PERMISSIONS: &str = "checks fewer permissions in transactions";
+    let (reason, needed) = match (major, minor, patch) {
+        (..3, ..) | (3, ..MINOR_MIN, _) => ("applies entries by other rules", "3.5.26"),
+        (3, 5, ..30) if has_auth => (PERMISSIONS, "3.5.30"),
+        (3, 5, ..26) => ("can have wrong members in its database", "3.5.26"),
+        (3, 6, ..11) if has_auth => (PERMISSIONS, "3.6.11"),
+        (3, ..=MINOR_MAX, _) => return None,
+        _ => {
+            return Some(format!(
+                "etcd {major}.{minor}.{patch} is newer than this Drystone: upgrade Drystone"
+            ));
+        }
+    };
+    Some(format!("etcd {major}.{minor}.{patch} {reason}: upgrade it to {needed} or later"))
+}
+
+/// How a supported etcd can still come to differ, and what to do.
+#[must_use]
+pub fn caveats([_, minor, patch]: [u64; 3]) -> Vec<String> {
+    // The first patch of each minor version that behaves as Drystone does.
+    let known = [
+        ([33, 14, 1], "applies puts in nested transactions despite NOSPACE: stay below the quota"),
+        ([31, 12, 0], "records a learner as a voter at `member update`: update no learner"),
+    ];
+    let caveats = known.into_iter().filter_map(|(fixes, what)| {
+        let (_, fix) = (MINOR_MIN..).zip(fixes).find(|&(of, fix)| of == minor && patch < fix)?;
+        Some(format!("etcd 3.{minor}.{patch} {what}, or upgrade it to 3.{minor}.{fix}"))
+    });
+    caveats.collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_limit_is_at_its_patch() {
+        // Whether it is refused without and with auth, and the number of caveats.
+        for (version, expected) in [
+            ([3, 4, 44], (true, true, 0)),
+            ([3, 5, 25], (true, true, 2)),
+            ([3, 5, 26], (false, true, 2)),
+            ([3, 5, 30], (false, false, 2)),
+            ([3, 5, 31], (false, false, 1)),
+            ([3, 5, 33], (false, false, 0)),
+            ([3, 6, 10], (false, true, 2)),
+            ([3, 6, 11], (false, false, 2)),
+            ([3, 6, 14], (false, false, 0)),
+            ([3, 7, 0], (false, false, 1)),
+            ([3, 8, 0], (true, true, 0)),
+        ] {
+            let is_refused = |has_auth| obstacle(version, has_auth).is_some();
+            assert_eq!(
+                (is_refused(false), is_refused(true), caveats(version).len()),
+                expected,
+                "{version:?}"
+            );
+        }
+    }
+}
