@@ -38,7 +38,8 @@ fn every_flag_and_variable_that_packaging_names_is_one_of_the_server() {
         .map(|flag| format!("ETCD_{}", flag[2..].to_uppercase().replace('-', "_")))
         .collect();
     let mut seen = 0;
-    for path in ["kubernetes", "systemd"].into_iter().flat_map(files) {
+    let chart = folder("../deploy/helm/drystone/templates/statefulset.yaml");
+    for path in ["kubernetes", "systemd"].into_iter().flat_map(files).chain([chart]) {
         let text = std::fs::read_to_string(&path).unwrap();
         let settings = text.lines().filter(|line| line.contains('='));
         for line in settings {

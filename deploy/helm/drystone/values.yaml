@@ -1,0 +1,106 @@
+# 1 to 7 members. Change it with `helm upgrade`, not with `kubectl scale`.
+replicas: 3
+
+image:
+  # Required: the image's name with its registry.
+  repository: ""
+  # Default: the chart's appVersion.
+  tag: ""
+  pullPolicy: IfNotPresent
+  # Names of Secrets.
+  pullSecrets: []
+
+# Fixed at installation. Without a className, the default storage class is used.
+storage:
+  size: 10Gi
+  className: ""
+
+autoCompaction:
+  # periodic, with a duration, or revision, with a number. A retention of 0 keeps all history.
+  mode: periodic
+  retention: 1h
+
+# On with issuerRef, or with both Secrets. It cannot be turned on or off after installation.
+tls:
+  # An issuer of cert-manager that provides ca.crt: {name: my-ca, kind: ClusterIssuer}
+  issuerRef: {}
+  # Secrets with tls.crt, tls.key and ca.crt, for the client port and for the peer port.
+  serverSecret: ""
+  peerSecret: ""
+  # Whether clients need a certificate.
+  clientCertAuth: true
+
+auth:
+  # A Secret with the password of root in the key `password`. Turns authentication on.
+  rootSecret: ""
+
+backup:
+  # s3://bucket/prefix, gs://, az://, or file:///dir on a shared volume. Turns continuous backup on.
+  url: ""
+  retention: 168h
+  # A Secret with 64 hexadecimal digits in the key `key`. Turns encryption on.
+  keySecret: ""
+
+# What a new cluster begins with. An existing cluster ignores it.
+restore:
+  # The backup.url and backup.keySecret of another release.
+  url: ""
+  keySecret: ""
+  # Or the path of a snapshot of Drystone or etcd, in extraVolumeMounts.
+  snapshot: ""
+  # Flags of `drystone utl backup restore` or `snapshot restore`: ["--to-revision=42"]
+  args: []
+
+# Fixed at installation.
+clusterDomain: cluster.local
+
+service:
+  # Default: all that the Kubernetes cluster has. Examples: [IPv6], [IPv6, IPv4]
+  ipFamilies: []
+
+# One member may be evicted at a time. There is no budget for fewer than three members.
+podDisruptionBudget:
+  enabled: true
+
+# Only members reach the peer port. The lists are `from` entries; an empty one admits nobody else.
+networkPolicy:
+  enabled: false
+  clients:
+    - podSelector: {}
+  metrics:
+    - namespaceSelector: {}
+
+monitoring:
+  # A ServiceMonitor and a PrometheusRule for the Prometheus operator, and their labels.
+  serviceMonitor: false
+  alerts: false
+  labels: {}
+  # A ConfigMap for Grafana's sidecar. One dashboard shows all releases.
+  dashboard: false
+
+# Further flags of the server: ["--quota-backend-bytes=4294967296"]
+extraArgs: []
+# As in a pod. Credentials for backup and restore go here, or in the service account's annotations.
+extraEnv: []
+extraEnvFrom: []
+extraVolumes: []
+extraVolumeMounts: []
+serviceAccountAnnotations: {}
+
+# Whether members must be on different nodes: required or preferred.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
