@@ -34,6 +34,39 @@ jobs:
           rustup default 1.95
       - run: cargo xtask test --all
 
+  chart:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    defaults:
+      run:
+        # A login shell has micromamba's programs in its PATH.
+        shell: bash -leo pipefail {0}
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/drystone-cluster/go/go.mod
+          cache: false
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          environment-name: chart
+          create-args: kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34 shellcheck
+      - run: shellcheck --external-sources deploy/helm/drystone/files/*.sh
+      - run: helm lint --strict deploy/helm/drystone --set image.repository=drystone
+      - run: |
+          rustup toolchain install 1.95 --profile minimal
+          cargo +1.95 build --locked --package drystone
+          go build -C tests/drystone-cluster/go -o "$PWD/target/chart" ./chart
+      - name: Install, scale, back up and restore releases
+        run: |
+          module() { go mod download -json "github.com/$1/$1@$2" | jq -r .Dir; }
+          certificates=$(module cert-manager v1.19.1)/deploy/crds
+          monitoring=$(module prometheus-operator v0.85.0)/example/prometheus-operator-crd
+          sudo env "PATH=$PWD/target/debug:$PATH" target/chart deploy/helm/drystone \
+            "$certificates"/*_certificates.yaml "$monitoring"/*_{servicemonitors,prometheusrules}.yaml
+      - if: failure()
+        run: sudo sh -c 'tail -n 50 /tmp/drystone-chart-*/*.log'
+
   advisories:
     runs-on: ubuntu-24.04
     steps:

@@ -1,0 +1,151 @@
+//go:build linux
+
+// Chart checks the Helm chart with real helm, kube-apiserver and kube-controller-manager, and runs
+// the pods as processes. It needs root, and in PATH those three, kubectl, drystone, ip and openssl.
+//
+//	chart CHART CRD_FILE...
+//
+// The files define Certificate, ServiceMonitor and PrometheusRule. Everything runs in private
+// network, mount and PID namespaces. After a failure the logs are kept.
+package main
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"io"
+	"log"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const apiServer = "https://127.0.0.1:21443"
+
+var (
+	token  = rand.Text()
+	client = http.Client{
+		Timeout:   30 * time.Second,
+		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
+	}
+)
+
+func main() {
+	if len(os.Args) < 3 {
+		log.Fatal("usage: chart CHART CRD_FILE...")
+	}
+	if os.Getpid() != 1 {
+		runIsolated()
+		return
+	}
+	startControlPlane()
+	for _, file := range os.Args[2:] {
+		sh(`kubectl create -f "$1"`, file)
+	}
+	go runNode()
+	checkBadValues()
+	checkSecureRelease()
+	checkScaling()
+	log.Print("passed")
+}
+
+func runIsolated() {
+	cmd := exec.Command("unshare", "--net", "--pid", "--mount-proc", "--kill-child", must(os.Executable()))
+	for _, path := range os.Args[1:] {
+		cmd.Args = append(cmd.Args, must(filepath.Abs(path)))
+	}
+	cmd.Dir, cmd.Stderr = must(os.MkdirTemp("", "drystone-chart-")), os.Stderr
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + cmd.Dir}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	log.Print("logs are in ", cmd.Dir)
+	if err := cmd.Run(); err != nil {
+		log.Fatal(err)
+	}
+	check(os.RemoveAll(cmd.Dir))
+}
+
+func startControlPlane() {
+	sh(`mount -t tmpfs tmpfs /run
+		ip link set lo up
+		ip link add name pods address 02:00:00:00:00:01 up type bridge
+		ip address add 10.21.0.1/24 dev pods
+		ip address add fd21::1/64 dev pods nodad
+		mkdir bin volumes; touch hosts
+		install "$(command -v drystone)" bin; ln -s drystone bin/etcdctl
+		openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out ca.crt
+		echo "$1,admin,1,system:masters" > tokens.csv
+		kubectl config set-cluster test --server "$2" --insecure-skip-tls-verify
+		kubectl config set-credentials test --token "$1"
+		kubectl config set-context test --cluster test --user test
+		kubectl config use-context test
+		store=http://127.0.0.1:21379
+		drystone --listen-client-urls $store --advertise-client-urls $store \
+			--listen-peer-urls http://127.0.0.1:21380 &> store.log &
+		kube-apiserver --etcd-servers $store --bind-address 127.0.0.1 --secure-port 21443 \
+			--advertise-address 10.21.0.1 --cert-dir certs --token-auth-file tokens.csv \
+			--service-cluster-ip-range 10.22.0.0/24,fd22::/112 --service-account-issuer "$2" \
+			--service-account-key-file ca.key --service-account-signing-key-file ca.key \
+			--disable-admission-plugins StorageObjectInUseProtection &> apiserver.log &`, token, apiServer)
+	await("the API server", func() bool { return api("GET", "/readyz", "", nil) })
+	sh(`kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
+		kube-controller-manager --kubeconfig .kube/config --leader-elect=false --secure-port 0 \
+			--controllers statefulset,job,garbagecollector,disruption &> controllers.log &`)
+}
+
+// api reports whether a request succeeded. A relative path is in the default namespace.
+func api(method, path, body string, answer any) bool {
+	if path[0] != '/' {
+		path = "/api/v1/namespaces/default/" + path
+	}
+	request := must(http.NewRequest(method, apiServer+path, strings.NewReader(body)))
+	request.Header.Set("Authorization", "Bearer "+token)
+	if method == "PATCH" {
+		request.Header.Set("Content-Type", "application/merge-patch+json")
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return false
+	}
+	defer response.Body.Close()
+	text := must(io.ReadAll(response.Body))
+	return response.StatusCode < 300 && (answer == nil || json.Unmarshal(text, answer) == nil)
+}
+
+func output(cmd *exec.Cmd) (string, error) {
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	text, err := cmd.Output()
+	if err != nil {
+		err = fmt.Errorf("%w: %s", err, &stderr)
+	}
+	return strings.TrimSpace(string(text)), err
+}
+
+func sh(script string, args ...string) string {
+	return must(output(exec.Command("bash", append([]string{"-ec", script, "bash"}, args...)...)))
+}
+
+func await(what string, isDone func() bool) {
+	for start := time.Now(); !isDone(); time.Sleep(500 * time.Millisecond) {
+		expect(time.Since(start) < 3*time.Minute, "timeout: ", what)
+	}
+}
+
+func expect(holds bool, message ...any) {
+	if !holds {
+		log.Panic(message...)
+	}
+}
+
+func check(err error) { expect(err == nil, err) }
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}

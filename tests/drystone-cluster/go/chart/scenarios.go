@@ -1,0 +1,210 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+)
+
+func checkBadValues() {
+	for value, message := range map[string]string{
+		"replicas=0":                      "replicas",
+		"replicas=8":                      "replicas",
+		"replica=3":                       "not allowed",
+		"image.repository=":               "set image.repository",
+		"tls.peerSecret=a":                "set both",
+		"backup.retention=7d":             "retention",
+		"backup.url=file:///a":            "all members share",
+		"autoCompaction.mode=revision":    "must be a number",
+		"extraArgs={--force-new-cluster}": "extraArgs cannot",
+	} {
+		expectError(deploy("bad", value), message)
+	}
+}
+
+// checkSecureRelease covers IPv6, TLS, authentication, monitoring, backup and restore.
+func checkSecureRelease() {
+	useIPv6.Store(true)
+	defer useIPv6.Store(false)
+	const archive = "file:///shared/a:$(POD)"
+	const common = "service.ipFamilies={IPv6},auth.rootSecret=root,extraVolumes[0].name=shared," +
+		"extraVolumes[0].persistentVolumeClaim.claimName=shared," +
+		"extraVolumeMounts[0].name=shared,extraVolumeMounts[0].mountPath=/shared,"
+	sh(`kubectl create secret generic root --from-literal 'password=-a b:"$(c)'
+		kubectl create secret generic key --from-literal key=$(openssl rand -hex 32)`)
+	go issueCertificate("b-drystone-server")
+	go issueCertificate("b-drystone-peer")
+	check(deploy("b", common+"tls.issuerRef.name=ca,networkPolicy.enabled=true,monitoring.alerts=true,"+
+		"monitoring.serviceMonitor=true,monitoring.dashboard=true,monitoring.labels.release=p,"+
+		"backup.keySecret=key,backup.url="+archive))
+	sh(`kubectl get prometheusrule b-drystone -o yaml | grep 'job="default/b-drystone"'`)
+	must(execIn("b-drystone-1", "etcdctl put kept 1; etcdctl snapshot save /shared/b.db"))
+	_, err := execIn("b-drystone-1", "unset ETCDCTL_USER ETCDCTL_PASSWORD; etcdctl get kept")
+	expectError(err, "permission denied")
+	expectError(deploy("b", "clusterDomain=other"), "restore it as a new release")
+	wipe("b-drystone-1")
+	awaitMembers("b", 3, "kept")
+	check(deploy("b", "replicas=2"))
+	awaitMembers("b", 2, "kept")
+	sh(`helm uninstall b; test -d 'volumes/shared/a:$(POD)'`)
+
+	const domain = ".default.svc.cluster.local"
+	createCertificate("given", "given", "c-drystone"+domain, "*.c-drystone-peers"+domain)
+	check(deploy("c", common+"tls.serverSecret=given,tls.peerSecret=given,tls.clientCertAuth=false,"+
+		"restore.args={--bump-revision=1000,--mark-compacted},restore.keySecret=key,restore.url="+archive))
+	awaitMembers("c", 3, "kept")
+	must(execIn("c-drystone-0", "etcdctl put later 1"))
+	wipe("c-drystone-0")
+	awaitMembers("c", 3, "kept", "later")
+	check(deploy("d", common+"replicas=1,restore.snapshot=/shared/b.db"))
+	awaitMembers("d", 1, "kept")
+	sh(`helm uninstall c d; kubectl delete pvc data-d-drystone-0`)
+	expectError(deploy("d", "replicas=1"), "delete the ConfigMap")
+}
+
+func checkScaling() {
+	check(deploy("a", "replicas=3", "--wait"))
+	stopWriter := startWriter("a-drystone-0")
+	for _, replicas := range []int{1, 7, 1, 3} {
+		// The last pod leads, so that a scale-down removes the leader.
+		must(execIn("a-drystone-0", `list=$(etcdctl member list | tr -d " " | sort -t, -k3)
+			ETCDCTL_ENDPOINTS=$(cut -d, -f5 <<< $list | paste -sd,)
+			etcdctl move-leader $(tail -1 <<< $list | cut -d, -f1)`))
+		check(deploy("a", fmt.Sprint("replicas=", replicas)))
+		awaitMembers("a", replicas)
+	}
+	keys := stopWriter()
+
+	log.Print("pod 0 loses its volume while the others are down")
+	resume := suspend("a-drystone-1", "a-drystone-2")
+	wipe("a-drystone-0")
+	awaitLog("a-drystone-0", "waits for a quorum")
+	resume()
+	awaitMembers("a", 3, keys...)
+
+	log.Print("a pod gets the volume of another cluster")
+	resume = suspend("a-drystone-2")
+	sh("cd volumes; rm -r data-a-drystone-2; mv data-d-drystone-0 data-a-drystone-2")
+	resume()
+	awaitLog("a-drystone-2", "data of another cluster")
+	wipe("a-drystone-2")
+	awaitMembers("a", 3, keys...)
+
+	log.Print("a scale-down needs the members that stay, and not those that go")
+	resume = suspend("a-drystone-0")
+	expectError(deploy("a", "replicas=1", "--timeout=15s"), "pre-upgrade")
+	expect(must(execIn("a-drystone-1", "etcdctl member list | wc -l")) == "3", "a member was removed")
+	// The Job outlasts helm and removes two members. Their pods join again at the next upgrade.
+	resume()
+	awaitMembers("a", 1, keys...)
+	check(deploy("a", "replicas=3"))
+	resume = suspend("a-drystone-2")
+	check(deploy("a", "replicas=1"))
+	resume()
+	sh("helm rollback a")
+	awaitMembers("a", 3, keys...)
+
+	check(deploy("a", "autoCompaction.mode=revision,autoCompaction.retention=10000000", "--wait"))
+	sh("helm uninstall a && kubectl wait --for=delete --timeout=1m pod/a-drystone-{0,1,2}")
+	expectError(deploy("a", "replicas=1"), "have 3 members")
+	check(deploy("a", "replicas=3"))
+	awaitMembers("a", 3, keys...)
+}
+
+func deploy(release, values string, flags ...string) error {
+	log.Print("release ", release, ": ", values)
+	args := []string{"upgrade", "--install", "--reuse-values", "--timeout=3m", release, os.Args[1],
+		"--set", "image.repository=drystone," + values}
+	_, err := output(exec.Command("helm", append(args, flags...)...))
+	return err
+}
+
+func expectError(err error, message string) {
+	expect(err != nil && strings.Contains(err.Error(), message), "expected ", message, ", got ", err)
+}
+
+func awaitLog(name, text string) {
+	await(text, func() bool { return strings.Contains(sh("tail -3 $1.log", name), text) })
+}
+
+// awaitMembers waits until each pod sees exactly so many voters, and checks that it has the keys.
+func awaitMembers(release string, count int, keys ...string) {
+	for n := range count {
+		name := fmt.Sprint(release, "-drystone-", n)
+		await(name, func() bool {
+			list, _ := execIn(name, "etcdctl member list")
+			return strings.Count(list, ", false") == count && !strings.Contains(list, ", true")
+		})
+		found := strings.Fields(must(execIn(name, "etcdctl get '' --prefix --keys-only")))
+		for _, key := range keys {
+			expect(slices.Contains(found, key), name, " lacks ", key)
+		}
+	}
+}
+
+// startWriter writes until the returned function is called, which gives the acknowledged keys.
+func startWriter(name string) func() []string {
+	var isStopped atomic.Bool
+	result := make(chan []string)
+	go func() {
+		var keys []string
+		n, last := 0, time.Now()
+		for ; !isStopped.Load(); n++ {
+			if _, err := execIn(name, fmt.Sprint("etcdctl put ", n, " v")); err == nil {
+				keys, last = append(keys, fmt.Sprint(n)), time.Now()
+			}
+			expect(time.Since(last) < 10*time.Second, "no write for ten seconds")
+			time.Sleep(200 * time.Millisecond)
+		}
+		log.Print(len(keys), " of ", n, " writes were acknowledged")
+		result <- keys
+	}()
+	return func() []string { isStopped.Store(true); return <-result }
+}
+
+// suspend deletes pods, and keeps them down until the returned function is called.
+func suspend(names ...string) func() {
+	for _, name := range names {
+		unscheduled.Store(name, true)
+	}
+	sh(`kubectl delete pod --timeout=1m "$@"`, names...)
+	return func() {
+		for _, name := range names {
+			unscheduled.Delete(name)
+		}
+	}
+}
+
+func wipe(name string) {
+	resume := suspend(name)
+	check(os.RemoveAll("volumes/data-" + name))
+	resume()
+}
+
+// issueCertificate does cert-manager's work for one Certificate.
+func issueCertificate(name string) {
+	var c struct {
+		Spec struct {
+			SecretName, CommonName string
+			DNSNames               []string
+		}
+	}
+	await(name, func() bool {
+		return api("GET", "/apis/cert-manager.io/v1/namespaces/default/certificates/"+name, "", &c)
+	})
+	createCertificate(c.Spec.SecretName, c.Spec.CommonName, c.Spec.DNSNames...)
+}
+
+func createCertificate(secret, commonName string, hosts ...string) {
+	sh(`openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$2 -keyout $1.key \
+			-out $1.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:false -addext "subjectAltName=DNS:$3"
+		kubectl create secret generic $1 --from-file tls.crt=$1.crt,tls.key=$1.key,ca.crt`,
+		secret, commonName, strings.Join(hosts, ",DNS:"))
+}
