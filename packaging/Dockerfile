@@ -1,10 +1,10 @@
-# The server as an image: two stages, an unprivileged user, nothing to write but the data.
+# The server as an image: an unprivileged user, nothing to write but the data.
 #
 #   docker build --file packaging/Dockerfile --tag drystone .
 #   docker run --read-only --volume drystone:/var/lib/drystone --publish 2379:2379 drystone \
 #       --listen-client-urls=http://0.0.0.0:2379 --advertise-client-urls=http://127.0.0.1:2379
 #
-# `cargo xtask image` checks that the packages of the last stage have every shared library that the
+# `cargo xtask image` checks that the packages of the stage `base` have every shared library that the
 # binary needs.
 
 FROM rust:1-bookworm AS build
@@ -26,16 +26,21 @@ RUN install -D --mode 0755 packaging/entrypoint.sh /out/usr/local/bin/drystone-e
     && ln -s /usr/bin/drystone /out/usr/local/bin/etcdctl \
     && ln -s /usr/bin/drystone /out/usr/local/bin/etcdutl
 
-FROM debian:bookworm-slim
+FROM debian:bookworm-slim AS base
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends ca-certificates libstdc++6 \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -m 0700 -o 65532 -g 65532 /var/lib/drystone
 COPY --from=build /out/ /
+EXPOSE 2379 2380
+ENTRYPOINT ["/usr/local/bin/drystone-entrypoint"]
+
+# `--target etcd` replaces etcd's image. It runs as root, who owns kubeadm's keys and data.
+FROM base AS etcd
+
+FROM base AS drystone
 USER 65532:65532
 # The default data directory, `default.etcd`, is made here. It is not set by a variable, because
 # a variable and a flag for the same setting are an error.
 WORKDIR /var/lib/drystone
 VOLUME /var/lib/drystone
-EXPOSE 2379 2380
-ENTRYPOINT ["/usr/local/bin/drystone-entrypoint"]

@@ -35,11 +35,12 @@ jobs:
           strip --strip-debug -o target/dist/drystone target/release/drystone
           tar -czf "target/dist/files/drystone-$GITHUB_REF_NAME-linux-$ARCH.tar.gz" \
             LICENSE -C target/dist drystone
-      - name: Build the image
+      - name: Build the images
         run: |
           docker build --file packaging/Dockerfile --tag "drystone:$ARCH" .
           docker run --rm "drystone:$ARCH" --version
-          docker save --output "target/dist/image-$ARCH.tar" "drystone:$ARCH"
+          docker build --file packaging/Dockerfile --target etcd --tag "etcd:$ARCH" .
+          docker save --output "target/dist/image-$ARCH.tar" "drystone:$ARCH" "etcd:$ARCH"
       - uses: actions/upload-artifact@v4
         with:
           name: ${{ matrix.arch }}
@@ -61,6 +62,7 @@ jobs:
       IMAGE: ${{ vars.IMAGE }}
       IMAGE_USER: ${{ vars.IMAGE_USER || github.actor }}
     steps:
+      - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
           merge-multiple: true
@@ -70,14 +72,28 @@ jobs:
         run: |
           tag="${IMAGE:?set the repository variable IMAGE}:$GITHUB_REF_NAME"
           docker login "${IMAGE%%/*}" --username "$IMAGE_USER" --password-stdin <<< "$IMAGE_TOKEN"
-          for arch in amd64 arm64; do
-            docker load --input "image-$arch.tar"
-            docker tag "drystone:$arch" "$tag-$arch"
-            docker push "$tag-$arch"
-          done
-          docker buildx imagetools create --tag "$tag" "$tag-amd64" "$tag-arm64"
+          publish() {
+            for arch in amd64 arm64; do
+              docker tag "$1:$arch" "$2-$arch"
+              docker push "$2-$arch"
+            done
+            docker buildx imagetools create --tag "$2" "$2-amd64" "$2-arm64"
+            echo "- Image: $2" >> notes.md
+          }
+          docker load --input image-amd64.tar
+          docker load --input image-arm64.tar
+          # kubeadm needs the name etcd, reads etcd's version from the tag, and skips lower tags.
+          version=$(docker run --rm etcd:amd64 etcd --version | sed -n 's/^etcd Version: //p')
+          publish etcd "${IMAGE%/*}/etcd:${version:?}-drystone.$GITHUB_RUN_NUMBER"
+          publish drystone "$tag"
+      - name: Package the chart
+        run: |
+          sed -i "s|repository: \"\"|repository: \"$IMAGE\"|" deploy/helm/drystone/values.yaml
+          helm package deploy/helm/drystone --destination files \
+            --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME"
       - name: Publish the files
         working-directory: files
         run: |
           sha256sum drystone* > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" --generate-notes ./*
+          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" \
+            --notes-file ../notes.md --generate-notes ./*

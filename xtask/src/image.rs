@@ -37,10 +37,10 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The packages that the last stage of a Dockerfile installs.
+/// The packages that the stage `base` and the images made from it install.
 fn packages(dockerfile: &str) -> BTreeSet<String> {
-    let last = dockerfile.rsplit("\nFROM ").next().unwrap_or_default().replace("\\\n", " ");
-    let commands = last.split("&&").filter_map(|command| command.split_once("apt-get install"));
+    let base = dockerfile.split(" AS base\n").nth(1).unwrap_or_default().replace("\\\n", " ");
+    let commands = base.split("&&").filter_map(|command| command.split_once("apt-get install"));
     let args = commands.flat_map(|(_, args)| args.split_whitespace());
     args.filter(|arg| !arg.starts_with('-')).map(str::to_owned).collect()
 }
@@ -89,7 +89,7 @@ mod tests {
     use super::{libraries, packages};
 
     #[test]
-    fn packages_of_the_last_stage_are_found() {
+    fn packages_of_the_base_stage_are_found() {
         let dockerfile = include_str!("../../packaging/Dockerfile");
         let found = packages(dockerfile);
         assert!(found.contains("ca-certificates") && found.contains("libstdc++6"), "{found:?}");
