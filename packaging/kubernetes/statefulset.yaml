@@ -1,9 +1,10 @@
 # Three members inside a cluster of Kubernetes, for applications that want a store of their own.
+# Replace IMAGE. The size is fixed: deploy/helm/drystone scales, and has backup and monitoring.
 #
 # Certificates come from two secrets with the keys tls.crt, tls.key and ca.crt, as cert-manager
 # writes them. Each needs the names drystone-{0,1,2}.drystone-peers.NAMESPACE.svc (the one for
-# clients also drystone-client.NAMESPACE.svc), and the one for members both client and server
-# use. Renewed files are read without a restart.
+# clients also drystone-client.NAMESPACE.svc), and both client and server use.
+# Renewed files are read without a restart.
 apiVersion: v1
 kind: Service
 metadata:
@@ -17,6 +18,8 @@ spec:
   ports:
     - {name: client, port: 2379}
     - {name: peer, port: 2380}
+    # Scrape it in a job with "drystone" in its name, which the alerts in deploy/monitoring select.
+    - {name: metrics, port: 2381}
 ---
 apiVersion: v1
 kind: Service
@@ -53,9 +56,6 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: drystone}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "2381"
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
@@ -74,12 +74,17 @@ spec:
                 matchLabels: {app.kubernetes.io/name: drystone}
       containers:
         - name: drystone
-          image: drystone:latest
+          image: IMAGE
+          imagePullPolicy: IfNotPresent
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: NAMESPACE
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - {name: ETCDCTL_ENDPOINTS, value: "https://$(POD).drystone-peers.$(NAMESPACE).svc:2379"}
+            - {name: ETCDCTL_CACERT, value: /etc/drystone/client/ca.crt}
+            - {name: ETCDCTL_CERT, value: /etc/drystone/client/tls.crt}
+            - {name: ETCDCTL_KEY, value: /etc/drystone/client/tls.key}
           args:
             - --name=$(POD)
             - --data-dir=/var/lib/drystone/data
@@ -94,6 +99,7 @@ spec:
             - --initial-cluster-token=$(NAMESPACE)-drystone
             # A pod whose volume was lost comes back as a new member without a human.
             - --auto-join=true
+            - --auto-compaction-retention=1h
             - --listen-metrics-urls=http://0.0.0.0:2381
             - --cert-file=/etc/drystone/client/tls.crt
             - --key-file=/etc/drystone/client/tls.key

@@ -1,11 +1,17 @@
-# A member beside the control plane, as kubeadm lays one out: put it into
-# /etc/kubernetes/manifests of each control-plane node, with that node's name and addresses.
-# The files under /etc/kubernetes/pki/etcd are those that kubeadm makes.
+# A member beside a control plane, with kubeadm's paths and certificates, for those who write
+# /etc/kubernetes/manifests/etcd.yaml themselves. `kubeadm upgrade` overwrites that file: where
+# kubeadm manages etcd, set the image in its configuration instead (docs/operate/kubernetes.md).
+#
+# Replace IMAGE, and NODE and ADDRESS by this node's. MEMBERS is the same on all nodes, and has
+# NODE=https://ADDRESS:2380 for each, with commas. A node that lists only itself founds its own cluster.
 apiVersion: v1
 kind: Pod
 metadata:
   name: etcd
   namespace: kube-system
+  annotations:
+    # `kubeadm join` finds the members by this.
+    kubeadm.kubernetes.io/etcd.advertise-client-urls: https://ADDRESS:2379
   labels:
     component: etcd
     tier: control-plane
@@ -17,7 +23,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: etcd
-      image: drystone:latest
+      image: IMAGE
       imagePullPolicy: IfNotPresent
       command:
         - /usr/bin/drystone
@@ -27,7 +33,7 @@ spec:
         - --advertise-client-urls=https://ADDRESS:2379
         - --listen-peer-urls=https://ADDRESS:2380
         - --initial-advertise-peer-urls=https://ADDRESS:2380
-        - --initial-cluster=NODE=https://ADDRESS:2380
+        - --initial-cluster=MEMBERS
         - --listen-metrics-urls=http://127.0.0.1:2381
         - --cert-file=/etc/kubernetes/pki/etcd/server.crt
         - --key-file=/etc/kubernetes/pki/etcd/server.key
@@ -41,7 +47,7 @@ spec:
       resources:
         requests:
           cpu: 100m
-          memory: 100Mi
+          memory: 256Mi
       # The files of kubeadm and the data belong to root on the node.
       securityContext:
         runAsUser: 0
