@@ -16,10 +16,10 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmResponse, AlarmType, CompactionRequest, CompactionResponse,
-    DeleteRangeRequest, DeleteRangeResponse, InternalRaftRequest, LeaseCheckpointRequest,
-    LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest, LeaseRevokeResponse, PutRequest,
-    PutResponse, RangeRequest, RangeResponse, RequestOp, ResponseHeader, TxnRequest, TxnResponse,
-    alarm_request::AlarmAction, request_op,
+    DeleteRangeRequest, DeleteRangeResponse, DowngradeVersionTestRequest, InternalRaftRequest,
+    LeaseCheckpointRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseRevokeRequest,
+    LeaseRevokeResponse, PutRequest, PutResponse, RangeRequest, RangeResponse, RequestOp,
+    ResponseHeader, TxnRequest, TxnResponse, alarm_request::AlarmAction, request_op,
 };
 use drystone_api::limits::LEASE_TTL_SECONDS_MAX;
 use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
@@ -64,6 +64,8 @@ pub struct Model {
     leases: BTreeMap<i64, Lease>,
     alarms: BTreeSet<(u64, i32)>,
     auth: Auth,
+    /// Whether [`Model::etcd_rules`] was applied.
+    has_etcd_rules: bool,
     ttl_seconds_min: i64,
     /// The changes of the newest command.
     events: Vec<Event>,
@@ -88,10 +90,18 @@ impl Model {
             leases: BTreeMap::new(),
             alarms: BTreeSet::new(),
             auth: Auth::default(),
+            has_etcd_rules: false,
             ttl_seconds_min,
             events: Vec::new(),
             fingerprint: 0,
         }
+    }
+
+    /// The command that stands in a history for the entry which raised the feature level to 3.
+    #[must_use]
+    pub fn etcd_rules() -> InternalRaftRequest {
+        let mark = DowngradeVersionTestRequest { ver: "feature level 3".to_owned() };
+        InternalRaftRequest { downgrade_version_test: Some(mark), ..Default::default() }
     }
 
     /// The current revision.
@@ -182,6 +192,7 @@ impl Model {
         } else if let Some(alarm) = &command.alarm {
             Ok(Some(Response::Alarm(self.alarm(alarm))))
         } else {
+            self.has_etcd_rules |= *command == Self::etcd_rules();
             Ok(None)
         };
         match &answer {
@@ -206,7 +217,7 @@ impl Model {
     /// certainly different for others.
     #[must_use]
     pub fn fingerprint(&self) -> u64 {
-        self.fingerprint ^ hash(&(self.revision, self.compacted, &self.auth))
+        self.fingerprint ^ hash(&(self.revision, self.compacted, &self.auth, self.has_etcd_rules))
     }
 
     /// The current revision: that of the command in progress as soon as it changed something.
@@ -326,6 +337,9 @@ impl Model {
 
     fn checkpoint(&mut self, request: &LeaseCheckpointRequest) -> Result<(), EtcdError> {
         for checkpoint in &request.checkpoints {
+            if self.has_etcd_rules && self.lease(checkpoint.id).is_none() {
+                continue;
+            }
             let lease = self.lease(checkpoint.id).ok_or(EtcdError::LeaseNotFound)?;
             let remaining_seconds = checkpoint.remaining_ttl;
             self.set_lease(checkpoint.id, Some(Lease { remaining_seconds, ..lease }));

@@ -239,6 +239,12 @@ impl Candidate {
 /// All operations that have, or may have, a place in the order.
 fn candidates(history: &History) -> Vec<Candidate> {
     let mut candidates = Vec::new();
+    // No client sees the change of rules, which may have come at any time.
+    let rules = Model::etcd_rules();
+    if history.log.iter().any(|entry| entry.command.as_ref() == Some(&rules)) {
+        let (what, called_at) = (What::Command(Box::new(rules)), Duration::ZERO);
+        candidates.push(Candidate { called_at, returned_at: Duration::MAX, what, known: None });
+    }
     for operation in &history.operations {
         let Operation { called_at, returned_at, request, outcome, .. } = operation;
         let (called_at, returned_at) = (*called_at, *returned_at);

@@ -135,6 +135,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: alarms after a restart are not the model's",
     ),
     mutant(
+        "machine.checkpoints_kept_for_etcd",
+        None,
+        "Leases keep their remaining times when the cluster is opened to etcd.",
+        "store: leases of an open cluster do not have their whole TTL",
+    ),
+    mutant(
         "machine.index_after_data",
         None,
         "The applied index is written after the data, in a write of its own: a crash between \

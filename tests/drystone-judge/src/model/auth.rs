@@ -53,9 +53,20 @@ impl Model {
         let header = command.header.as_ref();
         let (user, revision) =
             header.map_or(("", 0), |header| (header.username.as_str(), header.auth_revision));
-        // etcd does not check this; the first release does, and members must decide alike.
+        let is_free = |id| self.auth.has_role(user, ROOT) || self.writes_of(id).is_empty();
+        let is_unchecked = command.alarm.is_some()
+            || command.compaction.is_some()
+            || command.lease_grant.is_some()
+            || command.lease_revoke.is_some_and(|revoke| is_free(revoke.id));
+        if self.has_etcd_rules && is_unchecked {
+            return Ok(());
+        }
         let of_lease = command.lease_grant.is_some() || command.lease_revoke.is_some();
-        if of_lease && !user.is_empty() && !self.auth.users.contains_key(user) {
+        if !self.has_etcd_rules
+            && of_lease
+            && !user.is_empty()
+            && !self.auth.users.contains_key(user)
+        {
             return Err(EtcdError::PermissionDenied);
         }
         for need in self.needs(command) {

@@ -24,7 +24,14 @@ impl Model {
             let response = match request {
                 Some(Request::RequestRange(range)) => {
                     let now = self.view_at(self.now(), self.compacted);
-                    Response::ResponseRange(now.txn_range(range, &self.view())?)
+                    let is_newest =
+                        self.has_etcd_rules && (self.compacted..0).contains(&range.revision);
+                    let answer = if is_newest {
+                        now.range(range)
+                    } else {
+                        now.txn_range(range, &self.view())
+                    };
+                    Response::ResponseRange(answer?)
                 }
                 Some(Request::RequestPut(put)) => Response::ResponsePut(self.txn_put(put)?),
                 Some(Request::RequestDeleteRange(delete)) => {

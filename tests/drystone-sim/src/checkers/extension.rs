@@ -12,6 +12,8 @@ pub(super) struct Extension {
     pub(super) feature_level: u32,
     #[prost(fixed64, repeated, tag = "60003")]
     pub(super) supported_by: Vec<u64>,
+    #[prost(bool, optional, tag = "60006")]
+    pub(super) is_open: Option<bool>,
 }
 
 impl Extension {

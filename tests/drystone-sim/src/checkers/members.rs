@@ -178,8 +178,10 @@ impl Members {
 pub(crate) struct MembershipHistory {
     /// For entries that carry no limit.
     learners_max: usize,
-    /// Whether the feature level was raised.
-    is_raised: bool,
+    /// The entry that raised the feature level.
+    raised_at: Option<u64>,
+    /// The entries that opened the cluster to etcd and closed it, in turns.
+    switched_at: Vec<u64>,
     /// Entries up to here were seen.
     upto: u64,
     /// The membership after each entry that changed it; before the first there is none.
@@ -193,7 +195,8 @@ impl MembershipHistory {
     pub(crate) fn new(learners_max: usize) -> Self {
         Self {
             learners_max,
-            is_raised: false,
+            raised_at: None,
+            switched_at: Vec::new(),
             upto: 0,
             after: BTreeMap::from([(0, Members::default())]),
             answers: BTreeMap::new(),
@@ -212,11 +215,15 @@ impl MembershipHistory {
         match entry.kind {
             EntryKind::Normal if entry.data.is_empty() => return,
             EntryKind::Normal => {
-                let Extension { feature_level, supported_by, .. } = Extension::of(&entry.data);
-                if feature_level > 0
-                    && members.members.keys().all(|id| supported_by.contains(&id.0))
-                {
-                    (self.is_raised, self.learners_max) = (true, 1);
+                let Extension { feature_level, supported_by, is_open, .. } =
+                    Extension::of(&entry.data);
+                let is_supported = members.members.keys().all(|id| supported_by.contains(&id.0));
+                if feature_level > 0 && is_supported && !self.is_raised() {
+                    (self.raised_at, self.learners_max) = (Some(self.upto), 1);
+                }
+                let was_open = self.is_open_at(self.upto);
+                if self.is_raised() && is_open == Some(!was_open) && (is_supported || !was_open) {
+                    self.switched_at.push(self.upto);
                 }
                 if !members.set_attributes(&entry.data) {
                     return;
@@ -239,7 +246,16 @@ impl MembershipHistory {
     }
 
     pub(crate) fn is_raised(&self) -> bool {
-        self.is_raised
+        self.raised_at.is_some()
+    }
+
+    pub(crate) fn raised_at(&self) -> Option<u64> {
+        self.raised_at
+    }
+
+    /// Whether the cluster is open to etcd after an entry.
+    pub(crate) fn is_open_at(&self, index: u64) -> bool {
+        self.switched_at.partition_point(|at| *at <= index) % 2 == 1
     }
 
     /// The changes since the last call.

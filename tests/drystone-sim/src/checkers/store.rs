@@ -8,10 +8,12 @@ use crate::host::Process;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::InternalRaftRequest;
+use drystone_api::leasepb::Lease;
+use drystone_backend::Table;
 use drystone_judge::{Committed, Model, Response, Verdict};
-use drystone_machine::{Answer, Auth, Outcome};
+use drystone_machine::{Answer, Auth, Machine, Outcome};
 use drystone_mvcc::RangeQuery;
-use drystone_types::{Applied, Entry, EntryKind, KeyRange, LogIndex, Term};
+use drystone_types::{Applied, Entry, EntryKind, KeyRange, LeaseId, LogIndex, Term};
 use prost::Message as _;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -73,7 +75,7 @@ impl Stores {
 
     /// The first entries, which stores may hold before any member runs.
     pub(crate) fn committed(&mut self, entries: &[Entry], log: &mut Vec<Committed>) {
-        entries.iter().for_each(|entry| self.note(0, 0, entry, log));
+        entries.iter().for_each(|entry| self.note(0, 0, entry, None, log));
     }
 
     /// Adds a machine. Whatever way it takes, it must reach what the cluster began with.
@@ -99,7 +101,7 @@ impl Stores {
         let mut outcomes = outcomes.iter();
         let mut touched: Vec<Bytes> = Vec::new();
         for entry in entries {
-            self.note(now, m, entry, log);
+            self.note(now, m, entry, memberships.raised_at(), log);
             let (at, model) = &mut self.members[m];
             if entry.index.0 <= *at {
                 continue;
@@ -183,10 +185,30 @@ impl Stores {
                 format_args!("at {now} us m{m} at {index}: {text}"),
             );
         }
+        let is_open = memberships.is_open_at(index.0);
+        if is_open != machine.membership().is_open_to_etcd() {
+            self.add_violation(
+                "the log decides whether the cluster is open to etcd",
+                format_args!("at {now} us m{m} at {index}"),
+            );
+        }
+        if is_open && has_checkpoint(machine) {
+            self.add_violation(
+                "leases of an open cluster have their whole TTL",
+                format_args!("at {now} us m{m} at {index}"),
+            );
+        }
     }
 
     /// Records an entry that is new, or compares it with what the first member applied.
-    fn note(&mut self, now: Micros, m: usize, entry: &Entry, log: &mut Vec<Committed>) {
+    fn note(
+        &mut self,
+        now: Micros,
+        m: usize,
+        entry: &Entry,
+        raised_at: Option<u64>,
+        log: &mut Vec<Committed>,
+    ) {
         let place = usize::try_from(entry.index.0).unwrap_or(usize::MAX) - 1;
         if let Some(seen) = self.log.get(place) {
             if seen.entry != *entry {
@@ -204,6 +226,9 @@ impl Stores {
             is_command.then(|| InternalRaftRequest::decode(entry.data.clone()).ok()).flatten();
         if let Some(grant) = command.as_mut().and_then(|command| command.lease_grant.as_mut()) {
             grant.ttl = grant.ttl.max(Extension::of(&entry.data).ttl_seconds_min);
+        }
+        if raised_at == Some(entry.index.0) {
+            command = Some(Model::etcd_rules());
         }
         log.push(Committed {
             index: LogIndex(entry.index.0 + self.written_before),
@@ -368,6 +393,13 @@ impl Stores {
             }
         }
     }
+}
+
+/// Whether the record of a lease has a remaining time, which etcd would never clear.
+fn has_checkpoint(machine: &Machine) -> bool {
+    let record = |id: &LeaseId| machine.backend().get(Table::Lease, &id.0.to_be_bytes()).ok()?;
+    let is_shortened = |record| Lease::decode(record).is_ok_and(|lease| lease.remaining_ttl != 0);
+    machine.leases().iter().filter_map(record).any(is_shortened)
 }
 
 /// A member's answer as text, where it is not the model's.

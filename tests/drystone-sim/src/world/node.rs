@@ -124,6 +124,9 @@ impl World {
         let is_quarantined = process.is_quarantined();
         let must_not_win =
             process.consensus.reported().is_quarantined && !process.leadership.is_leader;
+        if process.apply.machine().membership().migration() != drystone_machine::Migration::Never {
+            process.consensus.withhold_first_entry();
+        }
         let Process { consensus, requests, announcement, own_change, .. } = process;
         let progress = Progress {
             persisted: process.persisted,
@@ -155,6 +158,7 @@ impl World {
             self.contact_as_removed(m);
             if self.timing.percent(PERIODIC_PERCENT) {
                 self.raise_feature_level(m);
+                self.open_or_close(m);
                 self.compare_digests(m);
             }
         }

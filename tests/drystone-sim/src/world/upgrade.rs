@@ -1,10 +1,10 @@
 //! Flags that differ between members and between starts, and upgrades from the release that knew no
-//! feature levels.
+//! feature levels, and clusters that are opened to etcd.
 
 use super::World;
 use crate::host::Input;
 use crate::random::Draw;
-use drystone_machine::{EntrySettings, FeatureLevel, HistoryId, Member};
+use drystone_machine::{EntrySettings, FeatureLevel, HistoryId, Member, Migration};
 use prost::Message as _;
 
 impl World {
@@ -27,6 +27,24 @@ impl World {
         }
         let ttl_seconds_min = ttl_seconds_min + self.timing.pick(&[0, 0, 1, 2]);
         (EntrySettings::new(self.timing.pick(&[1, 1, 2, 3]), ttl_seconds_min), false)
+    }
+
+    /// In a third of the seeds, operators open the cluster to etcd and close it. No member is etcd, and
+    /// the model lacks etcd's way to grant a permission twice.
+    pub(super) fn open_or_close(&mut self, m: usize) {
+        let Some(process) = self.hosts[m].process.as_ref().filter(|it| it.serving) else { return };
+        let is_drawn = self.knobs.flags_vary && self.knobs.rights == 0;
+        if !is_drawn || !self.timing.percent(5) {
+            return;
+        }
+        let membership = process.apply.machine().membership();
+        let mut data = self.own_attributes(m, 0).encode_to_vec();
+        data.extend(match membership.is_open_to_etcd() {
+            true => Migration::finish(membership.members().map(Member::member_id)),
+            false => Migration::reopen(EntrySettings::default()),
+        });
+        data.extend(HistoryId(self.now + 1).set_first());
+        self.input(m, Input::Propose { id: 0, data: data.into() });
     }
 
     /// A member asks all others for their feature levels, and proposes the next one.
