@@ -36,8 +36,8 @@ pub struct Log {
     owner: Option<(ClusterId, MemberId)>,
     hard_state: HardState,
     first: LogIndex,
-    /// The terms of the entries from `first` on.
-    terms: Vec<Term>,
+    /// The terms of the entries from `first` on, and where their last records are.
+    terms: Vec<(Term, Place)>,
     /// The snapshots that the log continues.
     snapshots: Vec<Applied>,
     /// Their configurations, which etcd 3.4 does not write.
@@ -45,12 +45,13 @@ pub struct Log {
     torn: Option<Torn>,
 }
 
+/// The position of a segment, and an offset in it.
+type Place = (usize, u64);
+
 #[derive(Clone, Debug)]
 struct Segment {
     path: PathBuf,
     sequence: u64,
-    /// The first entry that it may have.
-    first: LogIndex,
     bytes: u64,
 }
 
@@ -78,17 +79,38 @@ impl Log {
                 let offset = records.offset();
                 let Some(record) = records.next() else { break };
                 let record = record.map_err(|damage| segment.damaged(offset, damage))?;
-                log.add(&record).map_err(|reason| segment.damaged(offset, reason))?;
+                log.add(&record, (position, offset))
+                    .map_err(|reason| segment.damaged(offset, reason))?;
             }
             if records.is_torn() {
                 log.torn = Some(Torn { file: segment.path.clone(), offset: records.offset() });
             }
             checksum = records.checksum();
         }
+        log.drop_replaced_by_snapshots();
         Ok(log)
     }
 
-    fn add(&mut self, record: &walpb::Record) -> Result<(), Damage> {
+    /// A deposed leader may have had entries that were never committed when it received a snapshot.
+    fn drop_replaced_by_snapshots(&mut self) {
+        let conflicts = |at: &&Applied| {
+            at.index <= self.hard_state.commit && self.term(at.index) != Some(at.term)
+        };
+        let Some(at) = self.snapshots.iter().filter(conflicts).max().copied() else { return };
+        let before = usize::try_from(at.index.next().0.saturating_sub(self.first.0));
+        self.terms.drain(..before.unwrap_or(usize::MAX).min(self.terms.len()));
+        self.first = self.first.max(at.index.next());
+        // No entry has followed the snapshot yet.
+        if self.terms.first().is_some_and(|(term, _)| *term < at.term) {
+            self.terms.clear();
+        }
+    }
+
+    fn find(&self, index: LogIndex) -> Option<(Term, Place)> {
+        self.terms.get(usize::try_from(index.0.checked_sub(self.first.0)?).ok()?).copied()
+    }
+
+    fn add(&mut self, record: &walpb::Record, place: Place) -> Result<(), Damage> {
         let data = record.data.clone();
         let undecodable = |_| Damage::Invalid("the data of a record cannot be decoded");
         match record.r#type {
@@ -103,7 +125,7 @@ impl Log {
             }
             ENTRY => {
                 let entry = raftpb::Entry::decode(data).map_err(undecodable)?;
-                self.add_entry(checked_index(entry.index)?, Term(entry.term))?;
+                self.add_entry(checked_index(entry.index)?, Term(entry.term), place)?;
             }
             STATE => {
                 let state = raftpb::HardState::decode(data).map_err(undecodable)?;
@@ -126,7 +148,7 @@ impl Log {
     }
 
     /// An entry replaces all entries from its index on.
-    fn add_entry(&mut self, index: LogIndex, term: Term) -> Result<(), Damage> {
+    fn add_entry(&mut self, index: LogIndex, term: Term, place: Place) -> Result<(), Damage> {
         if index.0 == 0 {
             return Err(Damage::Invalid("an entry has no index"));
         }
@@ -145,7 +167,7 @@ impl Log {
         }
         let kept = usize::try_from(index.0 - self.first.0).unwrap_or(usize::MAX);
         self.terms.truncate(kept);
-        self.terms.push(term);
+        self.terms.push((term, place));
         Ok(())
     }
 
@@ -176,10 +198,8 @@ impl Log {
     /// The term of an entry, also of the last one in a snapshot.
     #[must_use]
     pub fn term(&self, index: LogIndex) -> Option<Term> {
-        let position = index.0.checked_sub(self.first.0).and_then(|n| usize::try_from(n).ok());
-        let entry = position.and_then(|position| self.terms.get(position));
         let snapshot = || self.snapshots.iter().rev().find(|snapshot| snapshot.index == index);
-        entry.copied().or_else(|| snapshot().map(|snapshot| snapshot.term))
+        self.find(index).map(|(term, _)| term).or_else(|| snapshot().map(|snapshot| snapshot.term))
     }
 
     /// The newest snapshot that the log continues; zero if it begins with the cluster.
@@ -213,7 +233,7 @@ impl Log {
     ) -> Result<(), E> {
         let mut next = after.next();
         let last = self.last().unwrap_or_default();
-        let from = self.segments.iter().rposition(|segment| segment.first <= next).unwrap_or(0);
+        let from = self.find(next).map_or(0, |(_, (segment, _))| segment);
         for (position, segment) in self.segments.iter().enumerate().skip(from) {
             let mut records = segment.records(0, position + 1 == self.segments.len())?;
             while next <= last {
@@ -226,8 +246,10 @@ impl Log {
                 let entry = raftpb::Entry::decode(record.data).map_err(|_| {
                     segment.damaged(offset, Damage::Invalid("an entry cannot be decoded"))
                 })?;
-                // The others were replaced later.
-                if entry.index != next.0 || self.term(next) != Some(Term(entry.term)) {
+                // The others were replaced later; by `--force-new-cluster` even in the same term.
+                if entry.index != next.0
+                    || self.find(next) != Some((Term(entry.term), (position, offset)))
+                {
                     continue;
                 }
                 let kind = u8::try_from(entry.r#type).ok().and_then(EntryKind::from_number);
@@ -281,12 +303,12 @@ fn segments(dir: &Path) -> Result<Vec<Segment>, Error> {
     for entry in entries {
         let entry = entry.map_err(Error::io(dir))?;
         // Others are being allocated, or are what a repair kept of damaged ones.
-        let Some((sequence, first)) = entry.file_name().to_str().and_then(parse_name) else {
+        let Some((sequence, _)) = entry.file_name().to_str().and_then(parse_name) else {
             continue;
         };
         let path = entry.path();
         let bytes = fs::metadata(&path).map_err(Error::io(&path))?.len();
-        segments.push(Segment { path, sequence, first: LogIndex(first), bytes });
+        segments.push(Segment { path, sequence, bytes });
     }
     segments.sort_by_key(|segment| segment.sequence);
     if segments.is_empty() {

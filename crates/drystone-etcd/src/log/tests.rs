@@ -181,3 +181,43 @@ fn an_index_that_would_overflow_is_damage() {
         assert!(error.contains("an index is too large"), "{error}");
     }
 }
+
+#[test]
+fn a_replaced_entry_never_comes_back() {
+    type Replace = fn(&mut TestLog);
+    let cases: [(Replace, &[&str]); 4] = [
+        // As `--force-new-cluster` does.
+        (|log| log.entry(1, 2, b"new"), &["old", "new"]),
+        (
+            |log| {
+                log.cut(4);
+                log.entry(1, 3, b"new")
+            },
+            &["old", "old", "new"],
+        ),
+        (|log| log.snapshot(2, 2), &[]),
+        (
+            |log| {
+                log.snapshot(2, 2);
+                log.entry(2, 3, b"new")
+            },
+            &["new"],
+        ),
+    ];
+    for (replace, expected) in cases {
+        let folder = tempfile::tempdir().unwrap();
+        let mut written = TestLog::new(folder.path());
+        (1..=3).for_each(|index| written.entry(1, index, b"old"));
+        replace(&mut written);
+        written.state(2, 0, 2);
+        written.finish();
+        let (log, mut found) = (Log::open(folder.path()).unwrap(), Vec::new());
+        let before = LogIndex(log.first().map_or(0, |first| first.0 - 1));
+        log.entries(before, |entry| {
+            found.push(entry.data);
+            Ok::<_, Error>(())
+        })
+        .unwrap();
+        assert_eq!(found, expected);
+    }
+}
