@@ -325,7 +325,8 @@ mod tests {
             assert_eq!(cut_off.is_ok(), whole_field, "{cut}");
         }
         assert!(User::decode(b"v", &bytes).is_err());
-        assert!(User::decode(b"\xff", b"\x0a\x01\xff").is_err());
+        let (name, of_etcd) = User::decode(b"\xff", b"\x0a\x01\xff").unwrap();
+        assert_eq!(of_etcd.encode(&name), b"\x0a\x01\xff");
         assert!(Role::decode(b"", b"").is_err());
         let longer = [&bytes[..], b"\x28\x07\x32\x01z\x39\0\0\0\0\0\0\0\0\x45\0\0\0\0"].concat();
         assert_eq!(User::decode(b"u", &longer), User::decode(b"u", &bytes));

@@ -164,7 +164,7 @@ impl Layout {
         bail!(
             "{dir} has a database of etcd, but no log. Restore it as a new cluster with `drystone \
              utl snapshot restore {} --data-dir NEW`, with --skip-hash-check if it was copied from \
-             a data directory. If etcd had a --wal-dir, convert it with `{import} --from-wal-dir DIR`",
+             a data directory. If etcd had a --wal-dir, give the server that flag, or use `{import} --from-wal-dir DIR`",
             database.display()
         )
     }

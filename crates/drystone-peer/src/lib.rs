@@ -22,8 +22,8 @@
 //!
 //! Between two Drystone members a snapshot is a directory of files: the sender requests `GET
 //! /raft/probing` with the header `X-Drystone-Snapshot: 1`, and sends one only to a peer that
-//! returns it. An etcd never gets a snapshot that it cannot read; the member gets a report that it
-//! was not delivered. The same request announces the size (`X-Drystone-Snapshot-Bytes`): a peer
+//! returns it. An etcd gets a database from [`Snapshots::for_etcd`]; without that, the snapshot counts
+//! as not delivered. The same request announces the size (`X-Drystone-Snapshot-Bytes`): a peer
 //! with too little disk space responds with 507.
 //!
 //! # Example

@@ -35,12 +35,17 @@ pub(crate) struct Backup {
     flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
 }
 
+/// The archive of `--backup-url`, if there is one.
+pub(crate) fn open_archive(config: &drystone_config::Config) -> anyhow::Result<Option<Archive>> {
+    let Some(backup) = &config.backup else { return Ok(None) };
+    let key = backup.key_file.as_deref().map(Key::read).transpose()?;
+    Ok(Some(Archive::create(&backup.url, key, Archive::environment())?))
+}
+
 impl Backup {
     /// `None` if backup is off.
     pub(crate) fn open(reader: &Arc<Reader>, log: LogReader) -> anyhow::Result<Option<Self>> {
-        let Some(backup) = &reader.cluster.config.backup else { return Ok(None) };
-        let key = backup.key_file.as_deref().map(Key::read).transpose()?;
-        let archive = Archive::create(&backup.url, key, Archive::environment())?;
+        let Some(archive) = open_archive(&reader.cluster.config)? else { return Ok(None) };
         let (recent, log) = (Recent::default(), Arc::new(Mutex::new(log)));
         Ok(Some(Self { reader: reader.clone(), archive, recent, log, flushes: Mutex::default() }))
     }

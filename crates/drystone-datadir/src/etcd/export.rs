@@ -1,7 +1,7 @@
 //! A member's data for an etcd of the same cluster.
 
 use super::overlay::{CONF_STATE, Overlay};
-use crate::layout::{Layout, make_room, move_folder};
+use crate::layout::{Layout, make_room};
 use crate::offline::DataDir;
 use anyhow::{Context as _, ensure};
 use drystone_backend::{Backend as _, Batch, MemBackend, Read, Table, applied_of};
@@ -14,7 +14,7 @@ use serde_json::json;
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::Path;
+use std::path::{Path, absolute};
 use std::sync::Arc;
 
 /// A store as the database of a member of etcd.
@@ -97,7 +97,10 @@ pub fn write_data_dir(
     let _lock = layout.lock()?.context("another process is writing there")?;
     // The folder gets its name when all is written.
     let part = data_dir.join("member.part");
-    let wal = wal_dir.map_or_else(|| part.join("wal"), Path::to_path_buf);
+    let wal = match absolute(layout.wal())?.strip_prefix(absolute(layout.member())?) {
+        Ok(inside) => part.join(inside),
+        Err(_) => layout.wal().to_owned(),
+    };
     let segment = wal.join(LogWriter::<File>::NAME);
     let written = (|| {
         create(&part.join("snap").join("db"), write)?;
@@ -110,7 +113,9 @@ pub fn write_data_dir(
             entries.try_for_each(|entry| writer.entry(entry))?;
             Ok(writer.finish(HardState { commit: at.index, ..log.hard_state })?)
         })?;
-        anyhow::Ok(move_folder(&part, layout.member())?)
+        // This fails if the log is in that folder by another path.
+        fs::rename(&part, layout.member()).context("cannot create the folder member")?;
+        anyhow::Ok(FsDisk.sync_dir(layout.data_dir())?)
     })();
     if written.is_err() {
         // The first error is the one to report.

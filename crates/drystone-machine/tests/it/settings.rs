@@ -9,6 +9,7 @@ use drystone_api::membershippb::ClusterMemberAttrSetRequest;
 use drystone_backend::MemBackend;
 use drystone_machine::{
     Answer, Change, EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Member,
+    Migration,
 };
 use drystone_types::{Entry, EntryKind, MemberId, Term};
 use prost::Message as _;
@@ -48,9 +49,13 @@ fn granted_ttl(machine: &mut Machine, id: i64, settings: Option<EntrySettings>) 
 }
 
 fn raise(machine: &mut Machine, level: FeatureLevel, ids: &[u64]) -> Result<(), MachineError> {
+    change_rules(machine, level.raise(ids.iter().copied().map(MemberId)))
+}
+
+fn change_rules(machine: &mut Machine, extension: Vec<u8>) -> Result<(), MachineError> {
     let cluster_member_attr_set = Some(ClusterMemberAttrSetRequest::default());
     let request = InternalRaftRequest { cluster_member_attr_set, ..Default::default() };
-    let data = [request.encode_to_vec(), level.raise(ids.iter().copied().map(MemberId))].concat();
+    let data = [request.encode_to_vec(), extension].concat();
     apply(machine, EntryKind::Normal, data.into()).map(drop)
 }
 
@@ -87,4 +92,43 @@ fn the_level_rises_only_if_all_members_support_it_and_ends_the_fallback() {
     let (initial, one) = (FeatureLevel::INITIAL, Some(FeatureLevel(1)));
     assert_eq!(initial.next([one, Some(FeatureLevel(2))]), one);
     assert_eq!((initial.next([one, None]), initial.next([one, Some(initial)])), (None, None));
+}
+
+#[test]
+fn a_cluster_opens_from_level_3_on_and_closes_only_if_all_members_were_asked() {
+    let store = MemBackend::new();
+    let machine = &mut open(&store);
+    assert!(adds_learner(machine, 1, None));
+    let reopen = Migration::reopen(EntrySettings::new(1, 8));
+    change_rules(machine, reopen.clone()).unwrap();
+    assert_eq!(Migration::of(&store).unwrap(), Migration::Never);
+    raise(machine, FeatureLevel::ETCD_RULES, &[1]).unwrap();
+    change_rules(machine, reopen).unwrap();
+    raise(machine, FeatureLevel(FeatureLevel::ETCD_RULES.0 + 1), &[1]).unwrap();
+    change_rules(machine, Migration::finish([])).unwrap();
+
+    let machine = &mut open(&store);
+    assert!(machine.membership().is_open_to_etcd());
+    assert_eq!(granted_ttl(machine, 1, None), 8);
+    change_rules(machine, Migration::finish([MemberId(1)])).unwrap();
+    assert_eq!(Migration::of(&store).unwrap(), Migration::Finished);
+    assert_eq!(granted_ttl(machine, 2, None), 2);
+}
+
+proptest::proptest! {
+    #[test]
+    fn no_bytes_in_a_field_of_an_entry_cause_a_panic(
+        field in proptest::sample::select(&[2, 6, 100, 1012, 1100, 1203][..]),
+        // Small numbers make tags and lengths.
+        bytes in proptest::collection::vec(proptest::prop_oneof![0..36_u8, 0..=255_u8], 0..24),
+    ) {
+        let mut data = Vec::new();
+        prost::encoding::bytes::encode(field, &bytes, &mut data);
+        for data in [data, bytes] {
+            let entry = Entry { index: drystone_types::LogIndex(1), data: data.into(), ..Entry::default() };
+            let applied = open(&MemBackend::new()).apply(&[entry], Duration::ZERO);
+            let is_expected = matches!(applied, Ok(_) | Err(MachineError::Unknown { .. }));
+            proptest::prop_assert!(is_expected);
+        }
+    }
 }

@@ -59,6 +59,12 @@ struct Compared {
 
 impl Comparer {
     pub(crate) fn new(reader: Arc<Reader>) -> Self {
+        for name in [
+            metric!("drystone_migration_differing_members"),
+            metric!("drystone_migration_equal_hash_seconds"),
+        ] {
+            reader.cluster.metrics.registry.gauge(name, &[]).set(0.0);
+        }
         Self { reader, state: Mutex::default() }
     }
 
@@ -139,7 +145,10 @@ impl Comparer {
         let cluster = &self.reader.cluster;
         let (membership, store) = (cluster.membership(), cluster.quarantine.store());
         let mut others: Vec<&Member> = membership.members().collect();
-        others.retain(|member| cluster.connected_since(member.member_id()).is_some());
+        // Right after a start the leader is heard from before it counts as connected.
+        let is_up =
+            |id| cluster.connected_since(id).is_some() || cluster.status.leader() == Some(id);
+        others.retain(|member| member.member_id() != cluster.member && is_up(member.member_id()));
         {
             let mut state = self.state.lock();
             state
@@ -171,8 +180,10 @@ impl Comparer {
                 return cluster.quarantine.begin(store, compared.revision);
             }
         }
-        self.state.lock().due =
-            Some((store, Instant::now() + (hashing * PAUSE_TIMES).min(PAUSE_MAX)));
+        // One stall of either member must not leave a small store unchecked for minutes.
+        let by_size = Duration::from_secs(2 + (cluster.status.live_bytes() >> 20));
+        let pause = (hashing * PAUSE_TIMES).min(by_size).min(PAUSE_MAX);
+        self.state.lock().due = Some((store, Instant::now() + pause));
     }
 
     async fn compare_and_record(&self, member: &Member) -> Option<Compared> {

@@ -3,7 +3,9 @@
 use super::programs::supported;
 use super::progress::{self, Stoppable};
 use super::snapshots::V2_KEYS;
+use crate::auth::tokens::Tokens;
 use crate::member::snapshots::room;
+use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use anyhow::{Context as _, bail, ensure};
 use drystone_backend::{Backend, Read};
@@ -42,7 +44,7 @@ pub(crate) async fn in_place(
         tracing::info!("data-dir" = %dir, "converting a data directory of etcd");
         // Its lock keeps etcd out until the files have changed places.
         let _found = import(&config, &layout, &metrics, &conversion, stop).with_context(|| {
-            format!("cannot convert {dir}, a data directory of etcd; etcd's files are unchanged")
+            format!("{dir} is a data directory of etcd, and its import failed; etcd's files are unchanged")
         })?;
         conversion.switch()?;
         let [log, database] = conversion.kept();
@@ -63,9 +65,14 @@ fn import(
     conversion: &InPlace<'_>,
     stop: watch::Receiver<bool>,
 ) -> anyhow::Result<DataDir> {
+    // A start that fails on its flags must leave the directory to etcd.
+    Tokens::open(&config.auth_token, config.auth_token_ttl)?;
+    crate::backup::open_archive(config)?;
+    Observers::open(config, metrics.calls.clone())?.close();
+    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let found = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
     let import = Import::new(&found)?;
-    preflight(config, &found, import.records())?;
+    preflight(config, &fetch, &found, import.records())?;
     let file = found.database_path().metadata()?;
     let dir = conversion.begin(&format!("{:?}, {:?}", found.applied(), file.modified()?))?;
     let (needed, free) = (found.database().size().allocated_bytes, room(layout)?);
@@ -84,7 +91,12 @@ fn import(
 }
 
 /// What `drystone ctl migrate check` would name, as far as files and peer ports show it.
-fn preflight(config: &Config, found: &DataDir, records: &dyn Read) -> anyhow::Result<()> {
+fn preflight(
+    config: &Config,
+    fetch: &Fetch,
+    found: &DataDir,
+    records: &dyn Read,
+) -> anyhow::Result<()> {
     let membership = Membership::load(records)?;
     drystone_datadir::version::refuse_newer(&membership)?;
     // 3.0 stands for a version that is not decided yet.
@@ -108,10 +120,9 @@ fn preflight(config: &Config, found: &DataDir, records: &dyn Read) -> anyhow::Re
         })?;
     }
     if !config.force_new_cluster {
-        let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
         let members = membership.members().map(|it| (it.member_id(), it.peer_urls.as_slice()));
         let others = members.filter(|(id, _)| *id != found.member());
-        Handle::current().block_on(supported(&fetch, others, Auth::open(records)?.is_enabled()))?;
+        Handle::current().block_on(supported(fetch, others, Auth::open(records)?.is_enabled()))?;
     }
     Ok(())
 }

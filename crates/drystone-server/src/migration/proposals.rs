@@ -1,9 +1,12 @@
 //! Requests that are not proposed in an open cluster, because etcd would panic or differ from itself.
 
 use crate::auth::access::Authority;
+use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
 use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use drystone_backend::Table;
+use drystone_datadir::version::for_peers;
 use drystone_machine::convert;
 use drystone_mvcc::{Op, OpError, RangeQuery, Txn, validate};
 use drystone_types::field::{self, Value};
@@ -32,8 +35,7 @@ pub(crate) async fn check_txn(
         };
         *branch = branch.iter().filter_map(of_one_key).collect();
     }
-    let is_before_3_7 =
-        || drystone_datadir::version::for_peers(&reader.cluster.membership()).minor < 7;
+    let is_before_3_7 = || for_peers(&reader.cluster.membership()).minor < 7;
     if txn.success.is_empty() && txn.failure.is_empty() || !is_before_3_7() {
         return Ok(());
     }
@@ -85,6 +87,18 @@ pub(crate) async fn check_compaction(
             "revision {revision} deletes a key and creates it again; a compaction there would crash \
              the members that run etcd: compact at another revision"
         )));
+    }
+    Ok(())
+}
+
+/// etcd 3.5 panics when an alarm of an unknown kind is raised.
+pub(crate) fn check_alarm(cluster: &Cluster, request: &AlarmRequest) -> Result<(), Status> {
+    if request.action() == AlarmAction::Activate
+        && AlarmType::try_from(request.alarm).is_err()
+        && for_peers(&cluster.membership()).minor < 6
+    {
+        let text = format!("alarm {} would crash etcd 3.5; use NOSPACE or CORRUPT", request.alarm);
+        return Err(Status::invalid_argument(text));
     }
     Ok(())
 }

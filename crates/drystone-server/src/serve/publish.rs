@@ -108,5 +108,18 @@ async fn publish(proposer: &Proposer) -> bool {
     if is_published(&proposer.cluster) {
         return proposer.reader.confirm_read().await.is_ok();
     }
-    proposer.propose(&Authority::of_this_member(), proposer.cluster.own_attributes()).await.is_ok()
+    // The entry gets no answer if it arrives inside a snapshot.
+    let installed = async {
+        let mut changed = proposer.cluster.view_changed.notified();
+        while !is_published(&proposer.cluster) {
+            changed.await;
+            changed = proposer.cluster.view_changed.notified();
+        }
+        proposer.reader.confirm_read().await.is_ok()
+    };
+    let own = Authority::of_this_member();
+    tokio::select! {
+        proposed = proposer.propose(&own, proposer.cluster.own_attributes()) => proposed.is_ok(),
+        is_current = installed => is_current,
+    }
 }

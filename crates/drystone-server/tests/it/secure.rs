@@ -195,7 +195,8 @@ async fn a_certificate_without_a_common_name_is_a_caller_without_permissions() {
     let mut kv = KvClient::new(probe.transport());
     crate::auth::denied(kv.range(RangeRequest { key: "a".into(), ..Default::default() }).await);
     crate::auth::denied(kv.put(put("a", "1")).await);
-    crate::auth::denied(leases.lease_revoke(pb::LeaseRevokeRequest { id: 9 }).await);
+    // As in etcd, since the lease has no keys.
+    leases.lease_revoke(pb::LeaseRevokeRequest { id: 9 }).await.unwrap();
     let mut auth = AuthClient::new(probe.transport());
     crate::auth::unnamed(auth.user_list(pb::AuthUserListRequest {}).await);
     let plaintext = Transport::new(&files.client(&server, "http", None)).unwrap();

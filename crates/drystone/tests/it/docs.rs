@@ -143,6 +143,15 @@ fn the_commands_of_the_pages_on_members_and_users_work() {
 }
 
 #[test]
+fn the_commands_of_the_page_on_migration_work() {
+    // `cargo xtask test` also puts that folder first in the PATH.
+    if std::env::var_os("DRYSTONE_ETCD_BIN").is_none() {
+        return eprintln!("skipped: needs etcd 3.7, which is built with Go");
+    }
+    run_pages(&["../migration.md"]);
+}
+
+#[test]
 fn the_commands_of_the_page_on_tls_work() {
     run_pages(&["tls.md"]);
 }

@@ -272,14 +272,14 @@ fn a_member_has_the_log_line_and_the_folder_that_start_scripts_look_for() {
 }
 
 #[test]
-fn a_start_on_files_of_etcd_names_the_command_for_them_and_changes_nothing() {
+fn a_start_on_files_of_etcd_that_it_cannot_convert_names_the_command_and_changes_nothing() {
     let mut site = Site::new();
-    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
+    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.4");
     assert!(Command::new("cp").args(["-r", etcd, &site.text("m0")]).status().unwrap().success());
     let folders = |site: &Site| site.path("m0/member").read_dir().unwrap().count();
     site.start(0, &[0], &[]);
     let log = site.refusal(0);
-    assert!(log.contains("convert it with drystone utl import --from-data-dir"), "{log}");
+    assert!(log.contains("version is 3.4") && log.contains("drystone utl import"), "{log}");
     assert_eq!(folders(&site), 2);
     site.remove("m0/member/wal");
     for flags in [&[][..], &["--force-new-cluster"]] {
@@ -287,6 +287,23 @@ fn a_start_on_files_of_etcd_names_the_command_for_them_and_changes_nothing() {
         let log = site.refusal(0);
         assert!(log.contains("drystone utl snapshot restore"), "{log}");
         assert_eq!(folders(&site), 1);
+    }
+}
+
+#[test]
+fn a_start_that_fails_on_its_flags_leaves_the_directory_to_etcd() {
+    let mut site = Site::new();
+    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
+    assert!(Command::new("cp").args(["-r", etcd, &site.text("m0")]).status().unwrap().success());
+    let impossible = site.text("m0/member/snap/db/file");
+    for flag in [
+        "--auth-token=jwt,sign-method=HS256,priv-key=",
+        "--drystone-access-log=",
+        "--backup-url=file://",
+    ] {
+        site.start(0, &[0], &[&format!("{flag}{impossible}")]);
+        let log = site.refusal(0);
+        assert!(site.path("m0/member/snap/db").exists(), "{log}");
     }
 }
 

@@ -213,7 +213,34 @@ fn an_import_leaves_out_what_a_restore_by_etcd_has_kept_of_the_old_cluster() {
     let keys = |table| Vec::from_iter(exported(folder.path(), table).into_iter().map(|it| it.0));
     assert_eq!(keys(Table::Members), ["75fb7df1dacfc315"]);
     assert_eq!(keys(Table::Key).len(), 5);
-    assert!(!keys(Table::Meta).contains(&"drystoneFeatureLevel".to_owned()));
+    let meta = exported(folder.path(), Table::Meta);
+    assert!(meta.contains(&("drystoneFeatureLevel".to_owned(), "3".to_owned())), "{meta:?}");
+    assert!(!keys(Table::Meta).contains(&"drystoneHistory".to_owned()));
+}
+
+#[test]
+fn an_export_for_etcd_has_its_log_wherever_that_is() {
+    let folder = tempfile::tempdir().unwrap();
+    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
+    let succeeds = |args: &[&str]| {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
+        let output = command.current_dir(&folder).arg("utl").args(args).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+    };
+    succeeds(&["import", "--from-data-dir", etcd, "--data-dir", "own"]);
+    for (dir, wal) in [("a", "a/member/wal"), ("b", "./b/member/log"), ("c", "c/log"), ("d", "log")]
+    {
+        succeeds(&["export", "--data-dir", "own", "--to-data-dir", dir, "--to-wal-dir", wal]);
+        succeeds(&[
+            "import",
+            "--from-data-dir",
+            dir,
+            "--from-wal-dir",
+            wal,
+            "--data-dir",
+            &format!("{dir}2"),
+        ]);
+    }
 }
 
 #[test]

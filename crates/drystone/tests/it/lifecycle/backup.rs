@@ -213,7 +213,11 @@ fn the_leader_notices_an_emptied_archive_and_fills_it_again() {
     let site = with_three_keys(&[]);
     fs::rename(site.path("archive"), site.path("gone")).unwrap();
     site.put(0, "d");
-    assert_eq!(site.awaited(|| site.revision_at(&[])), 5);
+    // The new image may be from before that write.
+    site.awaited(|| match site.revision_at(&[])? {
+        5 => Ok(()),
+        other => Err(format!("revision {other}")),
+    });
     site.wait_for_log(0, "the backup cannot be restored");
 }
 
