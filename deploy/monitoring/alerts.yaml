@@ -159,6 +159,14 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the data of {{ $labels.instance }} differs from the majority; the member is quarantined and serves no clients.'
           description: 'Stop it, remove it from the cluster, and let it join again with an empty data directory.'
+      - alert: drystoneMembersDiffer
+        expr: |
+          drystone_migration_differing_members{job=~".*(etcd|drystone).*"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }}: the data of {{ $labels.instance }} differs from another member in a cluster that is open to etcd.'
+          description: 'Replace no further members, and run drystone ctl migrate status.'
       - alert: drystoneApplyLag
         expr: |
           drystone_apply_lag_entries{job=~".*(etcd|drystone).*"} > 4000

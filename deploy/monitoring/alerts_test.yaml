@@ -67,6 +67,8 @@ tests:
         values: '500000000x120'
       - series: 'drystone_digest_set_aside{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
+        values: '1x120'
       - series: 'drystone_apply_lag_entries{job="etcd",instance="a"}'
         values: '4500x120'
       - series: 'drystone_refused_total{job="etcd",instance="a",reason="queues"}'
@@ -110,6 +112,8 @@ tests:
           - labels: '{alertname="etcdDatabaseHighFragmentationRatio", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneSetAside", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneMembersDiffer", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneApplyLag", severity="warning"}'
             value: 1
@@ -179,6 +183,8 @@ tests:
       - series: 'etcd_mvcc_db_total_size_in_bytes{job="etcd",instance="b"}'
         values: '500000000x120'
       - series: 'drystone_digest_set_aside{job="etcd",instance="a"}'
+        values: '0x120'
+      - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '0x120'
       - series: 'drystone_apply_lag_entries{job="etcd",instance="a"}'
         values: '12x120'
