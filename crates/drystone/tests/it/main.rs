@@ -5,6 +5,7 @@
 mod docs;
 mod flags;
 mod lifecycle;
+mod mixed;
 mod packaging;
 mod utl;
 

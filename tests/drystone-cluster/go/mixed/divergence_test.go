@@ -1,0 +1,99 @@
+package mixed
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// pauseMax is the longest pause between two comparisons. A slow one on a busy machine can cause it.
+const pauseMax = 10 * time.Minute
+
+var corruptChecks = []string{"--corrupt-check-time=500ms", "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms"}
+
+// isSetAside checks that d quarantines itself, and that etcd goes on and finds no reason for an alarm.
+func isSetAside(d, e, other *member) {
+	d.logsWithin(pauseMax+*patience, "is quarantined")
+	eventually(func() { same(d.isQuarantined(), true) })
+	_, err := pb.NewKVClient(d.conn.ClientConn).Range(ctx, &pb.RangeRequest{Key: []byte("first"), Serializable: true})
+	expect(err != nil, "a quarantined member serves keys")
+	eventually(func() { expect(e.status().Leader != d.id, "a quarantined member leads") })
+	e.putMany(3)
+	e.compact()
+	equal(e, other)
+	for _, done := range []string{"finished peer corruption check", "finished compaction hash check"} {
+		count := func() int { return strings.Count(e.log()+other.log(), done) }
+		before := count()
+		eventually(func() { expect(count() >= before+2, "etcd does not log %q", done) })
+	}
+	same(len(e.alarms()), 0)
+	e.put("still", "written")
+	e.migrate("check", false, "is quarantined")
+}
+
+func TestDivergence(t *testing.T) {
+	t.Parallel()
+	alone := func(sentence string, body func(t *testing.T)) {
+		t.Run(sentence, func(t *testing.T) { t.Parallel(); defer report(t); body(t) })
+	}
+	for _, role := range []string{"follower", "learner", "leader"} {
+		alone("a "+role+" that comes to differ quarantines itself without an alarm", func(t *testing.T) {
+			c := newCluster(t, corruptChecks...)
+			e, other, d := c.threeEtcds()
+			if role == "learner" {
+				e.remove(d)
+				d = e.addLearner()
+				d.start(etcd)
+			}
+			// No hash covers leases. With another id in one, two puts lead to equal revisions and different keys.
+			e.lease(1, 9000)
+			d.tamper("lease", "\x01", "\x02")
+			d.start(drystone)
+			if role == "leader" {
+				d.lead()
+			}
+			ok(e.attach("in etcd", 1))
+			e.attach("in Drystone", 2)
+			isSetAside(d, e, other)
+		})
+	}
+	alone("a member that differs at its start never serves", func(t *testing.T) {
+		e, other, d := newCluster(t, corruptChecks...).threeEtcds()
+		d.tamper("key", "original", "tampered")
+		d.launch(drystone)
+		eventually(func() {
+			ctx, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			if got, err := d.Range(ctx, &pb.RangeRequest{Key: []byte("first"), Serializable: true}); err == nil {
+				panic(fmt.Sprint("it serves ", got.Kvs))
+			}
+			contains(d.log(), "is quarantined")
+		})
+		isSetAside(d, e, other)
+	})
+	alone("an etcd that differs is reported, and the CORRUPT that etcd raises needs no user", func(t *testing.T) {
+		c := newCluster(t).secure("simple")
+		e, wrong, d := c.threeEtcds()
+		if since(30, 11, 0) {
+			e.enableAuth()
+		}
+		d.restart(drystone, corruptChecks...)
+		wrong.tamper("key", "original", "tampered")
+		wrong.start(etcd)
+		d.lead()
+		contains(fmt.Sprint(wrong.records().without(d.records())), "tampered")
+		d.logsWithin(pauseMax+*patience, "replace no further members")
+		d.migrate("status", true, "differ in their hash")
+		d.migrate("check", false, wrong.name+" differ")
+		same(len(d.alarms()), 0)
+		equal(e, d)
+		e.restart(etcd, corruptChecks...)
+		eventually(func() { e.lead(); contains(fmt.Sprint(d.alarms()), "CORRUPT") })
+		refused(d.txn(put("corrupt", "written")), "corrupt cluster")
+		equal(e, d)
+	})
+}

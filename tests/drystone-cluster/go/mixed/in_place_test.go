@@ -1,0 +1,85 @@
+package mixed
+
+import (
+	"os"
+	"strings"
+	"testing"
+)
+
+func TestInPlace(t *testing.T) {
+	t.Parallel()
+	defer report(t)
+	c := newCluster(t, shortLog...)
+	x, y, z := c.newMember(), c.newMember(), c.newMember()
+	y.flags = []string{"--wal-dir=" + y.dir + ".wal"}
+	c.found(etcd)
+	x.populate()
+	goesOn := func(m *member, program string) {
+		id := m.id
+		m.start(program)
+		same(m.id, id)
+		m.lead()
+		m.put("last", m.String())
+		c.holds("last", m.String())
+	}
+	// Logs are compacted in the background, so one absence may not be enough.
+	returns := func(away, writer *member, logged string) {
+		for round := 1; round <= 10; round++ {
+			away.stop()
+			writer.lead()
+			writer.putMany(120 * round)
+			goesOn(away, away.program)
+			if strings.Contains(away.log(), logged) {
+				return
+			}
+		}
+		panic("no snapshot was sent")
+	}
+
+	row(t, "Drystone converts the directory of a killed etcd and keeps its files", func() {
+		z.lead()
+		c.equal()
+		x.kill()
+		goesOn(x, drystone)
+		must(os.Stat(x.dir + "/member/snap/etcd/db"))
+	})
+	row(t, "a Drystone that was away too long gets a snapshot of etcd", func() {
+		// etcd keeps its log for 30 s after it has sent a snapshot.
+		z.restart(etcd)
+		returns(x, z, snapshotInDrystone)
+	})
+	row(t, "Drystone converts a member with a separate log directory", func() {
+		y.stop()
+		goesOn(y, drystone)
+		must(os.Stat(y.dir + ".wal/etcd"))
+	})
+	row(t, "etcd refuses a converted directory and does not harm it", func() {
+		for _, m := range []*member{x, y} {
+			m.stop()
+			m.failsToStart(etcd, "--initial-cluster-state=new")
+			goesOn(m, drystone)
+		}
+	})
+	row(t, "an etcd that was away too long gets a snapshot of Drystone", func() { returns(z, x, snapshotInEtcd) })
+	row(t, "the last member is imported and the version is held", func() {
+		z.stop()
+		must(run(drystone, "utl", "import", "--from-data-dir", z.dir, "--data-dir", z.dir+".new"))
+		z.dir += ".new"
+		goesOn(z, drystone)
+		z.migrate("status", true, "migrate finish")
+		c.hasVersion(minor)
+	})
+	row(t, "etcd goes on from exported directories", func() {
+		for _, m := range c.members {
+			m.stop()
+			args := []string{"utl", "export", "--data-dir", m.dir, "--to-data-dir", m.dir + ".back"}
+			if m.dir += ".back"; m == y {
+				args = append(args, m.flags[0], "--to-wal-dir", m.dir+".wal")
+				m.flags[0] = "--wal-dir=" + m.dir + ".wal"
+			}
+			must(run(drystone, args...))
+			goesOn(m, etcd)
+		}
+		c.holds("held", "leased")
+	})
+}

@@ -1,0 +1,105 @@
+// Package mixed tests clusters of etcd and Drystone, as real processes. docs/internals/comparison.md has the commands.
+package mixed
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"regexp"
+	"runtime/debug"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	drystone, etcd string
+	// The version of etcd 3.
+	minor, patch int
+
+	unsupported = flag.String("unsupported", "", "an etcd that Drystone must refuse")
+	slow        = flag.Bool("slow", false, "also run the case that waits five minutes")
+	patience    = flag.Duration("patience", 2*time.Minute, "the longest wait for a condition")
+	operations  = flag.Int("operations", 4000, "the length of the random stream")
+	seed        = flag.Uint64("seed", 1, "the seed of random requests")
+
+	ctx = context.Background()
+)
+
+func TestMain(m *testing.M) {
+	flag.StringVar(&drystone, "drystone", os.Getenv("DRYSTONE_BIN"), "Drystone's program")
+	flag.StringVar(&etcd, "etcd", os.Getenv("ETCD_BIN"), "etcd's program")
+	// Clusters mostly wait, so the number of cores is no measure.
+	ok(flag.Set("test.parallel", "6"))
+	flag.Parse()
+	debug.SetGCPercent(800)
+	version, _ := run(etcd, "--version")
+	if _, err := fmt.Sscanf(version, "etcd Version: 3.%d.%d", &minor, &patch); err != nil || drystone == "" {
+		log.Fatal("name the programs with -drystone and -etcd")
+	}
+	m.Run()
+}
+
+// since tells whether etcd has at least the patch given for its minor version.
+func since(of35, of36, of37 int) bool { return patch >= []int{of35, of36, of37}[minor-5] }
+
+// A failure is the panic of a check. report turns it into a failed test.
+type failure string
+
+func report(t *testing.T) {
+	if cause := recover(); cause != nil {
+		t.Errorf("%v\n%s", cause, regexp.MustCompile(`\w+_test.go:\d+`).FindAll(debug.Stack(), -1)[1:])
+	}
+}
+
+// row runs a subtest. It builds on the ones before, so a failure ends the test.
+func row(t *testing.T, sentence string, body func()) {
+	if !t.Run(sentence, func(t *testing.T) { defer report(t); body() }) {
+		t.FailNow()
+	}
+}
+
+func expect(holds bool, format string, args ...any) {
+	if !holds {
+		panic(failure(fmt.Sprintf(format, args...)))
+	}
+}
+
+func ok(err error) { expect(err == nil, "%v", err) }
+
+func must[T any](value T, err error) T { ok(err); return value }
+
+func errOf[T any](_ T, err error) error { return err }
+
+func same[T comparable](got, want T) { expect(got == want, "got %v, want %v", got, want) }
+
+func contains(text, part string) {
+	expect(strings.Contains(text, part), "no %q in: %.2000s", part, text)
+}
+
+func refused(err error, reason string) { contains(fmt.Sprint(err), reason) }
+
+// eventually repeats body until its checks hold. Other panics end it at once.
+func eventually(body func()) { within(*patience, body) }
+
+func within(limit time.Duration, body func()) {
+	holds := func() bool {
+		defer func() {
+			cause := recover()
+			if _, isCheck := cause.(failure); cause != nil && !isCheck {
+				panic(cause)
+			}
+		}()
+		body()
+		return true
+	}
+	for began := time.Now(); time.Since(began) < limit; {
+		if holds() {
+			return
+		}
+		time.Sleep(min(20*time.Millisecond+time.Since(began)/10, time.Second))
+	}
+	body()
+}

@@ -1,0 +1,87 @@
+package mixed
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"strings"
+	"testing"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+)
+
+func TestRecovery(t *testing.T) {
+	t.Parallel()
+	defer report(t)
+	c := newCluster(t)
+	e, other, d := c.threeEtcds()
+	archive := "file://" + c.dir + "/archive"
+	ok(os.Mkdir(c.dir+"/archive", 0o700))
+	d.restart(drystone, "--backup-url="+archive, "--backup-interval=1s")
+
+	row(t, "the backup warns while etcd leads", func() {
+		eventually(func() { e.lead(); contains(d.log(), "nothing is archived while etcd leads") })
+		eventually(func() {
+			e.lead()
+			contains(must(run(drystone, "ctl", "--endpoints", d.clientURL, "migrate", "status")), "archives nothing")
+		})
+	})
+	row(t, "an archive of an open cluster is replayed by etcd's rules into a closed cluster", func() {
+		eventually(func() { d.lead(); must(run(drystone, "utl", "backup", "verify", archive)) })
+		e.addUser("u0")
+		for _, end := range []string{"b", "c", "c"} {
+			e.permit("u0", authpb.Permission_READ, "a", end)
+		}
+		e.lease(1, 9000)
+		ok(e.txn(put("minus", "written"), read("first", -1)))
+		revision, want := fmt.Sprint(e.revision()), c.equal()
+		r := newCluster(t).newMember()
+		eventually(func() {
+			d.lead()
+			ok(os.RemoveAll(r.dir))
+			must(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--data-dir", r.dir,
+				"--name", r.name, "--initial-cluster", r.name+"="+r.peerURL, "--initial-advertise-peer-urls", r.peerURL))
+		})
+		r.start(drystone)
+		r.migrate("status", true, "closed to etcd")
+		got := r.records()
+		for _, all := range []records{got, want} {
+			maps.DeleteFunc(all, func(key, _ string) bool {
+				return strings.HasPrefix(key, "members") || strings.HasPrefix(key, "cluster/")
+			})
+		}
+		expect(maps.Equal(got, want), "only restored: %s\nlost: %s", got.without(want), want.without(got))
+		r.stop()
+	})
+	row(t, "acknowledged writes are read after a leader of either kind is killed", func() {
+		for _, pair := range [][2]*member{{d, e}, {e, d}} {
+			leader, reader := pair[0], pair[1]
+			leader.lead()
+			revision := other.put("acknowledged", leader.name)
+			leader.kill()
+			expect(reader.revision() >= revision, "%v reads an older revision", reader)
+			leader.start(leader.program)
+			c.holds("acknowledged", leader.name)
+		}
+	})
+	row(t, "an old copy of Drystone's directory recovers under etcd", func() {
+		e.lead()
+		d.stop()
+		must(run("cp", "-a", d.dir, d.dir+".old"))
+		d.start(drystone)
+		d.put("lost", "found")
+		c.equal()
+		d.stop()
+		d.dir += ".old"
+		d.start(drystone)
+		c.holds("lost", "found")
+	})
+	row(t, "auto-join replaces no member and prints the commands", func() {
+		d.stop()
+		ok(os.RemoveAll(d.dir))
+		logged := d.failsToStart(drystone, "--auto-join")
+		contains(logged, "does not work while members run etcd")
+		contains(logged, fmt.Sprintf("member remove %x", d.id))
+		same(e.listed(d).ID, d.id)
+	})
+}

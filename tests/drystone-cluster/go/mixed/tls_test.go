@@ -1,0 +1,56 @@
+package mixed
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	crand "crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/pem"
+	"net"
+	"os"
+	"time"
+)
+
+const password = "secret"
+
+// users have certificates, as root and stranger do.
+var users = []string{"u0", "u1", "u2", "u3"}
+
+// secure makes clients and peers use certificates. tokens is "simple" or "jwt".
+func (c *cluster) secure(tokens string) *cluster {
+	write := func(name, kind string, der []byte) {
+		ok(os.WriteFile(c.dir+"/"+name+".pem", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+	}
+	key, caKey := must(ecdsa.GenerateKey(elliptic.P256(), crand.Reader)), must(ecdsa.GenerateKey(elliptic.P256(), crand.Reader))
+	write("key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key)))
+	template := func(name string) *x509.Certificate {
+		return &x509.Certificate{
+			Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{{127, 0, 0, 1}},
+			NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0),
+			IsCA: name == "ca", BasicConstraintsValid: true,
+		}
+	}
+	ca := template("ca")
+	write("ca", "CERTIFICATE", must(x509.CreateCertificate(crand.Reader, ca, ca, caKey.Public(), caKey)))
+	for _, name := range append([]string{"member", "root", "stranger"}, users...) {
+		write(name, "CERTIFICATE", must(x509.CreateCertificate(crand.Reader, template(name), ca, key.Public(), caKey)))
+	}
+	for _, side := range []string{"--", "--peer-"} {
+		c.flags = append(c.flags, side+"client-cert-auth", side+"trusted-ca-file="+c.dir+"/ca.pem",
+			side+"cert-file="+c.dir+"/member.pem", side+"key-file="+c.dir+"/key.pem")
+	}
+	if tokens == "jwt" {
+		tokens += ",sign-method=HS256,ttl=1h,priv-key=" + c.dir + "/key.pem"
+	}
+	c.flags, c.isSecure = append(c.flags, "--auth-token="+tokens), true
+	return c
+}
+
+func (c *cluster) tls(name string) *tls.Config {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(must(os.ReadFile(c.dir + "/ca.pem")))
+	pair := must(tls.LoadX509KeyPair(c.dir+"/"+name+".pem", c.dir+"/key.pem"))
+	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}
+}
