@@ -11,30 +11,19 @@ package main
 
 import (
 	"bytes"
-	"crypto/rand"
-	"crypto/tls"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
+
+	"drystone/load/internal/kube"
 )
 
-const apiServer = "https://127.0.0.1:21443"
-
-var (
-	token  = rand.Text()
-	client = http.Client{
-		Timeout:   30 * time.Second,
-		Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}},
-	}
-)
+var apiServer = kube.Server{Port: 21443}
 
 func main() {
 	if len(os.Args) < 3 {
@@ -79,19 +68,13 @@ func startControlPlane() {
 		mkdir bin volumes; touch hosts
 		install "$(command -v drystone)" bin; ln -s drystone bin/etcdctl
 		openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out ca.crt
-		echo "$1,admin,1,system:masters" > tokens.csv
-		kubectl config set-cluster test --server "$2" --insecure-skip-tls-verify
-		kubectl config set-credentials test --token "$1"
-		kubectl config set-context test --cluster test --user test
-		kubectl config use-context test
 		store=http://127.0.0.1:21379
 		drystone --listen-client-urls $store --advertise-client-urls $store \
 			--listen-peer-urls http://127.0.0.1:21380 &> store.log &
-		kube-apiserver --etcd-servers $store --bind-address 127.0.0.1 --secure-port 21443 \
-			--advertise-address 10.21.0.1 --cert-dir certs --token-auth-file tokens.csv \
-			--service-cluster-ip-range 10.22.0.0/24,fd22::/112 --service-account-issuer "$2" \
-			--service-account-key-file ca.key --service-account-signing-key-file ca.key \
-			--disable-admission-plugins StorageObjectInUseProtection &> apiserver.log &`, token, apiServer)
+		kube-apiserver "$@" --etcd-servers $store --advertise-address 10.21.0.1 \
+			--service-cluster-ip-range 10.22.0.0/24,fd22::/112 \
+			--disable-admission-plugins StorageObjectInUseProtection &> apiserver.log &`,
+		must(apiServer.Prepare())...)
 	await("the API server", func() bool { return api("GET", "/readyz", "", nil) })
 	sh(`kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 		kube-controller-manager --kubeconfig .kube/config --leader-elect=false --secure-port 0 \
@@ -100,21 +83,7 @@ func startControlPlane() {
 
 // api reports whether a request succeeded. A relative path is in the default namespace.
 func api(method, path, body string, answer any) bool {
-	if path[0] != '/' {
-		path = "/api/v1/namespaces/default/" + path
-	}
-	request := must(http.NewRequest(method, apiServer+path, strings.NewReader(body)))
-	request.Header.Set("Authorization", "Bearer "+token)
-	if method == "PATCH" {
-		request.Header.Set("Content-Type", "application/merge-patch+json")
-	}
-	response, err := client.Do(request)
-	if err != nil {
-		return false
-	}
-	defer response.Body.Close()
-	text := must(io.ReadAll(response.Body))
-	return response.StatusCode < 300 && (answer == nil || json.Unmarshal(text, answer) == nil)
+	return apiServer.Call(method, path, body, answer) == nil
 }
 
 func output(cmd *exec.Cmd) (string, error) {

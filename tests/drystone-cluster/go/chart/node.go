@@ -204,6 +204,7 @@ func (p *pod) command(ctx context.Context, c container, args []string) *exec.Cmd
 }
 
 func (p *pod) probe(ctx context.Context) {
+	client := http.Client{Timeout: 30 * time.Second}
 	url := "http://" + net.JoinHostPort(p.address, "2381") + p.Spec.Containers[0].ReadinessProbe.HTTPGet.Path
 	for ; ctx.Err() == nil; time.Sleep(500 * time.Millisecond) {
 		response, err := client.Get(url)

@@ -1,0 +1,276 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	mathrand "math/rand/v2"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+const (
+	eventTTL        = time.Minute
+	leaseTTLSeconds = 10
+	leaseCount      = 20
+	deploymentCount = 5
+	endKey          = "/end"
+)
+
+// paths has the resources that are written and watched through the API server.
+var paths = map[string]string{
+	"configmaps":  "configmaps",
+	"events":      "events",
+	"deployments": "/apis/apps/v1/namespaces/default/deployments",
+}
+
+func keyOf(resource, name string) string { return "/registry/" + resource + "/default/" + name }
+
+type object struct {
+	Metadata struct {
+		Name            string
+		ResourceVersion int64 `json:",string"`
+	}
+	Code    int // of a watch's error
+	Message string
+}
+
+type change struct {
+	key      string
+	revision int64
+	isDelete bool
+}
+
+// A write was acknowledged by the API server. A deletion has no revision.
+type write struct {
+	change
+	sent, done time.Time
+}
+
+// An event came from the store's watch.
+type event struct {
+	change
+	checksum uint32
+	seen     time.Time
+}
+
+type failure struct {
+	text string
+	at   time.Time
+}
+
+type load struct {
+	store        *clientv3.Client
+	base         int64 // the revision before the load
+	began, ended time.Time
+	stopping     chan struct{}
+	writers      sync.WaitGroup
+
+	mutex    sync.Mutex
+	writes   []write
+	failures []failure
+	history  []event
+	watched  map[string][]change // through the API server, by resource
+	disorder int                 // revisions that the store's watch skipped or repeated
+}
+
+// fill writes random values and returns their checksums. It also writes more entries than etcd's log
+// keeps by default, so that a learner needs a snapshot.
+func fill(store *clientv3.Client, bytes int) map[string]uint32 {
+	const batch, writers, entries = 40, 4, 12_000
+	ctx, cancel := limited()
+	defer cancel()
+	var group sync.WaitGroup
+	commit := func(slots chan struct{}, puts ...clientv3.Op) {
+		slots <- struct{}{}
+		group.Go(func() {
+			for ctx.Err() == nil {
+				if _, err := store.Txn(ctx).Then(puts...).Commit(); err == nil {
+					break
+				}
+				time.Sleep(time.Second)
+			}
+			<-slots
+		})
+	}
+	checksums := map[string]uint32{}
+	for slots := make(chan struct{}, writers); bytes > 0; {
+		var puts []clientv3.Op
+		for range batch {
+			key, value := fmt.Sprintf("/fill/%08d", len(checksums)), make([]byte, 4<<10+mathrand.N(28<<10))
+			rand.Read(value)
+			checksums[key] = crc32.ChecksumIEEE(value)
+			puts = append(puts, clientv3.OpPut(key, string(value)))
+			bytes -= len(value)
+		}
+		commit(slots, puts...)
+	}
+	slots := make(chan struct{}, 100)
+	for range entries {
+		commit(slots, clientv3.OpPut("/entry", ""))
+	}
+	group.Wait()
+	check(ctx.Err())
+	return checksums
+}
+
+// startLoad makes 61 writes a second, besides those of the controllers.
+func startLoad(store *clientv3.Client) *load {
+	ctx, cancel := limited()
+	defer cancel()
+	l := &load{store: store, stopping: make(chan struct{}), watched: map[string][]change{}}
+	l.base = must(store.Get(ctx, endKey)).Header.Revision
+	go l.resume("watch of the store", l.watchStore)
+	for resource := range paths {
+		go l.resume("watch of "+resource, func(last *int64) error { return l.watchAPI(resource, last) })
+	}
+	for n := range leaseCount {
+		lease := must(store.Grant(ctx, leaseTTLSeconds)).ID
+		must(store.Put(ctx, fmt.Sprint("/leased/", n), "", clientv3.WithLease(lease)))
+		must(store.KeepAlive(store.Ctx(), lease)) // the client drops responses that are not read
+	}
+	for n := range deploymentCount {
+		check(api.Call("POST", paths["deployments"], fmt.Sprintf(`{"metadata":{"name":"d%d"},"spec":{
+			"selector":{"matchLabels":{"app":"d%[1]d"}},"template":{"metadata":{"labels":{"app":"d%[1]d"}},
+			"spec":{"containers":[{"name":"c","image":"none"}]}}}}`, n), nil))
+	}
+	l.began = time.Now()
+	l.every(time.Second/16, func(n int) {
+		name := fmt.Sprint("c", n)
+		body := func() string {
+			return fmt.Sprintf(`{"metadata":{"name":%q},"data":{"v":%q}}`, name, strings.Repeat(rand.Text(), 40))
+		}
+		if l.write("POST", "configmaps", name, body()) && l.write("PUT", "configmaps", name, body()) && n%4 > 0 {
+			l.write("DELETE", "configmaps", name, "")
+		}
+	})
+	l.every(time.Second/16, func(n int) {
+		name := fmt.Sprint("e", n)
+		l.write("POST", "events", name,
+			fmt.Sprintf(`{"metadata":{"name":%q},"involvedObject":{"namespace":"default"}}`, name))
+	})
+	l.every(time.Second, func(n int) {
+		// With the label, every patch is a write to the store.
+		l.write("PATCH", "deployments", fmt.Sprint("d", n%deploymentCount),
+			fmt.Sprintf(`{"metadata":{"labels":{"n":"%d"}},"spec":{"replicas":%d}}`, n, 1+n%2*2))
+	})
+	return l
+}
+
+// every starts work at a fixed rate, whether or not earlier work has ended.
+func (l *load) every(period time.Duration, work func(n int)) {
+	l.writers.Go(func() {
+		for n, ticks := 0, time.Tick(period); ; n++ {
+			select {
+			case <-l.stopping:
+				return
+			case <-ticks:
+				l.writers.Go(func() { work(n) })
+			}
+		}
+	})
+}
+
+func (l *load) stop() {
+	l.ended = time.Now()
+	close(l.stopping)
+	l.writers.Wait()
+}
+
+func (l *load) write(method, resource, name, body string) bool {
+	path, sent := paths[resource], time.Now()
+	if method != "POST" {
+		path += "/" + name
+	}
+	var answer object
+	if err := api.Call(method, path, body, &answer); err != nil {
+		l.fail("write", err)
+		return false
+	}
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	made := change{keyOf(resource, name), answer.Metadata.ResourceVersion, method == "DELETE"}
+	l.writes = append(l.writes, write{made, sent, time.Now()})
+	return true
+}
+
+func (l *load) fail(what string, err error) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	l.failures = append(l.failures, failure{fmt.Sprint(what, ": ", err), time.Now()})
+}
+
+// resume repeats a watch from its last revision, until that is compacted or the client is closed.
+func (l *load) resume(what string, watch func(last *int64) error) {
+	for last := l.base; l.store.Ctx().Err() == nil; time.Sleep(100 * time.Millisecond) {
+		err := watch(&last)
+		if err != nil {
+			l.fail(what, err)
+		}
+		if errors.Is(err, rpctypes.ErrCompacted) {
+			return
+		}
+	}
+}
+
+func (l *load) watchStore(last *int64) error {
+	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(l.store.Ctx()))
+	defer cancel()
+	for response := range l.store.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(*last+1)) {
+		if err := response.Err(); err != nil {
+			return err
+		}
+		l.mutex.Lock()
+		for i, e := range response.Events {
+			made := change{string(e.Kv.Key), e.Kv.ModRevision, e.Type == clientv3.EventTypeDelete}
+			// All events of a revision are in one response.
+			if made.revision != *last+1 && (i == 0 || made.revision != *last) {
+				l.disorder++
+			}
+			*last = made.revision
+			l.history = append(l.history, event{made, crc32.ChecksumIEEE(e.Kv.Value), time.Now()})
+		}
+		l.mutex.Unlock()
+	}
+	return nil
+}
+
+func (l *load) watchAPI(resource string, last *int64) error {
+	body, err := api.Watch(paths[resource], *last)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	for decoder := json.NewDecoder(body); ; {
+		var e struct {
+			Type   string
+			Object object
+		}
+		switch err := decoder.Decode(&e); {
+		case err == io.EOF:
+			return nil
+		case err != nil:
+			return err
+		case e.Object.Code == http.StatusGone:
+			return fmt.Errorf("%s: %w", e.Object.Message, rpctypes.ErrCompacted)
+		case e.Type == "ERROR":
+			return errors.New(e.Object.Message)
+		}
+		*last = e.Object.Metadata.ResourceVersion
+		l.mutex.Lock()
+		made := change{keyOf(resource, e.Object.Metadata.Name), *last, e.Type == "DELETED"}
+		l.watched[resource] = append(l.watched[resource], made)
+		l.mutex.Unlock()
+	}
+}

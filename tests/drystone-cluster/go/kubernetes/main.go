@@ -1,0 +1,178 @@
+//go:build linux
+
+// Kubernetes follows docs/migration.md from three etcd members to three Drystone members and back,
+// under a real kube-apiserver and kube-controller-manager with load. All four must be in PATH.
+// It uses ports 31000 to 31100 and TMPDIR. After a failure the logs are kept.
+package main
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"regexp"
+	"strings"
+	"time"
+
+	"drystone/load/internal/kube"
+)
+
+var (
+	storeMiB = flag.Int("store-mib", 32, "MiB of values in the store")
+	patience = flag.Duration("timeout", 15*time.Minute, "limit for each wait and command")
+	keepLogs = flag.Bool("keep-logs", false, "keep the logs after a success too")
+
+	api       = kube.Server{Port: 31100}
+	steps     []step
+	hasFailed bool
+)
+
+type step struct {
+	name  string
+	began time.Time
+}
+
+func main() {
+	flag.Parse()
+	log.SetFlags(log.Ltime | log.Lmicroseconds)
+	dir := must(os.MkdirTemp("", "drystone-kubernetes-"))
+	check(os.Chdir(dir))
+	log.Print("logs are in ", dir)
+	attempt(run)
+	begin("end")
+	for i, step := range steps[:len(steps)-1] {
+		fmt.Printf("%7.1f s  %s\n", steps[i+1].began.Sub(step.began).Seconds(), stepAt(step.began))
+	}
+	for _, p := range processes {
+		p.kill()
+		fmt.Printf("%5d MiB  peak RSS of %s\n", p.peakKiB>>10, p.name)
+	}
+	check(os.RemoveAll("data"))
+	if hasFailed {
+		log.Fatal("failed; logs are in ", dir)
+	}
+	if !*keepLogs {
+		check(os.RemoveAll(dir))
+	}
+	log.Print("passed")
+}
+
+func run() {
+	begin("start and fill etcd")
+	cluster := startCluster()
+	store := connect(endpoints()...)
+	defer store.Close()
+	filled := fill(store, *storeMiB<<20)
+
+	begin("start Kubernetes")
+	cluster.clientsBegan = time.Now()
+	server := start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+		"--etcd-servers="+strings.Join(endpoints(), ","), "--etcd-compaction-interval=1m",
+		"--event-ttl="+eventTTL.String(), "--advertise-address=127.0.0.1",
+		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
+	await(func() error { return api.Call("GET", "/readyz", "", nil) })
+	controllers := start("kube-controller-manager", "kube-controller-manager",
+		"--kubeconfig="+kube.Config, "--leader-elect", "--secure-port=0",
+		"--controllers=deployment,replicaset,serviceaccount,garbagecollector")
+	await(func() error { return api.Call("GET", "serviceaccounts/default", "", nil) })
+
+	begin("load on etcd")
+	load := startLoad(store)
+	time.Sleep(10 * time.Second)
+	attempt(func() { migrate(cluster) })
+
+	begin("final checks")
+	load.stop()
+	load.checkGaps()
+	verdict(!controllers.hasEnded(), "the controller manager runs, so it has kept its leadership")
+	latest, revision := load.checkHistory()
+	controllers.kill()
+	server.kill() // so that it does not compact the revision
+	load.checkData(filled, latest, revision)
+	cluster.checkHashes(revision)
+}
+
+func migrate(c *cluster) {
+	c.migrateCheck()
+	begin("snapshot save")
+	must(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").clientURL()))
+	check(os.Remove("data/before.db"))
+	c.replaceAll("drystone", 3)
+
+	begin("migrate finish")
+	must(ctl("migrate", "finish", "--endpoints", c.members[0].clientURL()))
+	expect(!c.settle().IsOpen, "the cluster is still open")
+	time.Sleep(10 * time.Second)
+
+	begin("migrate reopen")
+	minor := regexp.MustCompile(`3\.\d+`).Find(must(output("etcd", "--version")))
+	must(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.members[0].clientURL()))
+	expect(c.settle().IsOpen, "the cluster is still closed")
+	c.replaceAll("etcd", 4)
+}
+
+func begin(format string, args ...any) {
+	log.Printf(format, args...)
+	steps = append(steps, step{fmt.Sprintf(format, args...), time.Now()})
+}
+
+func stepAt(at time.Time) (name string) {
+	for i, step := range steps {
+		if !step.began.After(at) {
+			name = fmt.Sprintf("step %02d (%s)", i+1, step.name)
+		}
+	}
+	return name
+}
+
+func verdict(holds bool, format string, args ...any) {
+	mark := "ok    "
+	if !holds {
+		mark, hasFailed = "FAIL  ", true
+	}
+	fmt.Println(mark + fmt.Sprintf(format, args...))
+}
+
+// attempt turns a panic into a failed check, so that the report and the cleanup still run.
+func attempt(work func()) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			verdict(false, "%s: %v", stepAt(time.Now()), cause)
+		}
+	}()
+	work()
+}
+
+// await repeats try until it succeeds. It gives up at once when a server has crashed.
+func await(try func() error) {
+	deadline, lastLog := time.Now().Add(*patience), time.Now()
+	for err := try(); err != nil; err = try() {
+		expect(time.Now().Before(deadline), "timeout: ", err)
+		for _, p := range processes {
+			expect(p.mayEnd || !p.hasEnded(), p.name, " has ended")
+		}
+		if time.Since(lastLog) > 30*time.Second {
+			log.Print("  waiting: ", err)
+			lastLog = time.Now()
+		}
+		time.Sleep(500 * time.Millisecond)
+	}
+}
+
+func limited() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.Background(), *patience)
+}
+
+func expect(holds bool, message ...any) {
+	if !holds {
+		panic(fmt.Sprint(message...))
+	}
+}
+
+func check(err error) { expect(err == nil, err) }
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
