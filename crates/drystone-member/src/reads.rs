@@ -2,9 +2,9 @@
 //!
 //! A read index round costs a heartbeat to every follower. All reads that arrive while a
 //! round is under way wait for the next one and share it, so the cost is per round trip and
-//! not per read. A round that stays unanswered is given up and repeated with a new
-//! context: a context is never used twice, since a late answer to an old one would confirm
-//! a read it never covered.
+//! not per read. A round that stays unanswered is repeated with a new context: a context is never
+//! used twice, since a late answer to an old one would confirm a read it never covered. The answer to
+//! any context of a round counts, since the round trip may be longer than the pause between them.
 
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
@@ -13,6 +13,8 @@ use drystone_types::LogIndex;
 /// One round: its context and the reads that wait for it.
 #[derive(Debug)]
 struct Round<R> {
+    /// The oldest context whose answer counts, and the newest. All reads came before both.
+    first_context: u64,
     context: u64,
     reads: Vec<R>,
     ticks_waited: usize,
@@ -70,7 +72,7 @@ impl<R> Reads<R> {
             mark!("member.read_round_shared");
         }
         let context = self.fresh_context();
-        self.round = Some(Round { context, reads, ticks_waited: 0 });
+        self.round = Some(Round { first_context: context, context, reads, ticks_waited: 0 });
         Some(encode(context))
     }
 
@@ -80,7 +82,11 @@ impl<R> Reads<R> {
         context: &[u8],
         index: LogIndex,
     ) -> Option<(LogIndex, Vec<R>)> {
-        let ours = self.round.as_ref().is_some_and(|round| encode(round.context) == context);
+        let context = context.try_into().ok().map(u64::from_be_bytes);
+        let ours = self.round.as_ref().zip(context).is_some_and(|(round, context)| {
+            context.wrapping_sub(round.first_context)
+                <= round.context.wrapping_sub(round.first_context)
+        });
         if !ours {
             mark!("member.read_answered_late");
             return None;
@@ -96,11 +102,16 @@ impl<R> Reads<R> {
             return None;
         }
         mark!("member.read_round_retried");
-        self.restart()
+        self.repeat()
     }
 
     /// Repeats the round under way at once, under a fresh context: there is a leader to ask now.
     pub(crate) fn restart(&mut self) -> Option<Bytes> {
+        self.round.as_mut()?.first_context = self.next_context;
+        self.repeat()
+    }
+
+    fn repeat(&mut self) -> Option<Bytes> {
         self.round.as_ref()?;
         let context = self.fresh_context();
         let round = self.round.as_mut()?;
@@ -156,12 +167,24 @@ mod tests {
         assert_eq!(reads.tick(), None);
         let second = reads.tick().unwrap();
         assert_ne!(first, second);
-        assert_eq!(reads.confirmed(&first, LogIndex(3)), None, "a late answer confirms nothing");
         assert_eq!(reads.confirmed(&second, LogIndex(4)), Some((LogIndex(4), vec!['a'])));
 
         let third = reads.start().unwrap();
         assert!(third != first && third != second);
+        assert_eq!(reads.confirmed(&first, LogIndex(3)), None, "a late answer confirms nothing");
         assert_eq!(reads.confirmed(&third, LogIndex(5)), Some((LogIndex(5), vec!['b'])));
+    }
+
+    #[test]
+    fn an_answer_counts_although_the_round_was_repeated_meanwhile() {
+        let mut reads = Reads::new(u64::MAX - 1, 10, 1);
+        reads.add('a');
+        let before_election = reads.start().unwrap();
+        let first = reads.restart().unwrap();
+        reads.add('b');
+        assert!(reads.tick().is_some() && reads.tick().is_some());
+        assert_eq!(reads.confirmed(&before_election, LogIndex(2)), None);
+        assert_eq!(reads.confirmed(&first, LogIndex(3)), Some((LogIndex(3), vec!['a'])));
     }
 
     #[test]
