@@ -1,13 +1,14 @@
 //! Applies committed entries to the store, leases, membership, alarms and auth.
 
 mod auth;
+mod etcd_txn;
 mod rules;
 
 use crate::alarm::{Alarm, Alarms, RaisedBy};
 use crate::auth_reader::AuthReader;
 use crate::call::{Call, identity};
 use crate::convert;
-use crate::decode::{decode_any_depth, decode_request, txn_depth};
+use crate::decode::{decode_request, txn_depth};
 use crate::extension::Extension;
 use crate::level::FeatureLevel;
 use crate::membership::{Change, ChangeError, Membership};
@@ -25,17 +26,13 @@ use drystone_api::raw;
 use drystone_auth::{Auth, Identity};
 use drystone_backend::{Backend, BackendError, Batch, Table};
 use drystone_lease::{Lessor, Renewed, TimeToLive};
-use drystone_mvcc::{LeaseChange, Leases, Op, OpError, Reader, Store};
+use drystone_mvcc::{LeaseChange, Leases, OpError, Reader, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Applied, Entry, EntryKind, LeaseId, LogIndex, MemberId};
 use prost::Message;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::Duration;
-
-/// Stack for each level of a transaction, and for the store below them. Only what is used takes memory.
-const LEVEL_STACK_BYTES: usize = 16 << 10;
-const STORE_STACK_BYTES: usize = 2 << 20;
 
 /// Settings of a [`Machine`]. None of them changes what an entry does.
 #[derive(Clone, Debug)]
@@ -392,40 +389,23 @@ impl Machine {
             || request.cluster_version_set.is_some()
             || request.downgrade_info_set.is_some()
             || request.cluster_member_attr_set.is_some();
-        let answer = match self.refused_by_clock(&request, now) {
+        let is_txn = request.txn.is_some();
+        let mut answer = match self.refused_by_clock(&request, now) {
             Some(refused) => Err(refused),
             None => self.apply_permitted(entry.index, request, now, output)?,
         };
+        if answer.is_err()
+            && is_txn
+            && self.skips_failing_reads()
+            && self.writes_without_reads(entry, now)?
+        {
+            // There is no response without the reads, and a refusal would deny the writes.
+            answer = Err(EtcdError::Timeout);
+        }
         if answer.is_err() {
             mark!("machine.request_refused");
         }
         output.outcomes.push(Outcome { request: id, answer });
-        Ok(())
-    }
-
-    /// Applies a transaction that only etcd proposes, on a stack that fits it. No caller waits here, so
-    /// its answer, which is as deep, is dropped there too.
-    #[expect(clippy::disallowed_methods, reason = "only a stack: nothing runs concurrently")]
-    fn apply_deep_txn(
-        &mut self,
-        entry: &Entry,
-        depth: usize,
-        now: Duration,
-        output: &mut Output,
-    ) -> Result<(), MachineError> {
-        let apply = || {
-            let request =
-                decode_any_depth(&entry.data).map_err(|why| unknown(entry.index, &why))?;
-            self.apply_normal(entry, request, now, &mut Output::default())
-        };
-        let stack_bytes = STORE_STACK_BYTES + depth * LEVEL_STACK_BYTES;
-        std::thread::scope(|scope| {
-            let thread =
-                std::thread::Builder::new().stack_size(stack_bytes).spawn_scoped(scope, apply);
-            let thread = thread.map_err(|error| BackendError::io("allocate a stack", error))?;
-            thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
-        })?;
-        output.outcomes.push(Outcome { request: 0, answer: Ok(Answer::Empty) });
         Ok(())
     }
 
@@ -577,34 +557,13 @@ impl Machine {
         &mut self,
         request: etcdserverpb::TxnRequest,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
-        let mut txn = convert::txn(request);
+        let txn = convert::txn(request);
         let run = if self.has_etcd_rules() { Store::txn_as_etcd } else { Store::txn };
         let outcome = run(&mut self.store, &mut self.batch, &txn, &LeaseLookup(&self.lessor));
-        if matches!(outcome, Err(OpError::Compacted { .. } | OpError::FutureRevision { .. }))
-            && self.skips_failing_reads()
-        {
-            for branch in [&mut txn.success, &mut txn.failure] {
-                branch.retain(|op| !matches!(op, Op::Range(_)));
-            }
-            match run(&mut self.store, &mut self.batch, &txn, &LeaseLookup(&self.lessor)) {
-                Ok(written) => update_attachments(&mut self.lessor, &written.lease_changes),
-                Err(error) => return Ok(Err(convert::refusal(error)?)),
-            }
-            // There is no response without the reads, and a refusal would deny the writes.
-            return Ok(Err(EtcdError::Timeout));
-        }
         answer(outcome, |outcome| {
             update_attachments(&mut self.lessor, &outcome.lease_changes);
             Answer::Txn(convert::txn_response(outcome))
         })
-    }
-
-    /// Before 3.7, all members of etcd but the proposer apply a transaction without its outermost reads,
-    /// and so do not notice that one fails. They are the majority, unless there is one voter.
-    fn skips_failing_reads(&self) -> bool {
-        self.membership.is_open_to_etcd()
-            && matches!(self.membership.version(), Some("3.4.0" | "3.5.0" | "3.6.0"))
-            && self.membership.conf_state().voters.len() > 1
     }
 
     fn grant(

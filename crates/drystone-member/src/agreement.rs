@@ -60,8 +60,8 @@ impl Agreement {
     /// Whether a member must quarantine itself that differs from so many of the `voters`. In a tie
     /// etcd is right: it had the data first, and cannot take itself out of service.
     #[must_use]
-    pub fn is_outvoted(differing: usize, is_one_etcd: bool, voters: usize) -> bool {
-        2 * differing + usize::from(is_one_etcd) > voters
+    pub fn is_outvoted(differing: usize, differs_from_etcd: bool, voters: usize) -> bool {
+        2 * differing + usize::from(differs_from_etcd) > voters
     }
 }
 

@@ -63,6 +63,8 @@ pub enum FetchError<R: std::error::Error + 'static> {
 pub enum Program {
     /// etcd of this version.
     Etcd(ApiVersion),
+    /// A release of Drystone that cannot be in a cluster with etcd.
+    EarlierDrystone,
     /// Drystone.
     Drystone {
         /// Whether its cluster is open to etcd.
@@ -156,8 +158,10 @@ impl Fetch {
         let (answer, body) = self.send(url, OutgoingRequest::get("/raft/probing")).await?;
         accept(&answer, &body)?;
         if headers::native_snapshot(&answer.headers) {
-            let is_open_to_etcd = headers::text(&answer.headers, &headers::OPEN_TO_ETCD) == "true";
-            return Ok(Program::Drystone { is_open_to_etcd });
+            return Ok(match headers::text(&answer.headers, &headers::OPEN_TO_ETCD).parse() {
+                Ok(is_open_to_etcd) => Program::Drystone { is_open_to_etcd },
+                Err(_) => Program::EarlierDrystone,
+            });
         }
         let version = self.version(url).await?.server.parse();
         version.map(Program::Etcd).map_err(|_| CallError::Malformed("a version"))

@@ -1,6 +1,6 @@
 //! Turns etcd's data directory into Drystone's (`docs/internals/formats/data-directory.md`).
 //!
-//! The import is written to a folder of its own, and etcd can go on until that is complete. Then a file
+//! The import is written to a folder of its own, and etcd can go on until that is complete. Then a guard
 //! in the log's folder keeps etcd from starting, and the files change places. After a crash in that part
 //! the next start repeats it. Only files move, since each folder may be a mount point.
 
@@ -16,7 +16,8 @@ use std::path::{Path, PathBuf};
 const STAGE: &str = "conversion";
 /// The folder for etcd's files, in each of the two that had them.
 const KEPT: &str = "etcd";
-/// etcd takes it for a segment that does not follow the others. Without any it would found a cluster.
+/// A folder that etcd fails to open as a segment. It would append to a file, or repair it, and without
+/// any segment it would found a cluster.
 const GUARD: &str = "ffffffffffffffff-ffffffffffffffff.wal";
 
 /// The conversion of a data directory, whose lock the caller holds.
@@ -90,7 +91,7 @@ impl<'a> InPlace<'a> {
     ];
 
     fn set_guard(&self) -> anyhow::Result<()> {
-        File::create(self.layout.wal().join(GUARD))?;
+        fs::create_dir_all(self.layout.wal().join(GUARD))?;
         Ok(FsDisk.sync_dir(self.layout.wal())?)
     }
 
@@ -135,16 +136,15 @@ impl<'a> InPlace<'a> {
     }
 
     fn remove_guard(&self) -> anyhow::Result<()> {
-        fs::remove_file(self.layout.wal().join(GUARD))?;
+        fs::remove_dir(self.layout.wal().join(GUARD))?;
         FsDisk.sync_dir(self.layout.wal())?;
         Ok(make_room(self.stage.data_dir())?)
     }
 }
 
-/// The files in a folder, but the guard.
 fn files(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = FsDisk.list(folder)?;
-    names.retain(|name| name != GUARD && folder.join(name).is_file());
+    names.retain(|name| folder.join(name).is_file());
     Ok(names)
 }
 
@@ -175,6 +175,7 @@ mod tests {
             write(conversion.stage.stores().join("file"), "store");
             conversion.stage.set_identity(owner, Origin::Unknown).unwrap();
             InPlace::STEPS[..steps].iter().for_each(|step| step(&conversion).unwrap());
+            assert_eq!(layout.wal().join(GUARD).is_dir(), steps < InPlace::STEPS.len());
             // As an etcd does before it finds the guard.
             File::options().create(true).append(true).open(layout.etcd_database()).unwrap();
 

@@ -34,12 +34,12 @@ impl Joining {
         let others = cluster_info.members.iter().filter(|other| other.member() != member);
         let others = others.map(|other| (other.member(), parse_urls(&other.peer_urls))).collect();
         // An etcd may be one that the cluster refuses, so Drystone's word counts.
-        let says = |is_open_to_etcd| programs.contains(&Program::Drystone { is_open_to_etcd });
         Self {
             cluster: cluster_info.cluster,
             member,
             others,
-            is_open_to_etcd: says(true) || !says(false),
+            is_open_to_etcd: programs.contains(&Program::Drystone { is_open_to_etcd: true })
+                || programs.iter().all(|it| matches!(it, Program::Etcd(_))),
         }
     }
 }

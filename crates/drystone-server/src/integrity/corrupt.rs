@@ -82,7 +82,8 @@ pub(crate) async fn hash(
     snapshot: Snapshot,
     revision: i64,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
-    if let Some(hash) = remembered(&reader.cluster, revision) {
+    let remembered = reader.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+    if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
         return Ok(Ok(hash));
     }
     let permit = reader.hashing.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?;
@@ -96,12 +97,6 @@ pub(crate) async fn hash(
     let hashed = hashed.await.map_err(|_| EtcdError::Stopped)?;
     drop(caller);
     hashed.transpose().ok_or(EtcdError::Stopped)
-}
-
-/// The hash that was taken during the compaction at `revision`.
-pub(crate) fn remembered(cluster: &Cluster, revision: i64) -> Option<HashKv> {
-    let hashes = cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
-    hashes.into_iter().find(|hash| hash.revision == revision)
 }
 
 /// Whether this member compares hashes for the cluster. In one that is open to etcd it must not raise

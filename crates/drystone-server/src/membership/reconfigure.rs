@@ -76,6 +76,10 @@ impl Reconfigurer {
         if self.cluster.config.strict_reconfig_check {
             self.quorum_check(&self.cluster.membership()).may_remove(id)?;
         }
+        // The state machine refuses this too, but a learner that runs etcd would panic.
+        if self.cluster.is_open_to_etcd() && self.cluster.membership().conf_state().voters == [id] {
+            return Err(EtcdError::MemberNotEnoughStarted);
+        }
         let is_member = self.cluster.membership().member(id).is_some();
         if is_member && self.cluster.status.leader() == Some(id) {
             self.relieve(id).await;

@@ -3,7 +3,7 @@
 //! etcd applies nothing while it hashes its store. So one member is asked at a time, and seldom.
 
 use super::programs::program;
-use crate::integrity::corrupt::{as_kv, frozen, own_hash, remembered};
+use crate::integrity::corrupt::{as_kv, frozen, own_hash};
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
@@ -165,20 +165,25 @@ impl Comparer {
                 (state.found.get(&it.member_id()).map(|it| it.asked), it.is_learner)
             });
         }
-        let (mut differing, mut is_one_etcd, mut hashing) = (0, false, Duration::ZERO);
+        let (mut differing, mut revision, mut hashing) = (0, 0, Duration::ZERO);
+        let (mut etcd_differs, mut etcd_agrees) = (false, false);
         for member in others {
             let Some(compared) = self.compare_and_record(member).await else { continue };
             hashing += compared.hashing;
             match compared.agreement {
-                Agreement::Differs(_) if !member.is_learner => differing += 1,
                 Agreement::Equal if differing == 0 => break,
-                _ => continue,
+                _ if member.is_learner => {}
+                Agreement::Equal => etcd_agrees |= self.is_etcd(member).await,
+                Agreement::Differs(_) => {
+                    (differing, revision) = (differing + 1, compared.revision);
+                    etcd_differs |= self.is_etcd(member).await;
+                }
+                _ => {}
             }
-            is_one_etcd |= self.is_etcd(member).await;
-            if Agreement::is_outvoted(differing, is_one_etcd, membership.conf_state().voters.len())
-            {
-                return cluster.quarantine.begin(store, compared.revision);
-            }
+        }
+        let voters = membership.conf_state().voters.len();
+        if Agreement::is_outvoted(differing, etcd_differs && !etcd_agrees, voters) {
+            return cluster.quarantine.begin(store, revision);
         }
         // One stall of either member must not leave a small store unchecked for minutes.
         let by_size = Duration::from_secs(2 + (cluster.status.live_bytes() >> 20));
@@ -238,18 +243,20 @@ impl Comparer {
         cluster.fetch.downgrade_enabled(url).await?;
         let its_members = cluster.fetch.members(url).await?.members.into_iter().map(member_of);
         let (began, patient) = (Instant::now(), cluster.fetch.with_timeout(HASH_MAX));
-        let answer = match patient.hash_kv(url, cluster.id, revision).await {
+        // An idle cluster stays at the revision of its last compaction. Asked for that, a member
+        // answers with the hash that it took before it compacted. 0 asks for the newest.
+        let asked = if snapshot.compacted() == revision { 0 } else { revision };
+        let mut answer = patient.hash_kv(url, cluster.id, asked).await;
+        if asked == 0 && answer.as_ref().is_ok_and(|hash| hash.revision != revision) {
+            answer = patient.hash_kv(url, cluster.id, revision).await;
+        }
+        let answer = match answer {
             Ok(hash) => Ok(PeriodicAnswer { member, revision: hash.revision, hash: as_kv(&hash) }),
             Err(FetchError::Refused(HashKvRefused::Compacted)) => Err(NoSuchRevision::Compacted),
             Err(FetchError::Refused(HashKvRefused::Future)) => Err(NoSuchRevision::Future),
             Err(error) => return Err(error.into()),
         };
-        let mut own = own_hash(&self.reader, snapshot).await?;
-        // An idle cluster stays at the revision of its last compaction, for which members answer with
-        // the hash that they took then.
-        if answer.is_ok_and(|it| it.hash.compact_revision != own.compact_revision) {
-            own = remembered(cluster, revision).unwrap_or(own);
-        }
+        let own = own_hash(&self.reader, snapshot).await?;
         let hashing = began.elapsed();
         self.reader.confirm_read().await?;
         let now = frozen(cluster);

@@ -2,7 +2,7 @@
 
 use super::programs::supported;
 use super::progress::{self, Stoppable};
-use super::snapshots::V2_KEYS;
+use super::snapshots::{V2_KEYS, check_members};
 use crate::auth::tokens::Tokens;
 use crate::member::snapshots::room;
 use crate::observability::calls::Observers;
@@ -111,6 +111,7 @@ fn preflight(
         let alarm = alarm.name();
         bail!("member {member} has the alarm {alarm}: start etcd, remove the cause, and disarm it");
     }
+    check_members(found.database(), records)?;
     let snapshot = found.snapshot_members()?;
     ensure!(!snapshot.has_v2_keys, V2_KEYS);
     if found.minor_version().is_none_or(|minor| minor < 6) {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use drystone_backend::Backend as _;
 use drystone_datadir::etcd::{Database, of_snapshot};
 use drystone_etcd::SnapshotMembers;
-use drystone_machine::FeatureLevel;
+use drystone_machine::{FeatureLevel, Member, Membership};
 use drystone_peer::EtcdSnapshots;
 use drystone_raft::Message;
 use drystone_snapshot::SnapshotFile;
@@ -92,6 +92,7 @@ impl Converter {
         ensure!(database.applied().index <= meta.index, "the database is newer than the message");
         progress::check(metrics, &database)?;
         let records = of_snapshot(&database, &members)?;
+        check_members(&database, &records)?;
         let store = layout.open_other_store(&to.with_file_name("store"))?;
         let applied = Applied { index: meta.index, term: meta.term };
         progress::copy(metrics, &self.stoppable(&records), applied, &*store)?;
@@ -99,6 +100,27 @@ impl Converter {
         store.checkpoint(to)?;
         Ok(())
     }
+}
+
+/// From 3.6 on etcd decides changes of membership by its database, whose records can be wrong. `records`
+/// has raft's members, so this member would decide otherwise.
+pub(super) fn check_members(
+    database: &SnapshotFile,
+    records: &dyn drystone_backend::Read,
+) -> anyhow::Result<()> {
+    let (stored, actual) = (Membership::load(database)?, Membership::load(records)?);
+    if drystone_datadir::version::cluster(&actual).is_none_or(|version| version.minor < 6) {
+        return Ok(());
+    }
+    for id in stored.members().chain(actual.members()).map(Member::member_id) {
+        let is_learner = |members: &Membership| members.member(id).map(|member| member.is_learner);
+        ensure!(
+            is_learner(&stored) == is_learner(&actual),
+            "etcd's database and its raft disagree about member {id}: remove that member with \
+             etcd, and add it again if you need it"
+        );
+    }
+    Ok(())
 }
 
 fn with_causes(error: anyhow::Error) -> io::Error {

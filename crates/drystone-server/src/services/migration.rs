@@ -70,6 +70,11 @@ impl MigrationService {
             let id = member.member_id();
             match program(&self.cluster.fetch, &member.peer_urls).await {
                 Some(Program::Etcd(version)) => etcds.push((id, version)),
+                Some(Program::EarlierDrystone) => {
+                    return refuse(format!(
+                        "member {id} runs an earlier release of Drystone: upgrade it"
+                    ));
+                }
                 Some(_) => {}
                 None => return refuse(format!("member {id} does not respond: start or remove it")),
             }
@@ -140,9 +145,7 @@ impl migration_server::Migration for MigrationService {
             ));
         }
         if membership.feature_level() < FeatureLevel::ETCD_RULES {
-            return refuse(
-                "not all members are known to run this release of Drystone: upgrade or remove them",
-            );
+            return refuse("the feature level is not raised yet: try again in a few seconds");
         }
         if !membership.is_open_to_etcd() {
             let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);

@@ -10,14 +10,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
-// pauseMax is the longest pause between two comparisons. A slow one on a busy machine can cause it.
-const pauseMax = 10 * time.Minute
-
 var corruptChecks = []string{"--corrupt-check-time=500ms", "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms"}
 
 // isSetAside checks that d quarantines itself, and that etcd goes on and finds no reason for an alarm.
 func isSetAside(d, e, other *member) {
-	d.logsWithin(pauseMax+*patience, "is quarantined")
+	d.logs("is quarantined")
 	eventually(func() { same(d.isQuarantined(), true) })
 	_, err := pb.NewKVClient(d.conn.ClientConn).Range(ctx, &pb.RangeRequest{Key: []byte("first"), Serializable: true})
 	expect(err != nil, "a quarantined member serves keys")
@@ -86,7 +83,7 @@ func TestDivergence(t *testing.T) {
 		wrong.start(etcd)
 		d.lead()
 		contains(fmt.Sprint(wrong.records().without(d.records())), "tampered")
-		d.logsWithin(pauseMax+*patience, "replace no further members")
+		d.logs("replace no further members")
 		d.migrate("status", true, "differ in their hash")
 		d.migrate("check", false, wrong.name+" differ")
 		same(len(d.alarms()), 0)

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 func TestInPlace(t *testing.T) {
@@ -36,6 +38,14 @@ func TestInPlace(t *testing.T) {
 		panic("no snapshot was sent")
 	}
 
+	row(t, "etcd does not start beside the guard of an interrupted conversion", func() {
+		guard := x.dir + "/member/wal/ffffffffffffffff-ffffffffffffffff.wal"
+		x.stop()
+		same(os.Mkdir(guard, 0o700), nil)
+		contains(x.failsToStart(etcd), "is a directory")
+		same(os.Remove(guard), nil)
+		goesOn(x, etcd)
+	})
 	row(t, "Drystone converts the directory of a killed etcd and keeps its files", func() {
 		z.lead()
 		c.equal()
@@ -68,6 +78,13 @@ func TestInPlace(t *testing.T) {
 		goesOn(z, drystone)
 		z.migrate("status", true, "migrate finish")
 		c.hasVersion(minor)
+	})
+	row(t, "an idle cluster that is compacted at its revision is compared", func() {
+		revision := z.status().Header.Revision
+		must(z.Compact(ctx, &pb.CompactionRequest{Revision: revision, Physical: true}))
+		c.equal()
+		x.restart(drystone)
+		x.logs("the data of this member and another one is equal")
 	})
 	row(t, "etcd goes on from exported directories", func() {
 		for _, m := range c.members {

@@ -82,9 +82,7 @@ func contains(text, part string) {
 func refused(err error, reason string) { contains(fmt.Sprint(err), reason) }
 
 // eventually repeats body until its checks hold. Other panics end it at once.
-func eventually(body func()) { within(*patience, body) }
-
-func within(limit time.Duration, body func()) {
+func eventually(body func()) {
 	holds := func() bool {
 		defer func() {
 			cause := recover()
@@ -95,7 +93,7 @@ func within(limit time.Duration, body func()) {
 		body()
 		return true
 	}
-	for began := time.Now(); time.Since(began) < limit; {
+	for began := time.Now(); time.Since(began) < *patience; {
 		if holds() {
 			return
 		}

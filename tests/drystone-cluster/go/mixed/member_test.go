@@ -12,7 +12,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"google.golang.org/grpc"
 )
@@ -174,10 +173,8 @@ func (m *member) logPath() string {
 // log returns the log since the last start.
 func (m *member) log() string { return string(must(os.ReadFile(m.logPath()))) }
 
-func (m *member) logs(text string) { m.logsWithin(*patience, text) }
-
-func (m *member) logsWithin(limit time.Duration, text string) {
-	within(limit, func() {
+func (m *member) logs(text string) {
+	eventually(func() {
 		m.mustRun()
 		expect(strings.Contains(m.log(), text), "%v does not log %q", m, text)
 	})

@@ -34,7 +34,7 @@ impl World {
     pub(super) fn open_or_close(&mut self, m: usize) {
         let Some(process) = self.hosts[m].process.as_ref().filter(|it| it.serving) else { return };
         let is_drawn = self.knobs.flags_vary && self.knobs.rights == 0;
-        if !is_drawn || !self.timing.percent(5) {
+        if !is_drawn || self.now >= self.knobs.duration_ms * 1_000 || !self.timing.percent(5) {
             return;
         }
         let membership = process.apply.machine().membership();

@@ -51,7 +51,9 @@ impl Reached {
         if status.header.as_ref().is_none_or(|header| header.member_id != id) {
             return Err("another member answers there".to_owned());
         }
-        let migration = migration(&client).await.map_err(|error| call_message(&error))?;
+        let migration = migration(&client)
+            .await
+            .map_err(|error| call_message(&error) + "; with auth, ask as root")?;
         let (mut auth, mut members) = (None, None);
         if !status.is_learner && status.leader != 0 {
             auth = client.auth_status(pb::AuthStatusRequest {}).await.ok();
@@ -251,7 +253,7 @@ impl Survey {
 
     /// One voter at a time: etcd applies nothing while it hashes.
     async fn compare_hashes(&self, context: &mut Context<'_>) -> Result<(), String> {
-        let (mut revision, mut hashes) = (0, Vec::new());
+        let (mut revision, mut hashes, mut last) = (0, Vec::new(), None);
         for (member, Reached { client, .. }) in
             self.reached().filter(|(_, it)| it.members.is_some())
         {
@@ -288,8 +290,20 @@ impl Survey {
                 answer = hash(revision).await.map_err(failed)?;
             }
             hashes.push((member, Some((answer.1, answer.2))));
+            last = Some(client);
         }
-        unequal("hash", hashes.into_iter()).map_or(Ok(()), Err)
+        let Some((difference, client)) = unequal("hash", hashes.into_iter()).zip(last) else {
+            return Ok(());
+        };
+        let (key, range_end) = ("\0".into(), "\0".into());
+        let count =
+            pb::RangeRequest { key, range_end, revision, count_only: true, ..Default::default() };
+        if client.range(count).await.is_ok_and(|keys| keys.count == 0) {
+            let text =
+                "the hashes differ, as those of etcd do while it compacts a store without keys";
+            return Err(format!("{text}: write a key, and check again"));
+        }
+        Err(difference)
     }
 }
 
