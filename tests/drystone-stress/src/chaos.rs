@@ -14,7 +14,7 @@
 mod client;
 mod environment;
 mod figures;
-mod finish;
+pub(crate) mod finish;
 mod injector;
 mod network;
 mod rules;

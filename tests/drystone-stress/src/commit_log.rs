@@ -85,7 +85,7 @@ fn encode(request: &Request) -> Option<Vec<u8>> {
 }
 
 /// The request that a command of the log carries out.
-fn request(command: &InternalRaftRequest) -> Option<Request> {
+pub(crate) fn request(command: &InternalRaftRequest) -> Option<Request> {
     let InternalRaftRequest { put, delete_range, txn, compaction, lease_grant, .. } = command;
     None.or(put.clone().map(Request::Put))
         .or(delete_range.clone().map(Request::DeleteRange))

@@ -7,11 +7,11 @@
 //! load, as an operator or a broken disk would. [`list`] and [`siege`] measure a server's memory:
 //! while it lists a large store, and in denial-of-service tests. [`rotation`] replaces certificates.
 //! [`archive`] restores many revisions of a continuous backup. [`snapshot`] saves a large store under
-//! load.
+//! load. [`mixed`] changes members between etcd and Drystone, and kills them meanwhile.
 //!
 //! # What it is not
-//! It knows nothing of Drystone's internals, except that [`chaos`] reads the log that members leave
-//! on their disks. `drystone-cluster` starts the processes. Faults of clocks are simulated in
+//! It knows nothing of Drystone's internals, except that [`chaos`] and [`mixed`] read what members
+//! leave on their disks. `drystone-cluster` starts the processes. Faults of clocks are simulated in
 //! `drystone-sim`.
 //!
 //! # The model
@@ -47,6 +47,7 @@ pub mod frozen_leader;
 pub mod list;
 mod load;
 mod members;
+pub mod mixed;
 mod normal_client;
 mod recorder;
 pub mod rejoin;

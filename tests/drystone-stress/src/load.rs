@@ -240,7 +240,8 @@ async fn probe(recorder: Arc<Recorder>, keys: u16) {
 }
 
 async fn compact(mut client: RecordedClient) {
-    let mut last = 0;
+    // What was written before the load may be compacted already.
+    let mut last = client.state().revision();
     let mut turns = tokio::time::interval(COMPACT_INTERVAL);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
     while !client.state().is_stopped() {

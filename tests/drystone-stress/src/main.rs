@@ -6,8 +6,8 @@ use clap::{Args, Parser, Subcommand};
 use drystone_cluster::{Program, until_signalled};
 use drystone_stress::upkeep::Sequence;
 use drystone_stress::{
-    archive, chaos, frozen_leader, list, rejoin, rotation, siege, snapshot, torture, turnover,
-    upkeep,
+    archive, chaos, frozen_leader, list, mixed, rejoin, rotation, siege, snapshot, torture,
+    turnover, upkeep,
 };
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -42,7 +42,10 @@ enum Run {
     /// Replace a member's data directory by an old copy while another member is down.
     OldDisk(UpkeepArgs),
     /// Restart members by SIGTERM while etcd's own Go client writes. Needs Go.
-    RollingRestart(UpkeepArgs),
+    RollingRestart(RollingArgs),
+    /// Change the members of a cluster between etcd and Drystone under load, and kill them during
+    /// conversions and snapshots. Every answer and every event is checked.
+    Mixed(MixedArgs),
     /// Kill etcd under load, convert its data directories, and go on with Drystone. The etcd is
     /// $ETCD_BIN, the one that Go builds, Debian's, or the first in PATH.
     Import(UpkeepArgs),
@@ -187,6 +190,34 @@ struct UpkeepArgs {
 }
 
 #[derive(Debug, Args)]
+struct RollingArgs {
+    #[command(flatten)]
+    upkeep: UpkeepArgs,
+    /// Begin with this earlier release, and upgrade member by member. Then no request may fail, and
+    /// the cluster must reach the newest feature level.
+    #[arg(long, value_name = "PROGRAM", conflicts_with = "etcd")]
+    from: Option<PathBuf>,
+}
+
+#[derive(Debug, Args)]
+struct MixedArgs {
+    #[command(flatten)]
+    server: Server,
+    /// etcd's binary. Otherwise it is found as for `import`.
+    #[arg(long)]
+    etcd_bin: Option<PathBuf>,
+    /// Minutes for which steps are begun.
+    #[arg(long, default_value_t = 20)]
+    minutes: u64,
+    /// Seed of the steps and of the clients' choices; random if not given.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// MiB of values in the store. With more, conversions and snapshots last longer.
+    #[arg(long, default_value_t = mixed::Config::default().store_mib)]
+    store_mib: u64,
+}
+
+#[derive(Debug, Args)]
 struct ArchiveArgs {
     #[command(flatten)]
     server: Server,
@@ -306,11 +337,14 @@ async fn main() -> anyhow::Result<ExitCode> {
             Run::Rejoin(args) => rejoin(args).await,
             Run::Rotate(args) => rotate(args).await,
             Run::Turnover(args) => turnover(args).await,
-            Run::Grow(args) => upkeep(args, Sequence::Grow).await,
-            Run::OldDisk(args) => upkeep(args, Sequence::OldDisk).await,
-            Run::RollingRestart(args) => upkeep(args, Sequence::RollingRestart).await,
-            Run::Import(args) => upkeep(args, Sequence::Import).await,
-            Run::RoundTrip(args) => upkeep(args, Sequence::RoundTrip).await,
+            Run::Grow(args) => upkeep(args, Sequence::Grow, None).await,
+            Run::OldDisk(args) => upkeep(args, Sequence::OldDisk, None).await,
+            Run::RollingRestart(args) => {
+                upkeep(&args.upkeep, Sequence::RollingRestart, args.from.as_deref()).await
+            }
+            Run::Mixed(args) => mixed(args).await,
+            Run::Import(args) => upkeep(args, Sequence::Import, None).await,
+            Run::RoundTrip(args) => upkeep(args, Sequence::RoundTrip, None).await,
             Run::Snapshot(args) => snapshot(args).await,
             Run::Chaos(args) => chaos(args).await,
             Run::Client(args) => client(args).await,
@@ -386,15 +420,35 @@ async fn turnover(args: &TurnoverArgs) -> anyhow::Result<ExitCode> {
     Ok(finish("turnover", outcome.faults(), outcome.kept()))
 }
 
-async fn upkeep(args: &UpkeepArgs, sequence: Sequence) -> anyhow::Result<ExitCode> {
+async fn mixed(args: &MixedArgs) -> anyhow::Result<ExitCode> {
+    let etcd = args.etcd_bin.as_ref().map_or_else(Program::etcd, |bin| Program::at("etcd", bin))?;
+    let mut config = mixed::Config::default();
+    config.time = Duration::from_secs(args.minutes.saturating_mul(60));
+    config.seed = args.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
+    config.store_mib = args.store_mib;
+    config.flags.clone_from(&args.server.flags);
+    let outcome = mixed::run(&args.server.program()?, &etcd, &config).await?;
+    print(&outcome.to_string())?;
+    Ok(finish("mixed", &outcome.faults, outcome.kept.as_deref()))
+}
+
+async fn upkeep(
+    args: &UpkeepArgs,
+    sequence: Sequence,
+    from: Option<&Path>,
+) -> anyhow::Result<ExitCode> {
     let from_etcd = matches!(sequence, Sequence::Import | Sequence::RoundTrip);
-    let program = if args.etcd || from_etcd { Program::etcd()? } else { args.server.program()? };
+    let program = if args.etcd || from_etcd {
+        Program::etcd()?
+    } else {
+        Program::named(from.or(args.server.bin.as_deref()))?
+    };
     let config = upkeep::Config {
         sequence,
         runs: args.runs,
         seed: args.seed.unwrap_or_else(|| rand::random_range(1..1_000_000)),
         flags: args.server.flags.clone(),
-        successor: from_etcd.then(|| args.server.program()).transpose()?,
+        successor: (from_etcd || from.is_some()).then(|| args.server.program()).transpose()?,
     };
     let title = program.title();
     let runs = upkeep::run(&program, &config, |run| print(&format!("{title}, {run}\n"))).await?;

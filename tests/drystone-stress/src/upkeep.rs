@@ -59,6 +59,7 @@ pub struct Config {
     /// More flags for every member.
     pub flags: Vec<String>,
     /// The program that goes on with the data, for [`Sequence::Import`] and [`Sequence::RoundTrip`].
+    /// [`Sequence::RollingRestart`] upgrades each member to it once, and then allows no error.
     pub successor: Option<Program>,
 }
 
@@ -143,7 +144,9 @@ async fn once(
     let done = match config.sequence {
         Sequence::Grow => grow::run(&mut cluster, program, &launch, random).await,
         Sequence::OldDisk => old_disk::run(&mut cluster, random).await,
-        Sequence::RollingRestart => rolling_restart::run(&mut cluster, random).await,
+        Sequence::RollingRestart => {
+            rolling_restart::run(&mut cluster, config.successor.as_ref(), random).await
+        }
         Sequence::Import => import::run(&mut cluster, successor, random).await,
         Sequence::RoundTrip => round_trip::run(&mut cluster, program, successor, random).await,
     };

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The longest a lease may live beyond its TTL once the faults are over.
-const LEASE_SLACK: Duration = Duration::from_secs(6);
+pub(crate) const LEASE_SLACK: Duration = Duration::from_secs(6);
 /// Limit on one request to one member.
 const CALL_MAX: Duration = Duration::from_secs(10);
 
@@ -109,14 +109,14 @@ async fn read_logs(
 }
 
 /// After SIGTERM a server ends by that signal once all is written, as etcd does.
-fn stopped_by_request(status: std::process::ExitStatus) -> bool {
+pub(crate) fn stopped_by_request(status: std::process::ExitStatus) -> bool {
     use std::os::unix::process::ExitStatusExt;
     status.success() || status.signal() == Some(rustix::process::Signal::TERM.as_raw())
 }
 
 /// Runs all checkers. That of leases is last: what is noted in the log for it would mislead the
 /// others.
-pub(super) fn check(history: &mut History) -> Verdict {
+pub(crate) fn check(history: &mut History) -> Verdict {
     let mut verdict = drystone_judge::witness(history);
     verdict.extend(drystone_judge::watches(history));
     commit_log::time_expiries(history);

@@ -1,13 +1,15 @@
 //! Members are restarted by SIGTERM, one after the other, while clients write.
 
 use anyhow::{Context as _, ensure};
-use drystone_cluster::{Cluster, Stop};
+use drystone_cluster::{Cluster, Program, Stop};
 use rand::Rng as _;
 use rand::rngs::SmallRng;
 use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use std::process::Stdio;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 /// Restarts of a run, the members in turns.
@@ -20,6 +22,9 @@ const WRITERS: usize = 40;
 const LOAD_END_MAX: Duration = Duration::from_secs(90);
 /// The load is ended by a signal, and by itself after this long.
 const LOAD_MAX: &str = "10m";
+/// The feature level that an upgraded cluster must reach, and the limit on that.
+const LEVEL: u32 = 3;
+const LEVEL_WAIT_MAX: Duration = Duration::from_secs(60);
 
 /// Errors that etcd 3.7.1 gives in this sequence too, now and then: proposals on their way to a
 /// leader that steps down are lost, and given up some seconds later.
@@ -49,7 +54,11 @@ struct Error {
     count: u64,
 }
 
-pub(super) async fn run(cluster: &mut Cluster, mut random: SmallRng) -> anyhow::Result<String> {
+pub(super) async fn run(
+    cluster: &mut Cluster,
+    upgrade: Option<&Program>,
+    mut random: SmallRng,
+) -> anyhow::Result<String> {
     let program = drystone_cluster::load()?;
     cluster.ready().await?;
     let load = Command::new(&program)
@@ -63,12 +72,43 @@ pub(super) async fn run(cluster: &mut Cluster, mut random: SmallRng) -> anyhow::
         .spawn()
         .with_context(|| format!("cannot start {}", program.display()))?;
     let first = random.random_range(0..cluster.members().len());
-    for n in 0..RESTARTS {
+    let restarts = if upgrade.is_some() { cluster.members().len() } else { RESTARTS };
+    for n in 0..restarts {
         tokio::time::sleep(random.random_range(Duration::ZERO..PAUSE_MAX)).await;
         let member = (first + n) % cluster.members().len();
-        cluster.member_mut(member).restart(Stop::Terminate).await?;
+        let member = cluster.member_mut(member);
+        if let Some(program) = upgrade {
+            member.replace(program, member.data_dir().to_owned());
+        }
+        member.restart(Stop::Terminate).await?;
     }
-    check(&end(load).await?)
+    if upgrade.is_none() {
+        return check(&end(load).await?);
+    }
+    let raised = tokio::time::timeout(LEVEL_WAIT_MAX, level_is_raised(cluster)).await;
+    raised.with_context(|| format!("no feature level {LEVEL} within {LEVEL_WAIT_MAX:?}"))??;
+    // The load goes on under the new rules.
+    tokio::time::sleep(PAUSE_MAX).await;
+    let result = end(load).await?;
+    let seen = format!("upgraded to feature level {LEVEL}; {}", check(&result)?);
+    ensure!(result.errors.is_empty(), "{seen}");
+    Ok(seen)
+}
+
+/// Returns when the metrics of all members show at least [`LEVEL`].
+async fn level_is_raised(cluster: &Cluster) -> anyhow::Result<()> {
+    let level = |line: &str| line.strip_prefix("drystone_feature_level ")?.parse::<u32>().ok();
+    for endpoint in cluster.endpoints() {
+        let mut metrics = String::new();
+        while metrics.lines().find_map(level) < Some(LEVEL) {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            let mut stream = TcpStream::connect(&endpoint).await?;
+            stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
+            metrics.clear();
+            stream.read_to_string(&mut metrics).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Asks the load to end, and reads its result.

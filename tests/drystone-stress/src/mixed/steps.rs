@@ -1,0 +1,319 @@
+//! What is done to the cluster. A step first gives members the kinds that it needs.
+
+use super::fleet::Kind::{self, Drystone, Etcd};
+use super::fleet::{Fleet, LOG_ENTRIES, MEMBERS, WAIT_MAX};
+use crate::tools;
+use anyhow::{Context as _, ensure};
+use drystone_api::etcdserverpb as pb;
+use drystone_cluster::Stop;
+use rand::Rng as _;
+use rand::seq::SliceRandom as _;
+use rustix::process::Signal;
+use std::fs;
+use std::time::Duration;
+use tokio::process::Command;
+use tokio::time::{Instant, sleep, timeout};
+
+/// How often a member's output is read while a kill waits for its moment.
+const POLL: Duration = Duration::from_millis(10);
+/// The file with which a conversion shuts etcd out, and the folder of etcd's log afterwards.
+const SWITCHED: [&str; 2] = ["member/wal/ffffffffffffffff-ffffffffffffffff.wal", "member/wal/etcd"];
+
+#[derive(Clone, Copy, Debug)]
+enum Step {
+    /// In place.
+    Become(Kind),
+    KillConversion {
+        then: Kind,
+    },
+    Replace(Kind),
+    Snapshot {
+        from: Kind,
+        to: Kind,
+        kill: Option<End>,
+    },
+    KillLeader(Kind),
+    PauseLeader(Kind),
+    KillAny,
+    PauseAny,
+    KillAll,
+    FinishAndReopen,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum End {
+    Sender,
+    Receiver,
+}
+
+fn all_steps() -> Vec<Step> {
+    let mut steps = vec![Step::KillAny, Step::PauseAny, Step::KillAll, Step::FinishAndReopen];
+    for (kind, to) in [(Etcd, Drystone), (Drystone, Etcd)] {
+        let each = [Step::Become, Step::Replace, Step::KillLeader, Step::PauseLeader];
+        steps.extend(each.map(|step| step(kind)));
+        steps.push(Step::KillConversion { then: kind });
+        let kills = [None, Some(End::Sender), Some(End::Receiver)];
+        steps.extend(kills.map(|kill| Step::Snapshot { from: kind, to, kill }));
+    }
+    steps
+}
+
+/// Does steps for that long, each once before any again.
+pub(super) async fn run(fleet: &mut Fleet, time: Duration) -> anyhow::Result<()> {
+    let until = Instant::now() + time;
+    // Timing changes how many numbers a step draws.
+    let mut random = fleet.random.clone();
+    while Instant::now() < until {
+        let mut steps = all_steps();
+        steps.shuffle(&mut random);
+        for step in steps.into_iter().take_while(|_| Instant::now() < until) {
+            fleet.wait_up_to(2_000).await;
+            fleet.step(step).await.with_context(|| format!("in {step:?}"))?;
+            fleet.verify().await.with_context(|| format!("after {step:?}"))?;
+        }
+    }
+    Ok(())
+}
+
+impl Fleet {
+    async fn step(&mut self, step: Step) -> anyhow::Result<()> {
+        let any = self.random.random_range(0..MEMBERS);
+        match step {
+            Step::Become(kind) => {
+                let n = self.one_of(if kind == Etcd { Drystone } else { Etcd }, None).await?;
+                self.change(n, kind).await
+            }
+            Step::KillConversion { then } => self.kill_conversion(then).await,
+            Step::Replace(kind) => self.replace(any, kind).await,
+            Step::Snapshot { from, to, kill } => self.snapshot(from, to, kill).await,
+            Step::KillLeader(kind) | Step::PauseLeader(kind) => {
+                let n = self.one_of(kind, None).await?;
+                self.lead(n).await?;
+                self.wait_up_to(2_000).await;
+                let who = format!("{kind} as leader");
+                if matches!(step, Step::KillLeader(_)) {
+                    self.kill(&[n], &who).await
+                } else {
+                    self.pause(n, &who).await
+                }
+            }
+            Step::KillAny => self.kill(&[any], "any member").await,
+            Step::PauseAny => self.pause(any, "any member").await,
+            Step::KillAll => self.kill(&Vec::from_iter(0..MEMBERS), "all members").await,
+            Step::FinishAndReopen => self.finish_and_reopen().await,
+        }
+    }
+
+    async fn wait_up_to(&mut self, millis: u64) {
+        sleep(Duration::from_millis(self.random.random_range(0..millis))).await;
+    }
+
+    /// Spreads kills over work that takes 20 ms on one machine and a second on another.
+    async fn wait_a_moment(&mut self) {
+        let millis = 16 << self.random.random_range(0..7);
+        self.wait_up_to(millis).await;
+    }
+
+    /// Stops a member by either signal, and names that.
+    async fn stop_somehow(&mut self, n: usize) -> anyhow::Result<&'static str> {
+        let ways = [(Stop::Kill, "SIGKILL"), (Stop::Terminate, "SIGTERM")];
+        let (how, name) = ways[self.random.random_range(0..ways.len())];
+        self.stop(n, how).await.map(|()| name)
+    }
+
+    /// A member of that kind; one is changed if there is none.
+    async fn one_of(&mut self, kind: Kind, except: Option<usize>) -> anyhow::Result<usize> {
+        let mut members: Vec<usize> = (0..MEMBERS).filter(|n| Some(*n) != except).collect();
+        members.shuffle(&mut self.random);
+        members.sort_by_key(|n| self.kind(*n) != kind);
+        self.change(members[0], kind).await.map(|()| members[0])
+    }
+
+    /// Converts or exports a member, unless it is of that kind.
+    async fn change(&mut self, n: usize, kind: Kind) -> anyhow::Result<()> {
+        if self.kind(n) == kind {
+            return Ok(());
+        }
+        let signal = self.stop_somehow(n).await?;
+        if kind == Etcd {
+            let dir = self.member(n).data_dir();
+            let new = dir.with_extension("etcd");
+            let (from, to) = (tools::path_arg(dir)?, tools::path_arg(&new)?);
+            self.command(&["utl", "export", "--data-dir", from, "--to-data-dir", to]).await?;
+            fs::remove_dir_all(dir)?;
+            fs::rename(new, dir)?;
+        }
+        self.start(n, kind)?;
+        self.count(n, format!("changed to {kind} in place after {signal}"));
+        self.verify().await.map(drop)
+    }
+
+    async fn command(&self, args: &[&str]) -> anyhow::Result<String> {
+        timeout(WAIT_MAX, tools::finish(Command::new(self.drystone.path()).args(args))).await?
+    }
+
+    /// Waits until the member has logged one of these; false if it serves without.
+    async fn logs(&mut self, n: usize, texts: &[&str]) -> anyhow::Result<bool> {
+        let client = self.client(n);
+        let serves = async {
+            let read = pb::RangeRequest { key: "ready".into(), ..Default::default() };
+            while client.range(read.clone()).await.is_err() {
+                sleep(POLL * 20).await;
+            }
+        };
+        let mut serves = std::pin::pin!(timeout(WAIT_MAX, serves));
+        while !self.has_logged(n, texts)? && timeout(POLL, &mut serves).await.is_err() {
+            self.check_running()?;
+        }
+        self.has_logged(n, texts)
+    }
+
+    fn has_logged(&self, n: usize, texts: &[&str]) -> anyhow::Result<bool> {
+        self.output(n).map(|output| texts.iter().any(|text| output.contains(text)))
+    }
+
+    async fn kill_conversion(&mut self, then: Kind) -> anyhow::Result<()> {
+        let n = self.one_of(Etcd, None).await?;
+        self.stop_somehow(n).await?;
+        self.start(n, Drystone)?;
+        ensure!(self.logs(n, &["converting a data directory"]).await?, "no conversion begins");
+        self.wait_a_moment().await;
+        self.stop(n, Stop::Kill).await?;
+        let (when, then) = if self.has_logged(n, &["converted the data directory"])? {
+            ("after its end", Drystone)
+        } else if SWITCHED.iter().any(|path| self.member(n).data_dir().join(path).exists()) {
+            ("while it moved files", Drystone)
+        } else {
+            ("while it copied", then)
+        };
+        self.count(n, format!("conversion killed {when}, then {then} started"));
+        self.start(n, then)
+    }
+
+    async fn lead(&mut self, n: usize) -> anyhow::Result<()> {
+        let (from, target_id) = (self.leader().await?, self.id(n).await?);
+        if from == n {
+            return Ok(());
+        }
+        self.retry("move the leader", async |fleet| {
+            let leader = crate::members::leader(&fleet.state.endpoints).await;
+            let leader = fleet.client(leader.context("none leads")?.member);
+            Ok(leader.move_leader(pb::MoveLeaderRequest { target_id }).await?)
+        })
+        .await?;
+        self.count(n, format!("leader moved from {} to {}", self.kind(from), self.kind(n)));
+        Ok(())
+    }
+
+    /// Keeps a member away until the leader has dropped the entries that it needs.
+    async fn snapshot(&mut self, from: Kind, to: Kind, kill: Option<End>) -> anyhow::Result<()> {
+        let sender = self.one_of(from, None).await?;
+        let n = self.one_of(to, Some(sender)).await?;
+        self.stop_somehow(n).await?;
+        let enough = self.status(sender).await?.raft_applied_index + 3 * LOG_ENTRIES;
+        self.retry("write", async |fleet| {
+            let status = fleet.client(sender).status(pb::StatusRequest {}).await?;
+            (status.raft_applied_index > enough).then_some(()).context("too few entries")
+        })
+        .await?;
+        self.lead(sender).await?;
+        let id = format!("{:x}", self.id(sender).await?);
+        self.start(n, to)?;
+        let begins = match to {
+            Etcd => format!(r#""remote-snapshot-sender-id":"{id}""#),
+            Drystone => r#""step":"receive""#.to_owned(),
+        };
+        let what = format!("snapshot from {from} to {to}");
+        // etcd keeps its log for 30 seconds after it has sent a snapshot.
+        let begun = self.logs(n, &[&begins]).await?;
+        let Some(end) = kill.filter(|_| begun) else {
+            self.count(n, format!("{what}: {}", if begun { "undisturbed" } else { "not sent" }));
+            return Ok(());
+        };
+        self.wait_a_moment().await;
+        let (victim, who) = if end == End::Sender { (sender, "sender") } else { (n, "receiver") };
+        self.member(victim).signal(Signal::KILL)?;
+        let when = if self.has_logged(n, &["installed a snapshot", "\"applied snapshot"])? {
+            "after its end"
+        } else if self.has_logged(n, &["received and saved"])? {
+            "during the installation"
+        } else {
+            "during the transfer"
+        };
+        self.count(victim, format!("{what}: {who} killed {when}"));
+        self.restart(&[victim]).await
+    }
+
+    /// The learner takes over the addresses, so that clients and watches go on with it.
+    async fn replace(&mut self, n: usize, kind: Kind) -> anyhow::Result<()> {
+        let (old, url) = (self.id(n).await?, self.member(n).peer_url());
+        self.stop_somehow(n).await?;
+        let other = (n + self.random.random_range(1..MEMBERS)) % MEMBERS;
+        let client = self.client(other);
+        // A change without an answer may have been made, so each attempt begins with the list.
+        let listed = async || {
+            let list = client.member_list(pb::MemberListRequest { linearizable: true }).await?;
+            anyhow::Ok(list.members.into_iter().find(|member| member.peer_ur_ls.contains(&url)))
+        };
+        self.retry("replace a member", async |_| {
+            if listed().await?.is_some_and(|member| member.id == old) {
+                client.member_remove(pb::MemberRemoveRequest { id: old }).await?;
+            }
+            if listed().await?.is_none() {
+                let add = pb::MemberAddRequest { peer_ur_ls: vec![url.clone()], is_learner: true };
+                client.member_add(add).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        // A new member compares its flags with the list of any other.
+        self.retry("read", async |fleet| Ok(fleet.cluster.settle().await?)).await?;
+        fs::remove_dir_all(self.member(n).data_dir())?;
+        self.start(n, kind)?;
+        self.retry("promote the learner", async |_| {
+            if let Some(learner) = listed().await?.filter(|member| member.is_learner) {
+                client.member_promote(pb::MemberPromoteRequest { id: learner.id }).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        self.count(n, format!("replaced by a learner that runs {kind}"));
+        Ok(())
+    }
+
+    async fn kill(&mut self, members: &[usize], who: &str) -> anyhow::Result<()> {
+        members.iter().try_for_each(|n| self.member(*n).signal(Signal::KILL))?;
+        self.count(members[0], format!("killed {who}"));
+        self.restart(members).await
+    }
+
+    async fn restart(&mut self, killed: &[usize]) -> anyhow::Result<()> {
+        for n in killed {
+            self.stop(*n, Stop::Kill).await?;
+        }
+        self.wait_up_to(2_000).await;
+        killed.iter().try_for_each(|n| self.start(*n, self.kind(*n)))
+    }
+
+    async fn pause(&mut self, n: usize, who: &str) -> anyhow::Result<()> {
+        self.member(n).signal(Signal::STOP)?;
+        self.count(n, format!("paused {who}"));
+        self.wait_up_to(6_000).await;
+        Ok(self.member(n).signal(Signal::CONT)?)
+    }
+
+    async fn finish_and_reopen(&mut self) -> anyhow::Result<()> {
+        for n in 0..MEMBERS {
+            self.change(n, Drystone).await?;
+        }
+        let endpoints = format!("--endpoints={}", self.state.endpoints.join(","));
+        let minor = self.etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
+        for verb in [&["finish"][..], &["reopen", "--to", &minor]] {
+            let args = [&["ctl", &endpoints, "migrate"], verb].concat();
+            self.retry(verb[0], async |fleet| fleet.command(&args).await).await?;
+            self.count(0, format!("migrate {}", verb[0]));
+            self.wait_up_to(4_000).await;
+        }
+        Ok(())
+    }
+}
