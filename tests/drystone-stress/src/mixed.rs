@@ -1,11 +1,13 @@
 //! Members change between etcd and Drystone under load, and are killed while they do
 //! (`docs/internals/chaos.md`).
 
+mod etcd_bugs;
 mod fleet;
 mod log;
 mod steps;
 
 use crate::chaos::finish::{LEASE_SLACK, check};
+use crate::commit_log;
 use crate::counts::Counts;
 use crate::load::{self, RecordedWorkload, leases};
 use crate::members::leader;
@@ -96,7 +98,7 @@ pub async fn run(drystone: &Program, etcd: &Program, config: &Config) -> anyhow:
     history.operations = recorder.take_operations();
     outcome.counts.count(&history, &recorder);
     match done.and_then(|()| fleet.log.complete(&mut history)) {
-        Ok(()) => outcome.faults = report::violations(&check(&mut history)),
+        Ok(()) => outcome.faults = judge(&mut fleet, &mut history),
         Err(error) => outcome.faults.push(format!("{error:#}")),
     }
     outcome.happened = fleet.happened;
@@ -106,6 +108,23 @@ pub async fn run(drystone: &Program, etcd: &Program, config: &Config) -> anyhow:
         report::write(dir, &history, &outcome.faults)?;
     }
     Ok(outcome)
+}
+
+/// What the checkers find, without the known bugs of etcd, which are counted.
+fn judge(fleet: &mut Fleet, history: &mut History) -> Vec<String> {
+    let dropped = fleet.evidence.drop_answers(history);
+    let revoked = fleet.evidence.revoked_by_deposed(history);
+    log::mark_expiries(history);
+    commit_log::assign(history);
+    let (known, faults): (Vec<_>, _) =
+        report::violations(&check(history)).into_iter().partition(|fault| {
+            revoked.iter().any(|id| fault.contains(&format!("lease-early: lease {id} ")))
+        });
+    fleet.happened.extend([
+        ("etcd's bugs: answers about leases not checked".into(), dropped),
+        ("etcd's bugs: leases ended early by a deposed etcd".into(), known.len() as u64),
+    ]);
+    faults
 }
 
 /// Fills the store, and compacts so that watches do not receive all that.

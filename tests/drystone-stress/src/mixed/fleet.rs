@@ -1,5 +1,6 @@
 //! Three members, each of which runs etcd or Drystone, and what must always hold for them.
 
+use super::etcd_bugs::Evidence;
 use super::log::Log;
 use crate::chaos::finish::stopped_by_request;
 use crate::members::leader;
@@ -60,6 +61,7 @@ pub(super) struct Fleet {
     pub(super) etcd: Program,
     pub(super) random: SmallRng,
     pub(super) log: Log,
+    pub(super) evidence: Evidence,
     pub(super) happened: BTreeMap<String, u64>,
     flags: Vec<String>,
     /// Where the output of each member's last process begins in its file.
@@ -91,6 +93,7 @@ impl Fleet {
             etcd: etcd.clone(),
             random: SmallRng::seed_from_u64(seed),
             log: Log::default(),
+            evidence: Evidence::default(),
             happened: BTreeMap::new(),
             flags: [more, &["--initial-cluster-state=existing".to_owned()]].concat(),
             output_from: [0; MEMBERS],
@@ -139,6 +142,10 @@ impl Fleet {
         let ended = self.cluster.member_mut(n).stop(how).await?;
         self.state.count_restart(n);
         self.check_output(n)?;
+        if self.kind(n) == Kind::Etcd {
+            let output = self.output(n)?;
+            self.evidence.read(&output);
+        }
         let member = &self.cluster.members()[n];
         let as_asked = ended.is_some_and(|status| match how {
             Stop::Kill => status.code().is_none(),

@@ -74,20 +74,18 @@ impl Log {
         self.0.contains_key(&last)
     }
 
-    /// Gives the history its log, and each operation its entry.
-    pub(super) fn complete(self, history: &mut History) -> anyhow::Result<()> {
-        for (wanted, (index, entry)) in (1..).zip(self.0) {
+    /// Gives the history its log.
+    pub(super) fn complete(&mut self, history: &mut History) -> anyhow::Result<()> {
+        for (wanted, (index, entry)) in (1..).zip(std::mem::take(&mut self.0)) {
             ensure!(index == wanted, "no member's log had the entries {wanted} to {}", index - 1);
             history.log.push(entry);
         }
-        mark_expiries(history);
-        commit_log::assign(history);
         Ok(())
     }
 }
 
 /// etcd revokes an expired lease as a client would. The checkers know an expiry by its missing id.
-fn mark_expiries(history: &mut History) {
+pub(super) fn mark_expiries(history: &mut History) {
     let mut revokes: HashMap<i64, Vec<&mut InternalRaftRequest>> = HashMap::new();
     for command in history.log.iter_mut().filter_map(|entry| entry.command.as_mut()) {
         let has_id = command.header.as_ref().is_some_and(|header| header.id != 0);

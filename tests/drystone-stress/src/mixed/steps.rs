@@ -299,6 +299,9 @@ impl Fleet {
         self.member(n).signal(Signal::STOP)?;
         self.count(n, format!("paused {who}"));
         self.wait_up_to(6_000).await;
+        if self.kind(n) == Etcd {
+            self.evidence.woken.push(self.state.epoch.elapsed());
+        }
         Ok(self.member(n).signal(Signal::CONT)?)
     }
 
