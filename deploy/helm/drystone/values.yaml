@@ -2,10 +2,12 @@
 replicas: 3
 
 image:
-  # Required: the image's name with its registry.
+  # Required: the image's name with its registry, without tag or digest.
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
+  # sha256:... If set, it selects the image, whatever the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   # Names of Secrets.
   pullSecrets: []
@@ -93,6 +95,7 @@ nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
 priorityClassName: ""
+# For members and hooks. An injected sidecar must be a native one, or the hooks never end.
 podAnnotations: {}
 podLabels: {}
 resources:

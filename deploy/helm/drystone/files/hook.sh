@@ -9,6 +9,13 @@ serves() {
     return 1
 }
 
+has_quorum() {
+    list_members && return
+    echo "waiting for a quorum. If no pod was ready before this upgrade, replace them all:"
+    echo "  kubectl delete pod -n ${DOMAIN%%.*} $(seq -s ' ' -f "$CLUSTER-%g" 0 $((REPLICAS - 1)))"
+    return 1
+}
+
 # Removes at most one member, and succeeds if there was none to remove.
 remove_surplus() {
     local n surplus=()
@@ -47,8 +54,9 @@ pre() {
 
 post() {
     local n
+    [[ -n ${ETCDCTL_PASSWORD-unused} ]] || fail "the password in auth.rootSecret is empty"
+    retry 3600 has_quorum
     if [[ -v ETCDCTL_USER ]]; then
-        [[ -n $ETCDCTL_PASSWORD ]] || fail "the password in auth.rootSecret is empty"
         retry 3600 enable_auth
     fi
     for ((n = 0; n < REPLICAS; n++)); do

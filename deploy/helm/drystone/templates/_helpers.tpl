@@ -28,6 +28,26 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 app.kubernetes.io/component: member
 {{- end }}
 
+{{/* Recorded in the StatefulSet, because the API server rewrites sizes: 1.5Gi becomes 1536Mi. */}}
+{{- define "drystone.storage" -}}
+storage.size={{ .Values.storage.size }},storage.className={{ .Values.storage.className | default "" }}
+{{- end }}
+
+{{/* Takes the values and a path or file URL. Gives the innermost of extraVolumeMounts that holds it, as JSON. */}}
+{{- define "drystone.mountOf" -}}
+{{- $path := print (last . | trimPrefix "file://" | clean) "/" }}
+{{- $found := dict }}
+{{- $longest := "" }}
+{{- range (first .).extraVolumeMounts }}
+  {{- $dir := print (.mountPath | default "" | clean) "/" }}
+  {{- if and (hasPrefix $dir $path) (hasPrefix $longest $dir) }}
+    {{- $found = . }}
+    {{- $longest = $dir }}
+  {{- end }}
+{{- end }}
+{{- toJson $found }}
+{{- end }}
+
 {{/* Takes the context and a suffix for the name. More labels may follow it. */}}
 {{- define "drystone.metadata" -}}
 metadata:
@@ -65,7 +85,8 @@ volumes:
 
 {{/* What all containers share. More mounts may follow it. */}}
 {{- define "drystone.container" -}}
-image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+{{- $tagged := print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) -}}
+image: {{ list $tagged .Values.image.digest | compact | join "@" | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:

@@ -4,8 +4,11 @@
   {{- fail (printf "choose another release name: %q must begin with a letter, and have no dot and at most 52 characters" $name) }}
 {{- end }}
 {{- with .Values }}
-  {{- if not .image.repository }}
-    {{- fail "set image.repository to the image's name with its registry" }}
+  {{- $part := "[a-z0-9]+(([._]|__|-+)[a-z0-9]+)*" }}
+  {{- if not (regexMatch (printf `^(([-.A-Za-z0-9]+|\[[:A-Fa-f0-9]+\])(:[0-9]+)?/)?%s(/%s)*$` $part $part) .image.repository) }}
+    {{- fail "set image.repository to the image's name with its registry, like example.com/drystone; a tag goes in image.tag, a digest in image.digest" }}
+  {{- else if not (regexMatch `^(\w[-.\w]{0,127})?$` (.image.tag | default "")) }}
+    {{- fail "image.tag is not a valid tag; a digest goes in image.digest" }}
   {{- else if and .tls.issuerRef (or .tls.serverSecret .tls.peerSecret) }}
     {{- fail "set either tls.issuerRef, or tls.serverSecret and tls.peerSecret" }}
   {{- else if ne (empty .tls.serverSecret) (empty .tls.peerSecret) }}
@@ -18,17 +21,38 @@
     {{- fail "restore.keySecret needs restore.url" }}
   {{- else if and .backup.keySecret (not .backup.url) }}
     {{- fail "backup.keySecret needs backup.url" }}
-  {{- else if and (hasPrefix "file:" .backup.url) (not .extraVolumeMounts) }}
-    {{- fail "a backup.url with file:// needs a volume that all members share, in extraVolumes and extraVolumeMounts" }}
   {{- else if and .monitoring.alerts (not .monitoring.serviceMonitor) }}
     {{- fail "monitoring.alerts needs monitoring.serviceMonitor" }}
   {{- else if and (eq .autoCompaction.mode "revision") (regexMatch "[hms]" (toJson .autoCompaction.retention)) }}
     {{- fail "with autoCompaction.mode=revision, autoCompaction.retention must be a number" }}
   {{- end }}
+  {{- if hasPrefix "file:" (.backup.url | default "") }}
+    {{- $mount := include "drystone.mountOf" (list . .backup.url) | fromJson }}
+    {{- $isShared := false }}
+    {{- range .extraVolumes }}
+      {{- $source := omit . "name" "emptyDir" "ephemeral" "configMap" "secret" "projected" "downwardAPI" "image" | values | first }}
+      {{- if and $source (eq .name ($mount.name | default "")) }}
+        {{- $isShared = not (or $mount.readOnly $source.readOnly) }}
+      {{- end }}
+    {{- end }}
+    {{- if not $isShared }}
+      {{- fail "a backup.url with file:// must be on a writable volume that all members share, in extraVolumes and extraVolumeMounts" }}
+    {{- end }}
+  {{- end }}
+  {{- $origin := or .restore.url .restore.snapshot "" }}
+  {{- if and $.Release.IsInstall (regexMatch "^(file:)?/" $origin) (not (include "drystone.mountOf" (list . $origin) | fromJson)) }}
+    {{- fail (printf "cannot restore %s: it is in none of extraVolumeMounts" $origin) }}
+  {{- end }}
   {{- range .extraArgs }}
-    {{- if regexMatch "^--(name|(data|wal)-dir|config-file|force-new-cluster|auto-join|strict-reconfig-check|(initial-cluster|discovery)[-a-z]*|[-a-z]+-urls)(=|$)" . }}
+    {{- if regexMatch "^--(name|(data|wal)-dir|config-file|backup-url|force-new-cluster|auto-join|strict-reconfig-check|(initial-cluster|discovery)[-a-z]*|[-a-z]+-urls)(=|$)" . }}
       {{- fail (printf "extraArgs cannot have %s: the chart manages directories, URLs and membership" .) }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" "drystone/storage" "" }}
+  {{- if ne . (include "drystone.storage" $) }}
+    {{- fail (printf "storage is fixed at installation: keep %q; to grow the volumes, edit the claims data-%s-N" . $name) }}
   {{- end }}
 {{- end }}
 

@@ -28,13 +28,14 @@ kind: Job
   annotations:
     helm.sh/hook: {{ $events }}
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 1
   template:
     metadata:
-      labels:
-        {{- include "drystone.labels" $ | nindent 8 }}
-        app.kubernetes.io/component: hook
+      {{- $labels := set (include "drystone.labels" $ | fromYaml) "app.kubernetes.io/component" "hook" }}
+      labels: {{ merge $labels ($.Values.podLabels | default dict) | toJson }}
+      annotations: {{ toJson $.Values.podAnnotations }}
     spec:
       restartPolicy: Never
       {{- include "drystone.pod" $ | nindent 6 }}

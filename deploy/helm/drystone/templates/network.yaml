@@ -6,7 +6,7 @@ kind: Service
 {{ include "drystone.metadata" (list $ .) }}
 spec:
   selector: {{ $members }}
-  ipFamilyPolicy: {{ eq (len $.Values.service.ipFamilies) 1 | ternary "SingleStack" "PreferDualStack" }}
+  ipFamilyPolicy: {{ eq ($.Values.service.ipFamilies | default list | len) 1 | ternary "SingleStack" "PreferDualStack" }}
   {{- with $.Values.service.ipFamilies }}
   ipFamilies: {{ toJson . }}
   {{- end }}

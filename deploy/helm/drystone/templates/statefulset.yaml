@@ -17,6 +17,8 @@ data:
 apiVersion: apps/v1
 kind: StatefulSet
 {{ include "drystone.metadata" (list . "") }}
+  annotations:
+    drystone/storage: {{ include "drystone.storage" . | quote }}
 spec:
   serviceName: {{ $name }}-peers
   replicas: {{ .Values.replicas }}
@@ -26,8 +28,8 @@ spec:
     matchLabels: {{ toJson $labels }}
   template:
     metadata:
-      labels: {{ merge (dict) $labels .Values.podLabels | toJson }}
-      annotations: {{ merge (dict "checksum/scripts" (sha256sum $scripts)) .Values.podAnnotations | toJson }}
+      labels: {{ merge (dict) $labels (.Values.podLabels | default dict) | toJson }}
+      annotations: {{ merge (dict "checksum/scripts" (sha256sum $scripts)) (.Values.podAnnotations | default dict) | toJson }}
     spec:
       {{- include "drystone.pod" . | nindent 6 }}
         - {name: tmp, emptyDir: {}}
@@ -64,7 +66,7 @@ spec:
           args:
             - {{ empty $.Values.restore.url | ternary "snapshot" "backup" }}
             - restore
-            {{- range prepend $.Values.restore.args . }}
+            {{- range prepend ($.Values.restore.args | default list) . }}
             - {{ include "drystone.literal" . }}
             {{- end }}
             {{- if $.Values.restore.keySecret }}

@@ -39,6 +39,8 @@ func main() {
 	}
 	go runNode()
 	checkBadValues()
+	checkRendering()
+	checkFailedInstall()
 	checkSecureRelease()
 	checkScaling()
 	log.Print("passed")

@@ -7,11 +7,15 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 )
+
+const sharedVolume = "extraVolumes[0].name=shared,extraVolumes[0].persistentVolumeClaim.claimName=shared," +
+	"extraVolumeMounts[0].name=shared,extraVolumeMounts[0].mountPath=/shared,"
 
 func checkBadValues() {
 	for value, message := range map[string]string{
@@ -19,6 +23,12 @@ func checkBadValues() {
 		"replicas=8":                      "replicas",
 		"replica=3":                       "not allowed",
 		"image.repository=":               "set image.repository",
+		"image.repository=r/d:v1":         "goes in image.tag",
+		"image.repository=r/d@sha256:0":   "in image.digest",
+		"image.tag=sha256:0":              "in image.digest",
+		"image.digest=0":                  "digest",
+		"restore.url=file:///a":           "none of extraVolumeMounts",
+		"restore.snapshot=/a":             "none of extraVolumeMounts",
 		"tls.peerSecret=a":                "set both",
 		"backup.retention=7d":             "retention",
 		"backup.url=file:///a":            "all members share",
@@ -27,6 +37,58 @@ func checkBadValues() {
 	} {
 		expectError(deploy("bad", value), message)
 	}
+	for _, path := range []string{
+		"/tmp/b", "/shared2", "/shared/../tmp", "/shared,extraVolumeMounts[0].readOnly=true",
+		"/shared/a/b,extraVolumes[1].name=e,extraVolumes[1].emptyDir.medium=Memory," +
+			"extraVolumeMounts[1].name=e,extraVolumeMounts[1].mountPath=/shared/a/",
+	} {
+		expectError(deploy("bad", sharedVolume+"backup.url=file://"+path), "all members share")
+	}
+}
+
+func checkRendering() {
+	empty := regexp.MustCompile(`(?m): ?(null|""|\{\}|\[\])?$`)
+	render := func(values string) (string, error) {
+		text, err := output(exec.Command("helm", "template", os.Args[1], "--set",
+			"image.repository=r:5000/d,backup.url=s3://b,restore.url=s3://a,tls.issuerRef.name=ca,"+values))
+		return empty.ReplaceAllString(text, ":"), err
+	}
+	digest := "sha256:" + strings.Repeat("0", 64)
+	expect(strings.Count(must(render("image.tag=v1,image.digest="+digest)), `"r:5000/d:v1@`+digest) == 4, "wrong image")
+
+	// The schema refuses a null, or it changes nothing, or it turns off one of these.
+	optional := regexp.MustCompile(`^resources|^podSecurityContext|url$|issuerRef$`)
+	usual := must(render(""))
+	const listKeys = `awk -F '[ :]+' '/^[a-z]/ {print top = $1} /^  [a-z]/ {print top "." $2}' "$1/values.yaml"`
+	for _, key := range strings.Fields(sh(listKeys, os.Args[1])) {
+		if text, err := render(key + "=null"); err != nil {
+			expectError(err, "specifications of the schema")
+		} else {
+			expect(text == usual || optional.MatchString(key), key, "=null changes the release")
+		}
+	}
+}
+
+// checkFailedInstall follows the hook's advice, and covers the hook's metadata and changes of storage.
+func checkFailedInstall() {
+	const values = `storage.size=1.5Gi,podAnnotations.a=b,podLabels.c=d,podLabels.app\.kubernetes\.io/component=member,`
+	expectError(deploy("e", values+"extraArgs={--wrong}", "--timeout=5s"), "post-install")
+	await("the hook's labels and annotations", func() bool {
+		return sh(`kubectl get pod -l c=d,app.kubernetes.io/component=hook -o 'jsonpath={..annotations.a}'`) == "b"
+	})
+	expectError(deploy("e", values+"storage.size=20Gi"), "storage is fixed")
+	expectError(deploy("e", values+"storage.className=other"), "storage is fixed")
+	upgrade := make(chan error)
+	go func() { upgrade <- deploy("e", values+"extraArgs={--log-level=info}") }()
+	var advice string
+	await("the advice of the upgrade's hook", func() bool {
+		advice = sh(`grep -h -m1 'kubectl delete' e-drystone-post-*.log | tail -n +2`)
+		return advice != ""
+	})
+	sh(advice)
+	check(<-upgrade)
+	awaitMembers("e", 3)
+	sh("helm uninstall e")
 }
 
 // checkSecureRelease covers IPv6, TLS, authentication, monitoring, backup and restore.
@@ -34,9 +96,7 @@ func checkSecureRelease() {
 	useIPv6.Store(true)
 	defer useIPv6.Store(false)
 	const archive = "file:///shared/a:$(POD)"
-	const common = "service.ipFamilies={IPv6},auth.rootSecret=root,extraVolumes[0].name=shared," +
-		"extraVolumes[0].persistentVolumeClaim.claimName=shared," +
-		"extraVolumeMounts[0].name=shared,extraVolumeMounts[0].mountPath=/shared,"
+	const common = "service.ipFamilies={IPv6},auth.rootSecret=root," + sharedVolume
 	sh(`kubectl create secret generic root --from-literal 'password=-a b:"$(c)'
 		kubectl create secret generic key --from-literal key=$(openssl rand -hex 32)`)
 	go issueCertificate("b-drystone-server")
