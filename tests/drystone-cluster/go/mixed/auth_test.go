@@ -62,7 +62,7 @@ func TestAuth(t *testing.T) {
 	t.Parallel()
 	defer report(t)
 	c := newCluster(t).secure("jwt")
-	e, _, d := c.threeEtcds()
+	e, other, d := c.threeEtcds()
 	e.addUser("u0")
 	e.permit("u0", authpb.Permission_WRITE, "w", "x")
 	e.enableAuth()
@@ -136,6 +136,15 @@ func TestAuth(t *testing.T) {
 		c.holds("full", "")
 		d.relieve()
 		c.holds("relieved", "yes")
+	})
+	// Last, because before 3.7 the proposer differs from then on.
+	row(t, "a write beside a forbidden read does what it does on the other etcd", func() {
+		e.put("w", "before")
+		refused(d.as("u0", "").txn(put("w", "after"), read("first", 0)), "permission denied")
+		c.holds("w", "before")
+		refused(e.as("u0", "").txn(put("w", "after"), read("first", 0)), "permission denied")
+		same(other.get("w") == "after", minor < 7)
+		same(d.get("w"), other.get("w"))
 	})
 }
 

@@ -4,8 +4,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 func TestInPlace(t *testing.T) {
@@ -80,8 +78,7 @@ func TestInPlace(t *testing.T) {
 		c.hasVersion(minor)
 	})
 	row(t, "an idle cluster that is compacted at its revision is compared", func() {
-		revision := z.status().Header.Revision
-		must(z.Compact(ctx, &pb.CompactionRequest{Revision: revision, Physical: true}))
+		z.compact()
 		c.equal()
 		x.restart(drystone)
 		x.logs("the data of this member and another one is equal")

@@ -136,6 +136,11 @@ func TestRefusals(t *testing.T) {
 		c.holds("first", "original")
 	})
 	if minor > 5 {
+		row(t, "a database whose members are not those of raft is refused", func() {
+			wrong := newCluster(t).one(etcd)
+			wrong.tamper("members", `"name"`, `"isLearner":true,"name"`)
+			contains(wrong.failsToStart(drystone), "disagree about member")
+		})
 		row(t, "Drystone neither joins nor converts during a downgrade", func() {
 			must(e.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: fmt.Sprint("3.", minor-1)}))
 			contains(e.addLearner().failsToStart(drystone), "cancel its downgrade")

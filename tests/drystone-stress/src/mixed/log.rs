@@ -16,6 +16,7 @@ use std::io::{BufRead as _, BufReader, Read};
 use std::path::Path;
 
 /// What the segments of both programs have in common.
+#[expect(clippy::large_enum_variant, reason = "nearly all are entries")]
 enum Record {
     Entry(Committed),
     Commit(u64),
