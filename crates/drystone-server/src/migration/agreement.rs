@@ -143,6 +143,9 @@ impl Comparer {
     /// at once.
     async fn compare_if_due(&self) {
         let cluster = &self.reader.cluster;
+        if !cluster.status.has_migrated() {
+            return;
+        }
         let (membership, store) = (cluster.membership(), cluster.quarantine.store());
         let mut others: Vec<&Member> = membership.members().collect();
         // Right after a start the leader is heard from before it counts as connected.
