@@ -291,7 +291,7 @@ const MIGRATE: &[Command] = &[
         "check",
         "",
         "Name what stands in the way of a migration; changes nothing",
-        &[],
+        &[Flag::bool("hash", "compare hashes also above 64 MiB; each etcd pauses while it hashes")],
         Action::MigrateCheck,
     ),
     leaf(

@@ -48,7 +48,15 @@ impl Agreement {
         } else if other.compact_revision > compacted.max(0) || is_behind && own.compact_revision > 0
         {
             Self::Differs("compacted revision")
-        } else if other.compact_revision != own.compact_revision {
+        } else {
+            Self::of_hashes(own, other)
+        }
+    }
+
+    /// Compares two hashes of one revision.
+    #[must_use]
+    pub fn of_hashes(own: HashKv, other: HashKv) -> Self {
+        if other.compact_revision != own.compact_revision {
             Self::Unknown
         } else if other.hash == own.hash {
             Self::Equal

@@ -5,6 +5,10 @@ pub const MINOR_MIN: u64 = 5;
 /// The newest minor version of etcd 3.
 pub const MINOR_MAX: u64 = 7;
 
+/// The largest store that etcd is asked to hash. It applies nothing meanwhile, and renews no lease as
+/// leader. What is not in the page cache it reads page by page: 2 GiB can take half a minute.
+pub const HASHED_BYTES_MAX: u64 = 64 << 20;
+
 /// Why etcd `major.minor.patch` cannot be a member, and what to do. `has_auth` is whether the cluster is
 /// known to have auth enabled.
 #[must_use]

@@ -21,8 +21,17 @@ const POLL: Duration = Duration::from_millis(50);
 pub(crate) async fn check(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let survey = Survey::take(context).await?;
     let mut obstacles = advice::obstacles(&survey);
-    obstacles.extend(survey.compare_data(context).await);
+    obstacles.extend(survey.v2_apis().await);
     let mut notes = advice::notes(&survey);
+    if survey.is_large() && !context.flags.bool("hash") {
+        notes.push(
+            "no hashes were compared, since etcd serves no writes while it hashes a store of this \
+             size; to accept that, give --hash and a long --command-timeout"
+                .to_owned(),
+        );
+    } else {
+        obstacles.extend(survey.unequal_keys(context).await);
+    }
     notes.extend(advice::preparations(&survey));
     if survey.format == Format::Json {
         context.out(format!("{}\n", json!({"obstacles": obstacles, "notes": notes})))?;

@@ -1,8 +1,10 @@
 //! A member of an open cluster compares its data with the others all the time: etcd has no digests.
 //!
-//! etcd applies nothing while it hashes its store. So one member is asked at a time, and seldom.
+//! etcd applies nothing while it hashes its store. So one member is asked at a time, and seldom; and for
+//! a large store only for a hash that it took during a compaction.
 
 use super::programs::program;
+use crate::auth::access::Authority;
 use crate::integrity::corrupt::{as_kv, frozen, own_hash};
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
@@ -11,7 +13,9 @@ use drystone_api::drystonepb::Comparison;
 use drystone_machine::Member;
 use drystone_member::{Agreement, NoSuchRevision, PeriodicAnswer};
 use drystone_metrics::metric;
+use drystone_mvcc::Snapshot;
 use drystone_peer::{FetchError, HashKvRefused, PeerUrl, Program};
+use drystone_types::etcd::HASHED_BYTES_MAX;
 use drystone_types::{LogIndex, MemberId};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -23,6 +27,7 @@ use tokio::time::{Instant, sleep};
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// A pause over the time of the two hashes before it.
 const PAUSE_TIMES: u32 = 100;
+const LARGE_PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// etcd sends nothing while it hashes.
 const HASH_MAX: Duration = Duration::from_secs(60);
@@ -191,6 +196,7 @@ impl Comparer {
         // One stall of either member must not leave a small store unchecked for minutes.
         let by_size = Duration::from_secs(2 + (cluster.status.live_bytes() >> 20));
         let pause = (hashing * PAUSE_TIMES).min(by_size).min(PAUSE_MAX);
+        let pause = if self.is_large() { pause.max(LARGE_PAUSE_MIN) } else { pause };
         self.state.lock().due = Some((store, Instant::now() + pause));
     }
 
@@ -229,7 +235,7 @@ impl Comparer {
 
     async fn compare(&self, member: &Member) -> Option<Compared> {
         for url in parse_urls(&member.peer_urls) {
-            match self.compare_at(member.member_id(), &url).await {
+            match self.compare_at(member, &url).await {
                 Ok(compared) => return Some(compared),
                 Err(error) => tracing::debug!(%url, %error, "cannot compare with a member"),
             }
@@ -237,14 +243,68 @@ impl Comparer {
         None
     }
 
-    async fn compare_at(&self, member: MemberId, url: &PeerUrl) -> anyhow::Result<Compared> {
+    fn is_large(&self) -> bool {
+        self.reader.cluster.status.live_bytes() > HASHED_BYTES_MAX
+    }
+
+    async fn compare_at(&self, member: &Member, url: &PeerUrl) -> anyhow::Result<Compared> {
         let cluster = &self.reader.cluster;
         let (store, members) = (cluster.quarantine.store(), in_raft(cluster.members()));
-        let snapshot = frozen(cluster);
-        let (revision, has_keys) = (snapshot.revision(), snapshot.keys() > 0);
+        let (snapshot, is_large) = (frozen(cluster), self.is_large());
         // It answers this after a linearizable read, and so has all that the snapshot has.
         cluster.fetch.downgrade_enabled(url).await?;
         let its_members = cluster.fetch.members(url).await?.members.into_iter().map(member_of);
+        let mut compared =
+            if is_large && matches!(cluster.fetch.program(url).await?, Program::Etcd(_)) {
+                self.compare_compaction(url, snapshot).await?
+            } else {
+                self.compare_newest(member.member_id(), url, snapshot).await?
+            };
+        self.reader.confirm_read().await?;
+        anyhow::ensure!(
+            cluster.view().has_keys()
+                && store == cluster.quarantine.store()
+                && members == in_raft(cluster.members()),
+            "the store or the members changed meanwhile"
+        );
+        if members != in_raft(its_members) {
+            compared.agreement = Agreement::Differs("member list");
+        }
+        Ok(compared)
+    }
+
+    /// Compares the hashes of a compaction before the last. etcd has that hash or refuses; for the last
+    /// one it would read its store if it had none.
+    async fn compare_compaction(
+        &self,
+        url: &PeerUrl,
+        snapshot: Snapshot,
+    ) -> anyhow::Result<Compared> {
+        let cluster = &self.reader.cluster;
+        let hashes = cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
+        let (mut agreement, mut revision) = (Agreement::Unknown, snapshot.revision());
+        if let Some(own) =
+            hashes.into_iter().find(|it| (1..snapshot.compacted()).contains(&it.revision))
+        {
+            revision = own.revision;
+            agreement = match cluster.fetch.hash_kv(url, cluster.id, revision).await {
+                Ok(hash) => Agreement::of_hashes(own, as_kv(&hash)),
+                Err(FetchError::Refused(HashKvRefused::Compacted)) => Agreement::Unknown,
+                Err(FetchError::Refused(HashKvRefused::Future)) => Agreement::Differs("revision"),
+                Err(error) => return Err(error.into()),
+            };
+        }
+        Ok(Compared { agreement, revision, hashing: Duration::ZERO })
+    }
+
+    async fn compare_newest(
+        &self,
+        member: MemberId,
+        url: &PeerUrl,
+        snapshot: Snapshot,
+    ) -> anyhow::Result<Compared> {
+        let cluster = &self.reader.cluster;
+        let (revision, has_keys) = (snapshot.revision(), snapshot.keys() > 0);
         let (began, patient) = (Instant::now(), cluster.fetch.with_timeout(HASH_MAX));
         // An idle cluster stays at the revision of its last compaction. Asked for that, a member
         // answers with the hash that it took before it compacted. 0 asks for the newest.
@@ -263,14 +323,7 @@ impl Comparer {
         let hashing = began.elapsed();
         self.reader.confirm_read().await?;
         let now = frozen(cluster);
-        anyhow::ensure!(
-            cluster.view().has_keys()
-                && store == cluster.quarantine.store()
-                && members == in_raft(cluster.members()),
-            "the store or the members changed meanwhile"
-        );
         let agreement = match Agreement::of(own, answer, (now.revision(), now.compacted())) {
-            _ if members != in_raft(its_members) => Agreement::Differs("member list"),
             // Without a key, etcd's hash includes the compacted records that it has not removed yet.
             Agreement::Differs("hash") if !has_keys && own.compact_revision > 0 => {
                 Agreement::Unknown

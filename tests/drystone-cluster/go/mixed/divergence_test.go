@@ -94,3 +94,36 @@ func TestDivergence(t *testing.T) {
 		equal(e, d)
 	})
 }
+
+func TestLargeStore(t *testing.T) {
+	t.Parallel()
+	defer report(t)
+	c := newCluster(t)
+	e, other, d := c.threeEtcds()
+	for i := range 66 {
+		e.put(fmt.Sprint("large", i), strings.Repeat("v", 1<<20))
+	}
+	compactUntil := func(logged string) {
+		eventually(func() {
+			e.put("small", "v")
+			e.compact()
+			contains(d.log(), logged)
+		})
+	}
+
+	row(t, "a large store is compared by the hashes of compactions, and etcd reads nothing for it", func() {
+		d.restart(drystone)
+		compactUntil("another one is equal")
+		d.migrate("check", true, "no hashes were compared")
+		for _, m := range []*member{e, other} {
+			contains(m.fetch("GET", "/metrics"), "etcd_mvcc_hash_rev_duration_seconds_count 0")
+		}
+		d.migrate("check --hash --command-timeout=2m", true, "No obstacle")
+	})
+	row(t, "those hashes show a Drystone that differs", func() {
+		d = other
+		d.tamper("key", "original", "tampered")
+		d.launch(drystone)
+		compactUntil("is quarantined")
+	})
+}

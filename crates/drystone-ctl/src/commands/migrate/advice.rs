@@ -121,7 +121,9 @@ pub(super) fn next_step(survey: &Survey, has_obstacles: bool) -> String {
         return "none; `drystone ctl migrate reopen --to VERSION` lets etcd join again".to_owned();
     }
     if let Some(member) = drystones().find(is_unchecked) {
-        return format!("wait until {member} has an equal hash");
+        let when =
+            if survey.is_large() { "; at this size that can take two compactions" } else { "" };
+        return format!("wait until {member} has an equal hash{when}");
     }
     if let Some(learner) = survey.members.iter().find(|member| member.listed.is_learner) {
         return format!(

@@ -8,6 +8,7 @@ use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{Comparison, MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Code, Error};
+use drystone_types::etcd::HASHED_BYTES_MAX;
 use tokio::task::JoinSet;
 
 use crate::commands::check::memory::page;
@@ -225,16 +226,23 @@ impl Survey {
         all.into_iter().flatten().collect()
     }
 
-    /// The obstacles that only the keys show.
-    pub(super) async fn compare_data(&self, context: &mut Context<'_>) -> Vec<String> {
+    /// Whether hashing would pause an etcd for too long.
+    pub(super) fn is_large(&self) -> bool {
+        self.reached().any(|(_, it)| it.status.db_size_in_use.unsigned_abs() > HASHED_BYTES_MAX)
+    }
+
+    /// The obstacle that hashes show. A compaction between two members spoils a try.
+    pub(super) async fn unequal_keys(&self, context: &mut Context<'_>) -> Option<String> {
         let mut found = None;
-        for _ in 0..TRIES {
-            found = self.compare_hashes(context).await.err();
-            if found.is_none() {
-                break;
-            }
+        for _ in 0..if self.is_large() { 1 } else { TRIES } {
+            found = Some(self.compare_hashes(context).await.err()?);
         }
-        let mut obstacles = Vec::from_iter(found);
+        found
+    }
+
+    /// An obstacle for each member that serves the v2 API.
+    pub(super) async fn v2_apis(&self) -> Vec<String> {
+        let mut obstacles = Vec::new();
         for (member, reached) in
             self.reached().filter(|(_, it)| it.etcd().is_some_and(|it| it[1] < 6))
         {
@@ -291,6 +299,10 @@ impl Survey {
             }
             hashes.push((member, Some((answer.1, answer.2))));
             last = Some(client);
+        }
+        let compacted = hashes.iter().filter_map(|(_, hash)| hash.map(|(_, compacted)| compacted));
+        if compacted.collect::<BTreeSet<_>>().len() > 1 {
+            return Err("the members hashed at different compacted revisions: check again between two compactions".to_owned());
         }
         let Some((difference, client)) = unequal("hash", hashes.into_iter()).zip(last) else {
             return Ok(());
