@@ -165,6 +165,7 @@ impl Comparer {
             let differing = state.found.values().filter(|found| found.difference.is_some()).count();
             let name = metric!("drystone_migration_differing_members");
             cluster.metrics.registry.gauge(name, &[]).set(differing as f64);
+            state.due = state.due.filter(|_| membership.is_open_to_etcd());
             let is_early = state.due.is_some_and(|(of, at)| of == store && Instant::now() < at);
             if is_early || !membership.is_open_to_etcd() || cluster.quarantine.get().is_some() {
                 return;
@@ -196,7 +197,12 @@ impl Comparer {
         // One stall of either member must not leave a small store unchecked for minutes.
         let by_size = Duration::from_secs(2 + (cluster.status.live_bytes() >> 20));
         let pause = (hashing * PAUSE_TIMES).min(by_size).min(PAUSE_MAX);
-        let pause = if self.is_large() { pause.max(LARGE_PAUSE_MIN) } else { pause };
+        let pause = match self.is_large() {
+            // A difference is decided as soon as etcd has a hash.
+            true if differing > 0 => LARGE_PAUSE_MIN,
+            true => pause.max(LARGE_PAUSE_MIN),
+            false => pause,
+        };
         self.state.lock().due = Some((store, Instant::now() + pause));
     }
 

@@ -103,17 +103,16 @@ func TestLargeStore(t *testing.T) {
 	for i := range 66 {
 		e.put(fmt.Sprint("large", i), strings.Repeat("v", 1<<20))
 	}
-	compactUntil := func(logged string) {
+	compactUntil := func(m *member, logged string) {
 		eventually(func() {
-			e.put("small", "v")
-			e.compact()
-			contains(d.log(), logged)
+			must(d.Compact(ctx, &pb.CompactionRequest{Revision: e.put("small", "v"), Physical: true}))
+			contains(m.log(), logged)
 		})
 	}
 
 	row(t, "a large store is compared by the hashes of compactions, and etcd reads nothing for it", func() {
 		d.restart(drystone)
-		compactUntil("another one is equal")
+		compactUntil(d, "another one is equal")
 		d.migrate("check", true, "no hashes were compared")
 		for _, m := range []*member{e, other} {
 			contains(m.fetch("GET", "/metrics"), "etcd_mvcc_hash_rev_duration_seconds_count 0")
@@ -121,9 +120,8 @@ func TestLargeStore(t *testing.T) {
 		d.migrate("check --hash --command-timeout=2m", true, "No obstacle")
 	})
 	row(t, "those hashes show a Drystone that differs", func() {
-		d = other
-		d.tamper("key", "original", "tampered")
-		d.launch(drystone)
-		compactUntil("is quarantined")
+		other.tamper("key", "original", "tampered")
+		other.launch(drystone)
+		compactUntil(other, "is quarantined")
 	})
 }
