@@ -87,8 +87,13 @@ func (l *load) checkHistory() (map[string]event, int64) {
 	}
 	verdict(len(lost) == 0, "acknowledged writes missing from the history: %s", sample(lost))
 	verdict(expired > 0 && len(early) == 0, "%d Events expired; before their TTL: %s", expired, sample(early))
-	ended := len(under(history, "/leased/")) - leaseCount
-	verdict(ended == 0, "%d leases were kept alive; ended: %d", leaseCount, ended)
+	var ended []string
+	for key, last := range latest {
+		if last.isDelete && strings.HasPrefix(key, "/leased/") {
+			ended = append(ended, last.seen.Format(time.TimeOnly)+" in "+stepAt(last.seen))
+		}
+	}
+	verdict(len(ended) == 0, "%d leases were kept alive; ended: %s", leaseCount, sample(ended))
 	return latest, end
 }
 
