@@ -4,5 +4,4 @@ pub(crate) mod agreement;
 pub(crate) mod convert;
 pub(crate) mod programs;
 mod progress;
-pub(crate) mod proposals;
 pub(crate) mod snapshots;

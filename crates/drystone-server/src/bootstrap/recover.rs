@@ -318,8 +318,7 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
             store: drystone_mvcc::Config::default()
                 .with_value_cache_bytes(config.value_cache_bytes),
             lease: drystone_lease::Config {
-                ttl_seconds_min: crate::migration::programs::settings(config, level)
-                    .ttl_seconds_min,
+                ttl_seconds_min: crate::member::settings::settings(config, level).ttl_seconds_min,
                 expiry_retry: EXPIRY_RETRY,
                 checkpoint_interval: Some(CHECKPOINT_INTERVAL),
                 ..drystone_lease::Config::default()

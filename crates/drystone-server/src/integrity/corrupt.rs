@@ -100,7 +100,7 @@ pub(crate) async fn hash(
 }
 
 /// Whether this member compares hashes for the cluster. In one that is open to etcd it must not raise
-/// CORRUPT, since it may be the one that differs: see [`crate::migration::agreement`].
+/// CORRUPT, since it may be the one that differs: see `migration/agreement.rs`.
 fn is_checking(cluster: &Cluster) -> bool {
     cluster.status.is_leader() && !cluster.is_open_to_etcd()
 }

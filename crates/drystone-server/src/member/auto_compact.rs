@@ -1,8 +1,8 @@
 //! Automatic compaction (`--auto-compaction-mode`).
 
 use crate::auth::access::Authority;
+use crate::member::etcd_checks::check_compaction;
 use crate::member::proposer::Proposer;
-use crate::migration::proposals::check_compaction;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};

@@ -2,8 +2,6 @@
 
 use crate::member::transport::parse_urls;
 use anyhow::{bail, ensure};
-use drystone_config::Config;
-use drystone_machine::{EntrySettings, FeatureLevel};
 use drystone_peer::{ApiVersion, Fetch, Program};
 use drystone_types::MemberId;
 use futures::future::join_all;
@@ -51,17 +49,4 @@ pub(crate) async fn supported<'a>(
         );
     }
     Ok(programs.into_iter().flatten().collect())
-}
-
-/// The settings that this member's flags give in a cluster at `level`. etcd rounds the minimum TTL down
-/// to whole heartbeats first, the first releases of Drystone do not.
-pub(crate) fn settings(config: &Config, level: FeatureLevel) -> EntrySettings {
-    if level < FeatureLevel::ETCD_RULES {
-        return EntrySettings::new(config.learners_max, config.lease_ttl_seconds_min());
-    }
-    let millis = config.heartbeat_interval.as_millis() * (config.election_ticks as u128 * 3 / 2);
-    EntrySettings::new(
-        config.learners_max,
-        i64::try_from(millis.div_ceil(1000)).unwrap_or(i64::MAX),
-    )
 }

@@ -1,8 +1,8 @@
 //! Snapshots from and for members of etcd.
 
-use super::programs::settings;
 use super::progress::{self, Progress, Stoppable};
 use crate::member::cluster::Cluster;
+use crate::member::settings::settings;
 use crate::member::snapshots::{outgoing, room};
 use anyhow::{Context as _, anyhow, ensure};
 use bytes::Bytes;

@@ -6,10 +6,10 @@ pub(crate) mod wire;
 
 use crate::auth::access::{Authority, Caller, split};
 use crate::member::cluster::Cluster;
+use crate::member::etcd_checks::{check_compaction, check_txn};
 use crate::member::inputs::ApplyInput;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
-use crate::migration::proposals::{check_compaction, check_txn};
 use crate::observability::metrics::Kind;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;

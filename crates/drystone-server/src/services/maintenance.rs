@@ -203,7 +203,7 @@ impl Maintenance for MaintenanceService {
         }
         let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, mut authority) = authorized.into_parts();
-        crate::migration::proposals::check_alarm(&self.cluster, &request)?;
+        crate::member::etcd_checks::check_alarm(&self.cluster, &request)?;
         // A certificate without a common name may list alarms, but an entry cannot name it.
         let is_nameless = authority.who().is_some_and(|who| who.user.is_empty());
         if is_nameless && request.action() == AlarmAction::Get {

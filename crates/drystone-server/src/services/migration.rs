@@ -3,9 +3,10 @@
 use crate::auth::access::{Authority, split};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
+use crate::member::settings::settings;
 use crate::membership::version::set_version;
 use crate::migration::agreement::Comparer;
-use crate::migration::programs::{program, settings};
+use crate::migration::programs::program;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use drystone_api::drystonepb::{
