@@ -18,10 +18,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::oneshot;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Leases of one caller that are renewed at the same time on a leader that takes no batches.
 const SINGLE_RENEWALS_MAX: usize = 16;
+/// Pause before a refused renewal is sent again, as in etcd.
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 /// How long a reused connection may be silent before a new one is tried beside it. A firewall may
 /// have dropped it without notice.
 const REUSED_SILENCE_MAX: Duration = Duration::from_millis(500);
@@ -61,9 +63,19 @@ impl Fetch {
         if let Some(ttls) = self.in_time(answer).await? {
             return Ok(ttls);
         }
-        let renew =
-            |id| async move { ttl(self.lease_keep_alive(url, LeaseKeepAliveRequest { id }).await) };
+        let renew = |id| self.in_time(self.renew_when_applied(url, id));
         stream::iter(ids.to_vec()).map(renew).buffered(SINGLE_RENEWALS_MAX).try_collect().await
+    }
+
+    /// etcd refuses a renewal that has waited a second for its apply loop. If that failed the batch,
+    /// each attempt would begin with the same leases, and the last ones would expire.
+    async fn renew_when_applied(&self, url: &PeerUrl, id: i64) -> Outcome<i64> {
+        loop {
+            match ttl(self.lease_keep_alive(url, LeaseKeepAliveRequest { id }).await) {
+                Err(FetchError::Refused(LeaseRefused::ApplyTimeout)) => sleep(RETRY_PAUSE).await,
+                outcome => return outcome,
+            }
+        }
     }
 
     /// `POST /leases/internal`: reads a lease on the leader.

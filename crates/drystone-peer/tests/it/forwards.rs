@@ -31,6 +31,8 @@ struct State {
     delay: Duration,
     /// The status for batches, if they are refused.
     refusal: Option<StatusCode>,
+    /// Leases whose next single renewal times out.
+    slow: Vec<i64>,
 }
 
 impl Dial for Leader {
@@ -75,8 +77,9 @@ impl Leader {
             "/drystone/leases" => (refusal.unwrap_or(StatusCode::OK), body.to_vec()),
             "/leases" => {
                 let id = LeaseKeepAliveRequest::decode(body).unwrap().id;
+                let is_slow = self.0.lock().slow.extract_if(.., |slow| *slow == id).count() > 0;
                 (
-                    StatusCode::OK,
+                    if is_slow { StatusCode::REQUEST_TIMEOUT } else { StatusCode::OK },
                     LeaseKeepAliveResponse { header: None, id, ttl: id }.encode_to_vec(),
                 )
             }
@@ -148,6 +151,14 @@ async fn each_caller_of_a_refused_batch_is_told() {
     leader.0.lock().refusal = Some(StatusCode::NOT_FOUND);
     let ttls: Vec<_> = all().await.into_iter().flat_map(Result::unwrap).collect();
     assert_eq!(ttls, (1..=20).collect::<Vec<_>>());
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_renewal_that_times_out_in_etcd_does_not_fail_its_batch() {
+    let (leader, fetch) = Leader::start(1_000);
+    leader.0.lock().refusal = Some(StatusCode::NOT_FOUND);
+    leader.0.lock().slow = vec![1, 17, 40];
+    renew(&fetch, &Vec::from_iter(1..=40)).await;
 }
 
 #[tokio::test(start_paused = true)]
