@@ -12,10 +12,13 @@ use drystone_types::{HardState, MemberId};
 use drystone_wal::{Disk as _, FsDisk};
 use serde_json::json;
 use std::fs::{self, File};
-use std::io::{BufWriter, Write};
+use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, absolute};
 use std::sync::Arc;
+
+/// Bytes between two syncs of a file. One large sync would hold up the logs of members on that disk.
+const SYNC_BYTES: usize = 8 << 20;
 
 /// A store as the database of a member of etcd.
 #[derive(Debug)]
@@ -133,10 +136,31 @@ fn create(
     let create = || {
         FsDisk.create_dir_all(folder)?;
         let file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
-        let mut out = BufWriter::with_capacity(256 << 10, file);
+        let mut out =
+            BufWriter::with_capacity(256 << 10, SyncingFile { file: &file, unsynced_bytes: 0 });
         write(&mut out)?;
-        out.into_inner()?.sync_all()?;
+        out.flush()?;
+        file.sync_all()?;
         anyhow::Ok(FsDisk.sync_dir(folder)?)
     };
     create().with_context(|| format!("cannot write {}", path.display()))
+}
+
+struct SyncingFile<'a> {
+    file: &'a File,
+    unsynced_bytes: usize,
+}
+
+impl Write for SyncingFile<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.file.sync_data()?;
+            self.unsynced_bytes = 0;
+        }
+        self.file.write(bytes).inspect(|written| self.unsynced_bytes += written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
 }
