@@ -59,7 +59,8 @@ struct Found {
 struct Compared {
     agreement: Agreement,
     revision: i64,
-    hashing: Duration,
+    /// `None` for hashes that were taken during a compaction.
+    hashing: Option<Duration>,
 }
 
 impl Comparer {
@@ -178,7 +179,7 @@ impl Comparer {
         let (mut etcd_differs, mut etcd_agrees) = (false, false);
         for member in others {
             let Some(compared) = self.compare_and_record(member).await else { continue };
-            hashing += compared.hashing;
+            hashing += compared.hashing.unwrap_or_default();
             match compared.agreement {
                 Agreement::Equal if differing == 0 => break,
                 _ if member.is_learner => {}
@@ -217,7 +218,11 @@ impl Comparer {
         }
         let (mut state, revision) = (self.state.lock(), compared.revision);
         let found = state.found.entry(id).or_default();
+        let is_repeated =
+            compared.hashing.is_none() && found.equal.is_some_and(|(last, _)| last == revision);
         match compared.agreement {
+            // The hash of the same compaction says nothing about the time since.
+            Agreement::Equal if is_repeated => found.difference = None,
             Agreement::Equal => {
                 if found.equal.is_none() || found.difference.is_some() {
                     tracing::info!(member = %id, revision, "the data of this member and another one is equal");
@@ -300,7 +305,7 @@ impl Comparer {
                 Err(error) => return Err(error.into()),
             };
         }
-        Ok(Compared { agreement, revision, hashing: Duration::ZERO })
+        Ok(Compared { agreement, revision, hashing: None })
     }
 
     async fn compare_newest(
@@ -326,7 +331,7 @@ impl Comparer {
             Err(error) => return Err(error.into()),
         };
         let own = own_hash(&self.reader, snapshot).await?;
-        let hashing = began.elapsed();
+        let hashing = Some(began.elapsed());
         self.reader.confirm_read().await?;
         let now = frozen(cluster);
         let agreement = match Agreement::of(own, answer, (now.revision(), now.compacted())) {
