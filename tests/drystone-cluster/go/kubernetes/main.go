@@ -22,6 +22,7 @@ var (
 	storeMiB = flag.Int("store-mib", 32, "MiB of values in the store")
 	patience = flag.Duration("timeout", 15*time.Minute, "limit for each wait and command")
 	keepLogs = flag.Bool("keep-logs", false, "keep the logs after a success too")
+	mlock    = flag.Bool("etcd-mlock", false, "run etcd with --memory-mlock, for a machine that evicts its page cache")
 
 	api       = kube.Server{Port: 31100}
 	steps     []step
