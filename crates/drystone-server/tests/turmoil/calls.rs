@@ -56,6 +56,8 @@ fn cancelled_calls(seed: u64) {
         let results = results.clone();
         rig.client(host, async move {
             let (client, _) = connect();
+            // The server accepts nothing before it is ready, and turmoil panics at a full backlog.
+            connect_with(|config| config.timeouts.call = None).0.range(prefix("w/")).await?;
             let first = u64::from(host.as_bytes()[0] - b'a');
             let writers: Vec<_> = (first..WRITERS)
                 .step_by(3)
