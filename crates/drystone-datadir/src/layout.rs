@@ -8,6 +8,7 @@
 //! member/wal/                   the log
 //! member/store/CURRENT          name of the store in use
 //! member/store/quarantine.json  mark of a store that differs from the majority's
+//! member/store/revision-times   when revisions were applied
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
 //! member/snap/                  start scripts for etcd take it as the sign of data
 //! member/snapshots/             checkpoints on their way to or from other members
@@ -127,6 +128,11 @@ impl Layout {
     /// The folder of the stores.
     pub fn stores(&self) -> PathBuf {
         self.member.join("store")
+    }
+
+    /// The file with the times of revisions, which a member can do without.
+    pub fn revision_times(&self) -> PathBuf {
+        self.stores().join("revision-times")
     }
 
     /// Keeps other servers that start, and restores, out of the data directory while the file is

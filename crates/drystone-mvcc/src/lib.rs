@@ -77,6 +77,8 @@ mod request;
 mod snapshot;
 mod state;
 mod store;
+mod times;
+mod usage;
 pub mod validate;
 mod view;
 
@@ -94,6 +96,8 @@ pub use request::{
 };
 pub use snapshot::{Reader, Snapshot};
 pub use store::{Leases, Store};
+pub use times::RevisionTimes;
+pub use usage::{Space, Usage, UsageCounter};
 
 /// The key in [`Table::Meta`](drystone_backend::Table::Meta) of the last requested compaction: the
 /// stored form of its revision, with sub revision 0.

@@ -16,6 +16,7 @@ use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 mod changes;
+mod versions;
 
 /// A handle for reading a store from any thread. It waits only while the writer changes one key
 /// or a shard of the cache.

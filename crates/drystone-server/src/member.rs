@@ -23,6 +23,7 @@ pub(crate) mod settings;
 pub(crate) mod snapshots;
 pub(crate) mod threads;
 pub(crate) mod timeout;
+pub(crate) mod times;
 pub(crate) mod transport;
 pub(crate) mod view;
 mod wait;

@@ -251,6 +251,7 @@ impl Server {
             tokio::spawn(self.services.comparer.clone().run(stop())),
             tokio::spawn(follow_peers(registry, peers, stop())),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
+            tokio::spawn(cluster.times.clone().save_periodically(stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];

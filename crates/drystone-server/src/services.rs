@@ -9,6 +9,7 @@ pub(crate) mod election;
 pub(crate) mod framing;
 pub(crate) mod gzip;
 pub(crate) mod health;
+pub(crate) mod inspection;
 pub(crate) mod kv;
 pub(crate) mod lease;
 pub(crate) mod lock;

@@ -1,12 +1,15 @@
 //! The hub: streams, watchers, and the movement of events between them.
 
 mod catch_up;
+mod lag;
 mod progress;
 mod publish;
 #[cfg(test)]
 mod reference;
 #[cfg(test)]
 mod tests;
+
+pub use lag::Lag;
 
 use crate::encode::Encoder;
 use crate::index::{Index, Slot};

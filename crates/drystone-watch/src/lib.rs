@@ -67,7 +67,7 @@ mod watcher;
 
 pub use config::Config;
 pub use history::{Changes, History, HistoryError};
-pub use hub::{Hub, Stats};
+pub use hub::{Hub, Lag, Stats};
 pub use memory::{MemoryHistory, Op};
 pub use response::{Response, ResponseKind, WatchId};
 pub use stream::StreamId;

@@ -112,6 +112,11 @@ impl Queue {
         self.bytes
     }
 
+    /// The response that has waited longest.
+    pub(crate) fn oldest(&self) -> Option<&Response> {
+        self.waiting.front().map(|waiting| &waiting.response)
+    }
+
     /// True when no further events may be queued; `total` is the sum over all streams.
     pub(crate) fn is_full(&self, config: &Config, total: usize) -> bool {
         let over_all = total >= config.queues_bytes_max && !self.is_empty();

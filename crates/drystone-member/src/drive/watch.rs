@@ -101,6 +101,12 @@ impl<O> WatchLoop<O> {
         &self.hub
     }
 
+    /// The end of a stream that is open.
+    #[must_use]
+    pub fn outlet(&self, stream: StreamId) -> Option<&O> {
+        self.streams.get(&stream).map(|stream| &stream.outlet)
+    }
+
     /// Opens a stream.
     pub fn open(&mut self, outlet: O, now: Duration) -> StreamId {
         let stream = self.hub.open_stream(now);

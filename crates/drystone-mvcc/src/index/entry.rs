@@ -28,6 +28,27 @@ impl Version {
     }
 }
 
+/// A version with the length of its pair, which fits into its padding.
+#[derive(Clone, Copy, Debug)]
+struct SizedVersion {
+    main: i64,
+    sub: u32,
+    tombstone: bool,
+    length: [u8; 3],
+}
+
+const _: () = assert!(size_of::<SizedVersion>() == size_of::<Version>());
+
+impl SizedVersion {
+    fn version(self) -> Version {
+        Version { main: self.main, sub: self.sub, tombstone: self.tombstone }
+    }
+}
+
+fn length_from([a, b, c]: [u8; 3]) -> usize {
+    usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16
+}
+
 /// One key: its newest version with its numbers, and the versions before it.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
@@ -81,10 +102,15 @@ impl Entry {
     }
 
     fn into_history(self) -> Option<Arc<History>> {
-        let newest = self.newest();
+        let newest = self.sized();
         let mut older = self.older.unwrap_or_default();
         Arc::make_mut(&mut older).push(newest);
         Some(older)
+    }
+
+    fn sized(&self) -> SizedVersion {
+        let Self { main, sub, tombstone, length, .. } = *self;
+        SizedVersion { main, sub, tombstone, length }
     }
 
     pub(crate) fn newest(&self) -> Version {
@@ -107,12 +133,11 @@ impl Entry {
 
     /// Bytes of the newest version's stored pair; `None` when they exceed what is stored here.
     pub(crate) fn length(&self) -> Option<usize> {
-        let [a, b, c] = self.length;
-        let length = usize::from(a) | usize::from(b) << 8 | usize::from(c) << 16;
+        let length = length_from(self.length);
         (length < LENGTH_MAX).then_some(length)
     }
 
-    /// Bytes of the stored pair of `revision`. The index has those of newest pairs only.
+    /// Bytes of the stored pair of `revision`. `None` unless it is the newest.
     pub(crate) fn length_of(&self, revision: Revision) -> Option<usize> {
         self.length().filter(|_| self.newest().revision() == revision)
     }
@@ -143,7 +168,13 @@ impl Entry {
 
     /// All versions, oldest first.
     pub(crate) fn versions(&self) -> impl Iterator<Item = Version> {
-        self.older.iter().flat_map(|older| older.iter()).chain([self.newest()])
+        self.lengths().map(|(version, _)| version)
+    }
+
+    /// The same with the bytes of their pairs up to [`LENGTH_MAX`]; 0 for a tombstone.
+    pub(crate) fn lengths(&self) -> impl Iterator<Item = (Version, usize)> {
+        let all = self.older.iter().flat_map(|older| older.iter()).chain([self.sized()]);
+        all.map(|sized| (sized.version(), length_from(sized.length)))
     }
 
     /// Applies compaction at `compact`: removes the versions that no read at or above it can see,
@@ -184,7 +215,7 @@ impl Entry {
         if let Some(older) = &self.older {
             older
                 .iter()
-                .filter(|version| stays(*version))
+                .filter(|sized| stays(sized.version()))
                 .for_each(|version| history.push(version));
         }
         let older = (!history.is_empty()).then(|| Arc::new(history));
@@ -206,8 +237,8 @@ impl Entry {
 #[derive(Debug, Default)]
 struct History {
     /// Full pieces.
-    sealed: Option<Arc<Vec<Arc<[Version]>>>>,
-    tail: Vec<Version>,
+    sealed: Option<Arc<Vec<Arc<[SizedVersion]>>>>,
+    tail: Vec<SizedVersion>,
 }
 
 impl Clone for History {
@@ -224,7 +255,7 @@ impl History {
         self.sealed.is_none() && self.tail.is_empty()
     }
 
-    fn push(&mut self, version: Version) {
+    fn push(&mut self, version: SizedVersion) {
         if self.tail.len() == PIECE_VERSIONS {
             mark!("mvcc.history_in_pieces");
             let piece = std::mem::take(&mut self.tail).into();
@@ -236,15 +267,15 @@ impl History {
         self.tail.push(version);
     }
 
-    fn iter(&self) -> impl Iterator<Item = Version> {
+    fn iter(&self) -> impl Iterator<Item = SizedVersion> {
         let sealed = self.sealed.iter().flat_map(|sealed| sealed.iter());
         sealed.flat_map(|piece| piece.iter()).chain(&self.tail).copied()
     }
 
     fn at(&self, main: i64) -> Option<Version> {
-        let newest = |piece: &[Version]| {
+        let newest = |piece: &[SizedVersion]| {
             let at = piece.partition_point(|version| version.main <= main);
-            piece[..at].last().copied()
+            piece[..at].last().map(|sized| sized.version())
         };
         newest(&self.tail).or_else(|| {
             let sealed = self.sealed.as_ref()?;

@@ -36,7 +36,7 @@ impl<'a> Key<'a> {
     }
 
     /// Appends all but its first `skipped` bytes.
-    fn append_to(self, out: &mut Vec<u8>, skipped: usize) {
+    pub(crate) fn append_to(self, out: &mut Vec<u8>, skipped: usize) {
         out.extend_from_slice(self.prefix.get(skipped..).unwrap_or_default());
         out.extend_from_slice(&self.rest[skipped.saturating_sub(self.prefix.len())..]);
     }

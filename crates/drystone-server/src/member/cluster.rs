@@ -2,6 +2,7 @@
 
 use crate::auth::access::Authority;
 use crate::member::quarantine::QuarantineState;
+use crate::member::times::Times;
 use crate::member::view::View;
 use crate::observability::metrics::Metrics;
 use drystone_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
@@ -74,6 +75,7 @@ pub(crate) struct Cluster {
     pub(crate) layout: Layout,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) status: Status,
+    pub(crate) times: Arc<Times>,
     pub(super) view: Arc<RwLock<View>>,
     /// Notified each time `view` was replaced.
     pub(crate) view_changed: Notify,
@@ -116,6 +118,7 @@ impl Cluster {
         };
         Ok(Self {
             quarantine: QuarantineState::open(&layout)?,
+            times: Arc::new(Times::open(&layout)),
             id,
             member,
             config,

@@ -6,8 +6,10 @@ use crate::auth::access::{Authority, Authorized, cancel_reason};
 use crate::member::cluster::Cluster;
 use crate::member::view::View;
 use crate::member::wait::receive;
+use crate::observability::calls::{Record, short_key};
 use crate::observability::metrics::{Metrics, PendingResponses};
 use crossbeam_channel::{Receiver, Sender, TrySendError};
+use drystone_api::drystonepb::WatchStream;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
@@ -15,8 +17,9 @@ use drystone_auth::Auth;
 use drystone_member::drive::{HubPause, Room, WATCH_TICK, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_types::RevisionEvents;
-use drystone_watch::{History, Hub, Response, Stats, StreamId, WatchId};
+use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
 use parking_lot::{Mutex, RwLock};
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -44,6 +47,8 @@ const RESPONSE_BYTES_MAX: usize = 2_304 << 10;
 const _: () = assert!(RESPONSE_BYTES_MAX + drystone_api::limits::REQUEST_BYTES_MAX < 4 << 20);
 /// Bytes of events that may wait in the feed.
 const FEED_BYTES_MAX: usize = 64 << 20;
+/// Streams in the reply to [`Command::Lags`].
+const LAGS_MAX: usize = 100;
 
 /// Responses on their way to a stream's task.
 #[derive(Debug)]
@@ -72,6 +77,8 @@ pub(crate) enum Command {
     Replaced,
     /// Replies with statistics once the hub has no more work that it could do immediately.
     WaitUntilIdle(oneshot::Sender<Stats>),
+    /// Replies with the number of watchers, and the streams that lag most.
+    Lags(oneshot::Sender<(usize, Vec<WatchStream>)>),
     Stop,
 }
 
@@ -245,9 +252,32 @@ impl HubThread {
             Command::Progress(stream) => watches.request_progress(driver, stream),
             Command::Drained(stream) => watches.pump(driver, stream),
             Command::WaitUntilIdle(waiter) => self.idle_waiters.push(waiter),
+            Command::Lags(reply) => {
+                drop(reply.send((watches.hub().stats().watchers, lags(watches))))
+            }
             Command::Replaced | Command::EventsPublished | Command::Stop => {}
         }
     }
+}
+
+fn lags(watches: &WatchLoop<PieceSender>) -> Vec<WatchStream> {
+    let mut lags = Vec::from_iter(watches.hub().lags());
+    if lags.len() > LAGS_MAX {
+        lags.select_nth_unstable_by_key(LAGS_MAX, |lag| Reverse((lag.revisions, lag.watchers)));
+    }
+    let describe = |lag: &Lag<'_>| {
+        let record = watches.outlet(lag.stream).and_then(|outlet| outlet.record.as_deref());
+        let (address, user) = record.map(Record::client).unwrap_or_default();
+        WatchStream {
+            address,
+            user,
+            watchers: lag.watchers as u64,
+            key: short_key(lag.key),
+            lag_revisions: lag.revisions,
+            queued_bytes: lag.queued_bytes as u64,
+        }
+    };
+    lags.iter().take(LAGS_MAX).map(describe).collect()
 }
 
 /// Connects the watch loop to the store and to the streams' tasks.
@@ -334,6 +364,8 @@ struct Flags {
 #[derive(Debug)]
 pub(crate) struct PieceSender {
     pieces: mpsc::Sender<Piece>,
+    /// The call of the stream.
+    record: Option<Arc<Record>>,
     flags: Arc<Flags>,
 }
 
@@ -361,9 +393,9 @@ impl PieceReceiver {
 }
 
 /// A channel between the hub and a stream's task.
-pub(crate) fn pieces() -> (PieceSender, PieceReceiver) {
+pub(crate) fn pieces(record: Option<Arc<Record>>) -> (PieceSender, PieceReceiver) {
     let (sender, receiver) = mpsc::channel(PIECES_MAX);
-    let sender = PieceSender { pieces: sender, flags: Arc::default() };
+    let sender = PieceSender { pieces: sender, record, flags: Arc::default() };
     let receiver = PieceReceiver { pieces: receiver, flags: sender.flags.clone() };
     (sender, receiver)
 }

@@ -1,4 +1,4 @@
-//! Observes calls for metrics, the access log, traces and warnings.
+//! Observes calls for metrics, the access log, traces, warnings and `top`.
 //!
 //! One layer wraps everything that may refuse a call. It reads the passing bytes and keeps only the
 //! first of them. They are decoded only for calls that are logged.
@@ -8,15 +8,17 @@ mod answer;
 mod content;
 mod frames;
 mod record;
+mod sampler;
 mod spans;
 mod stats;
 
 pub(crate) use access::AccessLog;
 pub(crate) use frames::Seen;
 pub(crate) use record::Record;
+pub(crate) use sampler::{Sampler, short_key};
 pub(crate) use spans::Spans;
 
-use crate::limits::connection::ConnectionInfo;
+use crate::limits::connection::{ConnectionInfo, PeerIdentity};
 use crate::observability::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
 use answer::ResponseSummary;
 use anyhow::Context as _;
@@ -28,7 +30,6 @@ use http_body::{Body as HttpBody, Frame, SizeHint};
 use spans::CallSpan;
 use std::convert::Infallible;
 use std::future::Future;
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{self, Poll, ready};
@@ -45,6 +46,7 @@ pub(crate) struct Observers {
     pub(crate) slow: Duration,
     pub(crate) access: Option<AccessLog>,
     pub(crate) spans: Option<Spans>,
+    pub(crate) sampler: Arc<Sampler>,
 }
 
 impl Observers {
@@ -58,6 +60,7 @@ impl Observers {
             slow: config.warning_unary_request_duration,
             access: AccessLog::open(config).context("--drystone-access-log")?,
             spans: config.tracing.as_ref().map(Spans::open).transpose()?,
+            sampler: Arc::default(),
         }))
     }
 
@@ -65,11 +68,13 @@ impl Observers {
     pub(crate) fn begin(
         self: &Arc<Self>,
         counters: &CallCounters,
-        peer: Option<SocketAddr>,
+        peer: Option<&PeerIdentity>,
         headers: &HeaderMap,
         message: Option<&Bytes>,
     ) -> CallEnd {
-        let mut record = Record::new(counters.begin(), peer, self.access.is_some());
+        // A stream may outlast the start of the sampler.
+        let needs_user = self.access.is_some() || message.is_none() || self.sampler.is_on();
+        let mut record = Record::new(counters.begin(), peer, needs_user);
         if let Some(message) = message {
             record.received_message(message);
         }
@@ -121,7 +126,7 @@ where
         else {
             return Box::pin(self.inner.call(request));
         };
-        let peer = request.extensions().get::<ConnectionInfo>().and_then(|info| info.peer.address);
+        let peer = request.extensions().get::<ConnectionInfo>().map(|info| &*info.peer);
         let end = self.observers.begin(&counters, peer, request.headers(), None);
         let record = end.record.clone();
         request.extensions_mut().insert(record.clone());
@@ -178,6 +183,10 @@ impl CallEnd {
         let record = &self.record;
         let took = self.took.unwrap_or_else(|| record.began.elapsed());
         record.series.ended(code, record.began);
+        if record.series.method.form.is_unary() {
+            let seen = Seen { messages: 1, bytes: record.received_bytes() + self.summary.bytes };
+            self.observers.sampler.offer(record, seen, took);
+        }
         stats::log_steps(record, took);
         stats::log_request(record, &self.summary, took, self.observers.slow);
         if let Some(access) = &self.observers.access {
@@ -251,6 +260,9 @@ impl HttpBody for Sent {
                     let seen = self.frames.see(data);
                     self.end.record.series.sent(seen);
                     self.end.summary.see(seen, data);
+                    if !self.end.record.series.method.form.is_unary() {
+                        self.end.observers.sampler.offer(&self.end.record, seen, Duration::ZERO);
+                    }
                 }
                 if let Some(trailers) = frame.trailers_ref() {
                     self.end.report(code_in(trailers).unwrap_or(UNKNOWN));

@@ -59,6 +59,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         urls = services.cluster.config.advertise_client_urls.join(","),
         "ready to serve client requests"
     );
+    services.cluster.times.record(services.cluster.revision());
     services.cluster.ready.send_replace(true);
     // A set aborts its tasks when it is dropped: aborting this task aborts them too.
     let mut served = JoinSet::new();

@@ -49,7 +49,9 @@ impl CallRules {
     pub(crate) fn of(path: &str, headers: &HeaderMap) -> Self {
         let version = headers.get("client-api-version");
         Self {
-            is_for_learners: path == RANGE || FOR_LEARNERS.contains(&path),
+            is_for_learners: path == RANGE
+                || path.starts_with("/drystonepb.Inspection/")
+                || FOR_LEARNERS.contains(&path),
             reports_member_state: reports_member_state(path),
             has_valid_version: version.is_none_or(|it| std::str::from_utf8(it.as_bytes()).is_ok()),
             needs_leader: needs_leader(headers),

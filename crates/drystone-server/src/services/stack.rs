@@ -13,6 +13,7 @@ use crate::services::cluster::ClusterService;
 use crate::services::election::ElectionService;
 use crate::services::framing::WholeMessages;
 use crate::services::gzip::GzipService;
+use crate::services::inspection::InspectionService;
 use crate::services::kv::KvService;
 use crate::services::kv::wire::PiecewiseRange;
 use crate::services::lease::LeaseService;
@@ -21,6 +22,7 @@ use crate::services::maintenance::MaintenanceService;
 use crate::services::migration::MigrationService;
 use crate::services::shutdown::ShutdownService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
+use drystone_api::drystonepb::inspection_server::InspectionServer;
 use drystone_api::drystonepb::migration_server::MigrationServer;
 use drystone_api::etcdserverpb::auth_server::AuthServer;
 use drystone_api::etcdserverpb::cluster_server::ClusterServer;
@@ -67,6 +69,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(MaintenanceServer::new(MaintenanceService::new(services))))
         .add_service(sized!(AuthServer::new(AuthService::new(services))))
         .add_service(sized!(MigrationServer::new(MigrationService::new(services))))
+        .add_service(sized!(InspectionServer::new(InspectionService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.

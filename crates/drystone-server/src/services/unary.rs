@@ -157,10 +157,9 @@ impl UnaryService {
         body: &Bytes,
         memory: &Arc<Reservation>,
     ) -> (Caller, CallEnd) {
-        let peer = self.connection.peer.address;
         let end = self.services.observers.begin(
             &route.counters,
-            peer,
+            Some(&self.connection.peer),
             &route.request_headers,
             Some(body),
         );

@@ -70,7 +70,7 @@ impl WatchService {
     ) -> Result<Responses, Status> {
         let needs_leader = needs_leader(request.metadata().as_ref());
         let caller = Caller::of(request.metadata(), request.extensions());
-        let (outlet, responses) = pieces();
+        let (outlet, responses) = pieces(caller.record().cloned());
         let (reply, opened) = oneshot::channel();
         if !self.hub.send(Command::Open(outlet, reply)).await {
             return Err(EtcdError::Stopped.into());

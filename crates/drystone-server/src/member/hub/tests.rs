@@ -26,7 +26,7 @@ fn put(revision: i64) -> RevisionEvents {
 #[test]
 fn a_cancel_response_never_has_an_older_revision_than_earlier_responses() {
     let (mut thread, handle) = hub();
-    let (responses, mut pieces) = pieces();
+    let (responses, mut pieces) = pieces(None);
     let (reply, stream) = oneshot::channel();
     thread.take(Command::Open(responses, reply));
     let stream = stream.blocking_recv().unwrap();
@@ -54,7 +54,7 @@ fn a_cancel_response_never_has_an_older_revision_than_earlier_responses() {
 #[test]
 fn a_stream_reports_its_room_only_after_the_hub_found_none() {
     let (mut thread, _) = hub();
-    let (sender, mut receiver) = pieces();
+    let (sender, mut receiver) = pieces(None);
     for count in [1, PIECES_MAX, PIECES_MAX - 1] {
         (0..count).for_each(|_| thread.driver.deliver(&sender, Vec::new(), 0));
         assert_eq!(matches!(thread.driver.room(&sender), Room::Full), count == PIECES_MAX);

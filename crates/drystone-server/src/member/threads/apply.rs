@@ -102,6 +102,7 @@ impl ApplyThread {
             if now >= self.next_quota_check {
                 self.next_quota_check = now + QUOTA_CHECK_INTERVAL;
                 self.check_quota();
+                self.record_time(self.cluster.revision());
             }
             let commands = self.apply.lease_commands(now).into_iter();
             let membership = self.apply.machine().membership();
@@ -242,6 +243,13 @@ impl ApplyThread {
         }
     }
 
+    /// A member that replays its log or has no leader does not know the cluster's revision.
+    fn record_time(&self, revision: i64) {
+        if self.cluster.has_leader() && *self.cluster.ready.borrow() {
+            self.cluster.times.record(revision);
+        }
+    }
+
     fn note_live_bytes(&self) {
         let live_bytes = self.apply.machine().live_bytes();
         self.cluster.status.live_bytes.store(live_bytes, Ordering::Release);
@@ -321,6 +329,7 @@ impl ApplyThread {
 
 impl ApplyDriver<Oneshot> for ApplyThread {
     fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
+        self.record_time(revision);
         self.links.hub.publish(events, revision, compacted);
     }
 

@@ -5,16 +5,12 @@
 
 use super::answer::ResponseSummary;
 use super::content::{first_key, prefix};
-use super::record::Record;
+use super::record::{Record, truncated_user};
 use crate::observability::metrics::CODES;
 use drystone_config::Config;
 use drystone_go::format_duration;
 use drystone_logging::{OpenError, SideLog};
-use std::borrow::Cow;
 use std::sync::atomic::{AtomicU64, Ordering};
-
-/// Maximum length of a logged user name.
-const USER_BYTES_MAX: usize = 128;
 
 /// Writes the access log. Logging never blocks a call.
 #[derive(Debug)]
@@ -74,23 +70,5 @@ impl AccessLog {
     /// Waits until all lines are written, with a timeout. Blocks.
     pub(crate) fn flush(&self) {
         self.log.flush();
-    }
-}
-
-/// The first bytes of a user name.
-fn truncated_user(user: &str) -> Cow<'_, str> {
-    String::from_utf8_lossy(&user.as_bytes()[..user.len().min(USER_BYTES_MAX)])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_long_name_is_cut_also_inside_a_character() {
-        assert_eq!(truncated_user("root"), "root");
-        let before = "a".repeat(USER_BYTES_MAX - 1);
-        let long = format!("{before}é{}", "b".repeat(100_000));
-        assert_eq!(truncated_user(&long), format!("{before}\u{fffd}"));
     }
 }

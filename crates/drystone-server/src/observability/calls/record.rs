@@ -1,9 +1,11 @@
 //! The data that is collected during a call.
 
 use super::frames::{HEAD_BYTES, Seen};
+use crate::limits::connection::PeerIdentity;
 use crate::observability::metrics::Series;
 use bytes::Bytes;
 use parking_lot::Mutex;
+use std::borrow::Cow;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -11,6 +13,8 @@ use std::time::Instant;
 
 /// Maximum number of kept bytes of a request.
 const KEPT_BYTES_MAX: usize = 1 << 10;
+/// Maximum length of a reported user name.
+const USER_BYTES_MAX: usize = 128;
 
 /// The record of one call. It is among the request's extensions, so that services can add
 /// information.
@@ -20,6 +24,7 @@ pub(crate) struct Record {
     pub(super) began: Instant,
     /// The client's address.
     pub(super) peer: Option<SocketAddr>,
+    common_name: Option<Arc<str>>,
     kept: Mutex<Bytes>,
     received_bytes: AtomicU64,
     count: AtomicI64,
@@ -34,11 +39,12 @@ pub(crate) struct Record {
 
 impl Record {
     /// Starts the record of a new call.
-    pub(super) fn new(series: Arc<Series>, peer: Option<SocketAddr>, needs_user: bool) -> Self {
+    pub(super) fn new(series: Arc<Series>, peer: Option<&PeerIdentity>, needs_user: bool) -> Self {
         Self {
             series,
             began: Instant::now(),
-            peer,
+            peer: peer.and_then(|peer| peer.address),
+            common_name: peer.and_then(|peer| peer.common_name.clone()),
             kept: Mutex::default(),
             received_bytes: AtomicU64::new(0),
             count: AtomicI64::new(0),
@@ -103,6 +109,15 @@ impl Record {
         self.user.get().map(AsRef::as_ref)
     }
 
+    /// The client's address, and its user or else its certificate's name. Empty where unknown.
+    pub(crate) fn client(&self) -> (String, String) {
+        let user = self.user().or(self.common_name.as_deref()).unwrap_or_default();
+        (
+            self.peer.map(|peer| peer.to_string()).unwrap_or_default(),
+            truncated_user(user).into_owned(),
+        )
+    }
+
     /// Records that a linearizable read was confirmed.
     pub(crate) fn confirmed(&self) {
         let _ = self.confirmed.set(Instant::now());
@@ -129,5 +144,23 @@ impl Record {
     /// How many keys the service found, if it is a read.
     pub(super) fn count(&self) -> i64 {
         self.count.load(Ordering::Relaxed)
+    }
+}
+
+/// The first bytes of a user name.
+pub(super) fn truncated_user(user: &str) -> Cow<'_, str> {
+    String::from_utf8_lossy(&user.as_bytes()[..user.len().min(USER_BYTES_MAX)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_name_is_cut_also_inside_a_character() {
+        assert_eq!(truncated_user("root"), "root");
+        let before = "a".repeat(USER_BYTES_MAX - 1);
+        let long = format!("{before}é{}", "b".repeat(100_000));
+        assert_eq!(truncated_user(&long), format!("{before}\u{fffd}"));
     }
 }

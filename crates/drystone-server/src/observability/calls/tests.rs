@@ -11,7 +11,7 @@ use http_body_util::{BodyExt as _, Full, StreamBody};
 use std::task::Context;
 
 fn observers_of(calls: Arc<Calls>, slow: Duration) -> Arc<Observers> {
-    Arc::new(Observers { calls, slow, access: None, spans: None })
+    Arc::new(Observers { calls, slow, access: None, spans: None, sampler: Arc::default() })
 }
 
 fn observed(observers: &Arc<Observers>, inner: Answering) -> CallObserver<Answering> {
@@ -188,7 +188,13 @@ async fn an_access_log_that_hangs_holds_no_call_up_and_counts_what_it_loses() {
     let (log, kept) = side_log();
     let calls = Calls::new(&Arc::new(Registry::new()), false);
     let access = Some(AccessLog::over(log, 1));
-    let observers = Arc::new(Observers { calls, slow: Duration::MAX, access, spans: None });
+    let observers = Arc::new(Observers {
+        calls,
+        slow: Duration::MAX,
+        access,
+        spans: None,
+        sampler: Arc::default(),
+    });
     let mut service = observed(&observers, Answering("0"));
     {
         let _hung = kept.gate.lock();

@@ -73,6 +73,7 @@ const AUTH: &str = "etcdserverpb.Auth";
 const MAINTENANCE: &str = "etcdserverpb.Maintenance";
 const HEALTH: &str = "grpc.health.v1.Health";
 const MIGRATION: &str = "drystonepb.Migration";
+const INSPECTION: &str = "drystonepb.Inspection";
 const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
@@ -132,6 +133,11 @@ pub(super) const METHODS: &[Method] = &[
     later(MIGRATION, "Status", Form::Unary),
     later(MIGRATION, "Finish", Form::Unary),
     later(MIGRATION, "Reopen", Form::Unary),
+    later(INSPECTION, "Load", Form::Unary),
+    later(INSPECTION, "Times", Form::Unary),
+    later(INSPECTION, "Usage", Form::Unary),
+    later(INSPECTION, "Versions", Form::Unary),
+    later(INSPECTION, "NextChange", Form::Unary),
 ];
 
 #[cfg(test)]

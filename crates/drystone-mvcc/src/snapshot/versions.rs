@@ -1,0 +1,71 @@
+//! What the index knows of keys and their versions. Nothing here reads a value.
+
+use super::Snapshot;
+use crate::error::OpError;
+use crate::index::Span;
+use crate::usage::{Usage, UsageCounter};
+use bytes::Bytes;
+use drystone_types::{KeyRange, KeySelection};
+use std::ops::ControlFlow;
+
+impl Snapshot {
+    /// The space of the selected keys, with the compacted versions that are not swept yet.
+    #[must_use]
+    pub fn usage(&self, selection: &KeySelection) -> Usage {
+        let (mut counter, mut name) = (UsageCounter::new(selection.prefix()), Vec::new());
+        let _ = self.state.tree.visit(Span::of(&selection.range()), false, &mut |key, entry| {
+            name.clear();
+            key.append_to(&mut name, 0);
+            if selection.contains(&name) {
+                for (version, bytes) in entry.lengths() {
+                    counter.add(&name, (!version.tombstone).then_some(bytes as u64));
+                }
+            }
+            ControlFlow::Continue(())
+        });
+        counter.finish()
+    }
+
+    /// The last `limit` revisions up to `revision` that wrote or deleted a key, ascending. The first
+    /// is below the compacted revision if that version was still the newest there.
+    ///
+    /// # Errors
+    /// Those of [`Snapshot::range`].
+    pub fn versions(&self, key: &[u8], revision: i64, limit: usize) -> Result<Vec<i64>, OpError> {
+        let mut at = self.view().resolve(revision)?;
+        let mut revisions = Vec::new();
+        let Some(entry) = self.state.tree.get(key) else { return Ok(revisions) };
+        while revisions.len() < limit
+            && at >= self.compacted()
+            && let Some(version) = entry.at(at)
+            && (!version.tombstone || version.main > self.compacted())
+        {
+            revisions.push(version.main);
+            at = version.main - 1;
+        }
+        revisions.reverse();
+        Ok(revisions)
+    }
+
+    /// The first key of a range of which reads at two revisions get different versions.
+    ///
+    /// # Errors
+    /// Those of [`Snapshot::range`].
+    pub fn next_change(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        to: i64,
+    ) -> Result<Option<Bytes>, OpError> {
+        let (from, to) = (self.view().resolve(from)?, self.view().resolve(to)?);
+        let mut found = None;
+        let _ = self.state.tree.visit(Span::of(range), false, &mut |key, entry| {
+            if entry.live_at(from) == entry.live_at(to) {
+                return ControlFlow::Continue(());
+            }
+            found = Some(Bytes::from(key.to_vec()));
+            ControlFlow::Break(())
+        });
+        Ok(found.filter(|key| range.contains(key)))
+    }
+}
