@@ -3,13 +3,17 @@
 use crate::prerequisites;
 use crate::process::Step;
 use anyhow::{Context, bail};
+use std::io::{BufRead as _, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
 
 /// First client port of a local cluster; etcd's own.
 const CLIENT_PORT: u16 = 2379;
 /// Distance between the ports of two members.
 const PORT_STEP: u16 = 10_000;
+/// How long members usually take to elect a leader.
+const START_TIME: Duration = Duration::from_secs(3);
 /// Libraries that the binary consists of. They can be built before RocksDB is available.
 const LIBRARIES: &[&str] = &["drystone-server", "drystone-ctl", "drystone-bench"];
 
@@ -49,7 +53,30 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
         binary.display(),
         endpoints.join(",")
     );
+    let (console, address) = start_console(&binary, &endpoints.join(","))?;
+    children.push(console);
+    eprint!("up: the console is at {address}");
     wait_for_any(&mut children)
+}
+
+/// Starts the console on a free port, and returns the line with its address.
+fn start_console(binary: &Path, endpoints: &str) -> anyhow::Result<(Child, String)> {
+    // `ETCDCTL_*` variables are meant for another cluster.
+    let env =
+        std::env::vars_os().filter(|(name, _)| !name.as_encoded_bytes().starts_with(b"ETCDCTL_"));
+    let mut console = Command::new(binary)
+        .args(["ui", "--write", "--endpoints", endpoints])
+        .env_clear()
+        .envs(env)
+        .stdout(Stdio::piped())
+        .spawn()
+        .context("cannot start the console")?;
+    let mut address = String::new();
+    BufReader::new(console.stdout.take().context("the console has no output")?)
+        .read_line(&mut address)?;
+    // The members log their start meanwhile, which would hide the address.
+    std::thread::sleep(START_TIME);
+    Ok((console, address))
 }
 
 /// Builds the binary and returns its path.
@@ -117,8 +144,8 @@ fn wait_for_any(children: &mut [Child]) -> anyhow::Result<()> {
             if status.success() {
                 return Ok(());
             }
-            bail!("a member ended: {status}");
+            bail!("a member or the console ended: {status}");
         }
-        std::thread::sleep(std::time::Duration::from_millis(200));
+        std::thread::sleep(Duration::from_millis(200));
     }
 }

@@ -239,6 +239,24 @@ impl Client {
         self.inner.transport.clone()
     }
 
+    /// Makes a call that this type has no method for, with the token, the timeout and the retries of a
+    /// read. `attempt` sends it once; `method` is its name in metrics and traces.
+    ///
+    /// # Errors
+    /// Those of [`Client::range`].
+    pub async fn read_with<Q, R, A>(
+        &self,
+        method: &'static str,
+        request: Q,
+        attempt: impl Fn(Transport, tonic::Request<Q>) -> A,
+    ) -> Result<R, Error>
+    where
+        Q: prost::Message + Clone,
+        A: Future<Output = Result<tonic::Response<R>, Status>>,
+    {
+        self.call(method, Repeat::Read, request, attempt).await
+    }
+
     pub(crate) fn own_writes(&self) -> &OwnWrites {
         &self.inner.own_writes
     }

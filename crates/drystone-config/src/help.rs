@@ -31,6 +31,9 @@ Usage:
   drystone utl ...
     Work on data directories, snapshots and backups (compatible with etcdutl).
 
+  drystone ui ...
+    Serve the web console for a cluster, a snapshot or a backup.
+
   drystone gateway ...
     Run the TCP gateway, which forwards connections to members.
 

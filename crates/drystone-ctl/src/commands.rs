@@ -5,6 +5,7 @@ mod auth;
 mod check;
 mod downgrade;
 mod endpoint;
+mod inspect;
 mod kv;
 mod lease;
 mod member;
@@ -64,6 +65,15 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
         Action::MigrateStatus => migrate::status(context).await,
         Action::MigrateFinish => migrate::finish(context).await,
         Action::MigrateReopen => migrate::reopen(context).await,
+        Action::Top => inspect::top(context).await,
+        Action::Du => inspect::du(context).await,
+        Action::History => inspect::history(context).await,
+        Action::Diff => inspect::diff(context).await,
+        Action::Revert => inspect::revert(context).await,
+        #[cfg(feature = "console")]
+        Action::Ui => inspect::ui(context).await,
+        #[cfg(not(feature = "console"))]
+        Action::Ui => Err(Failure::feature("this program was built without the feature `console`")),
         Action::EndpointStatus => endpoint::status(context).await,
         Action::EndpointHealth => endpoint::health(context).await,
         Action::EndpointHashKv => endpoint::hash_kv(context).await,

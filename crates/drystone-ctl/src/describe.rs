@@ -1,11 +1,17 @@
 //! The command line as a `clap` command, for manual pages and completion.
 
-use crate::tree::ROOT;
+use crate::tree::{ROOT, UI};
 
 /// Describes all commands and their flags.
 #[must_use]
 pub fn describe(name: &'static str) -> clap::Command {
     ROOT.describe().name(name)
+}
+
+/// Describes `drystone ui`.
+#[must_use]
+pub fn describe_ui() -> clap::Command {
+    UI.describe()
 }
 
 #[cfg(test)]

@@ -45,6 +45,16 @@ impl From<Error> for Failure {
     }
 }
 
+impl From<drystone_inspect::Error> for Failure {
+    fn from(error: drystone_inspect::Error) -> Self {
+        match error {
+            drystone_inspect::Error::Call(error) => error.into(),
+            drystone_inspect::Error::Invalid(message) => Self::arguments(message),
+            other => Self::new(Exit::ERROR, other.to_string()),
+        }
+    }
+}
+
 impl Failure {
     pub(crate) fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure { exit, message: message.into(), after: String::new() }

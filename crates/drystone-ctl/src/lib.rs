@@ -6,7 +6,8 @@
 //! messages and exit codes are etcdctl 3.7's, so that scripts continue to work.
 //!
 //! # What it is not
-//! It does not open the files of a server: everything is done by calls to running ones.
+//! It does not open the files of a server. The work of `top`, `du`, `history`, `diff` and `revert` is done
+//! by `drystone-inspect`.
 //!
 //! # Model
 //! Commands are found in a static tree by unambiguous prefixes; flags are parsed with pflag's
@@ -47,7 +48,7 @@ mod run;
 mod signals;
 mod tree;
 
-pub use describe::describe;
+pub use describe::{describe, describe_ui};
 pub use exit::Exit;
 pub use io::Io;
-pub use run::{run, run_process};
+pub use run::{run, run_process, run_ui_process};

@@ -4,32 +4,33 @@ use std::ffi::OsString;
 use std::io::{IsTerminal as _, Write as _};
 use std::os::unix::ffi::OsStringExt;
 
-use crate::cli::{self, Action, ParseError, Resolved, Values};
+use crate::cli::{self, Action, Command, ParseError, Resolved, Values};
 use crate::commands;
 use crate::completion;
 use crate::connections::{Connections, SharedWriter};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::io::Io;
-use crate::tree::ROOT;
+use crate::tree::{ROOT, UI};
 
 /// Runs one command line: `args` are the arguments after the program's name, `program` is its name
 /// in messages.
 ///
 /// Errors are printed on `io.stderr` and determine the exit code.
 pub async fn run(program: &str, args: impl IntoIterator<Item = OsString>, io: &mut Io) -> Exit {
-    run_with_progress(program, args, io, false).await
+    run_with_progress(&ROOT, program, args, io, false).await
 }
 
 /// [`run`], with progress on `io.stderr` if that is a terminal.
 async fn run_with_progress(
+    root: &'static Command,
     program: &str,
     args: impl IntoIterator<Item = OsString>,
     io: &mut Io,
     shows_progress: bool,
 ) -> Exit {
     let args: Vec<Vec<u8>> = args.into_iter().map(OsStringExt::into_vec).collect();
-    let failure = match dispatch(program, &args, io, shows_progress).await {
+    let failure = match dispatch(root, program, &args, io, shows_progress).await {
         Ok(exit) => return exit,
         Err(failure) => failure,
     };
@@ -44,12 +45,27 @@ async fn run_with_progress(
 
 /// [`run`] with the process's streams and its own runtime, for `main`.
 pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> Exit {
+    run_tree(&ROOT, program, args)
+}
+
+/// The same for `drystone ui`, which has the global flags and variables too. It fails without the
+/// feature `console`.
+pub fn run_ui_process(program: &str, args: impl IntoIterator<Item = OsString>) -> Exit {
+    run_tree(&UI, program, args)
+}
+
+fn run_tree(
+    root: &'static Command,
+    program: &str,
+    args: impl IntoIterator<Item = OsString>,
+) -> Exit {
     let mut io = Io::process();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     match runtime {
         Ok(runtime) => {
             let is_terminal = std::io::stderr().is_terminal();
-            let exit = runtime.block_on(run_with_progress(program, args, &mut io, is_terminal));
+            let exit =
+                runtime.block_on(run_with_progress(root, program, args, &mut io, is_terminal));
             // A thread may still be blocked on standard input.
             runtime.shutdown_background();
             exit
@@ -62,12 +78,13 @@ pub fn run_process(program: &str, args: impl IntoIterator<Item = OsString>) -> E
 }
 
 async fn dispatch(
+    root: &'static Command,
     program: &str,
     args: &[Vec<u8>],
     io: &mut Io,
     shows_progress: bool,
 ) -> Result<Exit, Failure> {
-    let resolved = cli::resolve(&ROOT, args);
+    let resolved = cli::resolve(root, args);
     let flags = match (Values::read(&resolved.flags(), &resolved.args), &resolved.unknown) {
         // `--help` after an unknown command still prints the help.
         (Err(ParseError::Help), _) => return print(io, cli::help(program, &resolved.path)),

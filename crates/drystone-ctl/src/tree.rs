@@ -1,5 +1,9 @@
 //! etcdctl's commands and their flags.
 
+mod inspect;
+
+pub(crate) use inspect::{BACKUP, MATCH, UI};
+
 use crate::cli::{Action, Command, Flag, Kind};
 
 /// The root of all commands; its shared flags are the global ones.
@@ -195,6 +199,11 @@ const COMMANDS: &[Command] = &[
     group("check", "Put a load on the servers and judge the result", &[], CHECK),
     group("downgrade", "Prepare the cluster for the previous minor version", &[], DOWNGRADE),
     group("migrate", "Replace etcd by Drystone while it runs, or go back", &[], MIGRATE),
+    inspect::TOP,
+    inspect::DU,
+    inspect::HISTORY,
+    inspect::DIFF,
+    inspect::REVERT,
     group("auth", "Enable or disable auth", &[], AUTH),
     group("user", "Manage users", &[], USER),
     group("role", "Manage roles and their permissions", &[], ROLE),

@@ -1,7 +1,7 @@
 //! The Drystone binary: the server by default, and other commands.
 //!
-//! `drystone ctl` is equivalent to etcdctl, `drystone utl` to etcdutl, `drystone bench` generates
-//! load, `drystone gateway` and `drystone grpc-proxy` are etcd's proxies, and `drystone config check`
+//! `drystone ctl` is equivalent to etcdctl, `drystone utl` to etcdutl, `drystone ui` serves the console,
+//! `drystone bench` generates load, `drystone gateway` and `drystone grpc-proxy` are etcd's proxies, and `drystone config check`
 //! checks a server's configuration. Under the names `etcdctl` and
 //! `etcdutl` (links) the binary is these programs. `drystone completion` and `drystone man` generate
 //! shell completion and manual pages.
@@ -15,6 +15,9 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     drystone_server::set_allocator_report(allocator::statistics);
+    if let Ok(program) = std::env::current_exe() {
+        drystone_inspect::set_program(program);
+    }
     let mut args = std::env::args_os();
     let program = args.next().unwrap_or_default();
     let mut args: Vec<OsString> = args.collect();
@@ -26,6 +29,7 @@ fn main() -> ExitCode {
     }
     match args.first().and_then(|arg| arg.to_str()) {
         Some("ctl") => ctl("drystone ctl", args.split_off(1)),
+        Some("ui") => drystone_ctl::run_ui_process("drystone ui", args.split_off(1)).into(),
         Some("utl") => drystone_utl::run_process("drystone utl", args.into_iter().skip(1)),
         Some("gateway") => with_text(args.split_off(1), drystone_proxy::run_gateway),
         Some("grpc-proxy") => with_text(args.split_off(1), drystone_proxy::run_grpc_proxy),

@@ -34,6 +34,7 @@ fn describe() -> Command {
         Command::new("config").about("Work with a server's configuration").subcommand(check);
     drystone_config::describe("drystone").version(env!("CARGO_PKG_VERSION")).subcommands([
         drystone_ctl::describe("ctl"),
+        drystone_ctl::describe_ui(),
         drystone_utl::describe("utl"),
         drystone_proxy::describe_gateway(),
         drystone_proxy::describe_grpc_proxy(),

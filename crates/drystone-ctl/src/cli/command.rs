@@ -53,6 +53,12 @@ pub(crate) enum Action {
     MigrateStatus,
     MigrateFinish,
     MigrateReopen,
+    Top,
+    Du,
+    History,
+    Diff,
+    Revert,
+    Ui,
     AuthEnable,
     AuthDisable,
     AuthStatus,
@@ -103,7 +109,13 @@ impl Resolved {
 
 /// Walks down the tree, using arguments that are not flags or their values.
 pub(crate) fn resolve(root: &'static Command, args: &[Vec<u8>]) -> Resolved {
-    let described = root.describe();
+    // In etcdctl one letter is enough for these. Here `top`, `history` and `revert` begin with it too.
+    let described = root.describe().mut_subcommands(|command| match command.get_name() {
+        "txn" => command.alias("t"),
+        "help" => command.alias("h"),
+        "role" => command.alias("r"),
+        _ => command,
+    });
     let found = drystone_go::flags::find(&described, args);
     let mut path = vec![root];
     for name in found.names() {

@@ -8,7 +8,12 @@ use super::{Command, Flag, Kind};
 pub(crate) fn help(program: &str, path: &[&'static Command]) -> String {
     let about = path.last().map_or("", |command| command.about);
     let mut out = format!("{about}\n\n{}", usage(program, path));
-    let _ = writeln!(out, "\nUse \"{program} options\" for the flags that every command takes.");
+    let _ = match path {
+        [only] if only.children.is_empty() => {
+            write!(out, "\nFlags as for ctl:\n{}", list(only.shared))
+        }
+        _ => writeln!(out, "\nUse \"{program} options\" for the flags that every command takes."),
+    };
     out
 }
 

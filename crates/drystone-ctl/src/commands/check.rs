@@ -1,7 +1,7 @@
 //! `check perf` and `check datascale`: puts a load on the servers and judges how they take it.
 
 mod load;
-pub(super) mod memory;
+mod memory;
 mod verdict;
 
 use std::future::Future;

@@ -6,4 +6,6 @@
 mod client;
 mod cluster;
 #[cfg(feature = "simulation")]
+mod revert;
+#[cfg(feature = "simulation")]
 mod simulation;

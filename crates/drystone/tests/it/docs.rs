@@ -138,8 +138,8 @@ fn the_commands_of_the_guides_for_operators_work() {
 }
 
 #[test]
-fn the_commands_of_the_pages_on_members_and_users_work() {
-    run_pages(&["quick-start.md", "members.md", "users.md"]);
+fn the_commands_of_the_pages_on_inspection_members_and_users_work() {
+    run_pages(&["quick-start.md", "inspect.md", "members.md", "users.md"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 
 mod docs;
 mod flags;
+mod inspect;
 mod lifecycle;
 mod mixed;
 mod packaging;

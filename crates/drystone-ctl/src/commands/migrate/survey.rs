@@ -11,11 +11,11 @@ use drystone_client::{Client, Code, Error};
 use drystone_types::etcd::HASHED_BYTES_MAX;
 use tokio::task::JoinSet;
 
-use crate::commands::check::memory::page;
 use crate::context::{Context, Limit, Settings};
 use crate::direct::{self, WithToken};
 use crate::exit::{Failure, call_message};
 use crate::print::Format;
+use drystone_inspect::http_get;
 
 /// How often members are asked before a difference counts: a change may be on its way.
 const TRIES: usize = 3;
@@ -247,7 +247,7 @@ impl Survey {
             self.reached().filter(|(_, it)| it.etcd().is_some_and(|it| it[1] < 6))
         {
             let asked = direct::limited(&reached.client, async {
-                Ok(page(&reached.client, "/v2/stats/store").await)
+                Ok(http_get(&reached.client, "/v2/stats/store").await)
             });
             if matches!(asked.await, Ok(Ok(_))) {
                 obstacles.push(format!(

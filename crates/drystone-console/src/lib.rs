@@ -1,0 +1,19 @@
+#![doc = include_str!("../README.md")]
+//!
+//! # Invariants
+//! * Only a POST from the console's own origin changes keys, and only with [`Settings::may_write`].
+//! * With a login, every call to the cluster is made as the visitor's user.
+//! * No request names a file or a server.
+
+mod charts;
+mod guard;
+mod health;
+mod layout;
+mod listener;
+mod pages;
+mod parts;
+mod routes;
+mod sessions;
+mod visit;
+
+pub use listener::{Listener, Settings};

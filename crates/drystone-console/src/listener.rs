@@ -1,0 +1,144 @@
+//! The socket and its connections.
+
+use crate::guard::Guard;
+use crate::routes::{Console, router};
+use crate::sessions::Sessions;
+use axum::Router;
+use drystone_client::Stream;
+use drystone_inspect::{Error, Inspector, Result};
+use drystone_tls::{Acceptor, Pair};
+use drystone_types::address::Address;
+use drystone_types::text::with_sources;
+use hyper::server::conn::{http1, http2};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use std::time::Duration;
+use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+const CONNECTIONS_MAX: usize = 256;
+const STREAMS_MAX: u32 = 16;
+/// An HTTP/2 connection takes no new requests after this time, so that idle ones end.
+const CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
+/// Pause after a failed accept, as when there are too many open files.
+const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+/// The flags of `drystone ui`.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Settings {
+    /// Host and port.
+    pub listen: String,
+    /// The certificate to serve. With it, visitors log in as users of the cluster.
+    pub tls: Option<Pair>,
+    /// With TLS, the name that browsers use; empty for that in `listen`.
+    pub host: String,
+    /// Whether keys may be changed.
+    pub may_write: bool,
+}
+
+/// A console that listens, and does not serve yet.
+#[derive(Debug)]
+pub struct Listener {
+    socket: TcpListener,
+    acceptor: Option<Acceptor>,
+    guard: Guard,
+    may_write: bool,
+}
+
+impl Listener {
+    /// Checks the settings and opens the socket, inside a runtime.
+    ///
+    /// # Errors
+    /// Which flag is wrong, and why.
+    pub fn bind(Settings { listen, tls, host, may_write }: Settings) -> Result<Self> {
+        let invalid =
+            |cause: &dyn std::fmt::Display| Error::Invalid(format!("--listen {listen}: {cause}"));
+        let given = Address::parse(&listen).map_err(|error| invalid(&error))?;
+        let address = drystone_go::net::listen_address(given).map_err(|error| invalid(&error))?;
+        if tls.is_none() && !(address.ip().is_loopback() && host.is_empty()) {
+            return Err(invalid(
+                &"other hosts need --listen-cert and --listen-key, and a login as a user of the cluster. Or forward a loopback port with `ssh -L`",
+            ));
+        }
+        let host = match host.trim_matches(['[', ']']) {
+            "" if address.ip().is_unspecified() => {
+                return Err(invalid(&"give --host with the name that browsers use"));
+            }
+            "" if tls.is_none() => address.ip().to_string(),
+            "" => given.host().to_owned(),
+            host => host.to_owned(),
+        };
+        let acceptor = tls.map(|pair| {
+            Acceptor::new(&drystone_tls::Settings { pair: Some(pair), ..Default::default() })
+        });
+        let acceptor = acceptor
+            .transpose()
+            .map_err(|error| Error::Invalid(format!("--listen-cert: {}", with_sources(&error))))?;
+        let bind = || {
+            let socket = drystone_go::net::listen(address, false)?;
+            socket.set_nonblocking(true)?;
+            std::io::Result::Ok((socket.local_addr()?.port(), TcpListener::from_std(socket)?))
+        };
+        let (port, socket) = bind().map_err(|error| invalid(&error))?;
+        Ok(Self {
+            socket,
+            guard: Guard::new(&host, port, acceptor.is_some())?,
+            acceptor,
+            may_write,
+        })
+    }
+
+    /// The address to open, with its secret.
+    #[must_use]
+    pub fn url(&self) -> String {
+        self.guard.url()
+    }
+
+    /// Serves until it is dropped.
+    pub async fn serve(self, inspector: Inspector) {
+        let sessions = Sessions::new(inspector, self.acceptor.is_some());
+        let router = router(Console::new(self.guard, sessions, self.may_write));
+        let mut connections = JoinSet::new();
+        loop {
+            tokio::select! {
+                Some(_) = connections.join_next() => {}
+                accepted = self.socket.accept(), if connections.len() < CONNECTIONS_MAX => match accepted {
+                    Ok((stream, _)) => drop(connections.spawn(connection(stream, self.acceptor.clone(), router.clone()))),
+                    Err(_) => sleep(ACCEPT_PAUSE).await,
+                },
+            }
+        }
+    }
+}
+
+/// `None` if it fails, which the browser reports.
+async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Router) -> Option<()> {
+    stream.set_nodelay(true).ok()?;
+    let (stream, is_http2): (Box<dyn Stream>, _) = match acceptor {
+        Some(acceptor) => {
+            let accepted = acceptor.accept(stream, None).await.ok()?;
+            (Box::new(accepted.stream), accepted.far_end.http2)
+        }
+        None => (Box::new(stream), false),
+    };
+    let (stream, service) = (TokioIo::new(stream), TowerToHyperService::new(router));
+    if !is_http2 {
+        // With a timer, hyper closes a connection that sends no request for 30 s.
+        return http1::Builder::new()
+            .timer(TokioTimer::new())
+            .serve_connection(stream, service)
+            .await
+            .ok();
+    }
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    builder
+        .timer(TokioTimer::new())
+        .keep_alive_interval(CONNECTION_AGE_MAX)
+        .max_concurrent_streams(STREAMS_MAX);
+    let mut serving = std::pin::pin!(builder.serve_connection(stream, service));
+    timeout(CONNECTION_AGE_MAX, &mut serving).await.err()?;
+    serving.as_mut().graceful_shutdown();
+    timeout(60 * CONNECTION_AGE_MAX, serving).await.ok()?.ok()
+}

@@ -1,0 +1,106 @@
+//! Is it healthy?
+
+use crate::health::Health;
+use crate::parts::{count, facts, failure, live, notice, table};
+use crate::visit::Visit;
+use drystone_go::format_bytes;
+use drystone_inspect::{Member, Result};
+use drystone_types::KeyRange;
+use maud::{Markup, html};
+
+const REFRESH_MS: u32 = 2_000;
+
+pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+    let Ok(cluster) = visit.inspector().cluster() else { return snapshot(visit).await };
+    let content = match Health::of(cluster).await {
+        Ok(health) => content(visit, &health),
+        Err(error) => failure(&error),
+    };
+    Ok(live(visit, REFRESH_MS, content))
+}
+
+async fn snapshot(visit: &Visit) -> Result<Markup> {
+    let view = visit.inspector().now(b"").await?;
+    let (keys, oldest) = (view.count(KeyRange::all()).await?, view.oldest_revision(b"").await?);
+    Ok(html! {
+        (notice("info", &format!("This is {view}"), "No cluster is asked, and nothing can be changed."))
+        (facts(&[("Keys", count(keys)), ("Revision", view.revision.to_string()), ("History from revision", oldest.to_string())]))
+    })
+}
+
+fn content(visit: &Visit, health: &Health) -> Markup {
+    let mut charts = visit.session.charts.lock();
+    charts.add(&health.metrics);
+    let problems = health.problems(&charts.sync_ms);
+    let titles =
+        ["Name", "Role", "Program", "ID", "#Lag in entries", "#In use", "#On disk", "#Quota used"];
+    html! {
+        @for problem in &problems { (notice(if problem.is_severe { "bad" } else { "warn" }, &problem.what, &problem.advice)) }
+        @if problems.is_empty() { (notice("good", "The cluster is healthy", "All members answer and follow the leader, and there is no alarm.")) }
+        (summary(health))
+        @if health.metrics.is_empty() {
+            p.muted { "There are no charts: no member serves /metrics at its client URL." }
+        } @else { (charts.render()) }
+        (table("Members", &titles, "", html! { @for member in &health.members { (row(health, member)) } }))
+    }
+}
+
+fn summary(health: &Health) -> Markup {
+    let kinds: Vec<bool> =
+        health.members.iter().filter_map(|it| health.is_drystone(it.id)).collect();
+    let (drystones, members) = (kinds.iter().filter(|it| **it).count(), health.members.len());
+    let is_etcd = drystones == 0 && !kinds.is_empty();
+    let backup = match (
+        health.migration.values().map(|it| it.has_backup).max(),
+        health.metric("drystone_backup_lag_seconds"),
+    ) {
+        (Some(true), Some(lag)) => format!("{lag:.0} s behind"),
+        (Some(true), None) => "on".to_owned(),
+        (None, _) if !is_etcd => "unknown".to_owned(),
+        _ => "off".to_owned(),
+    };
+    let is_open = health.migration.values().map(|it| it.open_to_etcd).max();
+    let migration =
+        match is_open.or(health.metric("drystone_migration_open").map(|open| open > 0.0)) {
+            Some(true) => format!("{drystones} of {members} replaced"),
+            Some(false) => "closed to etcd".to_owned(),
+            None => if is_etcd { "not begun" } else { "unknown" }.to_owned(),
+        };
+    let revision = health.statuses().filter_map(|(_, it)| Some(it.header?.revision)).max();
+    facts(&[
+        ("Leader", health.leader().map_or("–", |it| &it.name).to_owned()),
+        ("Revision", revision.map_or("–".to_owned(), |it| it.to_string())),
+        ("Keys", health.metric("etcd_debugging_mvcc_keys_total").map_or("–".to_owned(), count)),
+        ("Continuous backup", backup),
+        ("Migration", migration),
+    ])
+}
+
+fn row(health: &Health, member: &Member) -> Markup {
+    let is_leader = health.leader().is_some_and(|leader| leader.id == member.id);
+    let status = member.reached.as_ref().ok().map(|reached| &reached.status);
+    html! {
+        tr {
+            td { strong { (member.name) } }
+            td {
+                @if status.is_none() { span.tag.bad { "no status" } }
+                @else if is_leader { span.tag.good { "leader" } }
+                @else if member.is_learner { span.tag { "learner" } }
+                @else { span.tag { "follower" } }
+            }
+            td.short {
+                @match (health.is_drystone(member.id), status) {
+                    (Some(true), _) => { "Drystone " (health.migration.get(&member.id).map_or("", |it| &it.version)) }
+                    (kind, Some(status)) => { @if kind.is_some() { "etcd " } (status.version) }
+                    _ => {}
+                }
+            }
+            td.short { code { (format!("{:x}", member.id)) } }
+            @if let Some(status) = status {
+                td.number { (count(health.lag(status))) }
+                @for bytes in [status.db_size_in_use, status.db_size] { td.number { (format_bytes(bytes.unsigned_abs())) } }
+                td.number { @if let Some(share) = health.quota_share(member.id, status) { (format!("{:.1} %", 100.0 * share)) } }
+            } @else { td colspan="4" {} }
+        }
+    }
+}

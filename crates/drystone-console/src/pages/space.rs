@@ -1,0 +1,136 @@
+//! What fills it?
+
+use crate::parts::{count, crumbs, facts, key, staleness, table};
+use crate::visit::{Visit, key_link, prefix_link};
+use drystone_go::format_bytes;
+use drystone_inspect::text::escape;
+use drystone_inspect::{Result, Space, Usage};
+use maud::{Markup, html};
+use std::cmp::Reverse;
+
+const TILES_MAX: usize = 40;
+const KEYS_MAX: usize = 10;
+/// The usual width of the treemap over its height.
+const ASPECT: f64 = 2.5;
+
+/// A prefix or a key, with the page that shows it.
+type Part<'a> = (&'static str, &'a Space);
+
+pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+    let selection = visit.selection()?;
+    let view = visit.inspector().now(selection.prefix()).await?;
+    let usage = view.usage(selection).await?;
+    let (total, parts) = (&usage.total, parts(&usage));
+    let keys = |list: &[Space]| {
+        html! {
+            @for space in list.iter().take(KEYS_MAX) {
+                tr { td.wide { (key("key", &space.name, total.name.len())) } (sizes(space)) }
+            }
+        }
+    };
+    let rows = html! {
+        @for (page, space) in &parts {
+            tr { td.wide { (key(page, &space.name, total.name.len())) } td.number { (count(space.keys)) } (sizes(space)) }
+        }
+    };
+    let titles = ["Key", "#Live", "#History", "#Versions"];
+    Ok(html! {
+        (staleness(&view))
+        .bar { (crumbs("space", &total.name)) a.button href=(prefix_link("keys", &total.name)) { "Keys" } }
+        (facts(&[
+            ("Keys", count(total.keys)),
+            ("Live", format_bytes(total.live_bytes)),
+            ("History, which a compaction frees", format_bytes(total.history_bytes)),
+            ("Versions", count(total.versions)),
+        ]))
+        @if total.versions > 0 { (treemap(total, &parts)) }
+        (table("Largest parts", &["Name", "#Keys", "#Live", "#History", "#Versions"], "No key has this prefix.", rows))
+        .columns {
+            (table("Largest keys", &titles, "There are no keys.", keys(&usage.largest_keys)))
+            (table("Most rewritten keys", &titles, "No key has several versions.", keys(&usage.most_rewritten_keys)))
+        }
+    })
+}
+
+fn sizes(space: &Space) -> Markup {
+    html! { @for text in [format_bytes(space.live_bytes), format_bytes(space.history_bytes), count(space.versions)] { td.number { (text) } } }
+}
+
+/// The largest parts, which do not overlap. A prefix with nearly all bytes is replaced by its own parts.
+fn parts(usage: &Usage) -> Vec<Part<'_>> {
+    let keys = usage
+        .largest_keys
+        .iter()
+        .chain(usage.most_rewritten_keys.iter().filter(|it| !usage.largest_keys.contains(it)));
+    let is_below = |space: &Space, prefix: &Space| space.name.starts_with(&prefix.name);
+    let is_split = |prefix: &Space| {
+        prefix.bytes() > usage.total.bytes() / 10 * 9
+            && usage.prefixes.iter().any(|it| it != prefix && is_below(it, prefix))
+    };
+    let prefixes = usage.prefixes.iter().filter(|it| !is_split(it)).map(|it| ("space", it));
+    let mut all: Vec<Part<'_>> = prefixes.chain(keys.map(|it| ("key", it))).collect();
+    // The sort is stable, so a prefix stays before all that it contains.
+    all.sort_by_key(|(_, space)| Reverse(space.bytes()));
+    all.into_iter().fold(Vec::new(), |mut parts: Vec<Part<'_>>, part| {
+        if parts.len() < TILES_MAX
+            && !parts.iter().any(|(page, prefix)| *page == "space" && is_below(part.1, prefix))
+        {
+            parts.push(part);
+        }
+        parts
+    })
+}
+
+fn treemap(total: &Space, parts: &[Part<'_>]) -> Markup {
+    let mut sizes: Vec<u64> = parts.iter().map(|(_, space)| space.bytes()).collect();
+    sizes.extend(total.bytes().checked_sub(sizes.iter().sum()).filter(|rest| *rest > 0));
+    let percent = |number: f64| format!("{number:.3}%");
+    let tile = |[x, y, width, height]: [f64; 4], name: &str, bytes: u64, history_bytes: u64| {
+        html! {
+            svg x=(percent(x)) y=(percent(y)) width=(percent(width)) height=(percent(height)) {
+                title { (name) ": " (format_bytes(bytes)) }
+                rect width="100%" height="100%" {}
+                rect.history y=(percent(100.0 - 100.0 * history_bytes as f64 / bytes as f64)) width="100%" height="100%" {}
+                @if width > 6.0 && height > 12.0 {
+                    text x="10" y="22" { (name.rsplit_terminator('/').next().unwrap_or(name)) }
+                    text.size x="10" y="40" { (format_bytes(bytes)) }
+                }
+                rect.frame width="100%" height="100%" {}
+            }
+        }
+    };
+    html! {
+        section.card {
+            .bar.top { h2 { "Bytes by prefix" } p.legend { span { "live" } span.history { "history" } } }
+            // The table below has the same links for the keyboard and for screen readers.
+            svg.treemap aria-hidden="true" {
+                @for (at, area) in areas(&sizes, [0.0, 0.0, 100.0, 100.0]).into_iter().enumerate() {
+                    @if let Some((page, space)) = parts.get(at) {
+                        a tabindex="-1" href=(if *page == "key" { key_link(page, &space.name) } else { prefix_link(page, &space.name) }) {
+                            (tile(area, &escape(&space.name), sizes[at], space.history_bytes))
+                        }
+                    } @else { (tile(area, "all others", sizes[at], 0)) }
+                }
+            }
+        }
+    }
+}
+
+/// Divides a rectangle in proportion to the sizes, by halves across its longer side.
+fn areas(sizes: &[u64], area @ [x, y, width, height]: [f64; 4]) -> Vec<[f64; 4]> {
+    let sum = |sizes: &[u64]| sizes.iter().sum::<u64>();
+    let halves = (1..sizes.len()).map(|at| sizes.split_at(at));
+    let Some((first, second)) = halves.min_by_key(|(a, b)| sum(a).abs_diff(sum(b))) else {
+        return vec![area; sizes.len()];
+    };
+    let share = sum(first) as f64 / sum(sizes) as f64;
+    let (a, b) = match width * ASPECT > height {
+        true => {
+            ([x, y, width * share, height], [x + width * share, y, width * (1.0 - share), height])
+        }
+        false => {
+            ([x, y, width, height * share], [x, y + height * share, width, height * (1.0 - share)])
+        }
+    };
+    [areas(first, a), areas(second, b)].concat()
+}

@@ -1,0 +1,91 @@
+//! The live list of revisions. The script asks for those after the last one that it has.
+
+use crate::parts::{count, key, staleness, time};
+use crate::visit::Visit;
+use drystone_api::mvccpb::KeyValue;
+use drystone_inspect::{Result, Times};
+use maud::{Markup, html};
+use std::collections::VecDeque;
+
+const REFRESH_MS: u32 = 1_000;
+/// Revisions that are read when the page opens, and at most at a refresh.
+const FIRST_REVISIONS: i64 = 500;
+const REVISIONS_MAX: i64 = 100_000;
+const ROWS_MAX: usize = 100;
+/// Keys that are named for one revision.
+const KEYS_MAX: usize = 4;
+
+/// The events of one revision.
+struct Row {
+    revision: i64,
+    first_keys: Vec<Markup>,
+    keys: usize,
+}
+
+pub(super) fn frame(visit: &Visit) -> Markup {
+    html! {
+        section.card {
+            h2 { "Live, newest first" }
+            ol.tail data-live=(visit.with_selection("tail", &[("live", "1")])) data-pause=(REFRESH_MS) data-at-once {}
+            p.empty { "No change in the last " (FIRST_REVISIONS) " revisions. New ones appear here; for older ones fill in From." }
+        }
+    }
+}
+
+pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
+    let (selection, inspector) = (visit.selection()?, visit.inspector());
+    let now = inspector.now(selection.prefix()).await?;
+    let asked: Option<i64> = visit.number("after")?;
+    let mut after = asked.unwrap_or(now.revision - FIRST_REVISIONS).min(now.revision);
+    if after < now.revision {
+        after = after
+            .max(now.oldest_revision(selection.prefix()).await?)
+            .max(now.revision - REVISIONS_MAX);
+    }
+    let (mut rows, mut left_out, range) = (VecDeque::new(), after, selection.range());
+    let events = inspector.cluster()?.events(&range, after + 1..=now.revision, |pairs| {
+        for pair in pairs.iter().filter(|pair| selection.contains(&pair.key)) {
+            add(&mut rows, pair);
+            left_out = rows.remove(ROWS_MAX).map_or(left_out, |row| row.revision);
+        }
+        Ok(())
+    });
+    events.await?;
+    let times = if rows.is_empty() { Times::default() } else { inspector.times().await };
+    let between = |from: i64, to: i64| {
+        visit.with_selection("changes", &[("from", &from.to_string()), ("to", &to.to_string())])
+    };
+    Ok(html! {
+        (staleness(&now))
+        // A member without a quorum may be behind what the page has.
+        ol data-after=(asked.filter(|_| now.may_be_stale).unwrap_or(0).max(now.revision)) {
+            @for row in rows {
+                li {
+                    a href=(between(row.revision - 1, row.revision)) { "revision " (row.revision) }
+                    div { @for key in &row.first_keys { (key) } @if row.keys > KEYS_MAX { p.muted { "and " (count(row.keys - KEYS_MAX)) " more" } } }
+                    span.muted { (time(times.of(row.revision))) }
+                }
+            }
+            @if let Some(asked) = asked.filter(|asked| *asked < left_out) {
+                li { a href=(between(asked, left_out)) { "up to " (left_out) } span.muted { "left out: too many to list, or compacted" } }
+            }
+        }
+    })
+}
+
+fn add(rows: &mut VecDeque<Row>, pair: &KeyValue) {
+    if rows.front().is_none_or(|row| row.revision != pair.mod_revision) {
+        rows.push_front(Row { revision: pair.mod_revision, first_keys: Vec::new(), keys: 0 });
+    }
+    let kind = match pair.version {
+        0 => "deleted",
+        1 => "added",
+        _ => "changed",
+    };
+    rows[0].keys += 1;
+    if rows[0].keys <= KEYS_MAX {
+        rows[0]
+            .first_keys
+            .push(html! { p { span.tag.(kind) { (kind) } " " (key("history", &pair.key, 0)) } });
+    }
+}

@@ -1,0 +1,94 @@
+//! `top`, `du`, `history`, `diff`, `revert` and `ui`: the flags that they share.
+
+mod changes;
+mod du;
+mod records;
+mod revert;
+mod top;
+#[cfg(feature = "console")]
+mod ui;
+mod waiter;
+
+pub(crate) use changes::{diff, history};
+pub(crate) use du::du;
+pub(crate) use revert::revert;
+pub(crate) use top::top;
+#[cfg(feature = "console")]
+pub(crate) use ui::ui;
+
+use bytes::Bytes;
+use drystone_inspect::{Backup, Inspector, KeySelection, Point, Progress};
+
+use crate::context::{Context, Limit};
+use crate::exit::Failure;
+use crate::print::Format;
+use records::Records;
+use waiter::Waiter;
+
+const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Format::Table];
+
+/// Opens `--snapshot`, or else the cluster.
+async fn open(context: &mut Context<'_>) -> Result<(Inspector, Waiter, Records), Failure> {
+    let (snapshot, backup) = (point(context, "snapshot")?, backup(context)?);
+    let (settings, progress) =
+        (context.settings(FORMATS, Limit::Command, false)?, Progress::default());
+    let mut waiter = Waiter::new(progress.clone(), context.shows_progress)?;
+    let inspector = match snapshot {
+        Some(point) => waiter.wait(Inspector::of_snapshot(&point, backup, progress)).await?,
+        None => Inspector::of_cluster(
+            waiter.wait(context.open(&settings)).await?.client,
+            backup,
+            progress,
+        ),
+    };
+    let records = Records::new(settings.printer, waiter.line.clone());
+    Ok((inspector, waiter, records))
+}
+
+fn backup(context: &Context<'_>) -> Result<Option<Backup>, Failure> {
+    let text = |name| Some(context.flags.text(name).to_owned()).filter(|text| !text.is_empty());
+    let mut backup = Backup::default();
+    backup.key_files = context.flags.list("backup-key-file").to_vec();
+    (backup.cluster, backup.timeline) = (text("backup-cluster"), text("backup-timeline"));
+    backup.url = match text("backup") {
+        Some(url) => url,
+        None if backup.key_files.is_empty() && backup.cluster.or(backup.timeline).is_none() => {
+            return Ok(None);
+        }
+        None => return Err(Failure::arguments("the flags --backup-* need --backup URL")),
+    };
+    Ok(Some(backup))
+}
+
+/// `None` if the flag is not given, and has no default.
+fn point(context: &Context<'_>, flag: &str) -> Result<Option<Point>, Failure> {
+    let text = Some(context.flags.text(flag))
+        .filter(|text| !text.is_empty() || context.flags.changed(flag));
+    let point = text.map(Point::parse_or_file).transpose();
+    point.map_err(|error| Failure::arguments(format!("--{flag}: {error}")))
+}
+
+fn required_point(context: &Context<'_>, flag: &str) -> Result<Point, Failure> {
+    let message = format!("give --{flag} with a revision, a time such as 10m, or a snapshot file");
+    point(context, flag)?.ok_or_else(|| Failure::arguments(message))
+}
+
+/// The prefix in the arguments, and `--match`.
+fn selection(context: &Context<'_>) -> Result<KeySelection, Failure> {
+    let prefix = match context.args() {
+        [] => Vec::new(),
+        [prefix] => prefix.clone(),
+        _ => return Err(Failure::arguments("give one prefix, and quote patterns for --match")),
+    };
+    let patterns: Vec<_> = context.flags.list("match").iter().cloned().map(Bytes::from).collect();
+    // An empty variable in a script must not select everything.
+    if patterns.is_empty() && context.flags.changed("match") {
+        return Err(Failure::arguments("--match is empty"));
+    }
+    Ok(KeySelection::new(prefix, patterns))
+}
+
+/// A flag for which 0 means no limit.
+fn limit(context: &Context<'_>, flag: &str) -> usize {
+    usize::try_from(context.flags.int(flag)).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX)
+}

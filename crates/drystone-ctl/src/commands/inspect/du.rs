@@ -1,0 +1,65 @@
+//! `du`.
+
+use drystone_go::format_bytes;
+use drystone_inspect::{Space, Usage};
+
+use super::records::Field;
+use super::{limit, open, selection};
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+
+pub(crate) async fn du(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let selection = selection(context)?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let view = waiter.wait(inspector.now(selection.prefix())).await?;
+    let usage = waiter.wait(view.usage(selection)).await?;
+    let Space { keys, live_bytes, history_bytes, .. } = usage.total;
+    let [live, history] = [live_bytes, history_bytes].map(format_bytes);
+    let text = format!("{keys} keys, {live} live and {history} of history at {view}\n");
+    records.summary(
+        context,
+        "total",
+        fields(&usage.total, Field::new("revision", view.revision)),
+        &text,
+    )?;
+    for (kind, list) in [
+        ("prefix", prefixes(&usage, limit(context, "depth"))),
+        ("largest_key", usage.largest_keys),
+        ("most_rewritten_key", usage.most_rewritten_keys),
+    ] {
+        for space in list.iter().take(limit(context, "limit")) {
+            records.row(
+                context,
+                kind,
+                fields(space, Field::new(kind, records.key(&space.name))),
+            )?;
+        }
+    }
+    records.end_table(context).map(|()| Exit::SUCCESS)
+}
+
+/// Without those that have nothing but one longer prefix.
+fn prefixes(usage: &Usage, depth: usize) -> Vec<Space> {
+    let names = |space: &Space| {
+        space.name.iter().skip(usage.total.name.len() + 1).filter(|byte| **byte == b'/').count()
+    };
+    let near: Vec<&Space> = usage.prefixes.iter().filter(|space| names(space) <= depth).collect();
+    let is_repeated = |space: &Space| {
+        near.iter().any(|it| {
+            it.versions == space.versions
+                && it.name > space.name
+                && it.name.starts_with(&space.name)
+        })
+    };
+    near.iter().copied().filter(|space| !is_repeated(space)).cloned().collect()
+}
+
+fn fields(space: &Space, last: Field) -> Vec<Field> {
+    vec![
+        Field::new("keys", space.keys),
+        Field::bytes("live_bytes", space.live_bytes),
+        Field::bytes("history_bytes", space.history_bytes),
+        Field::new("versions", space.versions),
+        last,
+    ]
+}

@@ -1,0 +1,117 @@
+//! Opens snapshots and states of a backup. `drystone utl` converts what needs RocksDB to be read.
+
+use crate::error::{Error, Result};
+use crate::file::{StoreFile, unreadable};
+use crate::point::Point;
+use crate::progress::Progress;
+use crate::temp_table::blocking;
+use drystone_snapshot::checkpoint::is_archive;
+use std::fs::{File, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
+use tokio::process::Command;
+
+static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
+
+/// Says where the program `drystone` is. By default it is looked for in `PATH`.
+pub fn set_program(path: PathBuf) {
+    PROGRAM.get_or_init(|| path);
+}
+
+/// A continuous backup, with the flags of `drystone utl backup`.
+#[derive(Clone, Default)]
+#[non_exhaustive]
+pub struct Backup {
+    /// The servers' `--backup-url`.
+    pub url: String,
+    /// Their `--backup-key-file`, and earlier ones.
+    pub key_files: Vec<String>,
+    /// The id of the cluster in hexadecimal digits.
+    pub cluster: Option<String>,
+    /// The only timeline to look at.
+    pub timeline: Option<String>,
+}
+
+/// Does not print the URL, which may have a password.
+impl std::fmt::Debug for Backup {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Backup").finish_non_exhaustive()
+    }
+}
+
+impl Backup {
+    /// `cluster` counts unless the backup names one.
+    pub(crate) async fn open(
+        &self,
+        point: &Point,
+        cluster: Option<u64>,
+        progress: &Progress,
+    ) -> Result<StoreFile> {
+        let mut command = utl();
+        command.args(["backup", "export", &self.url]);
+        command.args(self.key_files.iter().map(|file| format!("--key-file={file}")));
+        let cluster = self.cluster.clone().or(cluster.map(|id| format!("{id:x}")));
+        command.args(cluster.map(|id| format!("--cluster={id}")));
+        command.args(self.timeline.iter().map(|id| format!("--timeline={id}")));
+        command.args(match point {
+            Point::Revision(revision) => Some(format!("--to-revision={revision}")),
+            Point::Time(ms) => Some(format!("--to-time=@{}.{:03}", ms / 1_000, ms % 1_000)),
+            _ => None,
+        });
+        progress.set("restoring the backup into a temporary directory", 0);
+        export(command, "the backup".to_owned(), progress.clone()).await
+    }
+}
+
+pub(crate) async fn open_snapshot(path: &Path, progress: &Progress) -> Result<StoreFile> {
+    let (name, path, progress) = (path.display().to_string(), path.to_owned(), progress.clone());
+    // Opening a pipe would wait for ever.
+    if path.metadata().is_ok_and(|found| !found.is_file()) {
+        return Err(unreadable(&name, "it is not a regular file; give a file of `snapshot save`"));
+    }
+    if !File::open(&path)
+        .and_then(is_archive)
+        .map_err(|error| unreadable(&name, &error.to_string()))?
+    {
+        return blocking(move || StoreFile::open(&path, name, &progress)).await;
+    }
+    let mut command = utl();
+    command.args(["export", "--from-snapshot"]).arg(path);
+    progress.set("converting the snapshot", 0);
+    export(command, name, progress).await
+}
+
+fn utl() -> Command {
+    let mut command = Command::new(PROGRAM.get().map_or(Path::new("drystone"), |path| path));
+    // The binary may be installed under another program's name.
+    command.arg0("drystone").arg("utl").kill_on_drop(true);
+    command
+}
+
+/// Runs a command that takes the name of a snapshot to write, and opens that.
+async fn export(mut command: Command, mut name: String, progress: Progress) -> Result<StoreFile> {
+    let dir = tempfile::Builder::new()
+        .prefix("drystone-")
+        .permissions(Permissions::from_mode(0o700))
+        .tempdir();
+    let dir = dir.map_err(Error::temporary)?;
+    let path = dir.path().join("snapshot.db");
+    let output = command.arg(&path).output().await;
+    let output =
+        output.map_err(|error| unreadable(&name, &format!("drystone does not start: {error}")))?;
+    let said = ["key-file", "cluster", "timeline"]
+        .iter()
+        .fold(String::from_utf8_lossy(&output.stderr).into_owned(), |said, flag| {
+            said.replace(&format!("--{flag}"), &format!("--backup-{flag}"))
+        });
+    if !output.status.success() {
+        let cause = if said.is_empty() { output.status.to_string() } else { said };
+        return Err(unreadable(&name, cause.trim().trim_start_matches("Error: ")));
+    }
+    // Such as another history that has this revision too.
+    name.extend(
+        said.lines().filter_map(|line| Some(format!(" ({})", line.strip_prefix("note: ")?))),
+    );
+    blocking(move || StoreFile::open(&path, name, &progress)).await
+}

@@ -1,0 +1,39 @@
+//! A member's HTTP paths, such as `/metrics`.
+
+use bytes::Bytes;
+use drystone_client::{Client, Dial as _, SystemDialer};
+use http::Request;
+use http::header::HOST;
+use http_body_util::{BodyExt as _, Empty, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use tower_service::Service as _;
+
+/// The largest accepted page in bytes.
+const PAGE_BYTES_MAX: usize = 64 << 20;
+
+/// Gets a path from the client's only endpoint, without a timeout.
+///
+/// # Errors
+/// Those of the connection, or the status if it is no success.
+pub async fn http_get(
+    client: &Client,
+    path: &str,
+) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
+    let config = client.config();
+    let endpoint = config.endpoints.first().ok_or("no endpoint")?;
+    let request = Request::get(path).header(HOST, endpoint.authority().as_str());
+    // With TLS, servers answer this on their HTTP/2 connections too; without it, etcd does not.
+    let response = if endpoint.is_secure(config.tls.is_some()) {
+        client.transport().call(Request::get(path).body(Default::default())?).await?
+    } else {
+        let stream = SystemDialer.dial(endpoint).await?;
+        let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+        tokio::spawn(connection);
+        sender.send_request(request.body(Empty::<Bytes>::new())?).await?
+    };
+    if !response.status().is_success() {
+        return Err(response.status().to_string().into());
+    }
+    Ok(Limited::new(response.into_body(), PAGE_BYTES_MAX).collect().await?.to_bytes())
+}

@@ -1,0 +1,203 @@
+//! Finds the view that a point means.
+
+use crate::backup::{Backup, open_snapshot};
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+use crate::file::StoreFile;
+use crate::point::Point;
+use crate::progress::Progress;
+use crate::times::Times;
+use crate::view::{Source, View};
+use drystone_client::Client;
+use drystone_types::KeySelection;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Mutex;
+
+/// States of the backup that stay open: the two sides of a difference.
+const OPEN_STATES_MAX: usize = 2;
+
+/// A cluster or a snapshot, and a backup for the history that it no longer has.
+#[derive(Debug)]
+pub struct Inspector {
+    source: Source,
+    backup: Option<Backup>,
+    progress: Progress,
+    quorum_wait: Option<Duration>,
+    /// The last used first. The lock allows one restore at a time.
+    open_states: Mutex<Vec<OpenState>>,
+}
+
+/// A state of the backup, with its point and the id of its cluster.
+type OpenState = (Point, Option<u64>, Arc<StoreFile>);
+
+impl Inspector {
+    fn new(source: Source, backup: Option<Backup>, progress: Progress) -> Self {
+        Self { source, backup, progress, quorum_wait: None, open_states: Mutex::default() }
+    }
+
+    /// Inspects a running cluster. Nothing is sent yet.
+    #[must_use]
+    pub fn of_cluster(client: Client, backup: Option<Backup>, progress: Progress) -> Self {
+        Self::new(Source::Cluster(Cluster { client, connected: Arc::default() }), backup, progress)
+    }
+
+    /// Inspects a snapshot or a state of the backup, without a cluster.
+    ///
+    /// # Errors
+    /// If `point` is neither, or cannot be read.
+    pub async fn of_snapshot(
+        point: &Point,
+        backup: Option<Backup>,
+        progress: Progress,
+    ) -> Result<Self> {
+        let file = match point {
+            Point::File(path) => open_snapshot(path, &progress).await?,
+            Point::Backup(point) => required(backup.as_ref())?.open(point, None, &progress).await?,
+            _ => {
+                return Err(Error::Invalid(
+                    "--snapshot takes a file, or backup: with now, a revision or a time".into(),
+                ));
+            }
+        };
+        Ok(Self::new(Source::File(Arc::new(file)), backup, progress))
+    }
+
+    /// Makes [`Inspector::now`] take one member's state if no quorum confirms it within this time.
+    #[must_use]
+    pub fn with_quorum_wait(self, wait: Duration) -> Self {
+        Self { quorum_wait: Some(wait), ..self }
+    }
+
+    /// The cluster.
+    ///
+    /// # Errors
+    /// If a snapshot is inspected.
+    pub fn cluster(&self) -> Result<&Cluster> {
+        match &self.source {
+            Source::Cluster(cluster) => Ok(cluster),
+            Source::File(file) => {
+                Err(Error::Invalid(format!("this needs a running cluster, not {}", file.name)))
+            }
+        }
+    }
+
+    /// The backup.
+    #[must_use]
+    pub fn backup(&self) -> Option<&Backup> {
+        self.backup.as_ref()
+    }
+
+    /// What is being done.
+    #[must_use]
+    pub fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// The times of revisions, as far as they can be had.
+    pub async fn times(&self) -> Times {
+        async { self.cluster()?.times().await }.await.unwrap_or_default()
+    }
+
+    /// The newest state. The user must be allowed to read `key`.
+    ///
+    /// # Errors
+    /// Those of a read.
+    pub async fn now(&self, key: &[u8]) -> Result<View> {
+        let wait = self.quorum_wait.unwrap_or(Duration::MAX);
+        if let Ok(view) = tokio::time::timeout(wait, self.confirmed(key)).await {
+            return view;
+        }
+        let revision = self.cluster()?.header(key, true).await?.revision;
+        Ok(View { may_be_stale: true, ..View::new(self.source.clone(), revision, &self.progress) })
+    }
+
+    /// The newest state, however long a quorum takes.
+    pub(crate) async fn confirmed(&self, key: &[u8]) -> Result<View> {
+        let revision = match &self.source {
+            Source::Cluster(cluster) => cluster.header(key, false).await?.revision,
+            Source::File(file) => file.revision,
+        };
+        Ok(View::new(self.source.clone(), revision, &self.progress))
+    }
+
+    /// The state at a point, for reading the selected keys and no others.
+    ///
+    /// # Errors
+    /// [`Error::NotKept`] if only a backup could have it.
+    pub async fn view(&self, point: &Point, selection: &KeySelection) -> Result<View> {
+        let kept = match point {
+            Point::Now => return self.now(selection.prefix()).await,
+            Point::File(path) => {
+                return Ok(self.newest_of(Arc::new(open_snapshot(path, &self.progress).await?)));
+            }
+            Point::Backup(point) => return self.in_backup(point, selection).await,
+            Point::Revision(revision) => self.at_revision(*revision, selection.prefix()).await,
+            Point::Time(time_ms) => self.at_time(*time_ms, selection.prefix()).await,
+        };
+        match kept {
+            Err(Error::NotKept(_)) if self.backup.is_some() => {
+                self.in_backup(point, selection).await
+            }
+            Err(Error::NotKept(reason)) => Err(Error::NotKept(format!(
+                "{reason}. Give a kept revision or a snapshot file, or the continuous backup with --backup URL"
+            ))),
+            kept => kept,
+        }
+    }
+
+    async fn at_revision(&self, revision: i64, key: &[u8]) -> Result<View> {
+        let now = self.now(key).await?;
+        if revision > now.revision {
+            return Err(Error::Invalid(format!(
+                "there is no revision {revision}: the newest is {now}"
+            )));
+        }
+        let oldest = now.oldest_revision(key).await?;
+        if revision < oldest {
+            return Err(Error::NotKept(format!(
+                "revision {revision} is compacted: {oldest} to {} are kept",
+                now.revision
+            )));
+        }
+        Ok(now.at(revision))
+    }
+
+    async fn at_time(&self, time_ms: u64, key: &[u8]) -> Result<View> {
+        let cluster =
+            self.cluster().map_err(|_| Error::NotKept("a snapshot has no times".into()))?;
+        let (revision, until_ms) = cluster.times().await?.revision_at(time_ms)?;
+        Ok(View { time_ms: Some(until_ms), ..self.at_revision(revision, key).await? })
+    }
+
+    async fn in_backup(&self, point: &Point, selection: &KeySelection) -> Result<View> {
+        let (backup, mut id) = (required(self.backup())?, None);
+        if let Source::Cluster(cluster) = &self.source {
+            // The backup knows nothing of the user's permissions, and may be shared with other clusters.
+            id = Some(cluster.check_readable(&selection.range()).await?.cluster_id);
+        }
+        let mut open = self.open_states.lock().await;
+        let found = open
+            .iter()
+            .position(|(its, cluster, _)| *cluster == id && *point != Point::Now && its == point);
+        let state = match found {
+            Some(at) => open.remove(at),
+            None => {
+                open.truncate(OPEN_STATES_MAX - 1);
+                (point.clone(), id, Arc::new(backup.open(point, id, &self.progress).await?))
+            }
+        };
+        let time_ms = if let Point::Time(time_ms) = point { Some(*time_ms) } else { None };
+        let view = View { time_ms, ..self.newest_of(state.2.clone()) };
+        open.insert(0, state);
+        Ok(view)
+    }
+
+    fn newest_of(&self, file: Arc<StoreFile>) -> View {
+        View::new(Source::File(file.clone()), file.revision, &self.progress)
+    }
+}
+
+fn required(backup: Option<&Backup>) -> Result<&Backup> {
+    backup.ok_or_else(|| Error::Invalid("a point with backup: needs --backup URL".into()))
+}

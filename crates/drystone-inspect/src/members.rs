@@ -1,0 +1,135 @@
+//! Connections to each member, for what only that member knows.
+
+use crate::cluster::{Cluster, inspect};
+use crate::error::{Error, Result};
+use crate::text::escape;
+use drystone_api::drystonepb::inspection_client::InspectionClient;
+use drystone_api::etcdserverpb::{MemberListRequest, StatusRequest, StatusResponse};
+use drystone_client::{Client, Code, Error as CallError, ErrorKind, Transport};
+use futures::future::join_all;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// How long a member may take to connect and to report its status.
+const STATUS_MAX: Duration = Duration::from_millis(1_500);
+
+/// A member of a cluster.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Member {
+    /// Its id.
+    pub id: u64,
+    /// Its name with escapes, or its id if it has never started.
+    pub name: String,
+    /// Whether it has no vote.
+    pub is_learner: bool,
+    /// Its answer.
+    pub reached: std::result::Result<Reached, CallError>,
+}
+
+/// A member that answers.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Reached {
+    /// A client of this member alone.
+    pub client: Client,
+    /// Its status.
+    pub status: StatusResponse,
+}
+
+impl Cluster {
+    /// Asks each member for its status, at the client's endpoints or else at its client URLs. This needs
+    /// no quorum.
+    ///
+    /// # Errors
+    /// If no member lists the others.
+    pub async fn members(&self) -> Result<Vec<Member>> {
+        let list = self.client.member_list(MemberListRequest::default()).await?;
+        let cluster = list.header.unwrap_or_default().cluster_id;
+        let given = self.client.config().endpoints.iter().map(|it| it.as_str().to_owned());
+        let mut answers = self.ask(given.collect()).await;
+        let find = |answers: &Answers, id| {
+            let is_it = |it: &&Reached| {
+                it.status.header.is_some_and(|it| (it.cluster_id, it.member_id) == (cluster, id))
+            };
+            answers.values().flatten().find(is_it).cloned()
+        };
+        let missing = list.members.iter().filter(|member| find(&answers, member.id).is_none());
+        let urls = missing
+            .flat_map(|member| &member.client_ur_ls)
+            .filter(|url| !answers.contains_key(*url));
+        let urls = urls.cloned().collect();
+        answers.extend(self.ask(urls).await);
+        *self.connected.lock() = answers
+            .iter()
+            .filter_map(|(url, it)| Some((url.clone(), it.as_ref().ok()?.client.clone())))
+            .collect();
+        let mut members = Vec::new();
+        for member in list.members {
+            let error = member.client_ur_ls.iter().find_map(|url| answers.get(url)?.clone().err());
+            let message = "no endpoint or client URL leads to it".to_owned();
+            let name = if member.name.is_empty() {
+                format!("{:x}", member.id)
+            } else {
+                escape(member.name.as_bytes())
+            };
+            let reached = find(&answers, member.id)
+                .ok_or(error.unwrap_or(CallError::Unreachable { message }));
+            members.push(Member { id: member.id, name, is_learner: member.is_learner, reached });
+        }
+        members.sort_by(|a, b| a.name.cmp(&b.name));
+        Ok(members)
+    }
+
+    async fn ask(&self, endpoints: Vec<String>) -> Answers {
+        let ask = |endpoint: String| async move {
+            let answer = tokio::time::timeout(STATUS_MAX, self.reach(&endpoint)).await;
+            (endpoint, answer.unwrap_or(Err(CallError::Deadline)))
+        };
+        join_all(endpoints.into_iter().map(ask)).await.into_iter().collect()
+    }
+
+    async fn reach(&self, endpoint: &str) -> std::result::Result<Reached, CallError> {
+        let known = self.connected.lock().get(endpoint).cloned();
+        let client = known.map_or_else(|| self.client.member(endpoint), Ok)?;
+        // A call would try to connect until its deadline.
+        client.transport().connect().await?;
+        Ok(Reached { status: client.status(StatusRequest {}).await?, client })
+    }
+
+    /// Calls the Inspection service of all members. Returns the answers by name, at least one, and why the
+    /// others are missing.
+    pub(crate) async fn inspect_all<Q, R, A>(
+        &self,
+        request: Q,
+        attempt: impl Fn(InspectionClient<Transport>, tonic::Request<Q>) -> A,
+    ) -> Result<(Vec<(String, R)>, Vec<String>)>
+    where
+        Q: prost::Message + Copy,
+        A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
+    {
+        let attempt = &attempt;
+        let ask = |Member { name, reached, .. }| async move {
+            (name, async { inspect(&reached?.client, request, attempt).await }.await)
+        };
+        let (mut answers, mut missing) = (Vec::new(), Vec::new());
+        for (name, answer) in join_all(self.members().await?.into_iter().map(ask)).await {
+            match answer {
+                Ok(response) => answers.push((name, response)),
+                Err(error) if error.code() == Code::Unimplemented => missing.push(format!(
+                    "member {name} runs etcd or an earlier Drystone, which does not record this"
+                )),
+                Err(error) if error.kind() == ErrorKind::Denied => missing
+                    .push(format!("member {name} shows this only to a user with the role root")),
+                Err(error) => missing.push(format!("member {name} does not answer ({error})")),
+            }
+        }
+        if answers.is_empty() {
+            return Err(Error::Unreadable(missing.join("; ")));
+        }
+        Ok((answers, missing))
+    }
+}
+
+/// By endpoint.
+type Answers = BTreeMap<String, std::result::Result<Reached, CallError>>;

@@ -1,0 +1,72 @@
+//! A sorted table of any size in a temporary file. The file has no name, so nothing is left behind.
+
+use crate::error::{Error, Result};
+use redb::backends::FileBackend;
+use redb::{
+    Database, Durability, Key, ReadOnlyTable, ReadableDatabase as _, TableDefinition, Value,
+    WriteTransaction,
+};
+use std::fmt;
+
+const CACHE_BYTES: usize = 8 << 20;
+
+/// A table while it is filled.
+pub(crate) struct TableWriter<K: Key + 'static, V: Value + 'static> {
+    transaction: WriteTransaction,
+    database: Database,
+    table: TableDefinition<'static, K, V>,
+}
+
+impl<K: Key, V: Value> TableWriter<K, V> {
+    pub(crate) fn new() -> Result<Self> {
+        attempt(|| {
+            let database = Database::builder()
+                .set_cache_size(CACHE_BYTES)
+                .create_with_backend(FileBackend::new(tempfile::tempfile()?))?;
+            let (mut transaction, table) = (database.begin_write()?, TableDefinition::new("rows"));
+            transaction.set_durability(Durability::None)?;
+            transaction.open_table(table)?;
+            Ok(Self { transaction, database, table })
+        })
+    }
+
+    pub(crate) fn insert<'a>(
+        &self,
+        rows: impl IntoIterator<Item = (K::SelfType<'a>, V::SelfType<'a>)>,
+    ) -> Result<()> {
+        attempt(|| {
+            let mut table = self.transaction.open_table(self.table)?;
+            Ok(rows.into_iter().try_for_each(|(key, value)| table.insert(key, value).map(drop))?)
+        })
+    }
+
+    pub(crate) fn finish(self) -> Result<TempTable<K, V>> {
+        attempt(|| {
+            self.transaction.commit()?;
+            let rows = self.database.begin_read()?.open_table(self.table)?;
+            Ok(TempTable { rows, _database: self.database })
+        })
+    }
+}
+
+pub(crate) struct TempTable<K: Key + 'static, V: Value + 'static> {
+    pub(crate) rows: ReadOnlyTable<K, V>,
+    _database: Database,
+}
+
+impl<K: Key, V: Value> fmt::Debug for TempTable<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("TempTable")
+    }
+}
+
+fn attempt<T>(work: impl FnOnce() -> std::result::Result<T, redb::Error>) -> Result<T> {
+    work().map_err(Error::temporary)
+}
+
+/// Runs work on files without holding up the runtime.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T> + Send + 'static,
+) -> Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(|error| Error::Unreadable(error.to_string()))?
+}

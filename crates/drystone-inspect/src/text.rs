@@ -1,0 +1,105 @@
+//! Any bytes as text that is safe on a terminal, in a page and in a shell.
+
+use crate::error::{Error, Result};
+use std::fmt::Write as _;
+
+/// Keeps what is printable, doubles backslashes, and writes all other bytes as `\xNN`.
+#[must_use]
+pub fn escape(bytes: &[u8]) -> String {
+    let mut out = String::new();
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '\\' => out.push_str(r"\\"),
+                _ if is_printable(letter) => out.push(letter),
+                _ => out += &hex(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+            }
+        }
+        out += &hex(chunk.invalid());
+    }
+    out
+}
+
+fn is_printable(letter: char) -> bool {
+    // Rust escapes a combining mark only at the start of a text.
+    matches!(letter, ' '..='~') || format!("a{letter}").escape_debug().count() == 2
+}
+
+/// Writes each byte as `\xNN`.
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut out, byte| {
+        let _ = write!(out, r"\x{byte:02x}");
+        out
+    })
+}
+
+/// The inverse of [`escape`].
+///
+/// # Errors
+/// For a backslash that begins neither `\\` nor `\xNN`.
+pub fn unescape(text: &str) -> Result<Vec<u8>> {
+    let invalid =
+        || Error::Invalid(r"a backslash must begin \xNN for a byte, or \\ for itself".to_owned());
+    let digit = |byte: &u8| {
+        char::from(*byte).to_digit(16).and_then(|it| u8::try_from(it).ok()).ok_or_else(invalid)
+    };
+    let (mut out, mut rest) = (Vec::new(), text.as_bytes());
+    loop {
+        let (byte, length) = match rest {
+            [] => return Ok(out),
+            [b'\\', b'\\', ..] => (b'\\', 2),
+            [b'\\', b'x', high, low, ..] => (digit(high)? << 4 | digit(low)?, 4),
+            [b'\\', ..] => return Err(invalid()),
+            [byte, ..] => (*byte, 1),
+        };
+        out.push(byte);
+        rest = &rest[length..];
+    }
+}
+
+/// One word of a shell's command line.
+#[must_use]
+pub fn shell_word(bytes: &[u8]) -> String {
+    let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || b"/._-:,@+".contains(byte);
+    match escape(bytes) {
+        text if !bytes.is_empty() && bytes.iter().all(is_plain) => text,
+        text if text.replace(r"\\", r"\").as_bytes() == bytes => {
+            format!("'{}'", String::from_utf8_lossy(bytes).replace('\'', r"'\''"))
+        }
+        text => format!("$'{}'", text.replace('\'', r"\'")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::prelude::*;
+
+    #[test]
+    fn letters_stay_and_what_is_invisible_is_shown() {
+        assert_eq!(
+            escape("größe/हिंदी \"\\\n\u{202e}".as_bytes()),
+            r#"größe/हिंदी "\\\x0a\xe2\x80\xae"#
+        );
+    }
+
+    #[test]
+    fn a_shell_reads_the_same_bytes() {
+        for word in [&b""[..], b"/a/*", b"it's $HOME `x`", b"a\\b", b"\xff'\n\\1", b"~", b"=a"] {
+            let script = format!("printf '<%s>' {}", shell_word(word));
+            let output = std::process::Command::new("bash").args(["-c", &script]).output().unwrap();
+            assert_eq!(output.stdout, [b"<", word, b">"].concat());
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn escaped_bytes_come_back(bytes: Vec<u8>, text in r"[\\xa0é]{0,8}") {
+            for bytes in [bytes, unescape(&text).unwrap_or(text.into())] {
+                prop_assert!(!escape(&bytes).contains(char::is_control));
+                prop_assert_eq!(unescape(&escape(&bytes)).unwrap(), bytes);
+            }
+        }
+    }
+}

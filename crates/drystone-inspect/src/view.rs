@@ -1,0 +1,182 @@
+//! The keys at one revision, wherever they are.
+
+use crate::cluster::{Cluster, request};
+use crate::error::Result;
+use crate::file::StoreFile;
+use crate::point::Point;
+use crate::progress::Progress;
+use crate::temp_table::blocking;
+use crate::time::format_time;
+use bytes::Bytes;
+use drystone_api::etcdserverpb::RangeRequest;
+use drystone_api::mvccpb::KeyValue;
+use drystone_types::KeyRange;
+use std::fmt;
+use std::sync::Arc;
+
+/// Scans aim at pages of this size.
+const PAGE_BYTES: usize = 2 << 20;
+const PAGE_KEYS_MAX: usize = 10_000;
+pub(crate) const FIRST_PAGE_KEYS: usize = 16;
+
+#[derive(Clone, Debug)]
+pub(crate) enum Source {
+    Cluster(Cluster),
+    File(Arc<StoreFile>),
+}
+
+/// The keys of a cluster or a snapshot at one revision. It prints as words that say which.
+#[derive(Clone, Debug)]
+pub struct View {
+    pub(crate) source: Source,
+    pub(crate) progress: Progress,
+    /// The revision.
+    pub revision: i64,
+    /// For a view that was chosen by a time: when it was current.
+    pub(crate) time_ms: Option<u64>,
+    /// True if the newest state was wanted, but no quorum confirmed that this is it.
+    pub may_be_stale: bool,
+}
+
+/// The first keys of a range.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct Page {
+    /// In the order of keys.
+    pub pairs: Vec<KeyValue>,
+    /// Where the rest of the range starts, if it has more keys.
+    pub next: Option<Bytes>,
+}
+
+impl Page {
+    fn new(pairs: Vec<KeyValue>, more: bool) -> Self {
+        let next = pairs.last().filter(|_| more).map(|last| [&last.key[..], b"\0"].concat().into());
+        Self { pairs, next }
+    }
+
+    /// The limit for the next page of a scan.
+    #[must_use]
+    pub fn next_limit(&self) -> usize {
+        let bytes: usize = self.pairs.iter().map(|pair| pair.key.len() + pair.value.len()).sum();
+        let fitting = self.pairs.len() * PAGE_BYTES / bytes.max(1);
+        fitting.min(4 * self.pairs.len()).clamp(2, PAGE_KEYS_MAX)
+    }
+}
+
+impl View {
+    pub(crate) fn new(source: Source, revision: i64, progress: &Progress) -> Self {
+        Self { source, progress: progress.clone(), revision, time_ms: None, may_be_stale: false }
+    }
+
+    /// The same source at another revision, which it must have.
+    pub(crate) fn at(&self, revision: i64) -> Self {
+        Self::new(self.source.clone(), revision, &self.progress)
+    }
+
+    /// Words for this view that mean the same later, given the point that chose it.
+    #[must_use]
+    pub fn pin(&self, point: &Point) -> String {
+        match (point, &self.source, self.time_ms) {
+            (Point::File(path), ..) => path.display().to_string(),
+            // After a restore, a backup has some revisions twice.
+            (_, Source::File(_), Some(time_ms)) => format!("backup:{}", format_time(time_ms)),
+            (Point::Backup(_), ..) => format!("backup:{}", self.revision),
+            _ => self.revision.to_string(),
+        }
+    }
+
+    /// The cluster, unless this is a snapshot or a backup.
+    #[must_use]
+    pub fn cluster(&self) -> Option<&Cluster> {
+        match &self.source {
+            Source::Cluster(cluster) => Some(cluster),
+            Source::File(_) => None,
+        }
+    }
+
+    /// The oldest revision of its source. The user must be allowed to read `key`.
+    ///
+    /// # Errors
+    /// If the source cannot be read; so for the other methods.
+    pub async fn oldest_revision(&self, key: &[u8]) -> Result<i64> {
+        match &self.source {
+            Source::Cluster(cluster) => cluster.oldest_revision(key).await,
+            Source::File(file) => Ok(file.oldest_revision),
+        }
+    }
+
+    /// One key.
+    pub async fn get(&self, key: &[u8]) -> Result<Option<KeyValue>> {
+        Ok(self.page(KeyRange::key(key.to_vec()), 1, false).await?.pairs.pop())
+    }
+
+    /// At most `limit` keys, and a few MiB. With `keys_only`, a pair may have only its key and its
+    /// modification revision.
+    pub async fn page(&self, range: KeyRange, limit: usize, keys_only: bool) -> Result<Page> {
+        let revision = self.revision;
+        let file = match &self.source {
+            _ if range.is_empty() => return Ok(Page::default()),
+            Source::Cluster(cluster) => {
+                let limit = i64::try_from(limit).unwrap_or(i64::MAX);
+                let response = cluster
+                    .range(RangeRequest { limit, keys_only, ..request(&range, revision) })
+                    .await?;
+                return Ok(Page::new(response.kvs, response.more));
+            }
+            Source::File(file) => file.clone(),
+        };
+        blocking(move || {
+            let (mut pairs, mut bytes, mut more) = (Vec::new(), 0, false);
+            file.index.live(&range, revision, |key, version| {
+                more = pairs.len() >= limit || bytes >= PAGE_BYTES;
+                if !more {
+                    let pair = match keys_only {
+                        true => KeyValue {
+                            key: key.to_vec().into(),
+                            mod_revision: version.main,
+                            ..Default::default()
+                        },
+                        false => file.pair(version)?,
+                    };
+                    bytes += key.len() + pair.value.len();
+                    pairs.push(pair);
+                }
+                Ok(!more)
+            })?;
+            Ok(Page::new(pairs, more))
+        })
+        .await
+    }
+
+    /// The number of keys in a range.
+    pub async fn count(&self, range: KeyRange) -> Result<i64> {
+        let revision = self.revision;
+        match self.source.clone() {
+            Source::Cluster(cluster) => Ok(cluster
+                .range(RangeRequest { count_only: true, ..request(&range, revision) })
+                .await?
+                .count),
+            Source::File(file) => {
+                blocking(move || {
+                    let mut count = 0;
+                    file.index.live(&range, revision, |_, _| {
+                        count += 1;
+                        Ok(true)
+                    })?;
+                    Ok(count)
+                })
+                .await
+            }
+        }
+    }
+}
+
+impl fmt::Display for View {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "revision {}", self.revision)?;
+        if let Source::File(file) = &self.source {
+            write!(f, " of {}", file.name)?;
+        }
+        self.time_ms.map_or(Ok(()), |time_ms| write!(f, " (as of {})", format_time(time_ms)))
+    }
+}

@@ -1,0 +1,3 @@
+module drystone/generate
+
+go 1.26

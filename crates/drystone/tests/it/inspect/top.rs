@@ -1,0 +1,60 @@
+//! `ctl top`.
+
+use super::{Site, drystone};
+use drystone_client::etcdserverpb::WatchCreateRequest;
+use drystone_client::{Client, Config, WatchOptions};
+use std::time::Duration;
+use tokio::task::JoinSet;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_measurement_names_a_greedy_client_among_a_thousand() {
+    drystone_cluster::process::raise_descriptors();
+    let (site, mut clients) = (Site::start(&drystone(), &[]).await, JoinSet::new());
+    site.kv.put("/greedy/list/all", vec![7; 100_000]).await.unwrap();
+    for n in 0..1_000 {
+        let kv =
+            Client::connect(Config::parse(site.cluster.endpoints()).unwrap()).await.unwrap().kv();
+        let (key, pause) = if n == 999 {
+            ("/greedy/list/all".to_owned(), 0)
+        } else {
+            (format!("/calm/{n}"), 2_000 + 7 * n)
+        };
+        clients.spawn(async move {
+            loop {
+                let _ = kv.get(&key).await;
+                tokio::time::sleep(Duration::from_millis(pause)).await;
+            }
+        });
+    }
+    site.run("ctl top --once --limit 1 -w json --sort-by bytes > load");
+    let first = |kind, field| site.records("cat load #", kind, &[field])[0][0].clone();
+    assert_eq!(
+        ["key", "prefix", "method"].map(|it| first(it, it)),
+        ["/greedy/list/all", "/greedy/list/", "Range"]
+    );
+    assert_eq!(first("connection", "bytes_per_second"), first("key", "bytes_per_second"));
+    assert!(first("connection", "connection").as_str().unwrap().starts_with("127.0.0.1:"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watcher_that_does_not_read_lags() {
+    let site = Site::start(&drystone(), &[]).await;
+    let mut watches = ["/quiet", "/stalled"].map(|key| {
+        let request = WatchCreateRequest { key: key.into(), ..Default::default() };
+        site.cluster
+            .client()
+            .watch(request, WatchOptions { created_notify: true, ..Default::default() })
+    });
+    for watch in &mut watches {
+        watch.next().await.unwrap();
+    }
+    for _ in 0..40 {
+        site.kv.put("/stalled", vec![0; 1 << 20]).await.unwrap();
+    }
+    let streams = site.records("ctl top --once", "watch_stream", &["watched_key", "lag_revisions"]);
+    assert!(
+        streams[0][0] == "/stalled" && (10..40).contains(&streams[0][1].as_i64().unwrap()),
+        "{streams}"
+    );
+    assert_eq!(streams[1], serde_json::json!(["/quiet", 0]));
+}
