@@ -26,6 +26,7 @@ fn main() -> std::io::Result<()> {
     http2()?;
     peer()?;
     snapshot()?;
+    values()?;
     wal()
 }
 
@@ -39,6 +40,12 @@ fn archive() -> std::io::Result<()> {
     let entries = [1, 2].map(|index| LoggedEntry { entry: entry(index), time_ms: 5 });
     let batch = drystone_archive::encode(Settings::default(), &entries);
     write("archive", "batch", &batch.expect("short entries"))
+}
+
+fn values() -> std::io::Result<()> {
+    write("values", "pod", include_bytes!("../../crates/drystone-values/testdata/pod.pb"))?;
+    write("values", "yaml", include_bytes!("../../crates/drystone-values/testdata/pod.yaml"))?;
+    write("values", "json", br#"{"kind":"Secret","data":{"a":"b"},"type":["a://b:c@d",1.0]}"#)
 }
 
 fn checkpoint() -> std::io::Result<()> {
