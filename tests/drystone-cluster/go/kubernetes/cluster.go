@@ -14,6 +14,8 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
+
+	"drystone/load/internal/process"
 )
 
 type cluster struct {
@@ -24,7 +26,7 @@ type cluster struct {
 type member struct {
 	number            int
 	program, id, role string
-	process           *process
+	process           *process.Process
 }
 
 // status is the output of `migrate status`.
@@ -56,12 +58,12 @@ func connect(urls ...string) *clientv3.Client {
 }
 
 func ctl(args ...string) ([]byte, error) {
-	return output("drystone", append([]string{"ctl"}, args...)...)
+	return process.Output("drystone", append([]string{"ctl"}, args...)...)
 }
 
 // retry runs a command at a member until it succeeds.
 func (m *member) retry(args ...string) {
-	await(func() error {
+	process.Await(func() error {
 		_, err := ctl(append(args, "--endpoints", m.clientURL(), "--command-timeout=2m")...)
 		return err
 	})
@@ -87,8 +89,8 @@ func (c *cluster) start(m *member, program, state string) {
 		peers = append(peers, peer.String()+"="+peer.peerURL())
 	}
 	m.program = program
-	m.process = start(fmt.Sprintf("%s-%s-%s", m, program, state), program,
-		"--name", m.String(), "--data-dir", m.dir(), fmt.Sprint("--memory-mlock=", *mlock && program == "etcd"),
+	m.process = process.Start(fmt.Sprintf("%s-%s-%s", m, program, state), program,
+		"--name", m.String(), "--data-dir", m.dir(),
 		"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", state,
 		"--listen-client-urls", m.clientURL(), "--advertise-client-urls", m.clientURL(),
 		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.peerURL(),
@@ -98,7 +100,7 @@ func (c *cluster) start(m *member, program, state string) {
 // settle waits until all members have caught up and agree, and notes their ids and roles.
 func (c *cluster) settle() (s status) {
 	const lagMax = 100
-	await(func() error {
+	process.Await(func() error {
 		text, err := ctl("migrate", "status", "-w", "json",
 			"--endpoints", c.members[0].clientURL()+","+c.members[1].clientURL())
 		if err != nil {
@@ -145,7 +147,7 @@ func (c *cluster) replaceByLearner(program string, m *member) {
 	c.start(m, program, "existing")
 	c.settle()
 	snapshots := regexp.MustCompile(`installed a snapshot|"applied snapshot"`).
-		FindAll(must(os.ReadFile(m.process.name+".log")), -1)
+		FindAll(must(os.ReadFile(m.process.Name+".log")), -1)
 	verdict(len(snapshots) > 0, "snapshots that %s installed: %d", m, len(snapshots))
 	reconnected := reconnectDeadline(c.clientsBegan)
 	c.migrateCheck()
@@ -154,9 +156,9 @@ func (c *cluster) replaceByLearner(program string, m *member) {
 	c.members[0].retry("member", "promote", m.id)
 	old := c.next(program)
 	begin("remove %s, %s %s", old, old.program, old.role)
-	old.process.mayEnd = true
+	old.process.MayEnd = true
 	m.retry("member", "remove", old.id)
-	old.process.wait()
+	old.process.Wait()
 	c.members = slices.DeleteFunc(c.members, func(it *member) bool { return it == old })
 	cleanUp(reconnected, old.dir())
 }
@@ -164,15 +166,15 @@ func (c *cluster) replaceByLearner(program string, m *member) {
 func (c *cluster) replaceInPlace(program string, m *member) {
 	begin("stop %s, %s %s", m, m.program, m.role)
 	stopped := time.Now()
-	check(m.process.cmd.Process.Signal(syscall.SIGTERM))
-	m.process.wait()
+	check(m.process.Cmd.Process.Signal(syscall.SIGTERM))
+	m.process.Wait()
 	kept := []string{m.dir() + "/member/snap/etcd", m.dir() + "/member/wal/etcd"}
 	if program == "etcd" {
 		begin("export %s", m)
-		export := start(m.String()+"-drystone-export", "drystone", "utl", "export",
+		export := process.Start(m.String()+"-drystone-export", "drystone", "utl", "export",
 			"--data-dir", m.dir(), "--to-data-dir", m.dir()+".etcd")
-		export.wait()
-		expect(export.cmd.ProcessState.Success(), export.cmd.ProcessState)
+		export.Wait()
+		expect(export.Cmd.ProcessState.Success(), export.Cmd.ProcessState)
 		kept = []string{m.dir() + ".drystone"}
 		check(os.Rename(m.dir(), kept[0]))
 		check(os.Rename(m.dir()+".etcd", m.dir()))
@@ -207,7 +209,7 @@ func (c *cluster) checkHashes(revision int64) {
 	defer cancel()
 	var hashes []string
 	for _, m := range c.members {
-		expect(!m.process.hasEnded(), m, " has ended")
+		expect(!m.process.HasEnded(), m, " has ended")
 		client := connect(m.clientURL())
 		defer client.Close()
 		must(client.Get(ctx, endKey)) // waits for the last compaction's entry

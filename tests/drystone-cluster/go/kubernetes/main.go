@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/process"
 )
 
 var (
 	storeMiB = flag.Int("store-mib", 32, "MiB of values in the store")
-	patience = flag.Duration("timeout", 15*time.Minute, "limit for each wait and command")
 	keepLogs = flag.Bool("keep-logs", false, "keep the logs after a success too")
 	mlock    = flag.Bool("etcd-mlock", false, "run etcd with --memory-mlock, for a machine that evicts its page cache")
 
@@ -35,6 +35,7 @@ type step struct {
 }
 
 func main() {
+	flag.DurationVar(&process.Timeout, "timeout", 15*time.Minute, "limit for each wait and command")
 	flag.Parse()
 	log.SetFlags(log.Ltime | log.Lmicroseconds)
 	dir := must(os.MkdirTemp("", "drystone-kubernetes-"))
@@ -45,9 +46,9 @@ func main() {
 	for i, step := range steps[:len(steps)-1] {
 		fmt.Printf("%7.1f s  %s\n", steps[i+1].began.Sub(step.began).Seconds(), stepAt(step.began))
 	}
-	for _, p := range processes {
-		p.kill()
-		fmt.Printf("%5d MiB  peak RSS of %s\n", p.peakKiB>>10, p.name)
+	for _, p := range process.All {
+		p.Kill()
+		fmt.Printf("%5d MiB  peak RSS of %s\n", p.PeakKiB>>10, p.Name)
 	}
 	check(os.RemoveAll("data"))
 	if hasFailed {
@@ -68,15 +69,15 @@ func run() {
 
 	begin("start Kubernetes")
 	cluster.clientsBegan = time.Now()
-	server := start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+	server := process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
 		"--etcd-servers="+strings.Join(endpoints(), ","), "--etcd-compaction-interval=1m",
 		"--event-ttl="+eventTTL.String(), "--advertise-address=127.0.0.1",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
-	await(func() error { return api.Call("GET", "/readyz", "", nil) })
-	controllers := start("kube-controller-manager", "kube-controller-manager",
+	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
+	controllers := process.Start("kube-controller-manager", "kube-controller-manager",
 		"--kubeconfig="+kube.Config, "--leader-elect", "--secure-port=0",
 		"--controllers=deployment,replicaset,serviceaccount,garbagecollector")
-	await(func() error { return api.Call("GET", "serviceaccounts/default", "", nil) })
+	process.Await(func() error { return api.Call("GET", "serviceaccounts/default", "", nil) })
 
 	begin("load on etcd")
 	load := startLoad(store)
@@ -86,10 +87,10 @@ func run() {
 	begin("final checks")
 	load.stop()
 	load.checkGaps()
-	verdict(!controllers.hasEnded(), "the controller manager runs, so it has kept its leadership")
+	verdict(!controllers.HasEnded(), "the controller manager runs, so it has kept its leadership")
 	latest, revision := load.checkHistory()
-	controllers.kill()
-	server.kill() // so that it does not compact the revision
+	controllers.Kill()
+	server.Kill() // so that it does not compact the revision
 	load.checkData(filled, latest, revision)
 	cluster.checkHashes(revision)
 }
@@ -107,7 +108,7 @@ func migrate(c *cluster) {
 	time.Sleep(10 * time.Second)
 
 	begin("migrate reopen")
-	minor := regexp.MustCompile(`3\.\d+`).Find(must(output("etcd", "--version")))
+	minor := regexp.MustCompile(`3\.\d+`).Find(must(process.Output("etcd", "--version")))
 	must(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.members[0].clientURL()))
 	expect(c.settle().IsOpen, "the cluster is still closed")
 	c.replaceAll("etcd", 4)
@@ -145,24 +146,8 @@ func attempt(work func()) {
 	work()
 }
 
-// await repeats try until it succeeds. It gives up at once when a server has crashed.
-func await(try func() error) {
-	deadline, lastLog := time.Now().Add(*patience), time.Now()
-	for err := try(); err != nil; err = try() {
-		expect(time.Now().Before(deadline), "timeout: ", err)
-		for _, p := range processes {
-			expect(p.mayEnd || !p.hasEnded(), p.name, " has ended")
-		}
-		if time.Since(lastLog) > 30*time.Second {
-			log.Print("  waiting: ", err)
-			lastLog = time.Now()
-		}
-		time.Sleep(500 * time.Millisecond)
-	}
-}
-
 func limited() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), *patience)
+	return context.WithTimeout(context.Background(), process.Timeout)
 }
 
 func expect(holds bool, message ...any) {
