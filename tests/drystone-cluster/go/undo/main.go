@@ -1,0 +1,105 @@
+//go:build linux
+
+// Undo checks that every kind that a real kube-apiserver stores is decoded, and that one revert from
+// the backup brings a deleted namespace back. It needs drystone, kube-apiserver and
+// kube-controller-manager in PATH, and uses ports 31200 to 31202. After a failure the logs are kept.
+package main
+
+import (
+	"flag"
+	"log"
+	"os"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"drystone/load/internal/kube"
+	"drystone/load/internal/process"
+)
+
+const endpoint = "http://127.0.0.1:31200"
+
+var (
+	deployments = flag.Int("deployments", 1, "Deployments in the namespace, with six keys each")
+	settle      = flag.Duration("settle", 30*time.Second, "how long the objects must stay after the revert")
+	only        = flag.String("only", "", "run one check: kinds or revert")
+	stop        = flag.Bool("stop-controllers", false, "stop the controllers during the revert; then no object may be replaced")
+
+	controllers *process.Process
+	api         = kube.Server{Port: 31202}
+)
+
+func main() {
+	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
+	flag.Parse()
+	expect(*only == "" || *only == "kinds" || *only == "revert", "-only takes kinds or revert")
+	expect(*deployments > 0, "-deployments must be at least 1")
+	dir := must(os.MkdirTemp("", "drystone-undo-"))
+	check(os.Chdir(dir))
+	log.Print("logs are in ", dir)
+	run("file://" + dir + "/backup")
+	check(os.RemoveAll(dir))
+	log.Print("passed")
+}
+
+func run(backup string) {
+	defer func() {
+		for _, p := range process.All {
+			p.Kill()
+		}
+	}()
+	startControlPlane(backup)
+	store := must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	defer store.Close()
+	if *only != "revert" {
+		checkKinds(store)
+	}
+	if *only != "kinds" {
+		checkRevert(store, backup)
+	}
+}
+
+func startControlPlane(backup string) {
+	check(os.Mkdir("backup", 0o700))
+	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
+		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31201",
+		"--backup-url="+backup, "--backup-interval=1s")
+	process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+		"--etcd-servers="+endpoint, "--etcd-compaction-interval=0", "--advertise-address=127.0.0.1",
+		"--runtime-config=resource.k8s.io/v1beta2=true,storage.k8s.io/v1beta1=true", // 1.34 stores these
+		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
+	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
+	startControllers("controllers")
+	awaitNamespace("default")
+}
+
+func startControllers(name string) {
+	controllers = process.Start(name, "kube-controller-manager", "--kubeconfig="+kube.Config,
+		"--leader-elect=false", "--secure-port=0", "--root-ca-file=certs/apiserver.crt",
+		"--kube-api-qps=200", "--kube-api-burst=200",
+		"--controllers=namespace,garbagecollector,deployment,replicaset,serviceaccount,root-ca-cert-publisher")
+}
+
+// awaitNamespace waits for what the controllers add to each namespace.
+func awaitNamespace(name string) {
+	for _, path := range []string{"/serviceaccounts/default", "/configmaps/kube-root-ca.crt"} {
+		process.Await(func() error { return api.Call("GET", "/api/v1/namespaces/"+name+path, "", nil) })
+	}
+}
+
+func ctl(args ...string) []byte {
+	return must(process.Output("drystone", append(append([]string{"ctl"}, args...), "--endpoints", endpoint)...))
+}
+
+func expect(holds bool, message ...any) {
+	if !holds {
+		log.Panic(message...)
+	}
+}
+
+func check(err error) { expect(err == nil, err) }
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
