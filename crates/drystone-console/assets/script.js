@@ -63,7 +63,7 @@ async function keepLive(part) {
     isPaused = !isPaused;
     button.textContent = isPaused ? "Resume" : "Pause";
   };
-  for (let isDue = "atOnce" in part.dataset; ; isDue = true) {
+  for (let isDue = part.hasAttribute("data-at-once"); ; isDue = true) {
     // Text that is selected is about to be copied.
     const isSelected = !getSelection()?.isCollapsed && part.contains(getSelection()?.anchorNode ?? null);
     if (isDue && !isPaused && !document.hidden && !isSelected) {

@@ -35,12 +35,16 @@ impl Change {
         let [old, new] = decoded.each_ref().map(|it| it.as_ref().map_or("", |it| &it.text));
         let mut lines = unified(old, new);
         if let (Some(before), Some(after)) = (&self.before, &self.after) {
-            if lines.is_empty() {
-                lines += match has_hidden_secrets {
-                    _ if before.value == after.value => "# the value is the same\n",
-                    true => "# a hidden secret or the encoding changed\n",
-                    false => "# only white space or the encoding changed\n",
-                };
+            if before.value == after.value {
+                lines += "# the value is the same\n";
+            } else if has_hidden_secrets
+                && secrets == Secrets::Hidden
+                && changed_lines(&self.values(Secrets::Shown).lines) > changed_lines(&lines)
+            {
+                lines += "# a hidden secret changed\n";
+            } else if lines.is_empty() {
+                lines +=
+                    "# only bytes that are not shown changed, such as white space or ciphertext\n";
             }
             if before.lease != after.lease {
                 lines +=
@@ -51,6 +55,10 @@ impl Change {
         let [_, after] = decoded;
         ValueDiff { format, value: after.map(|it| it.text), lines, has_hidden_secrets }
     }
+}
+
+fn changed_lines(diff: &str) -> usize {
+    diff.lines().filter(|line| line.starts_with(['+', '-'])).count()
 }
 
 fn lease(pair: &KeyValue) -> String {

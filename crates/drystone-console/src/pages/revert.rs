@@ -66,7 +66,7 @@ pub(crate) async fn plan(visit: &Visit) -> Result<Markup> {
             " go back to " strong { (plan.target) } "."
         }
         (notice("info", &plan.summary(), &format!("A key that changed after revision {} is left as it is.", plan.revision)))
-        @if plan.leased > 0 { (notice("warn", &format!("Keys with a lease: {}", plan.leased), "A running program may hold a lock with them.")) }
+        @for warning in &plan.warnings { (notice("warn", "Before you revert", warning)) }
         form.actions method="post" {
             @for name in ["prefix", "match", "detach"] { (hidden(name, visit.text(name))) }
             (hidden("to", &to))

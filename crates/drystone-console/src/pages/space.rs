@@ -56,7 +56,7 @@ fn sizes(space: &Space) -> Markup {
     html! { @for text in [format_bytes(space.live_bytes), format_bytes(space.history_bytes), count(space.versions)] { td.number { (text) } } }
 }
 
-/// The largest parts, which do not overlap. A prefix with nearly all bytes is replaced by its own parts.
+/// The largest parts, which do not overlap. A prefix with most of the bytes is replaced by its own parts.
 fn parts(usage: &Usage) -> Vec<Part<'_>> {
     let keys = usage
         .largest_keys
@@ -64,7 +64,7 @@ fn parts(usage: &Usage) -> Vec<Part<'_>> {
         .chain(usage.most_rewritten_keys.iter().filter(|it| !usage.largest_keys.contains(it)));
     let is_below = |space: &Space, prefix: &Space| space.name.starts_with(&prefix.name);
     let is_split = |prefix: &Space| {
-        prefix.bytes() > usage.total.bytes() / 10 * 9
+        prefix.bytes() > usage.total.bytes() / 2
             && usage.prefixes.iter().any(|it| it != prefix && is_below(it, prefix))
     };
     let prefixes = usage.prefixes.iter().filter(|it| !is_split(it)).map(|it| ("space", it));
@@ -92,7 +92,7 @@ fn treemap(total: &Space, parts: &[Part<'_>]) -> Markup {
                 rect width="100%" height="100%" {}
                 rect.history y=(percent(100.0 - 100.0 * history_bytes as f64 / bytes as f64)) width="100%" height="100%" {}
                 @if width > 6.0 && height > 12.0 {
-                    text x="10" y="22" { (name.rsplit_terminator('/').next().unwrap_or(name)) }
+                    text x="10" y="22" { (last_names(name, width)) }
                     text.size x="10" y="40" { (format_bytes(bytes)) }
                 }
                 rect.frame width="100%" height="100%" {}
@@ -114,6 +114,12 @@ fn treemap(total: &Space, parts: &[Part<'_>]) -> Markup {
             }
         }
     }
+}
+
+/// The longest end of a name that fits a tile, and at least its last part.
+fn last_names(name: &str, width: f64) -> &str {
+    let starts = name.trim_end_matches('/').match_indices('/').map(|(at, _)| at + 1);
+    starts.fold(name, |end, start| if end.len() as f64 > width { &name[start..] } else { end })
 }
 
 /// Divides a rectangle in proportion to the sizes, by halves across its longer side.

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Leases that are asked for at the same time.
 const LEASE_CALLS_MAX: usize = 32;
 
-/// Keys are written in the order of their creation. So in Kubernetes an owner is back before its
-/// dependents, which the garbage collector would otherwise delete.
+/// Keys are written in the order of their creation, which watchers have seen before: a namespace of
+/// Kubernetes precedes its objects.
 type Order = (i64, &'static [u8]);
 /// Action, modification revision, lease and value.
 type Row = (u8, i64, i64, &'static [u8]);
@@ -44,8 +44,8 @@ pub struct Plan {
     pub revision: i64,
     /// The number of keys for each action that occurs.
     pub counts: BTreeMap<Action, u64>,
-    /// Keys to be written that have or get a lease. Their owner may hold a lock with them.
-    pub leased: u64,
+    /// What else the writes may cause.
+    pub warnings: BTreeSet<&'static str>,
     pub(super) cluster: Cluster,
     pub(super) selection: KeySelection,
     pub(super) detach_leases: bool,
@@ -75,8 +75,8 @@ impl Plan {
         let now = inspector.confirmed(selection.prefix()).await?;
         let revision = since.as_ref().unwrap_or(&now).revision;
         let since = since.filter(|since| since.revision != now.revision);
-        let (steps, mut counts, mut leased) =
-            (TableWriter::<Order, Row>::new()?, BTreeMap::new(), 0);
+        let (steps, mut counts, mut warnings) =
+            (TableWriter::<Order, Row>::new()?, BTreeMap::new(), BTreeSet::new());
         let mut diff = Diff::new(now, target.clone(), selection.clone());
         while let Some(changes) = diff.next_page().await? {
             let gone = gone_leases(&cluster, &changes).await?;
@@ -92,8 +92,7 @@ impl Plan {
                 };
                 let Some(step) = Step::decide(change, given) else { continue };
                 *counts.entry(step.action).or_default() += 1;
-                let has_lease = step.lease != 0 || current.as_ref().is_some_and(|it| it.lease != 0);
-                leased += u64::from(has_lease && step.action.writes());
+                warnings.extend(step.warning(current.as_ref()));
                 rows.push((
                     wanted.as_ref().or(current.as_ref()).map_or(0, |it| it.create_revision),
                     step,
@@ -107,7 +106,7 @@ impl Plan {
             }))?;
         }
         let (steps, detach_leases) = (steps.finish()?, options.detach_leases);
-        Ok(Self { target, revision, counts, leased, cluster, selection, detach_leases, steps })
+        Ok(Self { target, revision, counts, warnings, cluster, selection, detach_leases, steps })
     }
 
     /// The number of keys that will be written.

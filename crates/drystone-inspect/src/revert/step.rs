@@ -98,6 +98,22 @@ impl Step {
         content(current) == (self.action != Action::Delete).then_some((&self.value, self.lease))
     }
 
+    pub(super) fn warning(&self, current: Option<&KeyValue>) -> Option<&'static str> {
+        let is_of_kubernetes =
+            self.key.starts_with(b"/registry/") || self.value.starts_with(b"k8s\0");
+        let has_lease = self.lease != 0 || current.is_some_and(|pair| pair.lease != 0);
+        match self.action {
+            Action::Create if is_of_kubernetes => Some(
+                "Stop each kube-controller-manager first, and start it afterwards. Its garbage collector \
+                 remembers deleted owners, and may delete their restored dependents again.",
+            ),
+            action if action.writes() && has_lease => {
+                Some("Some of the keys have a lease. A running program may hold a lock with them.")
+            }
+            _ => None,
+        }
+    }
+
     pub(super) fn guard(&self) -> Compare {
         Compare {
             result: CompareResult::Equal.into(),

@@ -137,6 +137,7 @@ async fn drystone_etcd_and_their_snapshots_show_the_same() {
                     && shown.contains(r#""y""#),
                 "{hidden}"
             );
+            assert!(hidden.ends_with("# a hidden secret changed\n"), "{hidden}");
             assert!(!site.run(&ctl("diff --from 7")).contains('\x1b'));
             // A pair has 10 bytes besides its key and value here.
             let prefixes = site.records(

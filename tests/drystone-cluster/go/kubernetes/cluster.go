@@ -90,7 +90,7 @@ func (c *cluster) start(m *member, program, state string) {
 	}
 	m.program = program
 	m.process = process.Start(fmt.Sprintf("%s-%s-%s", m, program, state), program,
-		"--name", m.String(), "--data-dir", m.dir(),
+		"--name", m.String(), "--data-dir", m.dir(), fmt.Sprint("--memory-mlock=", *mlock && program == "etcd"),
 		"--initial-cluster", strings.Join(peers, ","), "--initial-cluster-state", state,
 		"--listen-client-urls", m.clientURL(), "--advertise-client-urls", m.clientURL(),
 		"--listen-peer-urls", m.peerURL(), "--initial-advertise-peer-urls", m.peerURL(),

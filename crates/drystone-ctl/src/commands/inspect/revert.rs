@@ -57,17 +57,12 @@ async fn show(
         text +=
             "--detach-leases puts keys whose lease is gone without one. They never expire then.\n";
     }
-    if plan.leased > 0 {
-        text += &format!(
-            "Keys with a lease: {}. A running program may hold a lock with them.\n",
-            plan.leased
-        );
-    }
+    text.extend(plan.warnings.iter().map(|warning| format!("Warning: {warning}\n")));
     let fields = vec![
         Field::new("to_revision", plan.target.revision),
         Field::new("unchanged_since", plan.revision),
         Field::new("writes", plan.writes()),
-        Field::new("leased", plan.leased),
+        Field::new("warnings", Vec::from_iter(plan.warnings.clone())),
     ];
     records.summary(context, "plan", fields, &text)
 }
