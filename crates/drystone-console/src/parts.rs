@@ -50,8 +50,7 @@ pub(crate) fn failure(error: &Error) -> Markup {
 }
 
 pub(crate) fn staleness(view: &View) -> Markup {
-    let advice =
-        "No quorum confirmed the read in time, so this is what one member has. See the overview.";
+    let advice = "No quorum confirmed the read in time: members are slow, far apart or down. This is what one member has.";
     html! { @if view.may_be_stale { (notice("warn", "This may be out of date", advice)) } }
 }
 

@@ -74,6 +74,11 @@ impl Visit {
     /// `prefix`, and the patterns between the commas of `match`.
     pub(crate) fn selection(&self) -> Result<KeySelection> {
         let patterns = self.text("match").split(',').map(str::trim).filter(|it| !it.is_empty());
+        if self.has("match") && patterns.clone().next().is_none() {
+            return Err(Error::Invalid(
+                "the patterns are empty: clear the field to select all keys".into(),
+            ));
+        }
         let patterns = patterns.map(|pattern| Ok(unescape(pattern)?.into()));
         Ok(KeySelection::new(self.bytes("prefix")?, patterns.collect::<Result<_>>()?))
     }

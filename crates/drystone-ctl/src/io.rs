@@ -57,8 +57,12 @@ pub(crate) fn read_password(input: &mut Input) -> std::io::Result<String> {
 }
 
 fn read_to_newline(input: &mut Input) -> std::io::Result<Vec<u8>> {
-    follow_byte_order_mark(input)?;
     let mut line = Vec::new();
+    // A terminal reports its end only once.
+    if input.fill_buf()?.is_empty() {
+        return Ok(line);
+    }
+    follow_byte_order_mark(input)?;
     input.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)?;
     Ok(line)
 }

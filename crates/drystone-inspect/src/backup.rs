@@ -27,9 +27,9 @@ pub struct Backup {
     pub url: String,
     /// Their `--backup-key-file`, and earlier ones.
     pub key_files: Vec<String>,
-    /// The id of the cluster in hexadecimal digits.
+    /// The id of the cluster in hexadecimal digits, for a [`Point::Backup`].
     pub cluster: Option<String>,
-    /// The only timeline to look at.
+    /// The only timeline to look at, for a [`Point::Backup`].
     pub timeline: Option<String>,
 }
 
@@ -41,7 +41,7 @@ impl std::fmt::Debug for Backup {
 }
 
 impl Backup {
-    /// `cluster` counts unless the backup names one.
+    /// A plain revision or time is always of the current history of `cluster`.
     pub(crate) async fn open(
         &self,
         point: &Point,
@@ -51,16 +51,22 @@ impl Backup {
         let mut command = utl();
         command.args(["backup", "export", &self.url]);
         command.args(self.key_files.iter().map(|file| format!("--key-file={file}")));
-        let cluster = self.cluster.clone().or(cluster.map(|id| format!("{id:x}")));
+        let [named, timeline] = [&self.cluster, &self.timeline].map(|id| {
+            id.clone().filter(|_| cluster.is_none() || matches!(point, Point::Backup(_)))
+        });
+        let cluster = named.or(cluster.map(|id| format!("{id:x}")));
         command.args(cluster.map(|id| format!("--cluster={id}")));
-        command.args(self.timeline.iter().map(|id| format!("--timeline={id}")));
-        command.args(match point {
+        command.args(timeline.map(|id| format!("--timeline={id}")));
+        command.args(match point.within_source() {
             Point::Revision(revision) => Some(format!("--to-revision={revision}")),
             Point::Time(ms) => Some(format!("--to-time=@{}.{:03}", ms / 1_000, ms % 1_000)),
             _ => None,
         });
         progress.set("restoring the backup into a temporary directory", 0);
-        export(command, "the backup".to_owned(), progress.clone()).await
+        export(command, "the backup".to_owned(), progress.clone()).await.map_err(|error| match error {
+            Error::Unreadable(cause) if cause.contains("the archive has no") => Error::Unreadable(format!("{cause}. `drystone utl backup list` shows other histories, for --backup-cluster and --backup-timeline")),
+            error => error,
+        })
     }
 }
 

@@ -4,7 +4,9 @@ use crate::error::{Error, Result};
 use bytes::Bytes;
 use drystone_api::drystonepb::inspection_client::InspectionClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
-use drystone_api::etcdserverpb::{RangeRequest, RangeResponse, ResponseHeader};
+use drystone_api::etcdserverpb::{
+    MemberListRequest, MemberListResponse, RangeRequest, RangeResponse, ResponseHeader,
+};
 use drystone_client::{Client, Code, Error as CallError, ErrorKind, EtcdError, Transport};
 use drystone_types::{KeyRange, RangeEnd};
 use parking_lot::Mutex;
@@ -17,6 +19,8 @@ const RESPONSE_BYTES_MAX: usize = 8 << 20;
 /// Attempts of a call that members refuse because they lag, and the pause between them.
 const LAGGING_ATTEMPTS: usize = 20;
 const LAGGING_PAUSE: Duration = Duration::from_millis(20);
+/// After this time without a response, a read is sent to the next endpoint too.
+const HEDGE_DELAY: Duration = Duration::from_secs(1);
 
 /// A running cluster of Drystone or etcd. Clones share their connections.
 #[derive(Clone, Debug)]
@@ -33,11 +37,35 @@ impl Cluster {
         &self.client
     }
 
+    /// Takes the first of two responses if one is late. The client then avoids the member that hangs.
+    pub(crate) async fn hedged<F: Future>(&self, read: impl Fn() -> F) -> F::Output {
+        let second = async {
+            tokio::time::sleep(HEDGE_DELAY).await;
+            Box::pin(read()).await
+        };
+        tokio::select! {
+            biased;
+            response = read() => response,
+            response = second, if self.client.transport().endpoints() > 1 => response,
+        }
+    }
+
+    /// Fails at a gRPC proxy, which lists itself without an id. `limit` says why that matters.
+    pub(crate) async fn members_unless_proxy(&self, limit: &str) -> Result<MemberListResponse> {
+        let list = self.hedged(|| self.client.member_list(MemberListRequest::default())).await?;
+        if list.members.iter().all(|member| member.id == 0) {
+            return Err(Error::Invalid(format!(
+                "the endpoint is a gRPC proxy, which {limit}: give the members as --endpoints"
+            )));
+        }
+        Ok(list)
+    }
+
     /// The current revision, from a read of a key that the user may read.
     pub(crate) async fn header(&self, key: &[u8], serializable: bool) -> Result<ResponseHeader> {
         let request = request(&KeyRange::key(key.to_vec()), 0);
-        let response =
-            self.client.range(RangeRequest { serializable, count_only: true, ..request });
+        let request = RangeRequest { serializable, count_only: true, ..request };
+        let response = self.hedged(|| self.client.range(request.clone()));
         Ok(response.await?.header.unwrap_or_default())
     }
 
@@ -57,7 +85,10 @@ impl Cluster {
             let attempt = move |transport, request| async move {
                 KvClient::new(transport).max_decoding_message_size(bytes_max).range(request).await
             };
-            let error = match self.client.read_with("range", request.clone(), attempt).await {
+            let error = match self
+                .hedged(|| self.client.read_with("range", request.clone(), attempt))
+                .await
+            {
                 Ok(response) => return Ok(response),
                 Err(error) => error,
             };
@@ -86,7 +117,7 @@ impl Cluster {
         A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
     {
         for _ in 0..LAGGING_ATTEMPTS {
-            match inspect(&self.client, request.clone(), &attempt).await {
+            match self.hedged(|| inspect(&self.client, request.clone(), &attempt)).await {
                 Err(error) if error.is(EtcdError::FutureRev) => {
                     tokio::time::sleep(LAGGING_PAUSE).await
                 }

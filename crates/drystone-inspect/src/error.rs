@@ -21,6 +21,9 @@ pub enum Error {
     /// A snapshot, a backup or a member cannot be read.
     #[error("{0}")]
     Unreadable(String),
+    /// The members show this only to root.
+    #[error("the members show this only to a user with the role root")]
+    NeedsRoot,
     /// A temporary file cannot be written or read.
     #[error("cannot use a temporary file in {dir}: {0}; free space there, or set TMPDIR", dir = std::env::temp_dir().display())]
     Temporary(String),
@@ -30,7 +33,8 @@ impl Error {
     /// Whether the user lacks a permission, or is unknown.
     #[must_use]
     pub fn is_denied(&self) -> bool {
-        matches!(self, Self::Call(error) if error.kind() == ErrorKind::Denied)
+        matches!(self, Self::NeedsRoot)
+            || matches!(self, Self::Call(error) if error.kind() == ErrorKind::Denied)
     }
 
     pub(crate) fn temporary(cause: impl std::fmt::Display) -> Self {

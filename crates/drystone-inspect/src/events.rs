@@ -3,6 +3,7 @@
 use crate::cluster::{Cluster, compacted, request};
 use crate::error::{Error, Result};
 use drystone_api::etcdserverpb::watch_client::WatchClient;
+use drystone_api::etcdserverpb::watch_create_request::FilterType;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::{
     RangeRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
@@ -12,12 +13,22 @@ use drystone_client::Error as CallError;
 use drystone_types::KeyRange;
 use std::ops::RangeInclusive;
 use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::timeout;
 use tonic::Streaming;
 
 /// etcd ignores a progress request while the watcher is behind, so it is repeated.
 const PROGRESS_PAUSE: Duration = Duration::from_millis(100);
 /// A member sends nothing while it reads the history of other keys.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
+/// etcd's gRPC proxy never answers a progress request.
+const PROXY_SILENCE_MAX: Duration = Duration::from_secs(5);
+
+struct Watch {
+    responses: Streaming<WatchResponse>,
+    /// Dropping it ends the requests. The stream is reset only when both directions are dropped.
+    _open: watch::Sender<()>,
+}
 
 impl Cluster {
     /// The oldest revision that can be read. The user must be allowed to read `key`.
@@ -30,7 +41,7 @@ impl Cluster {
             Err(Error::NotKept(_)) => {}
             read => return read.map(|_| 1),
         }
-        Ok(next(&mut self.watch(&key, 1).await?).await?.compact_revision.max(1))
+        Ok(next(&mut self.watch(&key, 1, None).await?).await?.compact_revision.max(1))
     }
 
     /// Passes on the events of some revisions in their order, a few MiB at a time. A deletion is a pair
@@ -42,6 +53,16 @@ impl Cluster {
         &self,
         range: &KeyRange,
         revisions: RangeInclusive<i64>,
+        visit: impl FnMut(Vec<KeyValue>) -> Result<()>,
+    ) -> Result<()> {
+        self.filtered_events(range, revisions, None, visit).await
+    }
+
+    pub(crate) async fn filtered_events(
+        &self,
+        range: &KeyRange,
+        revisions: RangeInclusive<i64>,
+        filter: Option<FilterType>,
         mut visit: impl FnMut(Vec<KeyValue>) -> Result<()>,
     ) -> Result<()> {
         if revisions.is_empty() {
@@ -50,9 +71,15 @@ impl Cluster {
         // A refused watch has no error code, and gets no new token.
         self.check_readable(range).await?;
         let (first, last) = revisions.into_inner();
-        let mut responses = self.watch(range, first).await?;
+        let mut watch = self.watch(range, first, filter).await?;
         loop {
-            let response = next(&mut responses).await?;
+            let response = match timeout(PROXY_SILENCE_MAX, next(&mut watch)).await {
+                Ok(response) => response?,
+                Err(_) => {
+                    self.members_unless_proxy("does not report a watch's progress").await?;
+                    next(&mut watch).await?
+                }
+            };
             if response.compact_revision > 0 {
                 return Err(compacted(first));
             }
@@ -75,42 +102,55 @@ impl Cluster {
         &self,
         range: &KeyRange,
         start_revision: i64,
-    ) -> Result<Streaming<WatchResponse>> {
+        filter: Option<FilterType>,
+    ) -> Result<Watch> {
         let RangeRequest { key, range_end, .. } = request(range, 0);
         let create = WatchCreateRequest {
             key,
             range_end,
             start_revision,
             fragment: true,
+            filters: Vec::from_iter(filter.map(i32::from)),
             ..Default::default()
         };
-        let attempt = |transport, mut create: tonic::Request<_>| async move {
-            create.metadata_mut().remove("grpc-timeout");
-            let mut service = WatchClient::new(transport).max_decoding_message_size(usize::MAX);
-            service.watch(create.map(requests)).await
-        };
-        Ok(self.client.read_with("watch", create, attempt).await?)
+        let opened = self.hedged(|| async {
+            let (open, is_open) = watch::channel(());
+            let attempt = |transport, create: tonic::Request<_>| {
+                let mut requests = create.map(|create| requests(create, is_open.clone()));
+                requests.metadata_mut().remove("grpc-timeout");
+                let mut service = WatchClient::new(transport).max_decoding_message_size(usize::MAX);
+                async move { service.watch(requests).await }
+            };
+            let responses = self.client.read_with("watch", create.clone(), attempt).await?;
+            Ok(Watch { responses, _open: open })
+        });
+        opened.await
     }
 }
 
-fn requests(create: WatchCreateRequest) -> impl futures::Stream<Item = WatchRequest> {
+fn requests(
+    create: WatchCreateRequest,
+    mut is_open: watch::Receiver<()>,
+) -> impl futures::Stream<Item = WatchRequest> {
     async_stream::stream! {
         yield WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
         loop {
             let progress = RequestUnion::ProgressRequest(WatchProgressRequest {});
             yield WatchRequest { request_union: Some(progress) };
-            tokio::time::sleep(PROGRESS_PAUSE).await;
+            if timeout(PROGRESS_PAUSE, is_open.changed()).await.is_ok() {
+                break;
+            }
         }
     }
 }
 
 /// The next response with events, progress or the compacted revision.
-async fn next(responses: &mut Streaming<WatchResponse>) -> Result<WatchResponse> {
+async fn next(watch: &mut Watch) -> Result<WatchResponse> {
     let ended = |reason: &str| {
         Error::Unreadable(format!("the watch of the history ended ({reason}): try again"))
     };
     loop {
-        let response = tokio::time::timeout(SILENCE_MAX, responses.message()).await;
+        let response = timeout(SILENCE_MAX, watch.responses.message()).await;
         let response =
             response.or(Err(CallError::Deadline))?.map_err(|status| ended(status.message()))?;
         match response.ok_or_else(|| ended("closed by the server"))? {

@@ -53,7 +53,7 @@ impl Inspector {
     ) -> Result<Self> {
         let file = match point {
             Point::File(path) => open_snapshot(path, &progress).await?,
-            Point::Backup(point) => required(backup.as_ref())?.open(point, None, &progress).await?,
+            Point::Backup(_) => required(backup.as_ref())?.open(point, None, &progress).await?,
             _ => {
                 return Err(Error::Invalid(
                     "--snapshot takes a file, or backup: with now, a revision or a time".into(),
@@ -115,7 +115,16 @@ impl Inspector {
     /// The newest state, however long a quorum takes.
     pub(crate) async fn confirmed(&self, key: &[u8]) -> Result<View> {
         let revision = match &self.source {
-            Source::Cluster(cluster) => cluster.header(key, false).await?.revision,
+            Source::Cluster(cluster) => match cluster.header(key, false).await {
+                Err(Error::Call(error))
+                    if error.is_transient() && cluster.header(key, true).await.is_ok() =>
+                {
+                    return Err(Error::Unreadable(format!(
+                        "a member answers, but no quorum confirms the read ({error}): see `endpoint status --cluster`"
+                    )));
+                }
+                header => header?.revision,
+            },
             Source::File(file) => file.revision,
         };
         Ok(View::new(self.source.clone(), revision, &self.progress))
@@ -129,9 +138,10 @@ impl Inspector {
         let kept = match point {
             Point::Now => return self.now(selection.prefix()).await,
             Point::File(path) => {
+                self.check_same_keys().await?;
                 return Ok(self.newest_of(Arc::new(open_snapshot(path, &self.progress).await?)));
             }
-            Point::Backup(point) => return self.in_backup(point, selection).await,
+            Point::Backup(_) => return self.in_backup(point, selection).await,
             Point::Revision(revision) => self.at_revision(*revision, selection.prefix()).await,
             Point::Time(time_ms) => self.at_time(*time_ms, selection.prefix()).await,
         };
@@ -150,7 +160,7 @@ impl Inspector {
         let now = self.now(key).await?;
         if revision > now.revision {
             return Err(Error::Invalid(format!(
-                "there is no revision {revision}: the newest is {now}"
+                "there is no revision {revision}: the newest is {now}. For one from before a restore, give backup:{revision}"
             )));
         }
         let oldest = now.oldest_revision(key).await?;
@@ -170,16 +180,29 @@ impl Inspector {
         Ok(View { time_ms: Some(until_ms), ..self.at_revision(revision, key).await? })
     }
 
+    /// A file has the keys as the members store them.
+    async fn check_same_keys(&self) -> Result<()> {
+        if let Source::Cluster(cluster) = &self.source {
+            cluster
+                .members_unless_proxy(
+                    "may hide a namespace that the keys have in snapshots and backups",
+                )
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn in_backup(&self, point: &Point, selection: &KeySelection) -> Result<View> {
         let (backup, mut id) = (required(self.backup())?, None);
+        self.check_same_keys().await?;
         if let Source::Cluster(cluster) = &self.source {
             // The backup knows nothing of the user's permissions, and may be shared with other clusters.
             id = Some(cluster.check_readable(&selection.range()).await?.cluster_id);
         }
         let mut open = self.open_states.lock().await;
-        let found = open
-            .iter()
-            .position(|(its, cluster, _)| *cluster == id && *point != Point::Now && its == point);
+        let found = open.iter().position(|(its, cluster, _)| {
+            *cluster == id && *point.within_source() != Point::Now && its == point
+        });
         let state = match found {
             Some(at) => open.remove(at),
             None => {
@@ -187,7 +210,8 @@ impl Inspector {
                 (point.clone(), id, Arc::new(backup.open(point, id, &self.progress).await?))
             }
         };
-        let time_ms = if let Point::Time(time_ms) = point { Some(*time_ms) } else { None };
+        let time_ms =
+            if let Point::Time(time_ms) = point.within_source() { Some(*time_ms) } else { None };
         let view = View { time_ms, ..self.newest_of(state.2.clone()) };
         open.insert(0, state);
         Ok(view)

@@ -46,6 +46,9 @@ impl Change {
                 lines +=
                     "# only bytes that are not shown changed, such as white space or ciphertext\n";
             }
+            if old.ends_with('\n') != new.ends_with('\n') {
+                lines += "# only one of the values ends with a line break\n";
+            }
             if before.lease != after.lease {
                 lines +=
                     &format!("# the lease changed from {} to {}\n", lease(before), lease(after));

@@ -4,7 +4,7 @@ use crate::cluster::{Cluster, inspect};
 use crate::error::{Error, Result};
 use crate::text::escape;
 use drystone_api::drystonepb::inspection_client::InspectionClient;
-use drystone_api::etcdserverpb::{MemberListRequest, StatusRequest, StatusResponse};
+use drystone_api::etcdserverpb::{StatusRequest, StatusResponse};
 use drystone_client::{Client, Code, Error as CallError, ErrorKind, Transport};
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -44,7 +44,7 @@ impl Cluster {
     /// # Errors
     /// If no member lists the others.
     pub async fn members(&self) -> Result<Vec<Member>> {
-        let list = self.client.member_list(MemberListRequest::default()).await?;
+        let list = self.members_unless_proxy("hides the members").await?;
         let cluster = list.header.unwrap_or_default().cluster_id;
         let given = self.client.config().endpoints.iter().map(|it| it.as_str().to_owned());
         let mut answers = self.ask(given.collect()).await;
@@ -57,7 +57,7 @@ impl Cluster {
         let missing = list.members.iter().filter(|member| find(&answers, member.id).is_none());
         let urls = missing
             .flat_map(|member| &member.client_ur_ls)
-            .filter(|url| !answers.contains_key(*url));
+            .filter(|url| answer_of(&answers, url).is_none());
         let urls = urls.cloned().collect();
         answers.extend(self.ask(urls).await);
         *self.connected.lock() = answers
@@ -66,7 +66,8 @@ impl Cluster {
             .collect();
         let mut members = Vec::new();
         for member in list.members {
-            let error = member.client_ur_ls.iter().find_map(|url| answers.get(url)?.clone().err());
+            let error =
+                member.client_ur_ls.iter().find_map(|url| answer_of(&answers, url)?.clone().err());
             let message = "no endpoint or client URL leads to it".to_owned();
             let name = if member.name.is_empty() {
                 format!("{:x}", member.id)
@@ -119,8 +120,7 @@ impl Cluster {
                 Err(error) if error.code() == Code::Unimplemented => missing.push(format!(
                     "member {name} runs etcd or an earlier Drystone, which does not record this"
                 )),
-                Err(error) if error.kind() == ErrorKind::Denied => missing
-                    .push(format!("member {name} shows this only to a user with the role root")),
+                Err(error) if error.kind() == ErrorKind::Denied => return Err(Error::NeedsRoot),
                 Err(error) => missing.push(format!("member {name} does not answer ({error})")),
             }
         }
@@ -129,6 +129,14 @@ impl Cluster {
         }
         Ok((answers, missing))
     }
+}
+
+/// Endpoints are often given without a scheme.
+fn answer_of<'a>(
+    answers: &'a Answers,
+    url: &str,
+) -> Option<&'a std::result::Result<Reached, CallError>> {
+    answers.get(url).or_else(|| answers.get(url.split_once("://")?.1))
 }
 
 /// By endpoint.

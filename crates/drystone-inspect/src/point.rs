@@ -34,6 +34,11 @@ impl Point {
         }
     }
 
+    /// Without `backup:`.
+    pub(crate) fn within_source(&self) -> &Self {
+        if let Self::Backup(point) = self { point } else { self }
+    }
+
     fn revision_or_time(text: &str) -> Result<Self> {
         if text.eq_ignore_ascii_case("now") {
             return Ok(Self::Now);
@@ -45,6 +50,10 @@ impl Point {
                 format!("is {}, which is in the future", format_time(time_ms))
             }
             (_, Some(time_ms)) if !text.is_empty() => return Ok(Self::Time(time_ms)),
+            (_, None) if crate::time::parse(text, &chrono::Utc::now()).is_some() => {
+                "occurred twice or never, as the clocks were changed: add an offset such as +01:00"
+                    .to_owned()
+            }
             _ => "is not a revision, or a time such as 10m, 14:30 or 2026-01-31T14:30+01:00"
                 .to_owned(),
         };

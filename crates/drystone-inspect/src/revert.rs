@@ -1,6 +1,7 @@
 //! Puts keys back as they were, with ordinary transactions: first a [`Plan`], then [`Plan::apply`].
 
 mod apply;
+mod newer;
 mod plan;
 mod step;
 

@@ -15,7 +15,7 @@ impl Cluster {
         let asked = self
             .inspect_all(TimesRequest {}, |mut it, request| async move { it.times(request).await });
         let (answers, _) = asked.await.map_err(|error| match error {
-            Error::Unreadable(reason) => {
+            reason @ (Error::Unreadable(_) | Error::NeedsRoot) => {
                 Error::NotKept(format!("the times of revisions are unknown: {reason}"))
             }
             error => error,

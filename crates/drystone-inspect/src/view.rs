@@ -10,7 +10,7 @@ use crate::time::format_time;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::KeyRange;
+use drystone_types::{KeyRange, KeySelection};
 use std::fmt;
 use std::sync::Arc;
 
@@ -79,7 +79,8 @@ impl View {
         match (point, &self.source, self.time_ms) {
             (Point::File(path), ..) => path.display().to_string(),
             // After a restore, a backup has some revisions twice.
-            (_, Source::File(_), Some(time_ms)) => format!("backup:{}", format_time(time_ms)),
+            (Point::Backup(_), _, Some(time_ms)) => format!("backup:{}", format_time(time_ms)),
+            (_, Source::File(_), Some(time_ms)) => format_time(time_ms),
             (Point::Backup(_), ..) => format!("backup:{}", self.revision),
             _ => self.revision.to_string(),
         }
@@ -146,6 +147,19 @@ impl View {
             Ok(Page::new(pairs, more))
         })
         .await
+    }
+
+    /// Whether any key is selected.
+    pub(crate) async fn has_any(&self, selection: &KeySelection) -> Result<bool> {
+        let (mut next, mut limit) = (Some(selection.prefix().clone()), FIRST_PAGE_KEYS);
+        while let Some(start) = next {
+            let page = self.page(KeyRange { start, ..selection.range() }, limit, true).await?;
+            if page.pairs.iter().any(|pair| selection.contains(&pair.key)) {
+                return Ok(true);
+            }
+            (limit, next) = (page.next_limit(), page.next);
+        }
+        Ok(false)
     }
 
     /// The number of keys in a range.

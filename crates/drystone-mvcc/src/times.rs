@@ -4,7 +4,7 @@ use drystone_types::varint;
 
 const SPANS_MAX: usize = 16_384;
 /// When there are too many spans, gaps of up to this fraction of their age are left between them.
-const AGE_PER_GAP: u64 = 500;
+const AGE_PER_GAP: u64 = 250;
 /// A member that recorded nothing for longer may have missed revisions.
 const SILENCE_MS_MAX: u64 = 2_000;
 
@@ -45,9 +45,17 @@ impl RevisionTimes {
     }
 
     fn thin_out(&mut self, now_ms: u64) {
-        self.spans.dedup_by(|span, kept| {
-            span.until_ms - kept.until_ms <= (now_ms - span.until_ms) / AGE_PER_GAP
-        });
+        let mut kept = 0;
+        for at in 1..self.spans.len() {
+            let is_needed = self.spans.get(at + 1).is_none_or(|next| {
+                next.from_ms - self.spans[kept].until_ms > (now_ms - next.from_ms) / AGE_PER_GAP
+            });
+            if is_needed {
+                kept += 1;
+                self.spans[kept] = self.spans[at];
+            }
+        }
+        self.spans.truncate(kept + 1);
         self.spans.drain(..self.spans.len().saturating_sub(SPANS_MAX / 4 * 3));
     }
 
@@ -72,8 +80,7 @@ impl RevisionTimes {
     #[must_use]
     pub fn resolution_ms(&self, time_ms: u64) -> u64 {
         let age_ms = self.spans.last().map_or(0, |last| last.until_ms.saturating_sub(time_ms));
-        // A span that is removed joins two gaps.
-        SILENCE_MS_MAX + age_ms / AGE_PER_GAP * 4
+        SILENCE_MS_MAX + age_ms / AGE_PER_GAP
     }
 
     /// For each span three varints: the rise of the revision, the gap before it, and its length. Then

@@ -76,6 +76,13 @@ pub(crate) async fn save(visit: &Visit) -> Reply {
         async { if put(visit).await? { Ok(None) } else { current(visit).await.map(Some) } };
     let (code, problem) = match conflict.await {
         Ok(None) => return done(visit, "key", "saved"),
+        // The form was sent twice.
+        Ok(Some(Some(pair)))
+            if from_editor(visit.text("value"), visit.has("escapes"))
+                .is_ok_and(|it| it == pair.value) =>
+        {
+            return done(visit, "key", "saved");
+        }
         Ok(Some(_)) if visit.page == "new" => (
             StatusCode::CONFLICT,
             notice(
@@ -98,9 +105,10 @@ pub(crate) async fn save(visit: &Visit) -> Reply {
         }
         Err(error) => (status(&error), unwritten(&error)),
     };
+    let key = visit.key().ok().filter(|_| visit.page == "edit");
     Reply::Page(
         code,
-        html! { (problem) (form(visit, &revision, visit.text("value"), visit.has("escapes"))) },
+        html! { @if let Some(key) = key { (crumbs("keys", &key)) } (problem) (form(visit, &revision, visit.text("value"), visit.has("escapes"))) },
     )
 }
 

@@ -63,7 +63,7 @@ fn summary(health: &Health) -> Markup {
     let migration =
         match is_open.or(health.metric("drystone_migration_open").map(|open| open > 0.0)) {
             Some(true) => format!("{drystones} of {members} replaced"),
-            Some(false) => "closed to etcd".to_owned(),
+            Some(false) => "none".to_owned(),
             None => if is_etcd { "not begun" } else { "unknown" }.to_owned(),
         };
     let revision = health.statuses().filter_map(|(_, it)| Some(it.header?.revision)).max();

@@ -17,6 +17,7 @@ async fn make(visit: &Visit) -> Result<Plan> {
     let mut options = Options::default();
     options.unchanged_since = visit.has("since").then(|| visit.point("since")).transpose()?;
     options.detach_leases = visit.has("detach");
+    options.undo = visit.has("undo");
     Plan::new(visit.inspector(), visit.selection()?, &visit.text("to").parse()?, &options).await
 }
 
@@ -50,7 +51,7 @@ fn rows(plan: &Plan, is_wanted: fn(Action) -> bool) -> Result<Vec<Markup>> {
 
 pub(crate) async fn plan(visit: &Visit) -> Result<Markup> {
     let plan = make(visit).await?;
-    let (rows, to) = (rows(&plan, |_| true)?, plan.target.pin(&visit.point("to")?));
+    let (rows, to) = (rows(&plan, |_| true)?, &plan.to);
     let title = match plan.counts.values().sum::<u64>() {
         all if all > rows.len() as u64 => format!(
             "Plan: {} of {} keys; drystone ctl revert --dry-run lists all",
@@ -59,22 +60,27 @@ pub(crate) async fn plan(visit: &Visit) -> Result<Markup> {
         ),
         _ => "Plan".to_owned(),
     };
+    let spared = match visit.has("undo") {
+        true => "A key that is not as the revert left it stays as it is.".to_owned(),
+        false => format!("A key that changed after revision {} is left as it is.", plan.revision),
+    };
     Ok(html! {
         p {
-            @if visit.has("prefix") { "Keys with the prefix " code { (visit.text("prefix")) } } @else { strong { "All keys" } }
+            @if visit.has("prefix") && visit.text("prefix") != visit.text("match") { "Keys with the prefix " code { (visit.text("prefix")) } }
+            @else if visit.has("match") { "Keys" } @else { strong { "All keys" } }
             @if visit.has("match") { " that match " code { (visit.text("match")) } }
             " go back to " strong { (plan.target) } "."
         }
-        (notice("info", &plan.summary(), &format!("A key that changed after revision {} is left as it is.", plan.revision)))
+        (notice("info", &plan.summary(), &spared))
         @for warning in &plan.warnings { (notice("warn", "Before you revert", warning)) }
         form.actions method="post" {
-            @for name in ["prefix", "match", "detach"] { (hidden(name, visit.text(name))) }
-            (hidden("to", &to))
+            @for name in ["prefix", "match", "detach", "undo"] { (hidden(name, visit.text(name))) }
+            (hidden("to", to))
             (hidden("since", &plan.revision.to_string()))
             @if !visit.may_write { p.muted { "The console is read-only. Start it with --write to revert." } }
             @else if plan.writes() > 0 { button.danger { "Revert " (count(plan.writes())) @if plan.writes() == 1 { " key" } @else { " keys" } } }
             @if plan.counts.contains_key(&Action::LeaseGone) {
-                a.button href=(visit.with(&[("to", &to), ("detach", "1")])) { "Include keys whose lease is gone" }
+                a.button href=(visit.with(&[("to", to), ("detach", "1")])) { "Include keys whose lease is gone" }
             }
         }
         (table(&title, &["Action", "Key"], "There is nothing to revert.", html! { @for row in rows { (row) } }))
@@ -93,7 +99,7 @@ pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
     };
     let ended = plan.apply(&mut report, &mut unplanned).await;
     let all: u64 = plan.counts.values().sum();
-    let since = if ended.is_ok() { report.revision_after.to_string() } else { String::new() };
+    let after = if ended.is_ok() { report.revision_after.to_string() } else { String::new() };
     let before = report.revision_before.to_string();
     let content = html! {
         @if let Err(error) = &ended { (failure(error)) }
@@ -101,8 +107,8 @@ pub(crate) async fn apply(visit: &Visit) -> Result<Reply> {
         .actions {
             @if ended.is_err() { a.button.primary href=(visit.with(&[])) { "Continue" } }
             @if report.reverted > 0 {
-                a.button href=(visit.with_selection("changes", &[("from", &before), ("to", &since)])) { "Show the changes" }
-                a.button href=(visit.with_selection("revert", &[("to", &before), ("since", &since)])) { "Undo" }
+                a.button href=(visit.with_selection("changes", &[("from", &before), ("to", &after)])) { "Show the changes" }
+                @if !visit.has("undo") { a.button href=(visit.with(&[("undo", "1"), ("detach", "")])) { "Undo" } }
             }
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }

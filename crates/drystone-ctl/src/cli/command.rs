@@ -145,8 +145,11 @@ impl Command {
     pub(crate) fn suggestions(&self, arg: &str) -> Vec<&'static str> {
         const DISTANCE_MAX: usize = 2;
         let lower = arg.to_lowercase();
-        let near =
-            |name: &&str| name.starts_with(&lower) || levenshtein(&lower, name) <= DISTANCE_MAX;
+        // These are near to most short words, for which etcdctl suggests nothing.
+        let distance_max = |name| if ["top", "du"].contains(&name) { 0 } else { DISTANCE_MAX };
+        let near = |name: &&'static str| {
+            name.starts_with(&lower) || levenshtein(&lower, name) <= distance_max(*name)
+        };
         self.children.iter().map(|child| child.name).filter(near).collect()
     }
 }

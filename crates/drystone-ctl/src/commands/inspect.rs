@@ -30,6 +30,15 @@ const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Forma
 /// Opens `--snapshot`, or else the cluster.
 async fn open(context: &mut Context<'_>) -> Result<(Inspector, Waiter, Records), Failure> {
     let (snapshot, backup) = (point(context, "snapshot")?, backup(context)?);
+    let names_history =
+        backup.as_ref().is_some_and(|it| it.cluster.is_some() || it.timeline.is_some());
+    let is_of_backup = |flag| matches!(point(context, flag), Ok(Some(Point::Backup(_))));
+    let has_points = snapshot.is_none() && !context.flags.text("to").is_empty();
+    if names_history && has_points && !is_of_backup("from") && !is_of_backup("to") {
+        return Err(Failure::arguments(
+            "--backup-cluster and --backup-timeline apply only to points such as backup:1042 or backup:10m",
+        ));
+    }
     let (settings, progress) =
         (context.settings(FORMATS, Limit::Command, false)?, Progress::default());
     let mut waiter = Waiter::new(progress.clone(), context.shows_progress)?;
@@ -86,6 +95,10 @@ fn selection(context: &Context<'_>) -> Result<KeySelection, Failure> {
         return Err(Failure::arguments("--match is empty"));
     }
     Ok(KeySelection::new(prefix, patterns))
+}
+
+fn keys(count: u64) -> String {
+    format!("{count} key{}", if count == 1 { "" } else { "s" })
 }
 
 /// A flag for which 0 means no limit.

@@ -97,6 +97,7 @@ pub(super) const REVERT: Command = with_backup(leaf(
             "detach-leases",
             "put keys whose lease is gone without one; else they are skipped",
         ),
+        Flag::bool("undo", "take back the revert that printed this --to and --unchanged-since"),
         Flag::bool("dry-run", "only show the plan"),
         Flag::bool("yes", "do not ask").short('y'),
     ],

@@ -29,6 +29,10 @@ pub enum Outcome {
     Detached,
     /// The server or the client refuses a request of its size.
     TooLarge,
+    /// The user may not write it, or a key of its lease.
+    Denied,
+    /// The NOSPACE alarm allows deletions only.
+    NoSpace,
 }
 
 impl Outcome {
@@ -39,7 +43,11 @@ impl Outcome {
             Self::Changed => "not reverted (changed after the plan)",
             Self::LeaseEnded => "not reverted (lease ended after the plan)",
             Self::Detached => "put without lease (it ended after the plan)",
-            Self::TooLarge => "not reverted (larger than --max-request-bytes)",
+            Self::TooLarge => {
+                "not reverted (larger than --max-request-bytes of ctl or of the server)"
+            }
+            Self::Denied => "not reverted (permission denied)",
+            Self::NoSpace => "not reverted (NOSPACE alarm: save a snapshot before you compact)",
         }
     }
 }
@@ -109,6 +117,24 @@ impl Plan {
                 Ok(_) => Outcome::Changed,
                 Err(error) if error.is(EtcdError::LeaseNotFound) => Outcome::LeaseEnded,
                 Err(error) if is_too_large(&error) => Outcome::TooLarge,
+                Err(error)
+                    if error.is(EtcdError::NoSpace)
+                        && part.iter().any(|step| step.action != Action::Delete) =>
+                {
+                    for step in part.extract_if(.., |step| step.action != Action::Delete) {
+                        report.not_reverted += 1;
+                        unplanned(&step, Outcome::NoSpace);
+                    }
+                    parts.extend((!part.is_empty()).then_some((part, None)));
+                    continue;
+                }
+                // A user who may write nothing need not try each key.
+                Err(error)
+                    if error.is(EtcdError::PermissionDenied)
+                        && (report.reverted > 0 || report.not_reverted < BATCH_KEYS_MAX as u64) =>
+                {
+                    Outcome::Denied
+                }
                 Err(error) => return Err(error.into()),
             };
             if part.len() > 1 {

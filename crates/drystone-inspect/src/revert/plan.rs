@@ -1,5 +1,6 @@
 //! Finds the steps of a revert, and keeps them with their values: a compaction does not stop it then.
 
+use super::newer::Newer;
 use super::step::{Action, Circumstances, Step};
 use crate::cluster::Cluster;
 use crate::diff::{Change, Diff};
@@ -10,7 +11,7 @@ use crate::temp_table::{TableWriter, TempTable};
 use crate::view::View;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
-use drystone_types::{KeyRange, KeySelection, RangeEnd};
+use drystone_types::KeySelection;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use redb::ReadableTable as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,6 +33,9 @@ pub struct Options {
     pub unchanged_since: Option<Point>,
     /// Whether keys whose lease is gone are put without a lease, or left as they are.
     pub detach_leases: bool,
+    /// Takes back the revert that these points describe, however far it got: keys that are as it left
+    /// them get their state at `unchanged_since`.
+    pub undo: bool,
 }
 
 /// What a revert will do.
@@ -39,8 +43,9 @@ pub struct Options {
 pub struct Plan {
     /// The state that the keys get.
     pub target: View,
-    /// No key that changed after this revision is written. With it as [`Options::unchanged_since`], a
-    /// later plan has what is left of this one.
+    /// The point `to`, in words that mean the same later.
+    pub to: String,
+    /// With this as [`Options::unchanged_since`] and with `to`, a later plan has what is left of this one.
     pub revision: i64,
     /// The number of keys for each action that occurs.
     pub counts: BTreeMap<Action, u64>,
@@ -64,29 +69,40 @@ impl Plan {
         options: &Options,
     ) -> Result<Self> {
         let cluster = inspector.cluster()?.clone();
-        let since = match &options.unchanged_since {
-            Some(Point::File(_) | Point::Backup(_)) => {
-                return Err(Error::Invalid("--unchanged-since takes a revision or a time".into()));
+        if matches!(options.unchanged_since, Some(Point::File(_) | Point::Backup(_))) {
+            return Err(Error::Invalid("--unchanged-since takes a revision or a time".into()));
+        }
+        let mut target = inspector.view(to, &selection).await?;
+        let to = target.pin(to);
+        let (newer, now) = match (&options.unchanged_since, options.undo) {
+            (None, true) => {
+                return Err(Error::Invalid(
+                    "--undo needs the --to and --unchanged-since that the revert printed".into(),
+                ));
             }
-            Some(point) => Some(inspector.view(point, &selection).await?),
-            None => None,
+            (None, false) => (Newer::None, inspector.confirmed(selection.prefix()).await?),
+            (Some(since), false) => Newer::since(inspector, &selection, since).await?,
+            (Some(since), true) => {
+                let reverted =
+                    std::mem::replace(&mut target, inspector.view(since, &selection).await?);
+                (Newer::Unlike(reverted), inspector.confirmed(selection.prefix()).await?)
+            }
         };
-        let target = inspector.view(to, &selection).await?;
-        let now = inspector.confirmed(selection.prefix()).await?;
-        let revision = since.as_ref().unwrap_or(&now).revision;
-        let since = since.filter(|since| since.revision != now.revision);
+        let revision = match newer {
+            Newer::None => now.revision,
+            Newer::Since { revision, .. } => revision,
+            Newer::Unlike(_) => target.revision,
+        };
         let (steps, mut counts, mut warnings) =
             (TableWriter::<Order, Row>::new()?, BTreeMap::new(), BTreeSet::new());
         let mut diff = Diff::new(now, target.clone(), selection.clone());
         while let Some(changes) = diff.next_page().await? {
             let gone = gone_leases(&cluster, &changes).await?;
-            let deleted = deleted_since(since.as_ref(), &changes).await?;
+            let newer = newer.among(&changes).await?;
             let mut rows = Vec::new();
             for change @ Change { key, before: current, after: wanted } in &changes {
                 let given = Circumstances {
-                    is_newer: current
-                        .as_ref()
-                        .map_or(deleted.contains(key), |it| it.mod_revision > revision),
+                    is_newer: newer.contains(key),
                     is_lease_gone: wanted.as_ref().is_some_and(|it| gone.contains(&it.lease)),
                     may_detach: options.detach_leases,
                 };
@@ -105,8 +121,29 @@ impl Plan {
                 )
             }))?;
         }
+        if counts.is_empty()
+            && options.unchanged_since.is_none()
+            && !target.has_any(&selection).await?
+        {
+            return Err(Error::Invalid(format!(
+                "no key is selected, now or at {target}: a prefix has no wildcards, and a pattern must match the whole key"
+            )));
+        }
+        if newer.misses_deletions() && counts.contains_key(&Action::Create) {
+            warnings.insert("The revision of --unchanged-since is compacted. A key that somebody deleted between it and the compaction is put again.");
+        }
         let (steps, detach_leases) = (steps.finish()?, options.detach_leases);
-        Ok(Self { target, revision, counts, warnings, cluster, selection, detach_leases, steps })
+        Ok(Self {
+            target,
+            to,
+            revision,
+            counts,
+            warnings,
+            cluster,
+            selection,
+            detach_leases,
+            steps,
+        })
     }
 
     /// The number of keys that will be written.
@@ -144,24 +181,13 @@ async fn gone_leases(cluster: &Cluster, changes: &[Change]) -> Result<BTreeSet<i
     let ids = changes.iter().filter_map(|change| Some(change.after.as_ref()?.lease));
     let ids: BTreeSet<i64> = ids.filter(|id| *id != 0).collect();
     let ask = |id| async move {
-        let lease =
-            cluster.client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false }).await?;
+        let lease = cluster
+            .hedged(|| {
+                cluster.client.lease_time_to_live(LeaseTimeToLiveRequest { id, keys: false })
+            })
+            .await?;
         Ok::<_, Error>((lease.ttl < 0).then_some(id))
     };
     let gone: Vec<_> = stream::iter(ids).map(ask).buffered(LEASE_CALLS_MAX).try_collect().await?;
     Ok(gone.into_iter().flatten().collect())
-}
-
-/// The keys that do not exist now, but did at `since`.
-async fn deleted_since(since: Option<&View>, changes: &[Change]) -> Result<BTreeSet<Bytes>> {
-    let absent = changes.iter().filter(|change| change.before.is_none());
-    let mut absent: BTreeSet<Bytes> = absent.map(|change| change.key.clone()).collect();
-    let mut deleted = BTreeSet::new();
-    while let (Some(since), Some(first), Some(last)) = (since, absent.first(), absent.last()) {
-        let end = RangeEnd::Before([last, &b"\0"[..]].concat().into());
-        let page = since.page(KeyRange { start: first.clone(), end }, absent.len(), true).await?;
-        deleted.extend(page.pairs.iter().filter_map(|pair| absent.take(&pair.key)));
-        absent = page.next.map(|next| absent.split_off(&next)).unwrap_or_default();
-    }
-    Ok(deleted)
 }

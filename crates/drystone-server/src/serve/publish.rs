@@ -8,6 +8,7 @@ use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
+use crate::member::times::Times;
 use crate::services::Services;
 use drystone_go::format_duration;
 use std::convert::Infallible;
@@ -59,7 +60,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         urls = services.cluster.config.advertise_client_urls.join(","),
         "ready to serve client requests"
     );
-    services.cluster.times.record(services.cluster.revision());
+    services.cluster.times.record(services.cluster.revision(), Times::now_ms());
     services.cluster.ready.send_replace(true);
     // A set aborts its tasks when it is dropped: aborting this task aborts them too.
     let mut served = JoinSet::new();

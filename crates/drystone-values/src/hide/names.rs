@@ -5,6 +5,10 @@
 const SECRET: &[&str] = &[
     "password",
     "passwd",
+    // `pass`, as `ends_with` sees it.
+    "pas",
+    "pwd",
+    "authorization",
     "passphrase",
     "passwordhash",
     "secret",
@@ -20,7 +24,8 @@ const SECRET: &[&str] = &[
 ];
 
 /// These name a secret that is stored elsewhere, or are a count.
-const HARMLESS: &[&str] = &["pullsecret", "existingsecret", "tlssecret", "maxtoken"];
+const HARMLESS: &[&str] =
+    &["pullsecret", "existingsecret", "tlssecret", "maxtoken", "bypas", "compas", "proxypas"];
 
 /// Fields that only describe a secret, as in a volume, a reference or an OpenAPI schema.
 const DESCRIPTION: &[&str] = &[
@@ -45,6 +50,7 @@ const DESCRIPTION: &[&str] = &[
 ];
 
 pub(crate) fn is_secret(name: &str) -> bool {
+    let name = name.strip_suffix("/value").unwrap_or(name);
     ends_with(name, SECRET) && !ends_with(name, HARMLESS)
 }
 

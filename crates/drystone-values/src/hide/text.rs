@@ -1,6 +1,6 @@
 //! Hides the secrets in text of any syntax.
 
-use super::fields;
+use super::{fields, names};
 use std::ops::Range;
 
 pub(crate) fn placeholder(bytes: usize) -> String {
@@ -10,7 +10,11 @@ pub(crate) fn placeholder(bytes: usize) -> String {
 /// Returns nothing if there is no secret.
 pub(crate) fn hide(text: &str) -> Option<String> {
     let mut secrets = fields::find(text);
-    secrets.extend(private_keys(text).chain(url_passwords(text)).filter(|range| !range.is_empty()));
+    let others = private_keys(text)
+        .chain(url_passwords(text))
+        .chain(dsn_passwords(text))
+        .chain(xml_elements(text));
+    secrets.extend(others.filter(|range| !range.is_empty()));
     if secrets.is_empty() {
         return None;
     }
@@ -41,6 +45,21 @@ fn private_keys(text: &str) -> impl Iterator<Item = Range<usize>> {
         let start = text.len() - rest.len();
         let body = rest.split("-----").next()?.trim_end();
         label.contains("PRIVATE KEY").then_some(start..start + body.len())
+    })
+}
+
+/// As in `user:password@tcp(host)/database`.
+fn dsn_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
+    text.match_indices("@tcp(").filter_map(|(end, mark)| {
+        let word = text[..end].rsplit(mark).next()?.rsplit([' ', '\n', '"']).next()?;
+        Some(end - word.split_once(':')?.1.len()..end)
+    })
+}
+
+fn xml_elements(text: &str) -> impl Iterator<Item = Range<usize>> {
+    text.match_indices("</").filter_map(|(end, _)| {
+        let (name, content) = text[..end].rsplit_once('<')?.1.split_once('>')?;
+        (!name.starts_with('/') && names::is_secret(name)).then(|| end - content.len()..end)
     })
 }
 

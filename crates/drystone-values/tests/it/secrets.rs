@@ -36,6 +36,10 @@ fn secrets_are_hidden_and_their_surroundings_kept() {
         "db.password = two hunter2\nkept",
         "password = \"\"\"\nhunter2\n\"\"\"\nkept",
         "host=db password='it''s hunter2' user=kept",
+        "DB_PASS=hunter2\nMYSQL_PWD=hunter2\nbypass=kept",
+        "root:hunter2@tcp(kept:3306)/db",
+        "<db><password>hunter2</password><user>kept</user></db>",
+        r#"{"Authorization":"Bearer hunter2","Accept":"kept"}"#,
         "run --token=hunter2 --kept",
         "user:kept password:hunter2",
         "https://kept/?access_token=hunter2",
@@ -60,6 +64,7 @@ fn secrets_are_hidden_and_their_surroundings_kept() {
 #[test]
 fn whole_values_are_hidden() {
     assert_eq!(check("/app/db_password", "hunter2"), "<hidden, 7 bytes>");
+    check("/app/db/password/value", "hunter2");
     check("/app/credentials", r#"{"a":"hunter2"}"#);
     check("/app/secrets/a", r#"{"a":"hunter2"}"#);
     check("/registry/secrets/a/b", r#"{"data":{"a":"hunter2"#);

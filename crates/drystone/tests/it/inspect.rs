@@ -234,3 +234,32 @@ async fn bad_input_is_named() {
     // etcdctl's abbreviations keep their meaning.
     assert_eq!(site.run("ctl h t; ctl r list"), site.run("ctl help txn"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_leaves_no_watch_open() {
+    for program in programs() {
+        Site::start(&program, &[]).await.run(
+            r#"ctl put a 1; ctl compaction 2; ctl put a 2; ctl put b 1
+            drystone ui > out 2>&1 & trap "kill $!" EXIT
+            soon() { timeout 60 bash -c "until $1; do sleep 0.1; done"; }
+            soon 'grep http:// out'
+            curl -sf "$(grep -o 'http://[^ ]*' out)tail?live=1&prefix=a&n=[1-3]" | grep 'revision 3'
+            soon 'curl -s $ETCDCTL_ENDPOINTS/metrics | grep -x "etcd_debugging_mvcc_watch_stream_total 0"'"#,
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_hangs_is_avoided_and_a_proxy_is_not_compared_with_a_file() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run("for v in 1 2 3; do ctl put a $v; done; ctl snapshot save s.db");
+    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let both = format!("export ETCDCTL_ENDPOINTS+=,{}", silent.local_addr().unwrap());
+    site.run(&format!("{both}; for n in 1 2 3 4; do ctl diff --from 2; done"));
+    let proxy = format!("127.0.0.1:{}", drystone_cluster::free_ports(1).unwrap()[0]);
+    let start = format!(
+        "drystone grpc-proxy start --endpoints $ETCDCTL_ENDPOINTS --namespace /ns --listen-addr {proxy} \
+         --advertise-client-url {proxy} > log 2>&1 & trap \"kill $!\" EXIT; ETCDCTL_ENDPOINTS={proxy}"
+    );
+    site.fails(&format!("{start}; ctl revert '' --to s.db --yes"), 128, "may hide a namespace");
+}

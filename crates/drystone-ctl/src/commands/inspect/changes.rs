@@ -43,6 +43,9 @@ pub(crate) async fn history(context: &mut Context<'_>) -> Result<Exit, Failure> 
             context.err(format!("Older versions are kept: give --to {}.", first - 1))
         }
         Some(_) => {}
+        None if context.args()[0].contains(&b'\\') => context.err(
+            "No version of this key is kept. For a key with escapes, write $'KEY' in the shell.",
+        ),
         None => context.err("No version of this key is kept."),
     }
     if history.oldest_revision > 1 && !history.has_older {

@@ -4,7 +4,7 @@ use drystone_go::format_bytes;
 use drystone_inspect::{Space, Usage};
 
 use super::records::Field;
-use super::{limit, open, selection};
+use super::{keys, limit, open, selection};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
@@ -13,9 +13,10 @@ pub(crate) async fn du(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let (inspector, mut waiter, mut records) = open(context).await?;
     let view = waiter.wait(inspector.now(selection.prefix())).await?;
     let usage = waiter.wait(view.usage(selection)).await?;
-    let Space { keys, live_bytes, history_bytes, .. } = usage.total;
+    let Space { live_bytes, history_bytes, .. } = usage.total;
     let [live, history] = [live_bytes, history_bytes].map(format_bytes);
-    let text = format!("{keys} keys, {live} live and {history} of history at {view}\n");
+    let text =
+        format!("{}, {live} live and {history} of history at {view}\n", keys(usage.total.keys));
     records.summary(
         context,
         "total",

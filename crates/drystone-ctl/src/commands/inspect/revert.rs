@@ -7,7 +7,7 @@ use drystone_inspect::text::shell_word;
 
 use super::records::{Field, Records};
 use super::waiter::Waiter;
-use super::{open, point, required_point, selection};
+use super::{keys, open, point, required_point, selection};
 use crate::cli::Kind;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -22,6 +22,7 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let mut options = Options::default();
     options.unchanged_since = point(context, "unchanged-since")?;
     options.detach_leases = context.flags.bool("detach-leases");
+    options.undo = context.flags.bool("undo");
     let (inspector, mut waiter, mut records) = open(context).await?;
     let plan = waiter.wait(Plan::new(&inspector, selection, &to, &options)).await?;
     inspector.progress().clear();
@@ -32,13 +33,16 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     if !context.flags.bool("yes") && !waiter.wait(confirm(context, plan.writes())).await? {
         return Err(Failure::new(Exit::ERROR, "nothing was changed: answer yes, or give --yes"));
     }
-    let to = shell_word(plan.target.pin(&to).as_bytes());
-    let detach = if options.detach_leases { " --detach-leases" } else { "" };
+    let points =
+        format!("--to {} --unchanged-since {}", shell_word(plan.to.as_bytes()), plan.revision);
+    let switches = ["detach-leases", "undo"].into_iter().filter(|name| context.flags.bool(name));
     let resume =
-        command(context, &format!("--to {to} --unchanged-since {}{detach}", plan.revision));
+        command(context, &switches.fold(points.clone(), |flags, name| flags + " --" + name));
+    let undo = (!options.undo).then(|| command(context, &(points + " --undo")));
+    let or_undo = if options.undo { "" } else { " (or add --undo to take it back)" };
     // A process that is killed cannot say it later.
-    context.err(format!("If this is interrupted, continue with:\n  {resume}"));
-    apply(context, &mut waiter, &mut records, &plan).await
+    context.err(format!("If this is interrupted, continue with this{or_undo}:\n  {resume}"));
+    apply(context, &mut waiter, &mut records, &plan, undo).await
 }
 
 async fn show(
@@ -94,6 +98,7 @@ async fn apply(
     waiter: &mut Waiter,
     records: &mut Records,
     plan: &Plan,
+    undo: Option<String>,
 ) -> Result<Exit, Failure> {
     let mut report = Report::default();
     // An output that is closed must not stop the revert half way. The summary fails then.
@@ -101,16 +106,11 @@ async fn apply(
         drop(print_key(context, records, "unplanned", step, outcome.name()))
     };
     let ended = waiter.wait(plan.apply(&mut report, &mut unplanned)).await;
-    let Report { reverted, not_reverted, revision_before: before, revision_after: after, .. } =
-        report;
-    let undo = match &ended {
-        Ok(()) if reverted > 0 => Some(format!("--to {before} --unchanged-since {after}")),
-        // The last transaction may have been written too.
-        Err(_) if before > 0 => Some(format!("--to {before}")),
-        _ => None,
-    };
-    let undo = undo.map(|points| command(context, &points));
-    let mut text = format!("Reverted {reverted} of {}.\n", keys(plan.writes()));
+    let Report { reverted, not_reverted, .. } = report;
+    // The last transaction may have been written too.
+    let at_least = if ended.is_err() { "at least " } else { "" };
+    let undo = undo.filter(|_| reverted > 0 || ended.is_err());
+    let mut text = format!("Reverted {at_least}{reverted} of {}.\n", keys(plan.writes()));
     text.extend(undo.iter().map(|undo| format!("Undo this with:\n  {undo}\n")));
     let fields = vec![
         Field::new("reverted", reverted),
@@ -125,10 +125,6 @@ async fn apply(
             format!("{} not reverted; the output says why", keys(count)),
         )),
     }
-}
-
-fn keys(count: u64) -> String {
-    format!("{count} key{}", if count == 1 { "" } else { "s" })
 }
 
 /// This command line with other points, and without passwords.

@@ -9,6 +9,7 @@ use crate::member::hub::HubHandle;
 use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
 use crate::member::snapshots::Received;
+use crate::member::times::Times;
 use crate::member::view::View;
 use crate::member::wait::receive;
 use crate::observability::metrics::Batch;
@@ -245,9 +246,8 @@ impl ApplyThread {
 
     /// A member that replays its log or has no leader does not know the cluster's revision.
     fn record_time(&self, revision: i64) {
-        if self.cluster.has_leader() && *self.cluster.ready.borrow() {
-            self.cluster.times.record(revision);
-        }
+        let is_known = self.cluster.has_leader() && *self.cluster.ready.borrow();
+        self.cluster.times.observe(is_known.then_some(revision), Times::now_ms());
     }
 
     fn note_live_bytes(&self) {

@@ -95,4 +95,55 @@ async fn compacted_history_comes_from_the_backup_or_a_native_snapshot() {
         assert_eq!(site.kv.get("a").await.unwrap().unwrap().value, value, "{to}");
     }
     assert_eq!(site.run("ls tmp"), "");
+    for flag in ["--backup-timeline=1", "--backup-cluster=1"] {
+        site.fails(
+            &format!("ctl revert a --to 5 --backup file://$PWD/b {flag}"),
+            128,
+            "apply only to points",
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undo_takes_back_all_parts_of_a_revert_and_nothing_else() {
+    for program in programs() {
+        let site = Site::start(&program, &[]).await;
+        site.run(
+            "for k in a b c d; do ctl put $k 1; done; ctl snapshot save s.db; ctl del --prefix ''",
+        );
+        // The first part, others' writes, and the rest.
+        let revert = "ctl revert '' --to s.db --unchanged-since 6 --yes";
+        site.run(&format!("{revert} --match a,b; ctl del b; ctl put c 2; ctl put e 1"));
+        let output = site.run(revert);
+        assert!(output.contains(": 1 to create, 3 to skip"), "{output}");
+        site.run(&format!("ctl put f 1; {} --yes", command_after(&output, "Undo this")));
+        assert_eq!(site.run("ctl diff --from 6 --keys-only"), "added c\nadded e\nadded f\n");
+
+        let output = site.run(&format!("ctl compaction 10; {revert}"));
+        assert!(
+            output.contains("--unchanged-since is compacted") && output.contains("Reverted 1 of 1"),
+            "{output}"
+        );
+        for selection in ["'a*'", "a --match 'b*'"] {
+            site.fails(&format!("ctl revert {selection} --to s.db"), 128, "no key is selected");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_is_refused_does_not_hold_up_the_others() {
+    let site = Site::start(&drystone(), &["--quota-backend-bytes=100000", "--bcrypt-cost=4"]).await;
+    site.run(
+        "ctl put a 1; ctl put a 2; ctl put ab 1; ctl user add root:r; ctl user add u:p; ctl role add u
+        ctl role grant-permission u read a --prefix; ctl role grant-permission u write ab
+        ctl user grant-role root root; ctl user grant-role u u; ctl auth enable",
+    );
+    let (code, output) = revert_around(&site, "a --to 2 --user u:p", "true");
+    assert!(code == 1 && output.contains("(permission denied) a\nReverted 1 of 2"), "{output}");
+    site.run("ctl auth disable --user root:r");
+    site.wait_for(
+        "head -c 30000 /dev/urandom | ctl put ab || ctl alarm list | grep NOSPACE; ! ctl put a 2",
+    );
+    let (code, output) = revert_around(&site, "a --to 2", "true");
+    assert!(code == 1 && output.contains("before you compact) a\nReverted 1 of 2"), "{output}");
 }
