@@ -1,0 +1,9 @@
+import js from "@eslint/js";
+import globals from "globals";
+
+export default [
+  js.configs.recommended,
+  { languageOptions: { globals: globals.browser }, rules: { eqeqeq: "error", "prefer-const": "error" } },
+  { files: ["assets/*.js"], languageOptions: { sourceType: "script" } },
+  { files: ["browser/*.js"], languageOptions: { globals: globals.nodeBuiltin } },
+];
