@@ -1,7 +1,7 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::Step;
-use crate::{codegen, etcd, layers, prerequisites, public_items, sim, tools};
+use crate::{codegen, console, etcd, layers, prerequisites, public_items, sim, tools};
 use std::path::Path;
 use std::process::Command;
 
@@ -44,6 +44,8 @@ pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
             .arg(format!("--partition=slice:{}/{SHARES}", share(root)))
             .run()?;
     }
+    // nextest has built the binary for the tests of its crate.
+    console::test(root)?;
     Step::cargo(root).args("test --workspace --doc").run()?;
     if args.all {
         etcd::first(Step::cargo(root), root)
@@ -67,6 +69,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
     check_go(root)?;
+    console::lint(root)?;
     layers::run(root)?;
     codegen::check(root)?;
     // Advisories need the network: the nightly workflow checks them.

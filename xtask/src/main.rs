@@ -4,6 +4,7 @@
 
 mod checks;
 mod codegen;
+mod console;
 mod etcd;
 mod image;
 mod layers;
@@ -49,6 +50,8 @@ enum Verb {
     Conform(programs::Arguments),
     /// Simulate whole clusters, each from one seed, and check their histories.
     Sim(programs::Arguments),
+    /// Test the web console in Chromium; with --screenshot, write docs/console.png.
+    Console(console::Args),
     /// Make the Debian package, with manual pages and completions.
     Package(package::Args),
     /// Check that the Dockerfile installs every shared library that the binary needs.
@@ -78,6 +81,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Bench(args) => programs::bench(&args, &root),
         Verb::Conform(args) => programs::conform(&args, &root),
         Verb::Sim(args) => sim::run(&args, &root),
+        Verb::Console(args) => console::run(&args, &root),
         Verb::Package(args) => package::run(&args, &root),
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),

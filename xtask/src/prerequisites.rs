@@ -58,6 +58,28 @@ const COMPARE: &[Need] = &[
     },
 ];
 
+const NODE: &[Need] = &[
+    Need {
+        what: "Node.js, for the console's tests and lints",
+        packages: &["nodejs"],
+        found: || in_path("node"),
+    },
+    Need { what: "npm, for their libraries", packages: &["npm"], found: || in_path("npm") },
+];
+
+const BROWSER: &[Need] = &[
+    Need {
+        what: "chromium, or a browser's path in DRYSTONE_CHROMIUM, for the console's tests",
+        packages: &["chromium"],
+        found: || in_path("chromium") || std::env::var_os("DRYSTONE_CHROMIUM").is_some(),
+    },
+    Need {
+        what: "openssl, for a certificate",
+        packages: &["openssl"],
+        found: || in_path("openssl"),
+    },
+];
+
 const CHAOS: &[Need] = &[
     Need { what: "ip, for network namespaces", packages: &["iproute2"], found: || in_path("ip") },
     Need {
@@ -115,6 +137,16 @@ pub(crate) fn build_beside(
 pub(crate) fn compare(root: &Path) -> anyhow::Result<()> {
     build(root)?;
     ensure(root, COMPARE)
+}
+
+/// What the lints of the console's script need.
+pub(crate) fn node(root: &Path) -> anyhow::Result<()> {
+    ensure(root, NODE)
+}
+
+/// What the console's tests need, beside [`node`].
+pub(crate) fn browser(root: &Path) -> anyhow::Result<()> {
+    ensure(root, BROWSER)
 }
 
 /// What real faults of disks and networks need, beside a build.

@@ -82,10 +82,15 @@ fn start_console(binary: &Path, endpoints: &str) -> anyhow::Result<(Child, Strin
 /// Builds the binary and returns its path.
 pub(crate) fn build(root: &Path, release: bool) -> anyhow::Result<PathBuf> {
     compile(root, &["drystone"], release)?;
+    Ok(binary(root, release))
+}
+
+/// Where cargo puts the binary.
+pub(crate) fn binary(root: &Path, release: bool) -> PathBuf {
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     let profile = if release { "release" } else { "debug" };
-    Ok(root.join(target).join(profile).join("drystone"))
+    root.join(target).join(profile).join("drystone")
 }
 
 fn compile(root: &Path, packages: &[&str], release: bool) -> anyhow::Result<()> {
