@@ -6,7 +6,7 @@ import { setTimeout } from "node:timers/promises";
 import { Cluster, call } from "./cluster.js";
 import { Tab, launch } from "./tab.js";
 
-const LOAD_MS = 60_000;
+const LOAD_MS = 45_000;
 const KEYS = 2_400;
 const IMAGE_BYTES_MAX = 150_000;
 
@@ -23,7 +23,7 @@ async function load({ url }, signal) {
 const [browser, store, tab] = [await launch(), new Cluster(), new Tab()];
 try {
   await store.start({ names: ["m1", "m2", "m3"], hasBackup: true });
-  await tab.start(browser, { viewport: { width: 1200, height: 670 }, deviceScaleFactor: 1.5 });
+  await tab.start(browser, { viewport: { width: 1200, height: 670 } });
   await tab.open(await store.ui("--write"));
   await Promise.all(store.members.map((member) => load(member, AbortSignal.timeout(LOAD_MS))));
   await tab.see("The cluster is healthy");

@@ -15,8 +15,8 @@ const NARROW = { width: 375, height: 700 };
 export function launch() {
   const executablePath = DRYSTONE_CHROMIUM ?? PATH.split(delimiter).map((it) => join(it, "chromium")).find(existsSync);
   assert(executablePath, "install chromium, or set DRYSTONE_CHROMIUM");
-  // Without the rule Chromium looks up its maker's hosts. Text without coloured edges makes smaller pictures.
-  const args = ["--disable-gpu", "--disable-lcd-text", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
+  // Without the rule Chromium looks up its maker's hosts.
+  const args = ["--disable-gpu", "--disable-quic", "--no-proxy-server", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"];
   return chromium.launch({ executablePath, args });
 }
 
