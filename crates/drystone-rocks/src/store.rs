@@ -359,14 +359,31 @@ impl Backend for RocksBackend {
         File::open(parent).and_then(|parent| parent.sync_all()).map_err(|error| {
             BackendError::io(ACTION, format_args!("{}: {error}", dir.display()))
         })?;
-        // Batches written since the call may or may not be in the copy, so read its own mark.
-        let families = [options::UNUSED, Table::Meta.name()];
-        let mut quiet = Options::default();
-        quiet.set_log_level(rocksdb::LogLevel::Error);
-        let copy = DB::open_cf_for_read_only(&quiet, dir, families, false)
-            .map_err(|error| from_engine("read back a checkpoint", dir, &error))?;
-        applied_of(&InFiles(&copy))
+        self.damage.note(read_back(dir))
     }
+}
+
+/// Reads all of a checkpoint, so that damage is not passed on to another member or a backup. Returns its
+/// own mark: batches that were written meanwhile may or may not be in it.
+fn read_back(dir: &Path) -> Result<Applied, BackendError> {
+    const OPEN_FILES_MAX: i32 = 32;
+    let families = Table::ALL.iter().map(|table| table.name()).chain([options::UNUSED]);
+    let mut quiet = Options::default();
+    quiet.set_log_level(rocksdb::LogLevel::Error);
+    quiet.set_max_open_files(OPEN_FILES_MAX);
+    let copy = DB::open_cf_for_read_only(&quiet, dir, families, false)
+        .map_err(|error| from_opening(dir, &error))?;
+    for table in Table::ALL {
+        let mut uncached = ReadOptions::default();
+        uncached.fill_cache(false);
+        let mut records = copy.raw_iterator_cf_opt(read::column_family(&copy, table), uncached);
+        records.seek_to_first();
+        while records.valid() {
+            records.next();
+        }
+        records.status().map_err(|error| from_engine("read back a checkpoint", dir, &error))?;
+    }
+    applied_of(&InFiles(&copy))
 }
 
 impl fmt::Debug for RocksBackend {

@@ -75,3 +75,30 @@ fn a_missing_or_cut_file_is_found_at_opening() {
         }
     }
 }
+
+#[test]
+fn a_checkpoint_does_not_pass_damage_on() {
+    let (dir, copies) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    filled(dir.path());
+    let (store, file) =
+        (RocksBackend::open(dir.path(), Config::default()).unwrap(), largest_sst(dir.path()));
+    let mut content = fs::read(&file).unwrap();
+    content[20] ^= 1;
+    fs::write(&file, content).unwrap();
+    assert!(matches!(
+        store.checkpoint(&copies.path().join("a")),
+        Err(BackendError::Corrupt { .. })
+    ));
+    assert!(store.damage().is_some());
+}
+
+#[test]
+fn a_manifest_that_is_missing_is_damage() {
+    let dir = tempfile::tempdir().unwrap();
+    filled(dir.path());
+    fs::write(dir.path().join("CURRENT"), "MANIFEST-800005\n").unwrap();
+    assert!(matches!(
+        RocksBackend::open(dir.path(), Config::default()),
+        Err(BackendError::Corrupt { .. })
+    ));
+}
