@@ -100,9 +100,10 @@ async fn apply(
     plan: &Plan,
     undo: Option<String>,
 ) -> Result<Exit, Failure> {
-    let mut report = Report::default();
+    let (mut report, mut first) = (Report::default(), None);
     // An output that is closed must not stop the revert half way. The summary fails then.
     let mut unplanned = |step: &Step, outcome: Outcome| {
+        first = first.or((outcome != Outcome::Detached).then_some(outcome));
         drop(print_key(context, records, "unplanned", step, outcome.name()))
     };
     let ended = waiter.wait(plan.apply(&mut report, &mut unplanned)).await;
@@ -118,11 +119,11 @@ async fn apply(
         Field::new("undo", undo),
     ];
     ended.and(records.summary(context, "result", fields, &text))?;
-    match not_reverted {
-        0 => Ok(Exit::SUCCESS),
-        count => Err(Failure::new(
+    match first {
+        None => Ok(Exit::SUCCESS),
+        Some(first) => Err(Failure::new(
             Exit::ERROR,
-            format!("{} not reverted; the output says why", keys(count)),
+            format!("{} left out; the first was {}", keys(not_reverted), first.name()),
         )),
     }
 }

@@ -147,6 +147,6 @@ mod tests {
     #[test]
     fn as_many_methods_as_etcd_has_are_there_from_the_start() {
         assert_eq!(METHODS.iter().filter(|method| method.at_start).count(), 45);
-        assert_eq!(METHODS.len(), 55);
+        assert_eq!(METHODS.len(), 60);
     }
 }
