@@ -158,7 +158,24 @@ groups:
           severity: critical
         annotations:
           summary: '{{ $labels.job }}: the data of {{ $labels.instance }} differs from the majority; the member is quarantined and serves no clients.'
-          description: 'Stop it, remove it from the cluster, and let it join again with an empty data directory.'
+          description: 'If this lasts, its log says why it does not repair itself. Then stop it, remove it from the cluster, and let it join again with an empty data directory.'
+      - alert: drystoneLogDamaged
+        expr: |
+          drystone_log_damaged{job=~".*(etcd|drystone).*"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }}: the write-ahead log of {{ $labels.instance }} is damaged; the member could not start again.'
+          description: 'Its log says why it does not repair itself. If it is the only member, save a snapshot now.'
+      - alert: drystoneRepaired
+        expr: |
+          time() - (drystone_repair_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} has repaired damaged data within the last day.'
+          description: 'Check its disk and memory. Its log names the damaged files, which can be removed.'
       - alert: drystoneMembersDiffer
         expr: |
           drystone_migration_differing_members{job=~".*(etcd|drystone).*"} > 0

@@ -67,6 +67,10 @@ tests:
         values: '500000000x120'
       - series: 'drystone_digest_set_aside{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_log_damaged{job="etcd",instance="a"}'
+        values: '1x120'
+      - series: 'drystone_repair_seconds{job="etcd",instance="a"}'
+        values: '1x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '1x120'
       - series: 'drystone_apply_lag_entries{job="etcd",instance="a"}'
@@ -112,6 +116,10 @@ tests:
           - labels: '{alertname="etcdDatabaseHighFragmentationRatio", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneSetAside", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneLogDamaged", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneRepaired", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneMembersDiffer", severity="critical"}'
             value: 1
@@ -183,6 +191,10 @@ tests:
       - series: 'etcd_mvcc_db_total_size_in_bytes{job="etcd",instance="b"}'
         values: '500000000x120'
       - series: 'drystone_digest_set_aside{job="etcd",instance="a"}'
+        values: '0x120'
+      - series: 'drystone_log_damaged{job="etcd",instance="a"}'
+        values: '0x120'
+      - series: 'drystone_repair_seconds{job="etcd",instance="a"}'
         values: '0x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '0x120'

@@ -27,6 +27,17 @@ pub enum AutoCompaction {
     Revisions(i64),
 }
 
+/// What a server does about damaged data. A repair restarts the process, so a server inside another
+/// program has none.
+#[derive(Clone, Copy, Debug, Default)]
+#[non_exhaustive]
+pub struct RepairConfig {
+    /// Whether the data is fetched again from the other members.
+    pub is_automatic: bool,
+    /// Pause between two scans for damage; zero for no scans.
+    pub scan_interval: Duration,
+}
+
 /// All settings of a server.
 #[derive(Clone, Debug)]
 pub struct Config {

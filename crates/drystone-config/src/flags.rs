@@ -604,6 +604,18 @@ const OWN: &[Flag] = &[
         "a member that lost its data rejoins the cluster as a new member",
     ),
     used(
+        "auto-repair",
+        Kind::Bool,
+        "true",
+        "a member with damaged data gets it again from the others",
+    ),
+    used(
+        "damage-scan-interval",
+        Kind::Duration,
+        "6h",
+        "pause between two scans of the log and the store for damage; 0 disables them",
+    ),
+    used(
         "drystone-max-connections-per-address",
         Kind::Uint,
         "0",

@@ -69,7 +69,7 @@ mod yaml;
 
 pub use backup::Backup;
 pub use bootstrap::{Bootstrap, RegistryConfig, SrvConfig, parse_initial_cluster};
-pub use config::{AutoCompaction, ClusterState, Config};
+pub use config::{AutoCompaction, ClusterState, Config, RepairConfig};
 pub use describe::describe;
 pub use environment::variables;
 pub use gates::Feature;
@@ -79,7 +79,7 @@ pub use log::{LogFormat, LogOutput, LogRotation};
 pub use members::{MembersError, check_members, check_unique_urls, format_members, own_urls};
 pub use note::{Note, NoteLevel};
 pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};
-pub use parse::{Parsed, Printout, parse};
+pub use parse::{Parsed, Printout, parse, parse_with_repair};
 pub use report::{check_config, check_config_with, report};
 pub use secrets::{is_secret, without_secrets};
 pub use spans::Tracing;

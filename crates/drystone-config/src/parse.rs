@@ -8,7 +8,7 @@ use super::numbers::{parse_duration, parse_nanoseconds};
 use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
-use super::{AutoCompaction, ClusterState, Config, log, urls};
+use super::{AutoCompaction, ClusterState, Config, RepairConfig, log, urls};
 use super::{bootstrap, checks, environment, file, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
@@ -69,22 +69,38 @@ pub fn parse(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Parsed, UsageError> {
+    parse_with_repair(arguments, environment).map(|(parsed, _)| parsed)
+}
+
+/// [`parse`] for a server that has its process to itself.
+///
+/// # Errors
+/// Those of [`parse`].
+pub fn parse_with_repair(
+    arguments: impl IntoIterator<Item = String>,
+    environment: impl IntoIterator<Item = (String, String)>,
+) -> Result<(Parsed, RepairConfig), UsageError> {
+    let print = |printout| Ok((Parsed::Print(printout), RepairConfig::default()));
     let mut notes = Vec::new();
     let environment: BTreeMap<String, String> = environment.into_iter().collect();
     let values = match gather(arguments, &environment, &mut notes) {
         Ok(Request::Help) => {
             let stdout = help::flags();
-            return Ok(Parsed::Print(Printout { stderr: help::USAGE.to_owned(), stdout }));
+            return print(Printout { stderr: help::USAGE.to_owned(), stdout });
         }
         Ok(Request::Version) => {
             let printout = Printout { stderr: String::new(), stdout: help::version() };
-            return Ok(Parsed::Print(printout));
+            return print(printout);
         }
         Ok(Request::Run(values)) => values,
         Err(error) => return Err(error.after(notes)),
     };
+    let repair = RepairConfig {
+        is_automatic: values.bool("auto-repair"),
+        scan_interval: values.duration("damage-scan-interval"),
+    };
     match build(&values, &mut notes) {
-        Ok(config) => Ok(Parsed::Run { config: Box::new(config), notes }),
+        Ok(config) => Ok((Parsed::Run { config: Box::new(config), notes }, repair)),
         Err(error) => Err(error.after(notes)),
     }
 }

@@ -4,7 +4,7 @@ use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb::StatusResponse;
 use drystone_client::{Client, ErrorKind};
-use drystone_inspect::{Cluster, Member, Result, http_get};
+use drystone_inspect::{Cluster, Member, Result, http_get, now_ms};
 use drystone_metrics::Scrape;
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -15,6 +15,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(1);
 /// A leader keeps so many entries for followers by default.
 const LAG_ENTRIES_MAX: u64 = 5_000;
 const QUOTA_SHARE_MAX: f64 = 0.8;
+const REPAIR_SHOWN_SECONDS: f64 = 86_400.0;
 const SYNC_MS_MAX: f64 = 100.0;
 
 /// Metrics, their limits as in `deploy/monitoring`, and what it means to exceed them.
@@ -178,6 +179,7 @@ impl Health {
     }
 
     fn problem_of(&self, member: &Member, sync_ms: Option<f64>) -> Option<Problem> {
+        let metric = |name| self.metrics.get(&member.id).map_or(0.0, |scrape| scrape.total(name));
         let it = |what: &str| format!("Member {} {what}", member.name);
         Some(match member.reached.as_ref().map(|reached| &reached.status) {
             Err(error) if error.kind() == ErrorKind::Denied => {
@@ -192,7 +194,7 @@ impl Health {
             Ok(status) if status.errors.iter().any(|error| error.starts_with("quarantined")) => {
                 severe(
                     it("is quarantined"),
-                    "Its data differs from the majority's. Replace it as in docs/operate/recovery.md.",
+                    "Its data differs from the majority's. Unless it repairs itself, replace it as in docs/operate/recovery.md.",
                 )
             }
             Ok(status) if status.leader == 0 && self.leader().is_some() => severe(
@@ -207,6 +209,19 @@ impl Health {
                 it("has a slow disk"),
                 "A sync of its log takes more than 100 ms. Stop other work on that disk, or use a faster one.",
             ),
+            Ok(_) if metric("drystone_log_damaged") > 0.0 => warning(
+                it("has a damaged log"),
+                "It could not start again. Its log says why it does not repair itself.",
+            ),
+            Ok(_)
+                if now_ms() as f64 / 1e3 - metric("drystone_repair_seconds")
+                    < REPAIR_SHOWN_SECONDS =>
+            {
+                warning(
+                    it("has repaired damaged data within the last day"),
+                    "Check its disk and memory. Its log names the damaged files, which can be removed.",
+                )
+            }
             Ok(_) => return None,
         })
     }

@@ -4,6 +4,11 @@
 //! member/identity.json          ids of the cluster and the member
 //! member/rejoining.json         progress of a member that rejoins automatically
 //! member/stale.json             mark of a member whose data is not its cluster's
+//! member/peers.json             URLs of the other members, for a repair
+//! member/repairs.json           times of recent repairs
+//! member/repairing.json         mark of a repair that is moving files
+//! member/incomplete.json        mark of a repaired member that has not caught up
+//! member/damaged/               the stores before the last repair; its log is in wal/damaged/
 //! member/unfinished             source of a restore or an import that has not ended
 //! member/wal/                   the log
 //! member/store/CURRENT          name of the store in use
@@ -15,6 +20,7 @@
 //! ```
 
 mod records;
+mod repair;
 
 pub use records::StoredIdentity;
 
@@ -196,6 +202,9 @@ impl Layout {
 
     /// Fails if the directory has only a part of its data.
     pub fn refuse_unfinished(&self) -> anyhow::Result<()> {
+        if self.is_repairing() {
+            bail!("a repair of {} has not finished: start drystone on it", self.member.display());
+        }
         if self.unfinished()?.is_some() {
             bail!(
                 "a restore or an import into {} has not finished: run the same command again to \

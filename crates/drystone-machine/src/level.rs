@@ -25,8 +25,11 @@ impl FeatureLevel {
     /// Entries are checked as etcd checks them. A cluster that is open to etcd stays at this level: see
     /// [`Migration`](crate::Migration).
     pub const ETCD_RULES: Self = Self(3);
+    /// Leaders are replaced at once, proposals are bound to their term, and members repair themselves.
+    /// Entries do what they did before.
+    pub const FAST_FAILOVER: Self = Self(4);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::ETCD_RULES;
+    pub const SUPPORTED: Self = Self::FAST_FAILOVER;
 
     /// The level of a store.
     ///

@@ -68,8 +68,10 @@ mod node;
 mod quarantine;
 mod reads;
 pub mod rejoin;
+pub mod repair;
 mod revokes;
 pub mod start;
+mod term_limit;
 mod watch;
 
 pub use agreement::{Agreement, NoSuchRevision};
@@ -86,6 +88,7 @@ pub use learner::NotReady;
 pub use log::{LogReader, LogWriter, Persisted, encode_conf};
 pub use node::{Append, Effects, Leadership, Node, NodeConfig, Work};
 pub use quarantine::{Quarantine, QuarantineRecord};
+pub use term_limit::TermLimit;
 pub use watch::{EventBatch, Feed, LazyHistory, watch_create, watch_response};
 
 /// The earlier name of [`DigestStatus`].

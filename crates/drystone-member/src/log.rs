@@ -1,6 +1,7 @@
 //! The log side of a member: appends in, durable numbers and released messages out.
 
 use crate::node::Append;
+use crate::term_limit::TermLimit;
 use bytes::Bytes;
 use drystone_api::raftpb;
 use drystone_probe::{mark, mutant};
@@ -30,13 +31,20 @@ pub struct LogWriter {
     wal: Wal,
     waiting: Persisted,
     must_sync: bool,
+    term_limit: Option<TermLimit>,
 }
 
 impl LogWriter {
     /// A writer over an opened log.
     #[must_use]
     pub fn new(wal: Wal) -> Self {
-        Self { wal, waiting: Persisted::default(), must_sync: false }
+        Self { wal, waiting: Persisted::default(), must_sync: false, term_limit: None }
+    }
+
+    /// Keeps this limit above the terms in the log.
+    #[must_use]
+    pub fn with_term_limit(self, limit: TermLimit) -> Self {
+        Self { term_limit: Some(limit), ..self }
     }
 
     /// Takes one append. Appends come in the order of their numbers.
@@ -44,6 +52,9 @@ impl LogWriter {
     /// # Errors
     /// [`Error`] of the log.
     pub fn append(&mut self, append: Append) -> Result<(), Error> {
+        if let (Some(limit), Some(state)) = (&mut self.term_limit, append.hard_state) {
+            limit.allow(state.term)?;
+        }
         if let Some(snapshot) = &append.snapshot {
             mark!("member.snapshot_marked");
             let mark = snapshot_mark(snapshot);

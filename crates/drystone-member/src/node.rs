@@ -316,6 +316,11 @@ impl<R> Node<R> {
         self.replica.apply_conf_change(index, change)
     }
 
+    /// For what needs nothing else of the node.
+    pub(crate) fn replica(&mut self) -> &mut Replica {
+        &mut self.replica
+    }
+
     /// Messages to `to` do not get through.
     pub fn unreachable(&mut self, to: MemberId) {
         self.replica.report_unreachable(to);
@@ -382,6 +387,12 @@ impl<R> Node<R> {
     #[must_use]
     pub fn leadership(&self) -> Leadership {
         self.leadership
+    }
+
+    /// Whether a proposal would find a leader now. [`Node::leadership`] is as of the last effects.
+    #[must_use]
+    pub fn has_leader(&self) -> bool {
+        self.replica.leader().is_some()
     }
 
     /// The newest index known to be committed.

@@ -117,6 +117,26 @@ impl Fetch {
         &self,
         url: &PeerUrl,
     ) -> Result<(ClusterInfo, Option<u64>), CallError> {
+        let (info, answer) = self.members_and_headers(url).await?;
+        Ok((info, headers::text(&answer, &headers::TOKEN_HASH).parse().ok()))
+    }
+
+    /// The same, with the id of the member at `url` if it [is sound](crate::Answers::is_sound).
+    ///
+    /// # Errors
+    /// Those of [`Fetch::members`].
+    pub async fn members_and_soundness(
+        &self,
+        url: &PeerUrl,
+    ) -> Result<(ClusterInfo, Option<MemberId>), CallError> {
+        let (info, answer) = self.members_and_headers(url).await?;
+        Ok((info, headers::parse_member(headers::text(&answer, &headers::SOUND_MEMBER))))
+    }
+
+    async fn members_and_headers(
+        &self,
+        url: &PeerUrl,
+    ) -> Result<(ClusterInfo, HeaderMap), CallError> {
         let (answer, body) = self.send(url, OutgoingRequest::get("/members")).await?;
         let members = members_from_json(&accept(&answer, &body)?)
             .map_err(|_| CallError::Malformed("a list of members"))?;
@@ -125,8 +145,7 @@ impl Fetch {
         if members.is_empty() {
             return Err(CallError::Malformed("a list with members"));
         }
-        let token_hash = headers::text(&answer.headers, &headers::TOKEN_HASH).parse().ok();
-        Ok((ClusterInfo { cluster: ClusterId(cluster.0), members }, token_hash))
+        Ok((ClusterInfo { cluster: ClusterId(cluster.0), members }, answer.headers))
     }
 
     /// `GET /version`: the version of the member at `url`.

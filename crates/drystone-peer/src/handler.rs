@@ -27,6 +27,10 @@ pub trait Inbox: Send + Sync + 'static {
     /// Messages to `id` were lost. May be called often; one call may stand for several losses.
     fn report_unreachable(&self, id: MemberId);
 
+    /// Both streams from `id` have ended, and a new one could not be opened. Called once for each such
+    /// loss, after the last [`Inbox::step`] of those streams.
+    fn report_disconnected(&self, _id: MemberId) {}
+
     /// Whether `id` installed the snapshot that was sent to it. Called once for each MsgSnap that
     /// was sent.
     fn report_snapshot(&self, id: MemberId, delivered: bool);
@@ -175,6 +179,11 @@ pub trait Answers: Send + Sync + 'static {
 
     /// The versions for `/version`.
     fn version(&self) -> VersionInfo;
+
+    /// Whether a damaged member may count on this one for its repair, for `/members`.
+    fn is_sound(&self) -> bool {
+        false
+    }
 
     /// The highest feature level that this member supports, for `/version`.
     fn feature_level(&self) -> u32 {

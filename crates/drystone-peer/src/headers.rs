@@ -22,6 +22,8 @@ pub(crate) const TOKEN_HASH: HeaderName = HeaderName::from_static("x-drystone-to
 pub(crate) const FEATURE_LEVEL: HeaderName = HeaderName::from_static("x-drystone-feature-level");
 /// `true` or `false`: whether a member's cluster is open to etcd.
 pub(crate) const OPEN_TO_ETCD: HeaderName = HeaderName::from_static("x-drystone-open-to-etcd");
+/// The id of a member that serves, votes and knows of no damage.
+pub(crate) const SOUND_MEMBER: HeaderName = HeaderName::from_static("x-drystone-sound-member");
 /// A hash of the data that a member's cluster was restored from.
 pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-drystone-restored-state");
 /// Marks the responses of a member that belongs to no cluster yet.

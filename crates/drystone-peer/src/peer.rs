@@ -125,6 +125,8 @@ pub(crate) struct Peer {
     pub(crate) stop: CancellationToken,
     pub(crate) snapshots_in_flight: AtomicU64,
     is_peer: bool,
+    /// The number of open incoming streams; `None` before the first, and once their loss is reported.
+    streams_in: Mutex<Option<usize>>,
     urls: Mutex<Urls>,
     streams: [Outbox<Message>; 2],
     lanes: [Outbox<Message>; 2],
@@ -158,6 +160,7 @@ impl Peer {
             stop: shared.stop.child_token(),
             snapshots_in_flight: AtomicU64::new(0),
             is_peer,
+            streams_in: Mutex::default(),
             urls: Mutex::new(Urls { list: urls, at: 0 }),
             streams: [Outbox::new(stream), Outbox::new(stream)],
             lanes: [Outbox::new(lane), Outbox::new(lane)],

@@ -89,4 +89,5 @@ pub use error::{
 pub use message::{Message, MessageKind, READ_CONTEXT_BYTES_MAX, SnapshotMeta};
 pub use replica::{
     PeerState, PeerStatus, ReadState, Ready, Recovered, Replica, Role, SoftState, Status,
+    hard_state_after_loss,
 };

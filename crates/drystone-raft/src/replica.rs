@@ -1,11 +1,13 @@
 //! The replica: takes inputs and returns [`Ready`].
 
 mod admit;
+mod failover;
 mod inputs;
 mod loss;
 mod output;
 mod status;
 
+pub use loss::hard_state_after_loss;
 pub use output::{ReadState, Ready, SoftState};
 pub use status::{PeerState, PeerStatus, Role, Status};
 
@@ -18,6 +20,7 @@ use crate::logger::logger;
 use crate::reads::Reads;
 use drystone_probe::mark;
 use drystone_types::{Applied, ConfState, Entry, HardState, LogIndex, MemberId, Term};
+use failover::RankedElection;
 use loss::AckedEntries;
 use raft::{RawNode, StateRole};
 use rand::RngCore;
@@ -74,6 +77,8 @@ pub struct Replica {
     held_back: bool,
     /// Whether the log lacks entries that were acknowledged.
     acked_entries: AckedEntries,
+    has_fast_failover: bool,
+    ranked: Option<RankedElection>,
 }
 
 impl Replica {
@@ -116,6 +121,8 @@ impl Replica {
             conf_applied: applied.0,
             held_back: false,
             acked_entries: AckedEntries::recovered(hard_state, last),
+            has_fast_failover: false,
+            ranked: None,
         };
         replica.settle();
         Ok(replica)
@@ -235,6 +242,7 @@ impl Replica {
     /// one of this replica is set again in any case.
     fn settle(&mut self) {
         let raft = &mut self.raw.raft;
+        self.ranked.take_if(|election| election.term != raft.term || raft.leader_id != 0);
         let situation = (raft.term, raft.state, raft.leader_id);
         if situation != self.timeout_for {
             self.timeout_for = situation;

@@ -51,6 +51,7 @@ mod peers;
 mod periodic;
 mod process;
 mod range;
+mod repair;
 mod serve;
 mod services;
 mod tls;

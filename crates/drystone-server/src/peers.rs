@@ -59,6 +59,11 @@ impl Inbox for PeerHandler {
         let _ = self.send(Input::Unreachable(id));
     }
 
+    fn report_disconnected(&self, id: MemberId) {
+        // If this is lost, an election timeout passes.
+        let _ = self.send(Input::disconnected(id));
+    }
+
     fn report_snapshot(&self, id: MemberId, delivered: bool) {
         // This must not be lost: raft sends nothing else to that member before. If the queue is
         // full, a thread waits for room.
@@ -167,6 +172,17 @@ impl Answers for PeerHandler {
 
     fn restored_state(&self) -> Option<u64> {
         self.restored_state
+    }
+
+    fn is_sound(&self) -> bool {
+        self.services().is_ok_and(|services| {
+            let (cluster, status) = (&services.cluster, &services.cluster.status);
+            let serves = *cluster.ready.borrow() && !*cluster.closing.borrow();
+            serves
+                && status.has_fast_failover()
+                && !status.has_lost_entries()
+                && !cluster.is_damaged()
+        })
     }
 
     fn feature_level(&self) -> u32 {

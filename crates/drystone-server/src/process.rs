@@ -5,8 +5,8 @@
 //! it ends with 0. If `NOTIFY_SOCKET` is set, the service manager is notified once clients are
 //! served.
 
-use crate::{Server, bootstrap, limits};
-use drystone_config::{Config, Parsed, parse, variables, write_text};
+use crate::{Server, bootstrap, limits, repair};
+use drystone_config::{Config, Parsed, RepairConfig, parse_with_repair, variables, write_text};
 use drystone_logging as logging;
 use sd_notify::NotifyState;
 use std::convert::Infallible;
@@ -25,6 +25,8 @@ const PEER_THREADS_MAX: usize = 4;
 enum StopReason {
     /// The cluster removed this member.
     Removed,
+    /// Its data is damaged, and the next start repairs it.
+    Repair,
     /// This signal ended it.
     Signal(SignalKind),
 }
@@ -52,13 +54,14 @@ impl Signals {
 }
 
 /// Runs a server as a program: flags from `args`, variables from the environment, until
-/// SIGTERM or SIGINT, by which it then dies. Returns the exit code of any other end.
+/// SIGTERM or SIGINT, by which it then dies. Returns the exit code of any other end. To repair
+/// damaged data it runs the program again, with the arguments of the process.
 pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
     let shown = drystone_config::without_secrets(&args);
-    let (config, notes) = match parse(args, variables()) {
-        Ok(Parsed::Run { config, notes }) => (*config, notes),
-        Ok(Parsed::Print(text)) => {
+    let (config, notes, repairs) = match parse_with_repair(args, variables()) {
+        Ok((Parsed::Run { config, notes }, repairs)) => (*config, notes, repairs),
+        Ok((Parsed::Print(text), _)) => {
             write_text(std::io::stderr(), &text.stderr);
             write_text(std::io::stdout(), &text.stdout);
             return ExitCode::SUCCESS;
@@ -84,7 +87,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     }
     limits::admission::raise_descriptors();
     match runtimes() {
-        Ok(runtimes) => run_server(config, runtimes),
+        Ok(runtimes) => run_server(config, repairs, runtimes),
         Err(error) => {
             eprintln!("cannot start the runtime: {error}");
             ExitCode::FAILURE
@@ -106,9 +109,9 @@ fn runtimes() -> std::io::Result<[Runtime; 2]> {
 }
 
 /// Runs a server until its end. Does not return when a signal ended it.
-fn run_server(config: Config, runtimes: [Runtime; 2]) -> ExitCode {
+fn run_server(config: Config, repairs: RepairConfig, runtimes: [Runtime; 2]) -> ExitCode {
     let [clients, peers] = &runtimes;
-    let ended = clients.block_on(run_until_stopped(config, peers.handle().clone()));
+    let ended = clients.block_on(run_until_stopped(config, repairs, peers.handle().clone()));
     // Opening or hashing a store cannot be interrupted, and nothing is lost when it is aborted.
     for runtime in runtimes {
         runtime.shutdown_timeout(RUNTIME_END_MAX);
@@ -120,18 +123,26 @@ fn run_server(config: Config, runtimes: [Runtime; 2]) -> ExitCode {
     match ended {
         Ok(StopReason::Removed) => ExitCode::SUCCESS,
         Ok(StopReason::Signal(signal)) => die_by(signal),
+        Ok(StopReason::Repair) => {
+            repair::restart();
+            ExitCode::FAILURE
+        }
         Err(_) => ExitCode::FAILURE,
     }
 }
 
-async fn run_until_stopped(config: Config, peer_runtime: Handle) -> anyhow::Result<StopReason> {
+async fn run_until_stopped(
+    config: Config,
+    repairs: RepairConfig,
+    peer_runtime: Handle,
+) -> anyhow::Result<StopReason> {
     if config.lock_memory {
         bootstrap::memory_lock::lock()?;
     }
     let mut signals = Signals::new()?;
     // A start may wait for other members: a signal ends it at once.
     let server = tokio::select! {
-        server = Server::bind_and_start(config, None, peer_runtime) => server?,
+        server = start(&config, repairs, &peer_runtime) => server?,
         signal = signals.next() => return Ok(StopReason::Signal(signal)),
     };
     let ended = tokio::select! {
@@ -141,6 +152,7 @@ async fn run_until_stopped(config: Config, peer_runtime: Handle) -> anyhow::Resu
             tracing::info!(signal = name, "received signal; shutting down");
             StopReason::Signal(signal)
         }
+        () = repair::until_wanted(server.cluster(), repairs) => StopReason::Repair,
         () = server.removed() => {
             tracing::info!("removed from the cluster; shutting down");
             StopReason::Removed
@@ -148,9 +160,24 @@ async fn run_until_stopped(config: Config, peer_runtime: Handle) -> anyhow::Resu
     };
     tokio::select! {
         () = server.stop() => {}
-        _ = signals.next() => tracing::warn!("received a second signal; exiting immediately"),
+        signal = signals.next() => {
+            tracing::warn!("received a second signal; exiting immediately");
+            if ended == StopReason::Repair {
+                return Ok(StopReason::Signal(signal));
+            }
+        }
     }
     Ok(ended)
+}
+
+async fn start(config: &Config, repairs: RepairConfig, peers: &Handle) -> anyhow::Result<Server> {
+    let start = || Server::bind_and_start(config.clone(), None, peers.clone());
+    repair::before_start(config, repairs).await?;
+    match start().await {
+        Ok(server) => return Ok(server),
+        Err(error) => repair::after_failure(config, repairs, error).await?,
+    }
+    start().await
 }
 
 /// Notifies the service manager, if there is one, once clients are served. Never returns.

@@ -321,6 +321,10 @@ impl Server {
         tokio::time::sleep(REMOVED_PAUSE).await;
     }
 
+    pub(crate) fn cluster(&self) -> &Arc<crate::member::cluster::Cluster> {
+        &self.services.cluster
+    }
+
     /// Whether this member leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {

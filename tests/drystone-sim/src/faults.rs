@@ -235,6 +235,12 @@ pub const MUTANTS: &[Mutant] = &[
         "life: a member does not start, its store being ahead of its log",
     ),
     mutant(
+        "member.last_copy_discarded",
+        None,
+        "A damaged member sets its files aside without a sound majority.",
+        "raft: no other member has the last committed entry",
+    ),
+    mutant(
         "member.lease_ended_unconfirmed",
         Some(15247),
         "A leader ends leases by its clock without asking whether it still leads.",
@@ -251,6 +257,18 @@ pub const MUTANTS: &[Mutant] = &[
         "member.proposal_duplicated",
         None,
         "A follower passes each proposal on twice, in case the first is lost.",
+        "witness: one request is in the log twice",
+    ),
+    mutant(
+        "member.proposed_again_after_snapshot",
+        None,
+        "A proposal that may be inside a snapshot is made again.",
+        "witness: one request is in the log twice",
+    ),
+    mutant(
+        "member.proposed_again_too_early",
+        None,
+        "A proposal is made again as soon as the term changes.",
         "witness: one request is in the log twice",
     ),
     mutant(
@@ -320,6 +338,12 @@ pub const MUTANTS: &[Mutant] = &[
         Some(15247),
         "A leader whose log or apply side is stalled stays leader.",
         "stall: it still leads after two election timeouts",
+    ),
+    mutant(
+        "member.term_limit_not_raised",
+        None,
+        "The file with the limit of terms is written only at the start.",
+        "raft: a repaired member has an earlier term",
     ),
     mutant(
         "member.vote_not_synced",
@@ -455,6 +479,12 @@ pub const MUTANTS: &[Mutant] = &[
         "raft: it counts others than those who belong to the cluster",
     ),
     mutant(
+        "raft.old_proposal_taken",
+        None,
+        "A leader takes a proposal of an earlier term.",
+        "witness: one request is in the log twice",
+    ),
+    mutant(
         "raft.read_nonce_repeated",
         Some(20418),
         "The replica names all reads alike: a late answer to one confirms another.",
@@ -472,6 +502,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A member that knows that it lost what it had acknowledged goes on voting.",
         "raft: it votes; a leader lacks what was committed",
+    ),
+    mutant(
+        "raft.vote_given_during_repair",
+        None,
+        "A member that has set its log aside votes before it has caught up.",
+        "raft: it votes without what was committed",
     ),
     mutant(
         "raft.vote_given_unsynced",

@@ -15,7 +15,7 @@ use drystone_mvcc::Snapshot;
 use drystone_types::{HardState, LogIndex, MemberId, Term};
 use drystone_wal::testing::SimDisk;
 use drystone_watch::{StreamId, WatchId};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
 
 /// Names a linearizable read: the number of the request that waits for it.
@@ -37,6 +37,8 @@ pub(crate) struct Disks {
     pub(crate) quarantine: Option<QuarantineRecord>,
     /// For the checker: this store was found to differ.
     pub(crate) is_quarantined: bool,
+    /// A start finds damage.
+    pub(crate) is_damaged: bool,
 }
 
 impl Disks {
@@ -238,6 +240,9 @@ pub(crate) struct Process {
     pub(crate) persisted: u64,
     pub(crate) applied: u64,
     pub(crate) applied_term: u64,
+    pub(crate) answered_term: Term,
+    /// Requests whose proposal has no answer yet: the server's waiters. A request may go on after that.
+    pub(crate) waiters: BTreeSet<u64>,
     pub(crate) flushed: u64,
 }
 

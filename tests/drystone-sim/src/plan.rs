@@ -52,6 +52,8 @@ pub enum Incident {
     Diverge(u8),
     /// All members but one are given up, and that one starts with `--force-new-cluster`.
     ForceNewCluster,
+    /// A file is damaged on each member whose bit is set.
+    Damage(u8),
 }
 
 /// A client's request.

@@ -14,6 +14,7 @@ mod old_disk;
 mod quarantine;
 mod quiet;
 mod rejoin;
+mod repair;
 mod serve;
 mod settle;
 mod upgrade;
@@ -69,6 +70,8 @@ pub(crate) enum Event {
     /// A message of a member arrives, with the store that a snapshot brings.
     Deliver(Box<Envelope>),
     SnapshotLost(usize, u64, MemberId),
+    /// A member finds that the connections of another one have closed.
+    Disconnected(usize, u64, usize),
     /// A request arrives at a member.
     Request(usize, u64, u64),
     /// A member tries a request again.
@@ -281,6 +284,7 @@ impl World {
             | Event::LongRead(m, incarnation, _)
             | Event::Flushed(m, incarnation)
             | Event::SnapshotLost(m, incarnation, _)
+            | Event::Disconnected(m, incarnation, _)
             | Event::Request(m, incarnation, _)
             | Event::Again(m, incarnation, _)
             | Event::Relayed(m, incarnation, _, _)
@@ -323,6 +327,9 @@ impl World {
             Event::Flushed(m, _) => self.store_flushed(m),
             Event::Deliver(envelope) => self.deliver(*envelope),
             Event::SnapshotLost(m, _, to) => self.snapshot_lost(m, to),
+            Event::Disconnected(m, _, from) => {
+                self.input(m, crate::host::Input::disconnected(self.hosts[from].id))
+            }
             Event::Request(m, _, call) => self.request_arrives(m, call),
             Event::Again(m, _, id) => self.retry_request(m, id),
             Event::Relayed(m, _, id, outcome) => self.relayed(m, id, *outcome),

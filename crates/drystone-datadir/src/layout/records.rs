@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 const IDENTITY: &str = "identity.json";
 const REJOINING: &str = "rejoining.json";
 const STALE: &str = "stale.json";
+pub(super) const INCOMPLETE: &str = "incomplete.json";
 const QUARANTINE: &str = "quarantine.json";
 
 /// The content of `identity.json`.
@@ -154,8 +155,23 @@ impl Layout {
         write(&self.stores(), QUARANTINE, &json)
     }
 
-    /// Fails if the current store is quarantined. `action` would make its data the cluster's.
+    /// Where a repair puts the stores and the log, which may be on another disk.
+    pub fn damaged(&self) -> [PathBuf; 2] {
+        [&self.member, &self.wal].map(|folder| folder.join("damaged"))
+    }
+
+    /// Fails if the current store is quarantined, or incomplete after a repair. `action` would make its data
+    /// the cluster's.
     pub fn refuse_quarantined(&self, action: &str) -> anyhow::Result<()> {
+        let mark = self.member.join(INCOMPLETE);
+        if mark.exists() {
+            bail!(
+                "{action} is refused: this member has set damaged data aside in {}, and has not caught up \
+                 since. Use another member or a backup; or remove {} to accept what it has",
+                self.damaged()[0].display(),
+                mark.display()
+            );
+        }
         let store = self.current_store_index()?;
         if let Some(record) = self.quarantine()?.filter(|record| record.store == store) {
             bail!(
@@ -175,7 +191,10 @@ fn hex(json: &Value, name: &str) -> Option<u64> {
 }
 
 /// Reads a file; `None` if it does not exist.
-fn read<T>(path: &Path, parse: impl FnOnce(&Value) -> Option<T>) -> anyhow::Result<Option<T>> {
+pub(super) fn read<T>(
+    path: &Path,
+    parse: impl FnOnce(&Value) -> Option<T>,
+) -> anyhow::Result<Option<T>> {
     let text = match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
         text => text.with_context(|| format!("cannot read {}", path.display()))?,
@@ -185,12 +204,12 @@ fn read<T>(path: &Path, parse: impl FnOnce(&Value) -> Option<T>) -> anyhow::Resu
     parse(&json).context("a field is missing or invalid").with_context(damaged).map(Some)
 }
 
-fn write(folder: &Path, name: &str, json: &Value) -> anyhow::Result<()> {
+pub(super) fn write(folder: &Path, name: &str, json: &Value) -> anyhow::Result<()> {
     replace(folder, name, &format!("{json:#}\n"))
 }
 
 /// Removes a file durably, if it exists.
-fn remove(folder: &Path, name: &str) -> anyhow::Result<()> {
+pub(super) fn remove(folder: &Path, name: &str) -> anyhow::Result<()> {
     let path = folder.join(name);
     match fs::remove_file(&path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

@@ -102,6 +102,9 @@ pub trait ApplyDriver<C: Replies> {
     fn flush(&mut self);
     /// Lets the consensus loop look at the progress.
     fn wake_consensus(&mut self);
+    /// All entries up to this one have had their [`ApplyDriver::answer`]. Wake the consensus loop if its
+    /// term is new.
+    fn answered(&mut self, _upto: Applied) {}
 }
 
 /// A batch that is applied and not reported yet.
@@ -150,6 +153,7 @@ impl<C: Replies> AppliedBatch<C> {
                 driver.answer(outcome.request, outcome.answer);
             }
         }
+        driver.answered(done.applied);
         driver.release(done.reads);
         if done.flush_wanted {
             driver.flush();

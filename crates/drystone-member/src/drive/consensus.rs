@@ -1,6 +1,9 @@
 //! The consensus loop: inputs are gathered into a round, and what follows from all of them leaves
 //! together.
 
+mod failover;
+mod unanswered;
+
 use super::{ApplyInput, LogInput, Read, Replies};
 use crate::lead::LeaderCommand;
 use crate::learner::NotReady;
@@ -13,8 +16,10 @@ use drystone_raft::{
     StepError,
 };
 use drystone_types::{ConfState, Entry, EntryKind, LogIndex, MemberId};
+use failover::Failover;
 use std::collections::VecDeque;
 use std::time::Duration;
+use unanswered::Proposal;
 
 /// Proposals that wait for a leader.
 const PARKED_MAX: usize = 4_096;
@@ -108,7 +113,7 @@ pub struct Progress {
 /// An answer of the consensus loop.
 #[derive(Debug)]
 pub enum ConsensusAnswer<C: Replies> {
-    /// The proposal with this id did not enter the log.
+    /// The proposal with this id did not enter the log; but see [`ConsensusLoop::set_fast_failover`].
     Refused(u64, EtcdError),
     /// The read may not go on.
     ReadRefused(Read<C>, EtcdError),
@@ -240,6 +245,7 @@ pub struct ConsensusLoop<C: Replies> {
     next_tick: Duration,
     has_campaigned: bool,
     has_lost_entries: bool,
+    failover: Failover<C>,
 }
 
 impl<C: Replies> ConsensusLoop<C> {
@@ -260,6 +266,7 @@ impl<C: Replies> ConsensusLoop<C> {
             deferred: None,
             next_tick,
             has_lost_entries: false,
+            failover: Failover::default(),
         }
     }
 
@@ -318,11 +325,9 @@ impl<C: Replies> ConsensusLoop<C> {
                     tracing::debug!(%error, "failed to propose a leader's command");
                 }
             }
-            Input::Read(read) => {
-                if let Err(read) = self.node.read(read) {
-                    let refused = EtcdError::RequestTooManyRequests;
-                    self.answers.push(ConsensusAnswer::ReadRefused(read, refused));
-                }
+            Input::Read(read) => self.read(read),
+            Input::Peer(Message { kind: MessageKind::Unreachable, from, .. }) => {
+                self.node.replica().report_disconnected(from)
             }
             Input::Peer(message) => return self.receive(message),
             Input::Unreachable(id) => self.node.unreachable(id),
@@ -366,19 +371,34 @@ impl<C: Replies> ConsensusLoop<C> {
         Ok(())
     }
 
+    fn read(&mut self, read: Read<C>) {
+        if let Err(read) = self.node.read(read) {
+            self.answers
+                .push(ConsensusAnswer::ReadRefused(read, EtcdError::RequestTooManyRequests));
+        }
+    }
+
+    fn park_forwarded(&mut self, message: Message) {
+        if message.entries.iter().any(|entry| entry.term.0 != 0) {
+            // It is bound to this term, and must not become a proposal of this member in another.
+            self.failover.keep_forwarded(message);
+        } else if self.parked.len() + message.entries.len() <= PARKED_MAX {
+            let commands = message.entries.into_iter().filter(|it| it.kind == EntryKind::Normal);
+            self.parked.extend(commands.map(|entry| (0, entry.data)));
+        }
+    }
+
     fn receive(&mut self, message: Message) -> Result<(), StepError> {
         let from = message.from;
         // Copied first, because raft consumes the message even if it refuses it.
-        let forwarded = forwarded_commands(&message);
+        let forwarded = (message.kind == MessageKind::Propose).then(|| message.clone());
         match self.node.receive(message) {
             Ok(()) => Ok(()),
             // The protocol has no answer for a refused proposal, so the clients of the follower
             // that forwarded it would wait until their timeout. Keep it for the next leader
             // instead.
-            Err(StepError::Propose(ProposeError::NoLeader | ProposeError::Transferring))
-                if self.parked.len() + forwarded.len() <= PARKED_MAX =>
-            {
-                self.parked.extend(forwarded.into_iter().map(|data| (0, data)));
+            Err(StepError::Propose(ProposeError::NoLeader | ProposeError::Transferring)) => {
+                forwarded.into_iter().for_each(|message| self.park_forwarded(message));
                 Ok(())
             }
             Err(error @ (StepError::SecondProcess { .. } | StepError::UnknownLeader { .. })) => {
@@ -404,6 +424,7 @@ impl<C: Replies> ConsensusLoop<C> {
         if progress.applied > self.reported.applied {
             self.node.applied(progress.applied);
         }
+        self.resume_requests(&is_waiting);
         self.propose();
         self.propose_changes(&is_waiting);
         // Before the effects are collected: a sync may have committed entries.
@@ -420,6 +441,7 @@ impl<C: Replies> ConsensusLoop<C> {
             let leads = self.node.leadership().is_leader;
             is_heartbeat_late = leads && now > self.next_tick + self.config.tick;
             self.node.tick();
+            self.tick_failover(&is_waiting);
             // After a failed transfer this member leads again, without a change of leadership that
             // would trigger this below.
             self.propose_parked(&is_waiting);
@@ -430,6 +452,7 @@ impl<C: Replies> ConsensusLoop<C> {
         }
         self.has_campaigned = self.has_campaigned || self.node.campaign_alone();
         let mut effects = self.node.effects();
+        self.failover.after_effects(&mut effects);
         self.defer_appends(&mut effects.append, has_ticked);
         if effects.leadership.is_some() {
             // The effects of this round are already collected: these leave with the next one.
@@ -480,16 +503,20 @@ impl<C: Replies> ConsensusLoop<C> {
             return;
         }
         let batch = self.proposals.iter().map(|(_, data)| data.clone()).collect();
+        let term = self.node.replica().term();
         if self.node.propose_batch(batch).is_ok() {
-            self.proposals.clear();
+            for (id, data) in self.proposals.drain(..) {
+                self.failover.proposed(id, term, Proposal::Command(data));
+            }
             return;
         }
         // A refused batch left nothing in the log, so no proposal is duplicated here. One that is
         // too large then fails alone.
         let mut proposals = std::mem::take(&mut self.proposals);
         for (id, data) in proposals.drain(..) {
-            if let Err(error) = self.node.propose(data.clone()) {
-                self.not_proposed(id, data, &error);
+            match self.node.propose(data.clone()) {
+                Ok(()) => self.failover.proposed(id, term, Proposal::Command(data)),
+                Err(error) => self.not_proposed(id, data, &error),
             }
         }
         // Keeps the allocation for the next round.
@@ -534,13 +561,20 @@ impl<C: Replies> ConsensusLoop<C> {
     /// Proposes changes of membership, as far as raft takes them: one at a time. What did not
     /// enter the log is tried again in the next round.
     fn propose_changes(&mut self, is_waiting: &impl Fn(u64) -> bool) {
-        let Self { changes, node, answers, .. } = self;
+        let Self { changes, node, answers, failover, .. } = self;
         changes.retain(|(id, change)| {
             if !is_waiting(*id) {
                 return false;
             }
             match node.propose_conf_change(*id, change) {
-                Ok(()) => false,
+                Ok(()) => {
+                    failover.proposed(
+                        *id,
+                        node.replica().term(),
+                        Proposal::Change(change.clone().into()),
+                    );
+                    false
+                }
                 Err(ProposeError::TooLarge { .. } | ProposeError::Empty) => {
                     answers.push(ConsensusAnswer::Refused(*id, EtcdError::RequestTooLarge));
                     false
@@ -562,22 +596,13 @@ impl<C: Replies> ConsensusLoop<C> {
         self.has_lost_entries = !self.has_lost_entries;
         if self.has_lost_entries {
             tracing::error!(
-                "this member lacks entries that it had acknowledged: its data is an older copy, or \
-                 its disk lost writes. It does not vote until a leader has sent them again. If \
-                 there is no leader, start the members that are down; if they are gone for good, \
-                 start the member with the newest data with --force-new-cluster"
+                "this member lacks entries that it had acknowledged: it is being repaired, its data is \
+                 an older copy, or its disk lost writes. It does not vote until a leader has sent \
+                 them again. If there is no leader, start the members that are down; if they are \
+                 gone for good, start the member with the newest data with --force-new-cluster"
             );
         } else {
             tracing::info!("this member has all acknowledged entries again, and votes");
         }
     }
-}
-
-/// The commands of another member's clients in this message.
-fn forwarded_commands(message: &Message) -> Vec<Bytes> {
-    if message.kind != MessageKind::Propose {
-        return Vec::new();
-    }
-    let commands = message.entries.iter().filter(|entry| entry.kind == EntryKind::Normal);
-    commands.map(|entry| entry.data.clone()).collect()
 }

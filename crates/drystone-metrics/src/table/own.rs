@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 51] = of(
+pub(super) const FAMILIES: [Family; 53] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -55,6 +55,8 @@ pub(super) const FAMILIES: [Family; 51] = of(
             NONE,
             "The first revision known to differ from the majority's; 0 while there is none.",
         ),
+        gauge("drystone_log_damaged", NONE, "1 when the last scan has found damage in this member's log."),
+        gauge("drystone_repair_seconds", NONE, "When this member last began to repair itself, in seconds since 1970; 0 for never."),
         gauge(
             "drystone_backup_lag_seconds",
             NONE,

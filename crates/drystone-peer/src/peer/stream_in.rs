@@ -16,10 +16,12 @@ use tokio::time::{sleep, timeout};
 /// Opens the stream, reads until it ends, and repeats this as long as the peer exists.
 pub(crate) async fn run(peer: Arc<Peer>, kind: StreamKind) {
     loop {
+        // After a stream that lasted there is no pause: the next dial shows whether the peer lives.
+        let pause = sleep(peer.shared.config.redial_pause);
         if matches!(once(&peer, kind).await, Err(CallError::Removed)) {
             peer.shared.removed(peer.id);
         }
-        sleep(peer.shared.config.redial_pause).await;
+        pause.await;
     }
 }
 
@@ -34,6 +36,9 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         Ok(opened) => opened,
         Err(error) => {
             peer.failed("dial stream", Some(&url), &error);
+            if peer.streams_in.lock().take_if(|open| *open == 0).is_some() {
+                peer.shared.handler.report_disconnected(peer.id);
+            }
             return Err(error);
         }
     };
@@ -45,7 +50,9 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         "remote-peer-id" = %peer.id,
         "established TCP streaming connection with remote peer"
     );
+    *peer.streams_in.lock().get_or_insert(0) += 1;
     let outcome = receive(peer, kind, body).await;
+    peer.streams_in.lock().iter_mut().for_each(|open| *open -= 1);
     drop(connection);
     if let Err(error) = &outcome {
         peer.failed("read stream", None, error);

@@ -6,7 +6,7 @@ use crate::clock::to_rfc3339;
 use crate::digest::{DigestAnswer, DigestRequest, REVISIONS_MAX, to_json};
 use crate::headers::{
     CLUSTER_ID, FEATURE_LEVEL, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, OPEN_TO_ETCD, SNAPSHOT_BYTES,
-    TOKEN_HASH, is_from_etcd, text, value,
+    SOUND_MEMBER, TOKEN_HASH, is_from_etcd, text, value,
 };
 use crate::info::{
     common_name_from_json, hash_kv_request_from_json, hash_kv_to_json, members_to_json,
@@ -80,6 +80,9 @@ pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Answer {
     let shared = &transport.shared;
     let json = members_to_json(&shared.handler.members());
     let mut answer = reply::body("application/json", json);
+    if shared.handler.is_sound() {
+        answer.headers_mut().insert(SOUND_MEMBER, value(&shared.config.member));
+    }
     if let Some(hash) = shared.config.token_hash {
         answer.headers_mut().insert(TOKEN_HASH, value(&hash));
     }

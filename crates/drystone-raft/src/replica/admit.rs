@@ -49,10 +49,19 @@ impl Replica {
             MessageKind::ReadIndexResponse => here && raft.leader_id == message.from.0,
             // Candidates count this replica as one that does not respond.
             MessageKind::Vote | MessageKind::PreVote => {
-                !self.has_lost_entries() || mutant!("raft.vote_given_after_loss")
+                (!self.has_lost_entries() || mutant!("raft.vote_given_after_loss"))
+                    && (!self.has_fast_failover || self.rank_candidate(&message))
             }
-            MessageKind::Propose
-            | MessageKind::ReadIndex
+            // Its sender proposes it again once it knows that its term has ended without it.
+            MessageKind::Propose => {
+                let is_current =
+                    message.entries.iter().all(|it| [0, raft.term].contains(&it.term.0));
+                if !is_current {
+                    mark!("raft.old_proposal_dropped");
+                }
+                is_current || mutant!("raft.old_proposal_taken")
+            }
+            MessageKind::ReadIndex
             | MessageKind::HeartbeatResponse
             | MessageKind::PreVoteResponse => true,
             // `Message::check` has refused these.
@@ -71,7 +80,8 @@ impl Replica {
         let leader = raft.leader_id;
         // A leader that has removed itself still sends in the term in which this member follows it.
         let is_new = message.term.0 > raft.term || message.term.0 == raft.term && self.leads();
-        if is_new && raft.prs().is_singleton() && raft.promotable() {
+        // A member that is being repaired may have applied only the first entries, in which it is alone.
+        if is_new && raft.prs().is_singleton() && raft.promotable() && !self.has_lost_entries() {
             let log = self.raw.store();
             if log.conf_change_in(self.conf_applied + 1, log.last()).is_none() {
                 return Err(StepError::UnknownLeader { leader: message.from, term: message.term });

@@ -17,6 +17,9 @@ use raft::eraftpb as pb;
 impl Replica {
     /// Advances the clock by one tick.
     pub fn tick(&mut self) {
+        if self.tick_failover() {
+            return self.settle();
+        }
         let raft = &mut self.raw.raft;
         let due = raft.election_elapsed + 1 >= raft.randomized_election_timeout();
         if due && self.role() != Role::Leader && !self.may_campaign() {
@@ -46,6 +49,7 @@ impl Replica {
             mark!("raft.message_let_go");
             return Ok(());
         };
+        let is_response_to_leader = self.leads() && message.kind == MessageKind::AppendResponse;
         let outcome = match message.kind {
             MessageKind::ReadIndex => {
                 self.step_read(message);
@@ -57,6 +61,10 @@ impl Replica {
                 self.raw.step(message_in(message)).map_err(|_| StepError::UnknownPeer(from))
             }
         };
+        // A follower's later term has deposed it, and that follower may be unable to lead.
+        if self.has_fast_failover && is_response_to_leader && !self.leads() {
+            self.begin_ranked_election();
+        }
         self.settle();
         outcome
     }
@@ -92,6 +100,9 @@ impl Replica {
         let (id, leader) = (self.id(), self.leader().ok_or(ProposeError::NoLeader)?);
         let mut message = Message::new(MessageKind::Propose, id, leader, Term(0));
         message.entries = entries;
+        if self.has_fast_failover && leader != id {
+            message.entries.iter_mut().for_each(|entry| entry.term = self.term());
+        }
         let outcome = self.step_propose(message);
         self.settle();
         outcome

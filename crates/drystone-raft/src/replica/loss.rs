@@ -25,12 +25,20 @@
 
 use super::Replica;
 use crate::error::StepError;
-use drystone_probe::mark;
+use drystone_probe::{mark, mutant};
 use drystone_types::{HardState, LogIndex, MemberId, Term};
 
 /// The vote of a member that withholds its vote. Older versions read it as a vote for an unknown
 /// member, and drop it with the next term.
 const VOTE_WITHHELD: MemberId = MemberId(u64::MAX);
+
+/// The hard state for a member that starts again with an empty log, and has never been in a term above
+/// `highest`. It withholds its vote until a leader has sent it everything.
+#[must_use]
+pub fn hard_state_after_loss(highest: Term) -> HardState {
+    let vote = if mutant!("raft.vote_given_during_repair") { MemberId(0) } else { VOTE_WITHHELD };
+    HardState { term: Term(highest.0 + 1), vote, commit: LogIndex(0) }
+}
 
 /// Whether a replica has all entries that it acknowledged, as far as it knows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

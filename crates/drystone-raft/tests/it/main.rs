@@ -6,6 +6,7 @@ mod basics;
 mod chaos;
 mod checks;
 mod determinism;
+mod failover;
 mod membership;
 mod net;
 mod old_disk;

@@ -9,6 +9,14 @@ use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{Identity, Wal};
 use std::error::Error;
 
+/// The error of a start that has found damage, with what an operator can do.
+#[derive(Debug, thiserror::Error)]
+#[error("{what}. {advice}")]
+pub(crate) struct Damaged {
+    pub(crate) what: String,
+    advice: String,
+}
+
 /// What is lost, and of which member.
 #[derive(Debug)]
 pub(crate) struct Lost {
@@ -43,7 +51,7 @@ impl Lost {
     }
 
     /// The error for the operator.
-    pub(super) fn explain(&self, config: &Config, layout: &Layout) -> String {
+    pub(super) fn into_error(self, config: &Config, layout: &Layout) -> anyhow::Error {
         let (stores, log) = (layout.stores(), layout.wal().display());
         let (stores, data_dir) = (stores.display(), config.data_dir.display());
         let what = match self.loss {
@@ -83,9 +91,15 @@ impl Lost {
                         commands(owner.member, config) + ". --auto-join does not remove this data"
                     }
                 };
-                format!("{what}. If the cluster runs on, {replace}")
+                let advice = format!("If the cluster runs on, {replace}");
+                // With damage at the end of its list of files, RocksDB opens an older state. A store that
+                // is missing is more likely a disk that is not mounted.
+                if self.loss == Loss::Store && layout.has_any_store() {
+                    return Damaged { what, advice }.into();
+                }
+                anyhow::anyhow!("{what}. {advice}")
             }
-            None => what,
+            None => anyhow::anyhow!(what),
         }
     }
 }
@@ -104,12 +118,13 @@ pub(super) fn advise_on_damage(
         ", or move {log} away and save what the store holds with `drystone utl export --data-dir \
          {data_dir} FILE`"
     );
-    anyhow::anyhow!(
-        "{error:#}. If the cluster runs on, {}. With --auto-join it is enough to move the damaged \
+    let advice = format!(
+        "If the cluster runs on, {}. With --auto-join it is enough to move the damaged \
          data away. If no other member has the data, restore a backup{}",
         commands(identity.owner.member, config),
         if in_log { &export } else { "" },
-    )
+    );
+    Damaged { what: format!("{error:#}"), advice }.into()
 }
 
 fn is_in_log(error: &(dyn Error + 'static)) -> bool {
@@ -120,18 +135,18 @@ fn is_in_log(error: &(dyn Error + 'static)) -> bool {
     matches!(error, Some(drystone_wal::Error::Corrupt { .. }))
 }
 
-fn is_in_store(error: &(dyn Error + 'static)) -> bool {
+pub(crate) fn is_in_store(error: &(dyn Error + 'static)) -> bool {
     // These errors are transparent, so the chain does not have what they wrap.
-    let error = match error.downcast_ref() {
-        Some(ResumeError::Machine(MachineError::Store(drystone_mvcc::Error::Corrupt {
-            ..
-        }))) => {
-            return true;
-        }
-        Some(ResumeError::Machine(
+    let of_machine = match error.downcast_ref() {
+        Some(ResumeError::Machine(error)) => Some(error),
+        _ => error.downcast_ref(),
+    };
+    let error = match of_machine {
+        Some(MachineError::Store(drystone_mvcc::Error::Corrupt { .. })) => return true,
+        Some(
             MachineError::Backend(error)
             | MachineError::Store(drystone_mvcc::Error::Backend(error)),
-        )) => Some(error),
+        ) => Some(error),
         _ => error.downcast_ref(),
     };
     matches!(error, Some(BackendError::Corrupt { .. }))

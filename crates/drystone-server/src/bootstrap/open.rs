@@ -8,7 +8,7 @@ use crate::bootstrap::recover::{Found, Parts, recover};
 use crate::bootstrap::rejoin::rejoin;
 use crate::observability::metrics::Metrics;
 use crate::observability::milestones;
-use anyhow::{Context, bail};
+use anyhow::Context;
 use drystone_config::{Bootstrap, Config};
 use drystone_datadir::Layout;
 use drystone_discovery::find_members;
@@ -70,7 +70,7 @@ pub(crate) async fn open(
                 find_members(config).await?;
                 joining = rejoin(config, layout, lost.owner).await?;
             }
-            let Some(joining) = joining else { bail!(lost.explain(config, layout)) };
+            let Some(joining) = joining else { return Err(lost.into_error(config, layout)) };
             StartMode::Joiner(joining)
         }
     };

@@ -10,7 +10,7 @@ use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{FeatureLevel, MachineConfig, Membership};
 use drystone_member::start::{self, OnDisk, Start};
-use drystone_member::{Applier, ApplierConfig, LogWriter, Node, NodeConfig};
+use drystone_member::{Applier, ApplierConfig, LogWriter, Node, NodeConfig, TermLimit};
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, ClusterId, LogIndex, MemberId};
 use drystone_wal::{Disk, Identity, Wal};
@@ -207,7 +207,16 @@ pub(super) fn resume(
              --force-new-cluster from now on"
         );
     }
-    assemble(config, seed, identity.owner, wal, recovered, applier)
+    let term = recovered.hard_state.term.max(recovered.last.term);
+    let limit = TermLimit::open(&*layout.log_disk(), layout.wal(), identity.owner, term)?;
+    assemble(
+        config,
+        seed,
+        identity.owner,
+        LogWriter::new(wal).with_term_limit(limit),
+        recovered,
+        applier,
+    )
 }
 
 /// Fails if another process uses the data directory. Opening the log checks that too, but the store
@@ -248,7 +257,7 @@ fn assemble(
     config: &Config,
     seed: u64,
     identity: Identity,
-    wal: Wal,
+    log: LogWriter,
     recovered: drystone_wal::Recovered,
     applier: Applier<ReadToken>,
 ) -> anyhow::Result<Parts> {
@@ -304,7 +313,7 @@ fn assemble(
         member: identity.member,
         node: Node::new(node_config, replica, applied.index, applied.index)
             .with_learners_max(config.learners_max),
-        log: LogWriter::new(wal),
+        log,
         applier,
         membership,
         expected,

@@ -11,7 +11,7 @@ use drystone_auth::Auth;
 use drystone_backend::Size;
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_machine::{Machine, Member, Membership, Migration};
+use drystone_machine::{FeatureLevel, Machine, Member, Membership, Migration};
 use drystone_peer::{Fetch, PeerUrl, Transport};
 use drystone_types::{Applied, ClusterId, MemberId};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -37,6 +37,16 @@ pub(crate) struct Status {
     pub(super) is_learner: AtomicBool,
     /// The cluster is or was open to etcd.
     pub(super) has_migrated: AtomicBool,
+    /// The cluster has that feature level.
+    pub(super) has_fast_failover: AtomicBool,
+    /// This member withholds its vote.
+    pub(super) has_lost_entries: AtomicBool,
+    /// A scan has found that this member could not start from its log.
+    pub(crate) is_log_damaged: AtomicBool,
+    /// The term of the last entry whose caller was answered.
+    pub(super) answered_term: AtomicU64,
+    /// Rounds of consensus in which a proposal could leave this member.
+    pub(super) rounds_with_leader: AtomicU64,
     pub(super) committed: AtomicU64,
     pub(super) applied: AtomicU64,
     pub(super) applied_term: AtomicU64,
@@ -56,7 +66,8 @@ macro_rules! getters {
 
 impl Status {
     getters!(u64: term, committed, applied, applied_term, flushed, live_bytes);
-    getters!(bool: is_leader, is_learner, has_migrated);
+    getters!(bool: is_leader, is_learner, has_migrated, has_fast_failover);
+    getters!(bool: has_lost_entries, is_log_damaged);
 
     pub(crate) fn leader(&self) -> Option<MemberId> {
         match self.leader.load(Ordering::Acquire) {
@@ -110,6 +121,7 @@ impl Cluster {
         let status = Status {
             is_learner: members.member(member).is_some_and(|own| own.is_learner).into(),
             has_migrated: (members.migration() != Migration::Never).into(),
+            has_fast_failover: (members.feature_level() >= FeatureLevel::FAST_FAILOVER).into(),
             applied: applied.index.0.into(),
             applied_term: applied.term.0.into(),
             flushed: applied.index.0.into(),
@@ -144,6 +156,10 @@ impl Cluster {
 
     pub(crate) fn has_leader(&self) -> bool {
         self.status.leader().is_some()
+    }
+
+    pub(crate) fn is_damaged(&self) -> bool {
+        self.quarantine.get().is_some() || self.status.is_log_damaged()
     }
 
     /// Time since the server's own origin.

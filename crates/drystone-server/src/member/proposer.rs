@@ -152,9 +152,10 @@ impl Proposer {
         let data = Bytes::from(data);
         let began = Instant::now();
         let deadline = began + timeout;
+        let rounds = self.cluster.status.rounds_with_leader.load(Ordering::SeqCst);
         loop {
             match self.propose_once(id, class, data.clone(), &mut permit, deadline).await {
-                Err(EtcdError::Timeout) => return Err(timeout_error(&self.cluster, began)),
+                Err(EtcdError::Timeout) => return Err(timeout_error(&self.cluster, began, rounds)),
                 // It did not enter the log, so it can be proposed again.
                 Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
                 answer => return answer,

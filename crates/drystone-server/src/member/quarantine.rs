@@ -13,6 +13,7 @@ pub(crate) struct QuarantineState {
     state: Mutex<Quarantine>,
     /// Every call asks, and need not take the lock for that.
     is_set: AtomicBool,
+    pub(crate) was_set_at_start: bool,
     /// What is on disk. Held while that is written.
     stored: Mutex<Option<QuarantineRecord>>,
 }
@@ -29,6 +30,7 @@ impl QuarantineState {
             layout: layout.clone(),
             state: Mutex::new(state),
             is_set: AtomicBool::new(state.record().is_some()),
+            was_set_at_start: state.record().is_some(),
             stored: Mutex::new(stored),
         })
     }
@@ -87,8 +89,8 @@ impl QuarantineState {
 fn log_quarantined(revision: i64) {
     tracing::error!(
         revision,
-        "this member's data differs from the majority's from this revision on: it is quarantined \
-         and serves no clients. Stop it, remove it from the cluster, and let it join again \
-         with an empty data directory"
+        "this member's data is damaged, or differs from the majority's from this revision on: it is \
+         quarantined and serves no clients. Unless it repairs itself, stop it, remove it from the cluster, \
+         and let it join again with an empty data directory"
     );
 }

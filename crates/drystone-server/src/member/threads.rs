@@ -21,14 +21,20 @@ use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig, SyncDelay};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use parking_lot::Mutex;
-use std::sync::Arc;
+use std::error::Error;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
+/// Gets the error of [`fatal`] first, and may restart the process instead.
+pub(crate) static BEFORE_EXIT: OnceLock<BeforeExit> = OnceLock::new();
+type BeforeExit = Box<dyn Fn(&(dyn Error + 'static)) + Send + Sync>;
+
 /// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
 /// acknowledged, and a restart continues from the durable state.
-pub(crate) fn fatal(what: &str, error: &dyn std::error::Error) -> ! {
+pub(crate) fn fatal(what: &str, error: &(dyn Error + 'static)) -> ! {
+    BEFORE_EXIT.get().inspect(|look| look(error));
     let text = drystone_types::text::with_sources(error);
     tracing::error!(level = "fatal", error = %text, "{what}; the process exits");
     drystone_logging::flush();

@@ -4,13 +4,17 @@
 use crate::member::cluster::Cluster;
 use drystone_api::errors::EtcdError;
 use drystone_types::MemberId;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The leader when the proposal timed out, and whether it was reachable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LeaderContact {
-    None,
+    /// There was none all the time, so the proposal never left this member.
+    Never,
+    /// There is none any more.
+    Lost,
     /// The leader was reachable all the time; if it is this member, a majority was.
     Reached,
     Cut,
@@ -27,20 +31,22 @@ fn reason(
     let lost = elected.saturating_sub(2 * election_timeout);
     match leader {
         _ if lost < began && began < elected => EtcdError::TimeoutDueToLeaderFail,
-        // Without a leader the proposal never left this member.
-        LeaderContact::None => EtcdError::ContextDeadlineExceeded,
+        // etcd's Go client repeats any call after this error, also a write.
+        LeaderContact::Never => EtcdError::ContextDeadlineExceeded,
         LeaderContact::Cut => EtcdError::TimeoutDueToConnectionLost,
-        LeaderContact::Reached => EtcdError::Timeout,
+        LeaderContact::Lost | LeaderContact::Reached => EtcdError::Timeout,
     }
 }
 
-/// The error for a proposal that began at `began` and was not applied in time.
-pub(crate) fn timeout_error(cluster: &Cluster, began: Instant) -> EtcdError {
-    let elected = Duration::from_millis(
-        cluster.status.elected_millis.load(std::sync::atomic::Ordering::Acquire),
-    );
+/// The error for a proposal that began at `began` and was not applied in time. `rounds_before` was
+/// `rounds_with_leader` then.
+pub(crate) fn timeout_error(cluster: &Cluster, began: Instant, rounds_before: u64) -> EtcdError {
+    let elected = Duration::from_millis(cluster.status.elected_millis.load(Ordering::Acquire));
     let leader = match cluster.status.leader() {
-        None => LeaderContact::None,
+        None if cluster.status.rounds_with_leader.load(Ordering::SeqCst) == rounds_before => {
+            LeaderContact::Never
+        }
+        None => LeaderContact::Lost,
         Some(leader) if reached_since(cluster, leader, began) => LeaderContact::Reached,
         Some(_) => LeaderContact::Cut,
     };
@@ -76,13 +82,14 @@ mod tests {
             reason(seconds(began), seconds(elected), seconds(1), leader)
         };
         // The leader was elected at 10, and the one before it was lost at 8.
-        for leader in [LeaderContact::None, LeaderContact::Cut, LeaderContact::Reached] {
+        for leader in [LeaderContact::Never, LeaderContact::Cut, LeaderContact::Reached] {
             assert_eq!(error(9, 10, leader), EtcdError::TimeoutDueToLeaderFail);
         }
         for began in [7, 8, 10, 11] {
             assert_eq!(error(began, 10, LeaderContact::Reached), EtcdError::Timeout);
+            assert_eq!(error(began, 10, LeaderContact::Lost), EtcdError::Timeout);
             assert_eq!(error(began, 10, LeaderContact::Cut), EtcdError::TimeoutDueToConnectionLost);
-            assert_eq!(error(began, 10, LeaderContact::None), EtcdError::ContextDeadlineExceeded);
+            assert_eq!(error(began, 10, LeaderContact::Never), EtcdError::ContextDeadlineExceeded);
         }
     }
 }

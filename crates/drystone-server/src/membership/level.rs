@@ -15,7 +15,7 @@ use tokio::sync::watch;
 /// How often the other members are asked, as for the cluster's version.
 const INTERVAL: Duration = Duration::from_secs(4);
 
-/// Runs until the cluster is at the highest level that this member supports, or `stop` is set.
+/// Runs until `stop` is set: a cluster that is closed to etcd later can rise then.
 pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     let raised = async {
         // The sender lives in the `Cluster`.
@@ -25,7 +25,11 @@ pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<boo
         if !proposer.cluster.status.is_leader() {
             tokio::time::sleep(INTERVAL).await;
         }
-        while !try_to_raise(&proposer, &proposer.cluster.fetch).await {
+        loop {
+            let changed = proposer.cluster.view_changed.notified();
+            if try_to_raise(&proposer, &proposer.cluster.fetch).await {
+                changed.await;
+            }
             tokio::time::sleep(INTERVAL).await;
         }
     };
@@ -39,7 +43,7 @@ pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<boo
 pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     let membership = proposer.cluster.membership();
     let from = membership.feature_level();
-    if from >= FeatureLevel::SUPPORTED {
+    if from >= FeatureLevel::SUPPORTED || membership.is_open_to_etcd() {
         return true;
     }
     let published =

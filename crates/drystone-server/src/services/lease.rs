@@ -84,15 +84,20 @@ async fn time_to_live(
     proposer: &Proposer,
     request: &LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, EtcdError> {
-    let deadline = Instant::now() + proposer.cluster.config.request_timeout();
+    let cluster = &*proposer.cluster;
+    let deadline = Instant::now() + cluster.config.request_timeout();
     loop {
         if proposer.cluster.status.is_leader() {
             match time_to_live_here(proposer, request).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,
             }
-        } else if let Some(url) = leader_url(&proposer.cluster) {
-            match proposer.cluster.fetch.lease_time_to_live(&url, *request).await {
+        } else if let Some(answer) = ask_leader(cluster, |url| async move {
+            cluster.fetch.lease_time_to_live(&url, *request).await
+        })
+        .await
+        {
+            match answer {
                 Ok(mut response) => {
                     response.header = proposer.cluster.header(proposer.cluster.revision());
                     return Ok(response);
@@ -123,9 +128,19 @@ async fn pause(cluster: &Cluster, deadline: Instant) -> Result<(), EtcdError> {
     Ok(())
 }
 
-fn leader_url(cluster: &Cluster) -> Option<PeerUrl> {
+/// `None` without a leader, and as soon as it has changed: a silent one would take the call's whole timeout.
+async fn ask_leader<F: Future>(
+    cluster: &Cluster,
+    call: impl FnOnce(PeerUrl) -> F,
+) -> Option<F::Output> {
     let leader = cluster.status.leader()?;
-    cluster.membership().member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())
+    let url =
+        cluster.membership().member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())?;
+    tokio::select! {
+        biased;
+        answer = call(url) => Some(answer),
+        true = cluster.leader_becomes(Duration::MAX, |now| now != Some(leader)) => None,
+    }
 }
 
 #[tonic::async_trait]

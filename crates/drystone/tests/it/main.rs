@@ -8,6 +8,7 @@ mod inspect;
 mod lifecycle;
 mod mixed;
 mod packaging;
+mod repair;
 mod utl;
 
 use std::process::{Command, Output, Stdio};

@@ -346,6 +346,31 @@ impl Raft {
         self.members[m].is_put_back = true;
     }
 
+    /// A member has set its files aside, and will start above the term `limit`. `others` have disks.
+    pub(crate) fn discarded(
+        &mut self,
+        now: Micros,
+        m: usize,
+        limit: Term,
+        mut others: impl Iterator<Item = usize>,
+    ) {
+        let last = self.chosen.last_key_value();
+        if last.is_some_and(|(index, term)| !others.any(|n| self.members[n].holds(*index, *term))) {
+            self.add_violation(
+                "the last copy is kept",
+                format_args!("at {now} us m{m} discards it"),
+            );
+        }
+        let term = self.members[m].hard_state.term;
+        if term > limit {
+            self.add_violation(
+                "a term never falls",
+                format_args!("at {now} us m{m}: {term} to {limit}"),
+            );
+        }
+        self.put_back(m);
+    }
+
     /// Whether a member lacks entries that it once held durably.
     pub(crate) fn lacks_entries(&self, m: usize) -> bool {
         !self.members[m].lost.is_empty()

@@ -49,6 +49,13 @@ impl ApplyDriver<ByNumber> for Driver<'_> {
         self.world.command_applied(self.m, id, answer);
     }
 
+    fn answered(&mut self, upto: Applied) {
+        let Some(process) = &mut self.world.hosts[self.m].process else { return };
+        if std::mem::replace(&mut process.answered_term, upto.term) != upto.term {
+            self.wake_consensus();
+        }
+    }
+
     fn release(&mut self, reads: Vec<Token>) {
         self.world.release(self.m, reads);
     }

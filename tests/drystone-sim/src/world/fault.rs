@@ -36,6 +36,7 @@ impl World {
                     Incident::LoseStore(member) => self.lose_part(self.member(member), false),
                     Incident::LoseLog(member) => self.lose_part(self.member(member), true),
                     Incident::Diverge(member) => self.diverge(self.member(member)),
+                    Incident::Damage(members) => self.damage(members),
                     Incident::ForceNewCluster => self.force_new_cluster(),
                 }
             }
@@ -215,7 +216,9 @@ impl World {
                 disks.log.set_capacity_bytes(Some(disks.log.used_bytes() + room_bytes));
                 self.counts.fault("full disk");
             }
-            Fault::FlipBit { member, place, ms } => self.flip_bit(self.member(member), place, ms),
+            Fault::FlipBit { member, place, ms } => {
+                self.flip_bit(self.member(member), place, ms, false)
+            }
             Fault::OldDisk { member, ms } => self.copy_disks(self.member(member), ms),
             Fault::LoseDisk { member } => {
                 let m = self.member(member);
@@ -264,8 +267,10 @@ impl World {
     /// Damages a log while its member is down. A damaged log must either refuse to open or have
     /// the same content as before (the bit was in unused space). A bit in the last batch may make
     /// that batch look torn as long as no later record shows that it was synced. The disk is then
-    /// repaired, because acknowledged entries would be missing.
-    fn flip_bit(&mut self, m: usize, place: u64, ms: u64) {
+    /// repaired, because acknowledged entries would be missing. With `is_near_start` the bit is in the
+    /// first bytes of a file, so that small files and used space are hit often.
+    pub(super) fn flip_bit(&mut self, m: usize, place: u64, ms: u64, is_near_start: bool) {
+        let bytes_max = if is_near_start { 256 } else { usize::MAX };
         if self.hosts[m].process.is_none() {
             return;
         }
@@ -277,8 +282,10 @@ impl World {
         let dir = Path::new(LOG_DIR);
         let Ok(names) = disks.log.list(dir) else { return };
         let files: Vec<_> = names.iter().map(|name| dir.join(name)).collect();
-        let sizes: Vec<usize> =
-            files.iter().map(|file| disks.log.contents(file).map_or(0, |c| c.len())).collect();
+        let sizes: Vec<usize> = files
+            .iter()
+            .map(|file| disks.log.contents(file).map_or(0, |c| c.len().min(bytes_max)))
+            .collect();
         let total: usize = sizes.iter().sum();
         if total == 0 {
             return;
@@ -304,7 +311,10 @@ impl World {
                 disks.log = damaged;
             }
             (Ok(_), Ok(_)) => drystone_probe::mark!("sim.flip_read_as_torn"),
-            (Ok(_), Err(_)) => drystone_probe::mark!("sim.flip_refused"),
+            (Ok(_), Err(_)) => {
+                drystone_probe::mark!("sim.flip_refused");
+                disks.is_damaged = true;
+            }
             (Err(_), _) => {}
         }
     }

@@ -3,6 +3,7 @@
 use super::{Event, World};
 use crate::clock::{Clock, MILLISECOND, SECOND};
 use crate::host::{Actor, Disks, Host, Process, ScheduledCrash, Timer};
+use crate::network::Fate;
 use crate::plan::{Crash, Moment};
 use crate::random::Draw;
 use drystone_backend::{Backend, MemBackend, MemConfig};
@@ -13,7 +14,9 @@ use drystone_member::drive::{
     WATCH_TICK, WatchLoop,
 };
 use drystone_member::start::{self, OnDisk, Origin, Start};
-use drystone_member::{ApplierConfig, Feed, Leadership, LogWriter, Node, NodeConfig, Quarantine};
+use drystone_member::{
+    ApplierConfig, Feed, Leadership, LogWriter, Node, NodeConfig, Quarantine, TermLimit,
+};
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, Entry, HardState, LogIndex, MemberId};
 use drystone_wal::testing::{CrashMode, Op, Sector, SimDisk};
@@ -90,12 +93,22 @@ impl World {
 
     /// Empty disks, and on them a log that begins with these entries.
     pub(super) fn new_disks(&mut self, m: usize, entries: &[Entry], hard_state: Option<HardState>) {
+        self.format_disks(m, entries, hard_state);
+        self.checkers.raft.founded(m, entries, hard_state.unwrap_or_default());
+    }
+
+    pub(super) fn format_disks(
+        &mut self,
+        m: usize,
+        entries: &[Entry],
+        hard_state: Option<HardState>,
+    ) {
         let sector = if self.knobs.large_sectors { Sector::Bytes4096 } else { Sector::Bytes512 };
         let log = SimDisk::with_sector(self.disk_rng.random(), sector);
         let (config, identity) = (self.wal_config(), self.identity(m));
         let mut wal = Wal::create(Arc::new(log.clone()), Path::new(LOG_DIR), config, identity)
             .expect("a new disk takes a new log");
-        if !entries.is_empty() {
+        if !entries.is_empty() || hard_state.is_some() {
             wal.append_and_sync(entries, hard_state).expect("a new disk takes entries");
         }
         let unflushed_batches_max = self.knobs.unflushed_batches_max;
@@ -110,13 +123,16 @@ impl World {
             store_index: LogIndex(0),
             quarantine: None,
             is_quarantined: false,
+            is_damaged: false,
         });
-        self.checkers.raft.founded(m, entries, hard_state.unwrap_or_default());
     }
 
     /// Starts a member from its disks. A start that the disk refuses while a fault is on is
     /// tried again later; without one it is held against the member.
     pub(super) fn start(&mut self, m: usize) {
+        if !self.repair_before_start(m) {
+            return self.come_back(m, 500);
+        }
         let Some(opened) = self.open_disks(m).transpose() else { return self.lost(m, true) };
         match opened.and_then(|opened| self.assemble(m, opened)) {
             Ok(process) => {
@@ -215,11 +231,14 @@ impl World {
         self.checkers.stall.started(m);
         self.checkers.expiry.started(m);
         let quarantine = Quarantine::recover(disks.store_index, disks.quarantine);
+        let disk = disks.log.clone();
         let (store, log) = (Arc::new(disks.store.clone()), (&mut wal, &mut recovered));
         let applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
         if self.hosts[m].is_forced {
             self.force(m, (&mut wal, &mut recovered), applier.machine())?;
         }
+        let term = recovered.hard_state.term.max(recovered.last.term);
+        let limit = TermLimit::open(&disk, Path::new(LOG_DIR), self.identity(m), term)?;
         let applied = applier.machine().applied();
         let replica = Replica::new(
             drystone_raft::Config {
@@ -261,7 +280,7 @@ impl World {
         let (revision, compacted) = (snapshot.revision(), snapshot.compacted());
         let hub = Hub::new(self.hub_config(), hub_seed, revision, compacted);
         let auth = applier.machine().auth_reader().latest();
-        let log = LogWriter::new(wal);
+        let log = LogWriter::new(wal).with_term_limit(limit);
         Ok(Process {
             awake: [false; 4],
             timers: [Timer::default(); 4],
@@ -294,6 +313,8 @@ impl World {
             persisted: 0,
             applied: applied.index.0,
             applied_term: applied.term.0,
+            answered_term: applied.term,
+            waiters: Default::default(),
             flushed: 0,
         })
     }
@@ -413,6 +434,16 @@ impl World {
         self.checkers.store.crashed(self.now, m, durable.index, LogIndex(process.flushed));
         drop(process);
         self.streams_cut(m);
+        // After a power failure nothing closes its connections.
+        for other in (0..self.hosts.len()).filter(|_| crash == Crash::Kill) {
+            if let Fate::Arrives(times) = self.network.fate(m, other, self.now, true) {
+                let delay = self.between(self.knobs.link_us);
+                self.at(
+                    times[0] + delay,
+                    Event::Disconnected(other, self.hosts[other].incarnation, m),
+                );
+            }
+        }
         self.offered.retain(|(from, _), _| *from != m);
         self.counts.crashes += 1;
     }

@@ -6,6 +6,7 @@ use crate::host::{Actor, ApplyInput, ByNumber, Input, Process, Token};
 use crate::random::Draw;
 use drystone_api::errors::EtcdError;
 use drystone_judge::Outcome;
+use drystone_machine::FeatureLevel;
 use drystone_member::drive::{ConsensusAnswer, ConsensusDriver, LogInput, Progress};
 use drystone_member::{Leadership, Work};
 use drystone_raft::{Message, StepError};
@@ -28,6 +29,9 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
     fn answer(&mut self, answer: ConsensusAnswer<ByNumber>) {
         let (world, m) = (&mut *self.world, self.m);
         match answer {
+            ConsensusAnswer::Refused(id, EtcdError::TimeoutDueToLeaderFail) => {
+                world.finish_request(m, id, Outcome::Unknown)
+            }
             ConsensusAnswer::Refused(id, error) | ConsensusAnswer::ReadRefused(id, error) => {
                 world.turn_away(m, id, error);
             }
@@ -107,6 +111,9 @@ impl World {
             match &input {
                 Input::Lead(command) => self.checkers.expiry.decided(m, command),
                 Input::Peer(message) => self.checkers.expiry.received(m, message),
+                Input::Propose { id, .. } | Input::Change { id, .. } => {
+                    process.waiters.extend([*id])
+                }
                 _ => {}
             }
             match process.consensus.take(input) {
@@ -127,15 +134,21 @@ impl World {
         if process.apply.machine().membership().migration() != drystone_machine::Migration::Never {
             process.consensus.withhold_first_entry();
         }
-        let Process { consensus, requests, announcement, own_change, .. } = process;
+        let level = process.apply.machine().membership().feature_level();
+        process
+            .consensus
+            .set_fast_failover(level >= FeatureLevel::FAST_FAILOVER, process.answered_term);
+        let Process { consensus, requests, waiters, announcement, own_change, .. } = process;
         let progress = Progress {
             persisted: process.persisted,
             applied: LogIndex(process.applied),
             flushed: LogIndex(process.flushed),
             is_quarantined,
         };
-        let is_waiting =
-            |id| requests.contains_key(&id) || [*announcement, *own_change].contains(&Some(id));
+        let is_waiting = |id| {
+            waiters.contains(&id)
+                && (requests.contains_key(&id) || [*announcement, *own_change].contains(&Some(id)))
+        };
         let round = consensus.finish_round(clock, progress, is_waiting);
         if !consensus.node().has_lost_entries() {
             self.checkers.raft.votes(self.now, m);
@@ -159,10 +172,21 @@ impl World {
             if self.timing.percent(PERIODIC_PERCENT) {
                 self.raise_feature_level(m);
                 self.open_or_close(m);
+                self.false_alarm(m);
+                self.repair_if_quarantined(m);
                 self.compare_digests(m);
             }
         }
         self.await_inputs(m);
+    }
+
+    /// The connections of a leader that lives may close too.
+    fn false_alarm(&mut self, m: usize) {
+        let Some(process) = &self.hosts[m].process else { return };
+        if self.knobs.incidents > 0 && !self.settle.has_begun() && self.timing.percent(10) {
+            self.counts.fault("false alarm of a disconnection");
+            self.input(m, Input::disconnected(process.leadership.leader));
+        }
     }
 
     /// Lets the consensus loop go on with what waits, or at its next tick.

@@ -21,7 +21,9 @@ impl World {
     /// Copies a member's disks, and puts the copy in their place later.
     pub(super) fn copy_disks(&mut self, m: usize, ms: u64) {
         let host = &mut self.hosts[m];
-        let Some(disks) = host.disks.as_ref().filter(|_| !host.impaired) else { return };
+        let Some(disks) = host.disks.as_ref().filter(|it| !host.impaired && !it.is_damaged) else {
+            return;
+        };
         let log = disks.log.fork(self.disk_rng.random());
         log.crash(CrashMode::Any);
         let received = disks.received.iter().map(|(index, store)| (*index, store.fork()));

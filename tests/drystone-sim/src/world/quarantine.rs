@@ -30,10 +30,10 @@ impl World {
         self.counts.fault("diverged store");
     }
 
-    /// Whether a member is quarantined, or may be soon.
+    /// Whether a member is damaged or quarantined, or may be soon.
     pub(super) fn has_diverged(&self, m: usize) -> bool {
         let host = &self.hosts[m];
-        host.disks.as_ref().is_some_and(|disks| disks.is_quarantined)
+        host.disks.as_ref().is_some_and(|disks| disks.is_quarantined || disks.is_damaged)
             || host.process.as_ref().is_some_and(|process| process.differs_after.is_some())
     }
 

@@ -163,6 +163,7 @@ impl World {
     /// A command of this member was applied.
     pub(super) fn command_applied(&mut self, m: usize, id: u64, answer: Result<Answer, EtcdError>) {
         let Some(process) = &mut self.hosts[m].process else { return };
+        process.waiters.remove(&id);
         if process.announcement == Some(id) {
             process.serving = true;
         }

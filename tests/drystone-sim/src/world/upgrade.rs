@@ -57,7 +57,8 @@ impl World {
             let is_earlier = other.filter(|_| self.reaches(m, id))?.settings.is_none();
             Some(if is_earlier { FeatureLevel::INITIAL } else { FeatureLevel::SUPPORTED })
         });
-        let Some(level) = membership.feature_level().next(published) else { return };
+        let level = membership.feature_level().next(published);
+        let Some(level) = level.filter(|_| !membership.is_open_to_etcd()) else { return };
         let mut data = self.own_attributes(m, 0).encode_to_vec();
         data.extend(level.raise(ids()));
         data.extend(HistoryId(self.now + 1).set_first());

@@ -15,7 +15,7 @@ fn start(folder: &Path) -> anyhow::Result<Parts> {
     match recover(&config, &layout, &metrics, 1)? {
         Found::Member(parts) => Ok(*parts),
         Found::Nothing => create(&config, &layout, &metrics, 1, &StartMode::Founder),
-        Found::Lost(lost) => anyhow::bail!(lost.explain(&config, &layout)),
+        Found::Lost(lost) => anyhow::bail!(lost.into_error(&config, &layout).to_string()),
     }
 }
 

@@ -74,6 +74,9 @@ fn member(cluster: &Cluster, registry: &Registry) {
         cluster.membership().feature_level().0.into(),
     );
     flag(registry, metric!("drystone_migration_open"), cluster.is_open_to_etcd());
+    flag(registry, metric!("drystone_log_damaged"), cluster.status.is_log_damaged());
+    let repaired = cluster.layout.repairs().pop().unwrap_or_default();
+    number(registry, metric!("drystone_repair_seconds"), repaired);
     let quarantine = cluster.quarantine.get().map_or(0, |quarantine| quarantine.revision);
     flag(registry, metric!("drystone_digest_set_aside"), cluster.quarantine.get().is_some());
     let revision = u64::try_from(quarantine).unwrap_or_default();

@@ -363,6 +363,8 @@ impl ApplyDriver<Oneshot> for ApplyThread {
         self.cluster.status.is_learner.store(is_learner, Ordering::Release);
         let has_migrated = view.membership.migration() != Migration::Never;
         self.cluster.status.has_migrated.store(has_migrated, Ordering::Release);
+        let has_fast_failover = view.membership.feature_level() >= FeatureLevel::FAST_FAILOVER;
+        self.cluster.status.has_fast_failover.store(has_fast_failover, Ordering::Release);
         let is_removed = view.membership.is_removed(own);
         *self.cluster.view.write() = view;
         self.cluster.view_changed.notify_waiters();
@@ -380,6 +382,12 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn answer(&mut self, id: u64, answer: Result<Answer, EtcdError>) {
         self.proposer.consensus.answer(id, answer);
+    }
+
+    fn answered(&mut self, upto: Applied) {
+        if self.cluster.status.answered_term.swap(upto.term.0, Ordering::AcqRel) != upto.term.0 {
+            self.wake_consensus();
+        }
     }
 
     fn release(&mut self, reads: Vec<ReadToken>) {

@@ -13,7 +13,7 @@ use drystone_member::drive::{
 };
 use drystone_member::{Leadership, Node};
 use drystone_raft::{Message, StepError};
-use drystone_types::LogIndex;
+use drystone_types::{LogIndex, Term};
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -80,8 +80,14 @@ impl Rounds {
             flushed: LogIndex(status.flushed()),
             is_quarantined: consensus.cluster.quarantine.get().is_some(),
         };
+        let answered = Term(status.answered_term.load(Ordering::Acquire));
+        self.core.set_fast_failover(status.has_fast_failover(), answered);
+        if self.core.node().has_leader() {
+            status.rounds_with_leader.fetch_add(1, Ordering::SeqCst);
+        }
         let (now, is_waiting) = (self.origin.elapsed(), |id| consensus.waiters.contains_key(&id));
         let round = self.core.finish_round(now, progress, is_waiting);
+        status.has_lost_entries.store(self.core.node().has_lost_entries(), Ordering::Release);
         if round.is_heartbeat_late {
             consensus.cluster.metrics.late_ticks.increment(1);
         }

@@ -1,7 +1,7 @@
 //! Renewals of leases. Those that have arrived on a stream form a batch, which takes one check of
 //! permissions, one forward to the leader and one confirmation of its leadership.
 
-use super::{LeaseService, leader_url, may_pass, pause};
+use super::{LeaseService, ask_leader, may_pass, pause};
 use crate::auth::access::{Authority, Caller};
 use crate::member::inbox::Class;
 use crate::member::inputs::{ApplyInput, LeaseBatch};
@@ -99,6 +99,7 @@ async fn renew_all(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdErr
     if ids.is_empty() {
         return Ok(Vec::new());
     }
+    let forward = |url| async move { proposer.cluster.fetch.renew_leases(&url, ids).await };
     let deadline = Instant::now() + proposer.cluster.config.request_timeout();
     loop {
         if proposer.cluster.status.is_leader() {
@@ -106,8 +107,8 @@ async fn renew_all(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdErr
                 Err(error) if may_pass(error) => {}
                 other => return other,
             }
-        } else if let Some(url) = leader_url(&proposer.cluster) {
-            match proposer.cluster.fetch.renew_leases(&url, ids).await {
+        } else if let Some(answer) = ask_leader(&proposer.cluster, forward).await {
+            match answer {
                 Ok(ttls) => return Ok(ttls),
                 Err(error) => tracing::debug!(%error, "failed to renew leases; retrying"),
             }

@@ -294,6 +294,8 @@ pub(crate) const ROWS: &[Row] = &[
     row("quota-warning-percent", UINT, "7")
         .bad("101", "--quota-warning-percent=101 is invalid; use 1 to 100, or 0 for no warning"),
     row("auto-join", Kind::Bool, "true"),
+    row("auto-repair", Kind::Bool, "false"),
+    row("damage-scan-interval", Kind::Duration, "7s"),
     row("value-cache-bytes", UINT, "7"),
     row("block-cache-bytes", UINT, "7"),
     row("write-buffer-bytes", UINT, "7"),

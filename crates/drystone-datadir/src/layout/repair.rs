@@ -1,0 +1,128 @@
+//! The files of a repair (`drystone_member::repair`).
+
+use super::records::{INCOMPLETE, read, remove, write};
+use super::{Layout, make_room, move_folder};
+use anyhow::Context as _;
+use drystone_member::start::Origin;
+use drystone_types::HardState;
+use drystone_wal::{Disk as _, FsDisk, Identity, Wal};
+use serde_json::{Value, json};
+use std::fs;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+const PEERS: &str = "peers.json";
+const REPAIRS: &str = "repairs.json";
+const REPAIRING: &str = "repairing.json";
+
+impl Layout {
+    /// Where the other members were when this one last served. A damaged store may not tell.
+    pub fn peer_urls(&self) -> Vec<String> {
+        self.list(PEERS, |url| url.as_str().map(str::to_owned))
+    }
+
+    /// Stores them.
+    pub fn set_peer_urls(&self, urls: &[String]) -> anyhow::Result<()> {
+        write(&self.member, PEERS, &json!(urls))
+    }
+
+    /// The file with [`Layout::repairs`].
+    pub fn repairs_path(&self) -> PathBuf {
+        self.member.join(REPAIRS)
+    }
+
+    /// When recent repairs began, in seconds since 1970.
+    pub fn repairs(&self) -> Vec<u64> {
+        self.list(REPAIRS, Value::as_u64)
+    }
+
+    /// Empty if the file is damaged: a member can do without these lists.
+    fn list<T>(&self, name: &str, item: fn(&Value) -> Option<T>) -> Vec<T> {
+        let list =
+            read(&self.member.join(name), |json| json.as_array()?.iter().map(item).collect());
+        list.ok().flatten().unwrap_or_default()
+    }
+
+    /// Whether there are files of any store.
+    pub fn has_any_store(&self) -> bool {
+        let mut entries = fs::read_dir(self.stores()).into_iter().flatten().flatten();
+        entries.any(|entry| entry.path().is_dir() && self.has_store(&entry.path()))
+    }
+
+    /// Removes what an earlier repair has set aside, and decides for [`Layout::finish_repair`], durably.
+    pub fn begin_repair(&self, repairs: &[u64]) -> anyhow::Result<()> {
+        for folder in self.damaged() {
+            make_room(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
+        }
+        FsDisk.sync_dir(&self.wal)?;
+        write(&self.member, REPAIRS, &json!(repairs))?;
+        write(&self.member, REPAIRING, &json!({}))
+    }
+
+    /// Whether a repair has begun, and is not finished. The member must not start then.
+    pub fn is_repairing(&self) -> bool {
+        self.member.join(REPAIRING).exists()
+    }
+
+    /// Sets the log and the stores aside, and makes an empty log with this hard state. It can be repeated
+    /// after a crash.
+    pub fn finish_repair(
+        &self,
+        owner: Identity,
+        hard_state: HardState,
+        log: drystone_wal::Config,
+    ) -> anyhow::Result<()> {
+        let [stores, segments] = self.damaged();
+        // The stores go last. So if they are gone, segments are those of the new log.
+        if !stores.exists() {
+            FsDisk.create_dir_all(&segments)?;
+            for name in FsDisk.list(&self.wal)?.iter().filter(|name| name.ends_with(".wal")) {
+                fs::rename(self.wal.join(name), segments.join(name))?;
+            }
+            FsDisk.sync_dir(&segments).and_then(|()| FsDisk.sync_dir(&self.wal))?;
+            FsDisk.create_dir_all(&self.stores())?;
+            move_folder(&self.stores(), &stores)?;
+        }
+        self.discard_data()?;
+        self.set_identity(owner, Origin::Empty)?;
+        let mut wal = Wal::create(Arc::new(FsDisk), &self.wal, log, owner)?;
+        wal.append_and_sync(&[], Some(hard_state))?;
+        wal.close()?;
+        write(&self.member, INCOMPLETE, &json!({}))?;
+        remove(&self.member, REPAIRING)
+    }
+
+    /// Notes that the member has caught up, if it was repaired.
+    pub fn set_complete(&self) -> anyhow::Result<()> {
+        if self.member.join(INCOMPLETE).exists() {
+            remove(&self.member, INCOMPLETE)
+        } else {
+            Ok(())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_types::{ClusterId, MemberId};
+
+    #[test]
+    fn a_repair_can_be_finished_twice_and_is_no_source_of_data_until_it_has_caught_up() {
+        let dir = tempfile::tempdir().unwrap();
+        let (layout, owner) = (
+            Layout::new(dir.path(), None),
+            Identity { cluster: ClusterId(1), member: MemberId(2) },
+        );
+        fs::create_dir_all(layout.wal()).unwrap();
+        fs::write(layout.wal().join("old.wal"), "damaged").unwrap();
+        layout.begin_repair(&[1]).unwrap();
+        for seed in 0..2 {
+            layout.finish_repair(owner, HardState::default(), crate::wal_config(seed)).unwrap();
+            assert_eq!(FsDisk.list(&layout.damaged()[1]).unwrap(), ["old.wal"]);
+        }
+        assert!(layout.refuse_quarantined("it").unwrap_err().to_string().contains(INCOMPLETE));
+        layout.set_complete().unwrap();
+        layout.refuse_quarantined("it").unwrap();
+    }
+}

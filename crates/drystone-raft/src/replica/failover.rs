@@ -1,0 +1,112 @@
+//! Elections that do not wait for a random timeout.
+//!
+//! A follower whose leader is disconnected, or silent for an election timeout, forgets it and asks for
+//! pre-votes at once. Members that still hear the leader ignore that, so no minority deposes it.
+//!
+//! All followers do so at nearly the same time. Ranks keep them from splitting the votes: each grants its
+//! pre-vote only to the best candidate that it has seen, and withdraws unless that is itself. The best one may
+//! be unable to win, so after one election timeout raft's random timeouts take over. Only pre-votes are
+//! affected, on which no safety depends.
+
+use super::Replica;
+use crate::message::{Message, MessageKind};
+use drystone_probe::mark;
+use drystone_types::MemberId;
+use raft::{INVALID_ID, StateRole};
+use std::cmp::Reverse;
+
+/// The term and the index of the last entry, then the id. The greatest is best.
+type Rank = (u64, u64, Reverse<u64>);
+
+/// A pre-vote by ranks. It ends with its term, or when a leader is heard.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RankedElection {
+    pub(super) term: u64,
+    ticks_left: usize,
+    /// The best other candidate that this replica has given way to.
+    favourite: Option<Rank>,
+}
+
+impl Replica {
+    /// Turns on rules that all replicas of the group must know, and etcd does not:
+    /// * A lost leader is replaced without a random timeout; see [`Replica::report_disconnected`].
+    /// * A proposal enters the log in the current [`Replica::term`] or never. So one that is not among the
+    ///   entries before a committed one of a later term can be proposed again.
+    pub fn set_fast_failover(&mut self, is_on: bool) {
+        self.has_fast_failover = is_on;
+    }
+
+    /// The connections of `peer` have closed, and no new one can be opened. If it leads, an election
+    /// begins. A false report costs no more than the time to the next heartbeat.
+    pub fn report_disconnected(&mut self, peer: MemberId) {
+        if self.has_fast_failover && self.leader() == Some(peer) && !self.leads() {
+            mark!("raft.leader_disconnected");
+            self.begin_ranked_election();
+            self.settle();
+        }
+    }
+
+    pub(super) fn begin_ranked_election(&mut self) {
+        let (term, ticks_left) = (self.raw.raft.term, self.config.election_ticks);
+        self.raw.raft.become_follower(term, INVALID_ID);
+        self.ranked = Some(RankedElection { term, ticks_left, favourite: None });
+        self.ask_for_pre_votes();
+    }
+
+    /// Also repeats the request: the others ignore it until they have lost the leader too.
+    fn ask_for_pre_votes(&mut self) {
+        if self.ranked.is_some_and(|it| it.favourite.is_none()) && self.may_campaign() {
+            // The core returns no error for this.
+            let _ = self.raw.campaign();
+        }
+    }
+
+    /// True if the tick is used up.
+    pub(super) fn tick_failover(&mut self) -> bool {
+        if let Some(election) = self.ranked.take().filter(|it| it.ticks_left > 1) {
+            self.ranked = Some(RankedElection { ticks_left: election.ticks_left - 1, ..election });
+            self.ask_for_pre_votes();
+        }
+        let is_silent = self.leader().is_some_and(|leader| leader != self.id())
+            && self.raw.raft.election_elapsed + 1 >= self.config.election_ticks;
+        let begins = self.has_fast_failover && is_silent && self.may_campaign();
+        if begins {
+            mark!("raft.leader_silent");
+            self.begin_ranked_election();
+        }
+        begins
+    }
+
+    /// Looks at a request for a vote or a pre-vote. False if the core must not see it.
+    pub(super) fn rank_candidate(&mut self, request: &Message) -> bool {
+        let raft = &mut self.raw.raft;
+        let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
+        let (rank, term) =
+            ((request.log_term.0, request.index.0, Reverse(request.from.0)), raft.term);
+        if request.kind == MessageKind::Vote {
+            // The votes may be split all the same. The better candidate then tries again early.
+            if raft.state == StateRole::Candidate && request.term.0 == term && own > rank {
+                let early = self.timeout_ticks - self.config.election_ticks / 2;
+                raft.election_elapsed = raft.election_elapsed.max(early);
+            }
+            return true;
+        }
+        // A leader that asks for a later term has stepped down.
+        if raft.leader_id == request.from.0 && request.term.0 > term {
+            raft.become_follower(term, INVALID_ID);
+        }
+        let Some(election) = self.ranked.filter(|_| request.term.0 == term + 1) else {
+            return true;
+        };
+        if election.favourite.or(self.may_campaign().then_some(own)) > Some(rank) {
+            mark!("raft.worse_candidate_ignored");
+            self.ask_for_pre_votes();
+            return false;
+        }
+        if rank > own {
+            self.ranked = Some(RankedElection { favourite: Some(rank), ..election });
+            self.raw.raft.become_follower(term, INVALID_ID);
+        }
+        true
+    }
+}

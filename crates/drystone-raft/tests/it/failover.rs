@@ -1,0 +1,57 @@
+//! Elections by ranks.
+
+use crate::net::{Net, STEPS_PER_TICK};
+use drystone_types::MemberId;
+
+/// Groups of three and of five, each with its leader and term.
+fn groups() -> impl Iterator<Item = (Net, u64, u64)> {
+    (0..40).map(|seed| {
+        let mut net = Net::new(3 + seed % 2 * 2, seed);
+        net.run_until("a leader", |net| net.leader().is_some());
+        net.run(5 * STEPS_PER_TICK);
+        net.nodes
+            .values_mut()
+            .flat_map(|it| &mut it.replica)
+            .for_each(|it| it.set_fast_failover(true));
+        let (leader, term) = leadership(&mut net).unwrap();
+        (net, leader, term)
+    })
+}
+
+fn leadership(net: &mut Net) -> Option<(u64, u64)> {
+    let leader = net.leader()?;
+    Some((leader, net.replica(leader)?.term().0))
+}
+
+#[test]
+fn a_lost_leader_is_replaced_in_one_term_without_a_random_timeout() {
+    for is_disconnected in [true, false] {
+        for (mut net, leader, term) in groups() {
+            net.crash(leader);
+            net.run(STEPS_PER_TICK / 2);
+            if is_disconnected {
+                let replicas = net.nodes.values_mut().flat_map(|it| &mut it.replica);
+                replicas.for_each(|it| it.report_disconnected(MemberId(leader)));
+            } else {
+                net.run(net.config.election_ticks as u64 * STEPS_PER_TICK);
+            }
+            net.run(3 * STEPS_PER_TICK);
+            assert_eq!(leadership(&mut net).map(|(_, term)| term), Some(term + 1));
+        }
+    }
+}
+
+#[test]
+fn one_follower_that_loses_the_leader_again_and_again_does_not_depose_it() {
+    for (mut net, leader, term) in groups() {
+        let follower = leader % 3 + 1;
+        for round in 0..12 {
+            net.cut.extend([(leader, follower), (follower, leader)].into_iter().take(round % 3));
+            net.replica(follower).unwrap().report_disconnected(MemberId(leader));
+            net.run(2 * round as u64 * STEPS_PER_TICK);
+            net.cut.clear();
+            net.run(2 * STEPS_PER_TICK);
+        }
+        assert_eq!(leadership(&mut net), Some((leader, term)));
+    }
+}

@@ -1,0 +1,137 @@
+//! Real members lose their leader, and repair damaged files.
+
+use drystone_cluster::{Cluster, Launch, Member, Program, Stop};
+use std::fs;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+const WAIT_MAX: Duration = Duration::from_secs(90);
+
+async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let began = Instant::now();
+    while !is_so() {
+        assert!(began.elapsed() < WAIT_MAX, "{what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+fn has_metric(member: &Member, start: &str) -> bool {
+    let url = format!("http://{}/metrics", member.client_address());
+    let page = Command::new("curl").args(["-sm5", &url]).output().unwrap().stdout;
+    String::from_utf8_lossy(&page).lines().any(|line| line.starts_with(start))
+}
+
+fn logged(member: &Member, text: &str) -> usize {
+    fs::read_to_string(member.log_path()).unwrap().matches(text).count()
+}
+
+async fn start(members: usize) -> Cluster {
+    let program = Program::at("drystone", env!("CARGO_BIN_EXE_drystone")).unwrap();
+    let launch =
+        Launch { flags: vec!["--damage-scan-interval=300ms".into()], ..Launch::of(members) };
+    let cluster = Cluster::start(&program, &launch).await.unwrap();
+    until("level 4", || {
+        cluster.members().iter().all(|it| has_metric(it, "drystone_feature_level 4"))
+    })
+    .await;
+    cluster.client().kv().put("key", "value").await.unwrap();
+    cluster
+}
+
+fn files(dir: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    let in_use = paths.filter(|path| !path.ends_with("damaged"));
+    in_use.flat_map(|path| if path.is_dir() { files(&path) } else { vec![path] }).collect()
+}
+
+/// Flips a bit in each file that has this text in its path.
+fn damage(member: &Member, kind: &str) {
+    let mut paths = files(member.data_dir());
+    paths.retain(|path| path.to_str().unwrap().contains(kind));
+    assert!(!paths.is_empty(), "{kind}");
+    for path in paths {
+        let (file, mut byte) =
+            (fs::File::options().read(true).write(true).open(path).unwrap(), [0]);
+        let at = if kind == ".wal" { 20 } else { 2 };
+        file.read_exact_at(&mut byte, at).unwrap();
+        file.write_all_at(&[byte[0] ^ 4], at).unwrap();
+    }
+}
+
+async fn check_repaired(member: &mut Member) {
+    until("a repair", || has_metric(member, "drystone_repair_seconds 1")).await;
+    member.ready().await.unwrap();
+    assert_eq!(member.client().kv().get("key").await.unwrap().unwrap().value, "value");
+}
+
+async fn check_exits(member: &mut Member, text: &str) {
+    member.spawn().unwrap();
+    until(text, || member.reap().is_some()).await;
+    assert!(logged(member, text) > 0, "{}", member.log_tail());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_in_each_kind_of_file_is_repaired_at_the_start() {
+    let mut cluster = start(3).await;
+    let member = cluster.member_mut(0);
+    for kind in [".wal", ".sst", "MANIFEST", "0/CURRENT", "store/CURRENT", "identity.json"] {
+        member.stop(Stop::Terminate).await.unwrap();
+        damage(member, kind);
+        member.spawn().unwrap();
+        check_repaired(member).await;
+        fs::remove_file(member.data_dir().join("member/repairs.json")).unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_running_member_waits_with_its_repair_for_a_majority_and_repeats_it_only_twice() {
+    let mut cluster = start(3).await;
+    cluster.member_mut(1).stop(Stop::Terminate).await.unwrap();
+    damage(&cluster.members()[0], ".wal");
+    until("a refusal", || logged(&cluster.members()[0], "cannot repair itself now") > 0).await;
+    assert!(has_metric(&cluster.members()[0], "drystone_log_damaged 1"));
+    cluster.member_mut(1).spawn().unwrap();
+    let member = cluster.member_mut(0);
+    for repairs in 1..=3 {
+        until("a repair", || logged(member, "repairing this member") == repairs).await;
+        check_repaired(member).await;
+        damage(member, ".wal");
+    }
+    until("an exit", || member.reap().is_some()).await;
+    check_exits(member, "repaired 3 times within a day").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_keeps_its_files_if_it_is_alone_or_told_to() {
+    for (members, flags) in [(1, &[][..]), (3, &["--auto-repair=false"])] {
+        let mut cluster = start(members).await;
+        let member = cluster.member_mut(0);
+        member.stop(Stop::Terminate).await.unwrap();
+        damage(member, ".wal");
+        member.set_flags(flags);
+        check_exits(member, "backup").await;
+        assert!(!member.data_dir().join("member/damaged").exists());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn writes_that_are_lost_with_the_leader_are_applied_once() {
+    let mut cluster = start(3).await;
+    let leader =
+        cluster.members().iter().position(|it| has_metric(it, "etcd_server_is_leader 1")).unwrap();
+    let kv = cluster.members()[(leader + 1) % 3].client().kv();
+    let mut writers = tokio::task::JoinSet::new();
+    for kv in vec![kv.clone(); 16] {
+        writers.spawn(async move {
+            for _ in 0..50 {
+                kv.put("key", "value").await.unwrap();
+            }
+        });
+    }
+    while kv.get("key").await.unwrap().unwrap().version < 100 {}
+    cluster.member_mut(leader).stop(Stop::Kill).await.unwrap();
+    writers.join_all().await;
+    assert_eq!(kv.get("key").await.unwrap().unwrap().version, 801);
+}
