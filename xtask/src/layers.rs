@@ -73,6 +73,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tokio",
         &[
+            "drystone",
             "drystone-tls",
             "drystone-archive",
             "drystone-discovery",
