@@ -8,6 +8,7 @@
 
 mod compaction;
 mod driver;
+mod failover;
 mod instructions;
 mod latencies;
 mod soak;
@@ -50,7 +51,7 @@ struct Args {
     /// Number of runs of each workload on each server; the median is reported.
     #[arg(long, default_value_t = 1)]
     rounds: usize,
-    /// Run only workloads whose names contain this.
+    /// Run only workloads whose names contain this; `failover` is the table of failures.
     #[arg(long, default_value = "")]
     only: String,
     /// Another load generator with the options of `drystone bench`: program and arguments.
@@ -91,6 +92,9 @@ async fn run(args: Args) -> anyhow::Result<String> {
         path => Program::named(Some(Path::new(path)))?,
     };
     let theirs = theirs.delayed(args.delay);
+    if args.only == failover::NAME {
+        return failover::run(&ours, &theirs, args.quick).await;
+    }
     let mut table = Table::new(ours.title(), theirs.title(), args.quick);
     let mut selected = workloads::all(args.quick);
     selected.retain(|workload| workload.targets.iter().any(|it| it.name.contains(&args.only)));
@@ -112,6 +116,10 @@ async fn run(args: Args) -> anyhow::Result<String> {
         }
     }
     Ok(match args.delay.as_millis() {
+        0 if args.only.is_empty() && drystone_cluster::built().is_some() => {
+            let failures = failover::run(&ours, &theirs, args.quick).await;
+            format!("{table}\n{}", failures.with_context(|| format!("{table}\nfailover"))?)
+        }
         0 => table.to_string(),
         millis => format!("With a delay of {millis} ms; floors and goals are for none.\n{table}"),
     })

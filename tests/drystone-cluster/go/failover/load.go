@@ -1,0 +1,110 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+)
+
+// load sends requests to its members in turn, on a schedule that does not wait for answers.
+type load struct {
+	history
+	members []*member
+	lease   clientv3.LeaseID
+	locked  sync.Map
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+// startLoad adds, to 40 writes, 4 linearizable reads, 2 renewals and 1 lock.
+func startLoad(members []*member, writesPerSecond int) *load {
+	ctx, cancel := context.WithCancel(context.Background())
+	l := &load{history: history{failures: map[string]int{}}, members: members, cancel: cancel}
+	first, done := context.WithTimeout(ctx, requestTimeout)
+	defer done()
+	l.lease = must(members[0].client.Grant(first, 3600)).ID
+	check(l.write(first, members[0], 0))
+	pause := time.Second / time.Duration(writesPerSecond)
+	l.running.Go(func() { l.repeat(ctx, "write", pause, l.write) })
+	l.running.Go(func() { l.repeat(ctx, "read", 10*pause, l.read) })
+	l.running.Go(func() { l.repeat(ctx, "renewal", 20*pause, l.renew) })
+	l.running.Go(func() { l.repeat(ctx, "lock", 40*pause, l.lock) })
+	return l
+}
+
+// stop waits for all requests that were sent.
+func (l *load) stop() {
+	l.cancel()
+	l.running.Wait()
+}
+
+func (l *load) repeat(ctx context.Context, kind string, pause time.Duration, send func(context.Context, *member, int) error) {
+	for n, began := 1, time.Now(); ; n++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(time.Until(began.Add(time.Duration(n) * pause))):
+		}
+		l.running.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+			defer cancel()
+			l.count(kind, send(ctx, l.members[n%len(l.members)], n))
+		})
+	}
+}
+
+func (l *load) write(ctx context.Context, m *member, n int) error {
+	key, sent := fmt.Sprintf("%s%08d", keyPrefix, n), time.Now()
+	response, err := m.client.Put(ctx, key, valueOf(key))
+	if err == nil {
+		l.acknowledge(key, response.Header.Revision, sent)
+	}
+	return err
+}
+
+// read asks for the latest write that any member has acknowledged.
+func (l *load) read(ctx context.Context, m *member, _ int) error {
+	writes := l.acknowledged()
+	latest := writes[len(writes)-1:]
+	response, err := m.client.Get(ctx, latest[0].key)
+	if err == nil {
+		l.compare(m, latest, response)
+	}
+	return err
+}
+
+func (l *load) renew(ctx context.Context, m *member, _ int) error {
+	_, err := m.client.KeepAliveOnce(ctx, l.lease)
+	if errors.Is(err, rpctypes.ErrLeaseNotFound) {
+		l.wrongAnswer("%s does not find the lease", m.dir)
+	}
+	return err
+}
+
+// Four requests in a row want the same lock, so that one that fails blocks only three others.
+func (l *load) lock(ctx context.Context, m *member, n int) error {
+	session, err := concurrency.NewSession(m.client, concurrency.WithContext(ctx))
+	if err != nil {
+		return err
+	}
+	defer session.Orphan()
+	name := fmt.Sprint("lock/", n/4)
+	if err := concurrency.NewMutex(session, name).Lock(ctx); err != nil {
+		return err
+	}
+	if _, isHeld := l.locked.Swap(name, true); isHeld {
+		l.wrongAnswer("%s has two holders", name)
+	}
+	time.Sleep(120 * time.Millisecond)
+	l.locked.Delete(name)
+	_, err = m.client.Revoke(ctx, session.Lease())
+	return err
+}

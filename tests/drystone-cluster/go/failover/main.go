@@ -1,0 +1,103 @@
+//go:build linux
+
+// Failover tests three real members with etcd's client while leaders die, links flap and files are
+// damaged. After a failure the logs and data directories are kept.
+package main
+
+import (
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"syscall"
+	"time"
+
+	"drystone/load/internal/process"
+)
+
+var (
+	drystone = flag.String("drystone", "drystone", "Drystone's binary")
+	etcd     = flag.String("etcd", "etcd", "table: the binary to compare with")
+	rounds   = flag.Int("rounds", 10, "table: runs for each figure")
+	duration = flag.Duration("duration", 10*time.Minute, "flap: how long")
+	flips    = flag.Int("flips", 200, "flip: how many bytes")
+	only     = flag.String("only", "", "flip: only kinds of files whose names contain this")
+	seed     = flag.Uint64("seed", 1, "flap, flip: seed of the faults")
+)
+
+func main() {
+	flag.DurationVar(&process.Timeout, "timeout", time.Minute, "limit for each wait")
+	flag.Usage = func() {
+		fmt.Fprintln(os.Stderr, "Usage: failover [flags] table|flap|flip")
+		flag.PrintDefaults()
+	}
+	flag.Parse()
+	run := map[string]func(){"table": printTable, "flap": flapLinks, "flip": flipBytes}[flag.Arg(0)]
+	if run == nil || flag.NArg() != 1 || *rounds < 1 || *flips < 1 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	go exitOnSignal()
+	if err := attempt(func() { inTemporaryFolder(run) }); err != nil {
+		killAll()
+		log.Fatal("failed: ", err)
+	}
+}
+
+func inTemporaryFolder(run func()) {
+	*drystone = must(filepath.Abs(must(exec.LookPath(*drystone))))
+	if flag.Arg(0) == "table" {
+		*etcd = must(filepath.Abs(must(exec.LookPath(*etcd))))
+	}
+	dir := must(os.MkdirTemp("", "drystone-failover-"))
+	check(os.Chdir(dir))
+	log.Print("logs are in ", dir)
+	run()
+	_ = os.Remove(dir) // it stays if the files of a cluster were kept
+}
+
+// A member that has replaced its process for a repair no longer ends with its parent.
+func exitOnSignal() {
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	received := <-signals
+	for _, p := range process.All {
+		_ = p.Cmd.Process.Kill() // it may have ended
+	}
+	log.Fatal(received)
+}
+
+func killAll() {
+	for _, p := range process.All {
+		p.Kill()
+	}
+}
+
+// attempt returns the panic of run as an error.
+func attempt(run func()) (err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("%v", reason)
+		}
+	}()
+	run()
+	return nil
+}
+
+func expect(holds bool, format string, args ...any) {
+	if !holds {
+		panic(fmt.Sprintf(format, args...))
+	}
+}
+
+func check(err error) {
+	expect(err == nil, "%v", err)
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}

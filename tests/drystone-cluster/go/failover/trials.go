@@ -1,0 +1,82 @@
+//go:build linux
+
+package main
+
+import (
+	"errors"
+	"log"
+	"math/rand/v2"
+	"syscall"
+	"time"
+
+	"drystone/load/internal/process"
+)
+
+const writesPerSecond = 400
+
+// loseLeader signals the leader of a new cluster, under load on the others. It returns the pause of
+// writes and the number of requests that failed, and panics if a write is lost or applied twice.
+func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pause time.Duration, failed int) {
+	c := startCluster(program, delay)
+	leader, followers := c.roles()
+	l := startLoad(followers, writesPerSecond)
+	// The signal comes at any time between two ticks.
+	time.Sleep(500*time.Millisecond + rand.N(100*time.Millisecond))
+	status := must(leader.status())
+	expect(status.Leader == status.Header.MemberId, "the leader changed before the signal")
+	signalled := time.Now()
+	leader.signal(signal)
+	process.Await(func() (err error) {
+		pause, err = longestPause(l.acknowledged(), signalled)
+		return err
+	})
+	l.stop()
+	check(l.verify(followers))
+	log.Printf("%s, %v apart, %v: pause %v, %d of %d failed %v", program, delay, signal,
+		pause.Round(100*time.Microsecond), l.failed, l.requests, l.failures)
+	if l.failed > 0 && program == *drystone {
+		log.Print(c.dir, " is kept")
+		c.stop()
+	} else {
+		c.remove()
+	}
+	return pause, l.failed
+}
+
+// longestPause is the longest time between two answers, from the last one before the signal until
+// 100 later writes have succeeded. A leader may still commit a few before the signal takes effect.
+func longestPause(writes []write, signalled time.Time) (pause time.Duration, err error) {
+	later := 0
+	for i, w := range writes[1:] {
+		if w.answered.After(signalled) {
+			pause = max(pause, w.answered.Sub(writes[i].answered))
+		}
+		if w.sent.After(signalled) {
+			later++
+		}
+		if later == 100 {
+			return pause, nil
+		}
+	}
+	return 0, errors.New("writes do not go on")
+}
+
+// needsPerson flips a bit in a member's log, restarts it, and tells whether it fails to serve again.
+func needsPerson(program string) bool {
+	c := startCluster(program, 0)
+	l := startLoad(c.members, writesPerSecond)
+	time.Sleep(300 * time.Millisecond)
+	l.stop()
+	check(l.verify(c.members))
+	m := c.members[rand.N(len(c.members))]
+	damageLog(m.dir, valueOf(l.acknowledged()[0].key))
+	m.restart(syscall.SIGKILL)
+	err := attempt(func() { process.Await(c.sound) })
+	if err == nil {
+		check(l.verify(c.members))
+	} else {
+		log.Printf("%s after a flipped bit: %v", program, err)
+	}
+	c.remove()
+	return err != nil
+}
