@@ -12,6 +12,10 @@ import (
 	"drystone/load/internal/process"
 )
 
+// longestFlap outlasts the server's timeout of a request, but not the client's. A run begins with
+// one such fault of each kind.
+const longestFlap = 8 * time.Second
+
 // flapLinks breaks the link between the leader and a follower again and again. The followers stand
 // for election in an order, so each has half of the time.
 func flapLinks() {
@@ -29,7 +33,10 @@ func flapLinks() {
 	for _, follower := range followers {
 		id, hits := must(follower.status()).Header.MemberId, leader.relay.hits.Load()
 		for end := time.Now().Add(*duration / 2); time.Now().Before(end); count++ {
-			f, length := pick(random, flaps), randomDuration(random, 8*time.Second)
+			f, length := pick(random, flaps), randomDuration(random, longestFlap)
+			if count < len(flaps) {
+				f, length = flaps[count], longestFlap
+			}
 			log.Printf("%s: %s for %v", follower.dir, f.name, length)
 			f.atLeader.dialer, f.atFollower.dialer = id, first.Leader
 			leader.relay.set(&f.atLeader)
@@ -38,6 +45,9 @@ func flapLinks() {
 			leader.relay.set(nil)
 			follower.relay.set(nil)
 			time.Sleep(randomDuration(random, 3*time.Second))
+			if count < len(flaps) {
+				process.Await(func() error { return l.verify(c.members) })
+			}
 			expectSameLeader()
 		}
 		expect(leader.relay.hits.Load() > hits, "no connection of %s was affected", follower.dir)
