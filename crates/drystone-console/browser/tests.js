@@ -181,7 +181,7 @@ describe("the console", () => {
     await tab.audit("reverted");
     assert.deepEqual(await store.get(), { "/changed": "old", "/deleted": "old", "/raced": "theirs" });
     await tab.follow("Undo");
-    await tab.follow("Revert 3 keys", "Reverted 3 of 3");
+    await tab.follow("Revert 3 keys", "Reverted 3 of 4", "(changed since) /raced");
     assert.deepEqual(await store.get(), { "/added": "new", "/changed": "new", "/raced": "theirs" });
 
     await tab.open(`revert?prefix=/leased&to=${revision}`);
