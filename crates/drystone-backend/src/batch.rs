@@ -34,6 +34,7 @@ pub enum Change {
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     changes: Vec<Change>,
+    summaries: Vec<(Bytes, Option<Bytes>)>,
     applied: Option<Applied>,
     bytes: usize,
 }
@@ -57,6 +58,27 @@ impl Batch {
         let key = key.into();
         self.bytes += key.len();
         self.changes.push(Change::Delete { table, key });
+    }
+
+    /// Sets or removes a key of the [summaries](crate::Backend::keeps_summaries).
+    pub fn set_summary(&mut self, key: impl Into<Bytes>, value: Option<Bytes>) {
+        let key = key.into();
+        self.bytes += key.len() + value.as_ref().map_or(0, Bytes::len);
+        self.summaries.push((key, value));
+    }
+
+    /// The changes of the summaries, in the order they were added.
+    #[must_use]
+    pub fn summaries(&self) -> &[(Bytes, Option<Bytes>)] {
+        &self.summaries
+    }
+
+    /// Adds everything of a later batch.
+    pub fn append(&mut self, later: &Self) {
+        self.changes.extend_from_slice(&later.changes);
+        self.summaries.extend_from_slice(&later.summaries);
+        self.applied = later.applied.or(self.applied);
+        self.bytes += later.bytes;
     }
 
     /// Declares that the batch holds the effects of every entry up to and including `applied`.
@@ -85,12 +107,13 @@ impl Batch {
     /// True when the batch changes nothing and moves no mark.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.changes.is_empty() && self.applied.is_none()
+        self.changes.is_empty() && self.summaries.is_empty() && self.applied.is_none()
     }
 
     /// Empties the batch and keeps its memory.
     pub fn clear(&mut self) {
         self.changes.clear();
+        self.summaries.clear();
         self.applied = None;
         self.bytes = 0;
     }

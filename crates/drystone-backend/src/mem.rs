@@ -14,7 +14,7 @@ use drystone_types::Applied;
 use rpds::RedBlackTreeMapSync;
 use std::collections::VecDeque;
 use std::fmt;
-use std::ops::ControlFlow;
+use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -62,6 +62,8 @@ struct Inner {
 #[derive(Clone, Default)]
 struct State {
     tables: [RedBlackTreeMapSync<Bytes, Bytes>; Table::ALL.len()],
+    /// Not in checkpoint files.
+    summaries: RedBlackTreeMapSync<Bytes, Bytes>,
     applied: Applied,
     bytes: u64,
 }
@@ -223,6 +225,12 @@ impl State {
                 Change::Delete { table, key } => self.delete(*table, key),
             }
         }
+        for (key, value) in batch.summaries() {
+            match value {
+                Some(value) => self.summaries.insert_mut(key.clone(), value.clone()),
+                None => _ = self.summaries.remove_mut(key),
+            }
+        }
         if let Some(applied) = batch.applied() {
             self.set_applied(applied);
         }
@@ -237,6 +245,12 @@ impl State {
 }
 
 impl Read for State {
+    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        let mut pairs = self.summaries.range::<[u8], _>((Bound::Included(from), Bound::Unbounded));
+        let _ = pairs.try_for_each(|(key, value)| visit(key, value));
+        Ok(())
+    }
+
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         Ok(self.tables[table.position()].get(key).cloned())
     }
@@ -260,6 +274,10 @@ impl Read for State {
 }
 
 impl Read for MemBackend {
+    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        self.visible().scan_summaries(from, visit)
+    }
+
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         self.lock().visible.get(table, key)
     }
@@ -279,6 +297,10 @@ impl Read for MemBackend {
 }
 
 impl Backend for MemBackend {
+    fn keeps_summaries(&self) -> bool {
+        true
+    }
+
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
         Ok(self.visible())
     }

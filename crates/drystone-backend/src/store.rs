@@ -42,6 +42,11 @@ pub trait Read: Send + Sync + Debug {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError>;
+
+    /// [`Read::scan`] of the [summaries](Backend::keeps_summaries), from the key `from` on.
+    fn scan_summaries(&self, _from: &[u8], _visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        Ok(())
+    }
 }
 
 /// An ordered byte store with atomic batches.
@@ -69,6 +74,12 @@ pub trait Backend: Read {
     /// [`BackendError::AppliedBackwards`] leaves the store as it was; any other error poisons it,
     /// and of the batch nothing becomes visible.
     fn write(&self, batch: &Batch) -> Result<(), BackendError>;
+
+    /// Whether the store writes [`Batch::summaries`]: one more ordered map, for what can be computed from
+    /// [`Table::Key`] but is much smaller. It differs between members, and is in no hash and no export.
+    fn keeps_summaries(&self) -> bool {
+        false
+    }
 
     /// Lets the engine remove garbage in the background, where that is cheaper than deletes. It
     /// may remove any part of it, also none: when [`Backend::is_purging`] is false again, the caller

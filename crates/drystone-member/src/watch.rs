@@ -151,6 +151,18 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
             .map_err(history_error)
     }
 
+    fn changes_of(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        to: i64,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> Option<Result<Changes, HistoryError>> {
+        let read = self.snapshot().changes_of(range, from, to, revisions_max, bytes_max);
+        Some(read.map(|it| Changes { batches: it.revisions, next: it.next }).map_err(history_error))
+    }
+
     fn value_at(&self, revision: Revision) -> Result<Option<Bytes>, HistoryError> {
         self.snapshot().value_at(revision).map_err(history_error)
     }

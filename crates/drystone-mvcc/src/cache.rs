@@ -127,6 +127,22 @@ impl Cache {
         }
     }
 
+    /// [`Cache::offer`] without evicting anything.
+    pub(crate) fn fill(&self, revision: Revision, pair: &Bytes) {
+        let (shard, place) = self.locate(revision);
+        let mut shard = self.shards[shard].write();
+        if shard.has_room(pair.len()) {
+            shard.insert(place, pair.clone());
+        }
+    }
+
+    pub(crate) fn shrink(&self) {
+        for shard in &self.shards {
+            // Freed after the lock is released.
+            let _unused = shard.write().take_unused();
+        }
+    }
+
     /// Caches the newest pair of a key.
     pub(crate) fn insert(&self, revision: Revision, pair: Bytes) {
         let (shard, place) = self.locate(revision);

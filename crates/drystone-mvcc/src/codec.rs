@@ -152,7 +152,7 @@ pub(crate) fn shared_key(pair: &Bytes, key: &[u8]) -> Bytes {
     shared
 }
 
-fn chunk_length(chunk: &[u8]) -> usize {
+pub(crate) fn chunk_length(chunk: &[u8]) -> usize {
     match chunk.len() {
         0 => 0,
         length => 1 + varint::length(length as u64) + length,

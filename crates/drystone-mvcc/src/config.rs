@@ -10,15 +10,28 @@ pub struct Config {
     /// The most bytes of recent creations and deletions of keys that are kept, to count the keys at
     /// a past revision without a scan.
     pub count_log_bytes: usize,
+    /// The size of a stored block of records without their values. Tests make it small.
+    pub summary_block_bytes: usize,
 }
 
 impl Default for Config {
     fn default() -> Self {
-        Self { value_cache_bytes: 128 << 20, count_log_bytes: 8 << 20 }
+        Self {
+            value_cache_bytes: 128 << 20,
+            count_log_bytes: 8 << 20,
+            summary_block_bytes: 4 << 10,
+        }
     }
 }
 
 impl Config {
+    /// This config with another size of the blocks of summaries.
+    #[must_use]
+    pub fn with_summary_block_bytes(mut self, bytes: usize) -> Self {
+        self.summary_block_bytes = bytes;
+        self
+    }
+
     /// This config with another bound on cached values.
     #[must_use]
     pub fn with_value_cache_bytes(mut self, bytes: usize) -> Self {

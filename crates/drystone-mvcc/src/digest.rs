@@ -5,6 +5,7 @@
 //! revision, since it was opened. The difference of two sums covers the revisions between them and
 //! does not depend on when a member was started, so members compare differences.
 
+use crate::checksum::Checksum;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 
@@ -26,17 +27,17 @@ pub struct DigestMark {
 
 /// Gathers the records of one revision, in order.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct RecordsDigest(u32);
+pub(crate) struct RecordsDigest(Checksum);
 
 impl RecordsDigest {
-    pub(crate) fn add(&mut self, key: &[u8], value: &[u8]) {
-        self.0 = crc32c::crc32c_append(crc32c::crc32c_append(self.0, key), value);
+    pub(crate) fn add(&mut self, record: Checksum) {
+        self.0.append(record);
     }
 
     /// What the revision adds to the sum. Includes its number, so that the same records at another
     /// revision add something else.
     pub(crate) fn at(self, revision: i64) -> u64 {
-        mix(u64::from(self.0) << 32 ^ mix(revision.cast_unsigned()))
+        mix(u64::from(self.0.crc) << 32 ^ mix(revision.cast_unsigned()))
     }
 }
 
@@ -151,7 +152,7 @@ mod tests {
     fn records_their_order_and_their_revision_all_count() {
         let digest = |records: &[(&[u8], &[u8])], revision| {
             let mut digest = RecordsDigest::default();
-            records.iter().for_each(|(key, value)| digest.add(key, value));
+            records.iter().for_each(|(key, value)| digest.add(Checksum::of(key, value)));
             digest.at(revision)
         };
         let one = digest(&[(b"a", b"1"), (b"b", b"2")], 7);

@@ -1,5 +1,6 @@
 //! Digests of history, equal to etcd's (`server/storage/mvcc/hash.go`).
 
+use crate::checksum::Checksum;
 use crate::outcome::HashKv;
 use drystone_backend::Table;
 use drystone_types::Revision;
@@ -10,7 +11,7 @@ const RING_HASHES: usize = 10;
 /// Feeds records, in order, into one hash.
 #[derive(Debug)]
 pub(crate) struct KvHasher {
-    crc: u32,
+    sum: Checksum,
     /// The compacted revision: records that compaction removes do not count.
     compact_revision: i64,
     /// The last revision that counts.
@@ -21,8 +22,8 @@ pub(crate) struct KvHasher {
 
 impl KvHasher {
     pub(crate) fn new(compact_revision: i64, revision: i64) -> Self {
-        let crc = crc32c::crc32c(Table::Key.name().as_bytes());
-        Self { crc, compact_revision, revision, searched: 0 }
+        let sum = Checksum::of(Table::Key.name().as_bytes(), &[]);
+        Self { sum, compact_revision, revision, searched: 0 }
     }
 
     /// Adds a record if it counts. Of the revisions up to the compacted one only those in `keep`
@@ -30,7 +31,7 @@ impl KvHasher {
     ///
     /// etcd has two more rules: nothing is left out when nothing is kept, and tombstones at the
     /// compacted revision never count. The caller that builds `keep` applies both.
-    pub(crate) fn add(&mut self, revision: Revision, keep: &[Revision], key: &[u8], value: &[u8]) {
+    pub(crate) fn add(&mut self, revision: Revision, keep: &[Revision], record: Checksum) {
         if revision.main > self.revision {
             return;
         }
@@ -42,13 +43,17 @@ impl KvHasher {
                 return;
             }
         }
-        self.crc = crc32c::crc32c_append(self.crc, key);
-        self.crc = crc32c::crc32c_append(self.crc, value);
+        self.append(record);
+    }
+
+    /// Adds records that count.
+    pub(crate) fn append(&mut self, records: Checksum) {
+        self.sum.append(records);
     }
 
     pub(crate) fn finish(&self) -> HashKv {
-        let Self { crc, compact_revision, revision, .. } = *self;
-        HashKv { hash: crc, compact_revision, revision }
+        let Self { sum, compact_revision, revision, .. } = *self;
+        HashKv { hash: sum.crc, compact_revision, revision }
     }
 }
 

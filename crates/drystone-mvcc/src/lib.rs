@@ -19,7 +19,8 @@
 //! [`Table::Key`](drystone_backend::Table) under its revision. An index in memory holds each key's
 //! revisions; it is a persistent B+tree that counts live keys, so that a snapshot costs a reference
 //! count and counting a range takes logarithmic time. Encoded pairs of current versions are cached
-//! up to a bound.
+//! up to a bound. The backend also keeps each record without its value, so that opening and compacting
+//! read no values.
 //!
 //! A compaction takes effect at once: older revisions cannot be read any more. Their records are
 //! removed in the background, in pieces, by [`Store::sweep`].
@@ -64,6 +65,7 @@
 //! * A snapshot answers the same for as long as it is held.
 
 mod cache;
+mod checksum;
 mod codec;
 mod config;
 mod deltas;
@@ -77,6 +79,7 @@ mod request;
 mod snapshot;
 mod state;
 mod store;
+mod summary;
 mod times;
 mod usage;
 pub mod validate;

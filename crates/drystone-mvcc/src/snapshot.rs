@@ -8,14 +8,16 @@ use crate::outcome::{Changes, HashKv, Page, RangeResult, TxnOutcome};
 use crate::request::{RangeQuery, Txn};
 use crate::state::{Pin, Shared, State};
 use crate::store::{self, Store};
+use crate::summary::{self, Summary};
 use crate::view::View;
 use bytes::Bytes;
-use drystone_backend::{Read, Table};
-use drystone_types::Revision;
-use std::ops::{Bound, ControlFlow};
+use drystone_backend::Read;
+use drystone_types::{KeyRange, Revision};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 mod changes;
+mod verify;
 mod versions;
 
 /// A handle for reading a store from any thread. It waits only while the writer changes one key
@@ -51,6 +53,11 @@ impl Reader {
     #[must_use]
     pub fn cached_bytes(&self) -> usize {
         self.shared.cache.bytes()
+    }
+
+    /// Evicts the cached pairs that were neither written nor read since the last call.
+    pub fn shrink_cache(&self) {
+        self.shared.cache.shrink();
     }
 
     /// Marks of the rolling digest, ascending: of the newest revision, of progressively fewer older
@@ -159,7 +166,7 @@ impl Snapshot {
     /// `bytes_max`. There is always at least one, if the range is not empty.
     ///
     /// Holds `pairs_max` small numbers and, besides the page, no more than sixteen pairs. Fetched
-    /// pairs are not cached, so that a scan of the whole store does not evict the pairs that other
+    /// pairs only fill free room of the cache, so that a scan of the whole store does not evict the pairs that other
     /// readers use.
     ///
     /// # Errors
@@ -249,6 +256,28 @@ impl Snapshot {
         revision: i64,
         go_on: &dyn Fn() -> bool,
     ) -> Result<Option<HashKv>, OpError> {
+        self.hash(revision, true, go_on)
+    }
+
+    /// [`Snapshot::hash_kv_while`] from the checksums that were stored when the records were written. It
+    /// reads almost no values, and so does not notice if one has changed since: [`Snapshot::verify`] does.
+    ///
+    /// # Errors
+    /// Those of [`Snapshot::hash_kv`].
+    pub fn hash_kv_as_written(
+        &self,
+        revision: i64,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Option<HashKv>, OpError> {
+        self.hash(revision, false, go_on)
+    }
+
+    fn hash(
+        &self,
+        revision: i64,
+        reads_values: bool,
+        go_on: &dyn Fn() -> bool,
+    ) -> Result<Option<HashKv>, OpError> {
         // A compaction has already computed the hash of its revision.
         if revision != 0
             && let Some(hash) = self.shared.hashes.lock().find(revision)
@@ -263,23 +292,21 @@ impl Snapshot {
         let compacted = self.compacted();
         let keep = self.counting(at);
         let mut hasher = KvHasher::new(compacted, at);
-        let end = Revision::first(at + 1).to_key(false);
-        let (mut damaged, mut is_whole) = (None, true);
-        let view = self.records()?;
-        let bounds = (Bound::Unbounded, Bound::Excluded(end.as_slice()));
-        view.scan(Table::Key, bounds, &mut |key, value| {
-            let Some((revision, _)) = Revision::from_key(key) else {
-                damaged = Some(Error::corrupt(Table::Key, key, "not a revision"));
-                return ControlFlow::Break(());
-            };
-            hasher.add(revision, &keep, key, value);
+        let mut is_whole = true;
+        let add = |record: &Summary<'_>| {
+            hasher.add(record.revision(), &keep, record.checksum);
             is_whole = go_on();
-            if is_whole { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        match damaged {
-            Some(error) => Err(error.into()),
-            None => Ok(is_whole.then(|| hasher.finish())),
+            if is_whole && record.version.main <= at {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        };
+        match reads_values {
+            true => summary::scan_records(&*self.records()?, Revision::default(), add)?,
+            false => summary::scan(self.reads(), Revision::default(), add)?,
         }
+        Ok(is_whole.then(|| hasher.finish()))
     }
 
     /// The revisions up to the compacted one that count in a hash at `at`, ascending: those that
@@ -328,10 +355,26 @@ impl Snapshot {
         revisions_max: usize,
         bytes_max: usize,
     ) -> Result<Changes, OpError> {
+        self.changes_of(&KeyRange::all(), from, to, revisions_max, bytes_max)
+    }
+
+    /// [`Snapshot::changes`] of the keys of one range, without reading the values of others. It may end
+    /// early, also before the first change: go on at [`Changes::next`].
+    ///
+    /// # Errors
+    /// Those of [`Snapshot::changes`].
+    pub fn changes_of(
+        &self,
+        range: &KeyRange,
+        from: i64,
+        to: i64,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> Result<Changes, OpError> {
         if from < self.compacted() {
             return Err(OpError::Compacted { compacted: self.compacted() });
         }
         let (from, to) = (from.max(1), to.min(self.revision()));
-        changes::read(self, from, to, revisions_max.max(1), bytes_max)
+        Ok(changes::read(self, range, from..to.max(from - 1) + 1, revisions_max.max(1), bytes_max)?)
     }
 }

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use drystone_backend::Backend;
 use drystone_types::Revision;
 use parking_lot::Mutex;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// A published state. Immutable; the writer replaces it by a new one.
 #[derive(Clone, Debug)]
@@ -36,6 +36,8 @@ pub(crate) struct Shared {
     pub(crate) published: ArcSwap<State>,
     pub(crate) cache: Cache,
     pub(crate) deltas: DeltaLog,
+    /// What [`Snapshot::verify`](crate::Snapshot::verify) has found.
+    pub(crate) damage: OnceLock<String>,
     pub(crate) hashes: Mutex<HashRing>,
     pub(crate) digest_history: DigestHistory,
 }
@@ -53,6 +55,7 @@ impl Shared {
             deltas: DeltaLog::new(state.revision, config.count_log_bytes),
             published: ArcSwap::from_pointee(state),
             cache,
+            damage: OnceLock::new(),
             hashes: Mutex::default(),
         }
     }

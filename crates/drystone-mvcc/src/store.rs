@@ -10,6 +10,7 @@ use crate::outcome::{DeleteOutcome, PutOutcome};
 use crate::request::{DeleteRange, Put};
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
+use crate::summary::{BlockBuilder, Blocks};
 use crate::view::View;
 use bytes::Bytes;
 use drystone_backend::{Backend, Batch, Table};
@@ -53,6 +54,8 @@ pub struct Store {
     pub(crate) pin: Arc<Pin>,
     pub(crate) staged: Staged,
     pub(crate) sweeper: Sweeper,
+    pub(crate) blocks: Blocks,
+    pub(crate) newest_block: BlockBuilder,
     pub(crate) live_bytes: u64,
     /// The sum of the digests of all revisions since the store was opened.
     pub(crate) digest: u64,
@@ -74,7 +77,8 @@ pub(crate) struct Staged {
 }
 
 impl Store {
-    /// Opens the store that `backend` holds: reads every record once and builds the key index.
+    /// Opens the store that `backend` holds: builds the key index from the stored summaries.
+    /// Records that have none are read, and get one.
     /// An interrupted compaction continues with the next [`Store::sweep`].
     ///
     /// # Errors
@@ -177,6 +181,9 @@ impl Store {
             let mark = Revision::first(revision).to_key(false);
             out.put(Table::Meta, crate::SCHEDULED_COMPACT, mark);
         }
+        // The sweep works on blocks.
+        self.blocks.seal(&mut self.newest_block, out);
+        self.blocks.set_marks((revision, self.swept()), out);
         let pin = std::mem::replace(&mut self.pin, Arc::new(Pin));
         self.sweeper.schedule(revision, self.compacted, &pin);
         self.compacted = revision;
@@ -238,11 +245,6 @@ impl Store {
         let compacted = if by_sweep { swept } else { self.compacted };
         self.shared.view(&self.tree, (revision, compacted), pairs, deltas)
     }
-}
-
-/// The size of a record as counted in [`Store::live_bytes`].
-pub(crate) fn record_bytes(key: &[u8], value: &[u8]) -> u64 {
-    (key.len() + value.len()) as u64
 }
 
 /// The payloads of a delete's event and of its record.

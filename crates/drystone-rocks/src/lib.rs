@@ -3,6 +3,7 @@
 //! # What it is
 //! [`RocksBackend`], the [`drystone_backend::Backend`] that servers run on: a column family for
 //! each table, atomic batches, views that are RocksDB snapshots, checkpoints made of hard links.
+//! [`BufferedBackend`] takes its work off the writing thread.
 //!
 //! # What it is not
 //! It has no log: RocksDB's own write-ahead log is disabled, because the replicated log is the log.
@@ -63,18 +64,19 @@
 //! * A directory can be open only once; a second opening fails with
 //!   [`BackendError::InUse`](drystone_backend::BackendError::InUse).
 
+mod buffered;
 mod config;
 mod error;
 mod flush;
 mod metrics;
 mod options;
 mod pace;
-mod prefetch;
 mod purge;
 mod read;
 mod store;
 mod view;
 
+pub use buffered::BufferedBackend;
 pub use config::Config;
 pub use metrics::Metrics;
 pub use store::RocksBackend;

@@ -10,8 +10,8 @@ use std::fs;
 use std::io;
 use std::path::Path;
 
-/// RocksDB requires this column family; it stays empty.
-pub(crate) const UNUSED: &str = "default";
+/// Earlier releases open this column family and ignore it. They would refuse a store with a new one.
+pub(crate) const SUMMARIES: &str = "default";
 
 /// The most memory tables of a column family, including the one being filled. Only from four on
 /// does RocksDB slow writers down before it stops them.
@@ -105,7 +105,7 @@ pub(crate) fn column_families(
     cache: &Cache,
     pace: &CompactionThrottle,
 ) -> Vec<ColumnFamilyDescriptor> {
-    let unused = ColumnFamilyDescriptor::new(UNUSED, column_family(config, cache));
+    let summaries = ColumnFamilyDescriptor::new(SUMMARIES, column_family(config, cache));
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
             Table::Key => key_column_family(config, cache, pace),
@@ -113,7 +113,7 @@ pub(crate) fn column_families(
         };
         ColumnFamilyDescriptor::new(table.name(), options)
     });
-    std::iter::once(unused).chain(tables).collect()
+    std::iter::once(summaries).chain(tables).collect()
 }
 
 fn column_family(config: &Config, cache: &Cache) -> Options {

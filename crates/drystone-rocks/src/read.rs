@@ -1,9 +1,10 @@
 //! Reads, shared by the store and its views.
 
 use crate::error::from_engine;
+use crate::options::SUMMARIES;
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Table, Visit, bounds_are_empty};
-use rocksdb::{ColumnFamily, DB, ReadOptions};
+use rocksdb::{ColumnFamily, DB, DBRawIterator, ReadOptions};
 use std::ops::Bound;
 
 /// The size of the reads of a scan from the first record on.
@@ -11,6 +12,14 @@ const READAHEAD_BYTES: usize = 256 << 10;
 
 pub(crate) fn column_family(db: &DB, table: Table) -> &ColumnFamily {
     db.cf_handle(table.name()).expect("every table's column family was opened with the database")
+}
+
+pub(crate) fn summaries(db: &DB) -> &ColumnFamily {
+    db.cf_handle(SUMMARIES).expect("it was opened with the database")
+}
+
+pub(crate) fn column_families(db: &DB) -> impl Iterator<Item = &ColumnFamily> {
+    Table::ALL.into_iter().map(|table| column_family(db, table)).chain([summaries(db)])
 }
 
 pub(crate) fn get(
@@ -57,7 +66,7 @@ pub(crate) fn scan(
         return Ok(());
     }
     let (from, to) = bounds;
-    // A scan of revisions or from the first record on (a start, a hash, a snapshot) reads each block
+    // A scan of revisions or from the first record on (a hash, a snapshot) reads each block
     // once. In the cache they would only replace the blocks that requests use.
     if table == Table::Key || from == Bound::Unbounded {
         options.fill_cache(false);
@@ -76,6 +85,26 @@ pub(crate) fn scan(
         Bound::Included(from) => pairs.seek(from),
         Bound::Excluded(from) => pairs.seek(after(from)),
     }
+    visit_all(db, pairs, visit)
+}
+
+pub(crate) fn scan_summaries(
+    db: &DB,
+    mut options: ReadOptions,
+    from: &[u8],
+    visit: &mut Visit<'_>,
+) -> Result<(), BackendError> {
+    options.fill_cache(false);
+    let mut pairs = db.raw_iterator_cf_opt(summaries(db), options);
+    pairs.seek(from);
+    visit_all(db, pairs, visit)
+}
+
+fn visit_all(
+    db: &DB,
+    mut pairs: DBRawIterator<'_>,
+    visit: &mut Visit<'_>,
+) -> Result<(), BackendError> {
     while let Some((key, value)) = pairs.item() {
         if visit(key, value).is_break() {
             return Ok(());

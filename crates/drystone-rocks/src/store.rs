@@ -5,7 +5,7 @@ use crate::flush::flush;
 use crate::pace::{Backlog, CompactionThrottle};
 use crate::purge::Purger;
 use crate::view::View;
-use crate::{Config, Metrics, options, prefetch, read};
+use crate::{Config, Metrics, options, read};
 use bytes::Bytes;
 use drystone_backend::{
     APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
@@ -19,7 +19,6 @@ use rocksdb::{
 };
 use std::fmt;
 use std::fs::{self, File};
-use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -133,8 +132,7 @@ impl RocksBackend {
         self.flush()?;
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-        for table in Table::ALL {
-            let family = read::column_family(&self.db, table);
+        for family in read::column_families(&self.db) {
             self.db.compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
         }
         self.check_sound()
@@ -142,21 +140,17 @@ impl RocksBackend {
 
     /// A property summed over the tables. Unreadable values count as 0.
     fn sum(&self, name: &properties::PropName) -> u64 {
-        let of_table = |table| {
-            let family = read::column_family(&self.db, table);
-            self.db.property_int_value_cf(family, name).ok().flatten().unwrap_or(0)
-        };
-        Table::ALL.into_iter().map(of_table).sum()
+        let value = |family| self.db.property_int_value_cf(family, name).ok().flatten();
+        read::column_families(&self.db).filter_map(value).sum()
     }
 
     fn backlog(&self) -> Backlog {
-        let files = |table| {
-            let family = read::column_family(&self.db, table);
+        let files = |family| {
             self.db.property_int_value_cf(family, properties::num_files_at_level(0)).ok().flatten()
         };
         Backlog {
             // All tables are compacted by the same thread.
-            flushed_files: Table::ALL.into_iter().filter_map(files).max().unwrap_or(0),
+            flushed_files: read::column_families(&self.db).filter_map(files).max().unwrap_or(0),
             bytes: self.sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
         }
     }
@@ -230,11 +224,18 @@ impl RocksBackend {
     fn encode(&self, batch: &Batch) -> WriteBatch {
         let families = Table::ALL.map(|table| read::column_family(&self.db, table));
         let family = |table: Table| -> &ColumnFamily { families[table.position()] };
-        let mut out = WriteBatch::default();
+        let mut out =
+            WriteBatch::with_capacity_bytes(batch.bytes() + 8 * batch.changes().len() + 128);
         for change in batch.changes() {
             match change {
                 Change::Put { table, key, value } => out.put_cf(family(*table), key, value),
                 Change::Delete { table, key } => out.delete_cf(family(*table), key),
+            }
+        }
+        for (key, value) in batch.summaries() {
+            match value {
+                Some(value) => out.put_cf(read::summaries(&self.db), key, value),
+                None => out.delete_cf(read::summaries(&self.db), key),
             }
         }
         if let Some(applied) = batch.applied() {
@@ -247,6 +248,10 @@ impl RocksBackend {
 }
 
 impl Read for RocksBackend {
+    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        self.damage.note(read::scan_summaries(&self.db, ReadOptions::default(), from, visit))
+    }
+
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         self.damage.note(read::get(&self.db, self.options_for(table), table, key))
     }
@@ -261,18 +266,15 @@ impl Read for RocksBackend {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
-        let scan = |visit: &mut Visit<'_>| {
-            self.damage.note(read::scan(&self.db, ReadOptions::default(), table, bounds, visit))
-        };
-        // A member reads all revisions before it serves.
-        if table == Table::Key && bounds == (Bound::Unbounded, Bound::Unbounded) {
-            return prefetch::scan(scan, visit);
-        }
-        scan(visit)
+        self.damage.note(read::scan(&self.db, ReadOptions::default(), table, bounds, visit))
     }
 }
 
 impl Backend for RocksBackend {
+    fn keeps_summaries(&self) -> bool {
+        true
+    }
+
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
         Ok(Arc::new(View::of(&self.db, self.purger.gate.hold(), self.damage.clone())))
     }
@@ -367,16 +369,16 @@ impl Backend for RocksBackend {
 /// own mark: batches that were written meanwhile may or may not be in it.
 fn read_back(dir: &Path) -> Result<Applied, BackendError> {
     const OPEN_FILES_MAX: i32 = 32;
-    let families = Table::ALL.iter().map(|table| table.name()).chain([options::UNUSED]);
+    let families = Table::ALL.iter().map(|table| table.name()).chain([options::SUMMARIES]);
     let mut quiet = Options::default();
     quiet.set_log_level(rocksdb::LogLevel::Error);
     quiet.set_max_open_files(OPEN_FILES_MAX);
     let copy = DB::open_cf_for_read_only(&quiet, dir, families, false)
         .map_err(|error| from_opening(dir, &error))?;
-    for table in Table::ALL {
+    for family in read::column_families(&copy) {
         let mut uncached = ReadOptions::default();
         uncached.fill_cache(false);
-        let mut records = copy.raw_iterator_cf_opt(read::column_family(&copy, table), uncached);
+        let mut records = copy.raw_iterator_cf_opt(family, uncached);
         records.seek_to_first();
         while records.valid() {
             records.next();

@@ -42,6 +42,13 @@ impl View {
 }
 
 impl Read for View {
+    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        let frozen = self.borrow_dependent();
+        let mut options = ReadOptions::default();
+        options.set_snapshot(&frozen.snapshot);
+        frozen.damage.note(read::scan_summaries(frozen.db, options, from, visit))
+    }
+
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         let frozen = self.borrow_dependent();
         frozen.damage.note(read::get(frozen.db, &frozen.options, table, key))

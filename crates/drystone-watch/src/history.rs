@@ -1,7 +1,7 @@
 //! The hub's interface to the store.
 
 use bytes::Bytes;
-use drystone_types::{Revision, RevisionEvents};
+use drystone_types::{KeyRange, Revision, RevisionEvents};
 
 /// Read access to past events. The integration of hub and store implements it, over a view that
 /// does not change while the hub uses it.
@@ -19,6 +19,19 @@ pub trait History {
         revisions_max: usize,
         bytes_max: usize,
     ) -> Result<Changes, HistoryError>;
+
+    /// [`History::changes`] of one range, if the store finds them without reading the others. It may
+    /// return none, as long as [`Changes::next`] is above `from`.
+    fn changes_of(
+        &self,
+        _range: &KeyRange,
+        _from: i64,
+        _to: i64,
+        _revisions_max: usize,
+        _bytes_max: usize,
+    ) -> Option<Result<Changes, HistoryError>> {
+        None
+    }
 
     /// The pair that was written at exactly `revision`, as an encoded `mvccpb.KeyValue`;
     /// `None` when it is no longer there.

@@ -73,7 +73,7 @@ pub struct Hub {
     /// Watchers with pending live events, and the first revision of those.
     touched: Vec<(Slot, i64)>,
     /// Position of the sweep through history.
-    sweep_at: i64,
+    sweep_at: (i64, Slot),
     sweep_next: bool,
 }
 
@@ -101,7 +101,7 @@ impl Hub {
             random,
             encoder: Encoder::default(),
             touched: Vec::new(),
-            sweep_at: 0,
+            sweep_at: (0, 0),
             sweep_next: false,
         }
     }

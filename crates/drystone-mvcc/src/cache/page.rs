@@ -16,6 +16,7 @@ pub(super) struct Page {
     held: u32,
     /// Slots that were read since [`Page::forget_reads`].
     read: AtomicU32,
+    is_written: bool,
     pairs: Vec<Bytes>,
 }
 
@@ -56,6 +57,16 @@ impl Page {
         *self.read.get_mut() = 0;
     }
 
+    /// Whether it was written or read since the last call.
+    pub(super) fn take_use(&mut self) -> bool {
+        std::mem::take(&mut self.is_written) | (std::mem::take(self.read.get_mut()) != 0)
+    }
+
+    pub(super) fn bytes(&self, overhead_of_pair: usize) -> usize {
+        self.pairs.iter().map(Bytes::len).sum::<usize>()
+            + self.held.count_ones() as usize * overhead_of_pair
+    }
+
     /// Fills a free slot.
     pub(super) fn insert(&mut self, slot: u32, pair: Bytes) {
         let at = self.position(slot);
@@ -68,6 +79,7 @@ impl Page {
             }
             self.pairs.insert(at, pair);
         }
+        self.is_written = true;
         self.placed |= 1 << slot;
         self.held |= 1 << slot;
         *self.read.get_mut() &= !(1 << slot);

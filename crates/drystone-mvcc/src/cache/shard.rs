@@ -72,8 +72,28 @@ impl Shard {
         self.bytes_max.checked_sub(length + PAIR_BYTES + PAGE_BYTES)
     }
 
+    pub(super) fn has_room(&self, length: usize) -> bool {
+        self.bytes_max_before(length).is_some_and(|bytes_max| self.bytes() <= bytes_max)
+    }
+
+    /// Removes the pages that were neither written nor read since the last call.
+    pub(super) fn take_unused(&mut self) -> Vec<Page> {
+        let mut unused = Vec::new();
+        self.queue.retain(|id| {
+            let is_used = self.pages.get_mut(id).is_some_and(Page::take_use);
+            if !is_used {
+                unused.extend(self.pages.remove(id));
+            }
+            is_used
+        });
+        self.pair_bytes -= unused.iter().map(|page| page.bytes(PAIR_BYTES)).sum::<usize>();
+        self.empty_pages -= unused.iter().filter(|page| page.is_empty()).count();
+        self.pages.shrink_to_fit();
+        unused
+    }
+
     pub(super) fn admits(&mut self, length: usize) -> bool {
-        if self.bytes_max_before(length).is_some_and(|bytes_max| self.bytes() <= bytes_max) {
+        if self.has_room(length) {
             return true;
         }
         self.offers = (self.offers + 1) % OFFERS_PER_INSERT;

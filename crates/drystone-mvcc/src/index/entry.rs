@@ -23,6 +23,10 @@ pub(crate) struct Version {
 }
 
 impl Version {
+    pub(crate) fn stored_key(self) -> Vec<u8> {
+        self.revision().to_key(self.tombstone)
+    }
+
     pub(crate) fn revision(self) -> Revision {
         Revision { main: self.main, sub: i64::from(self.sub) }
     }
@@ -171,19 +175,25 @@ impl Entry {
         self.lengths().map(|(version, _)| version)
     }
 
-    /// The same with the bytes of their pairs up to [`LENGTH_MAX`]; 0 for a tombstone.
+    /// The versions from the main revision `from` on, oldest first.
+    pub(crate) fn versions_from(&self, from: i64) -> impl Iterator<Item = Version> {
+        let older = self.older.iter().flat_map(move |older| older.pieces_from(from));
+        older.map(SizedVersion::version).chain([self.newest()]).skip_while(move |it| it.main < from)
+    }
+
+    /// The same as [`Entry::versions`] with the bytes of their pairs up to [`LENGTH_MAX`]; 0 for a tombstone.
     pub(crate) fn lengths(&self) -> impl Iterator<Item = (Version, usize)> {
         let all = self.older.iter().flat_map(|older| older.iter()).chain([self.sized()]);
         all.map(|sized| (sized.version(), length_from(sized.length)))
     }
 
     /// Applies compaction at `compact`: removes the versions that no read at or above it can see,
-    /// and adds every revision up to `compact` that stays to `keep`.
+    /// and passes each to `removed`.
     ///
     /// Of the versions up to `compact` the newest stays if it is a put, and every tombstone
     /// exactly at `compact` stays, for the watchers that start there (etcd 3.4.34 and 3.5.16 on).
     /// A put at `compact` stays although a tombstone of the same revision precedes it.
-    pub(crate) fn prune(&self, compact: i64, keep: &mut Vec<Revision>) -> Pruned {
+    pub(crate) fn prune(&self, compact: i64, mut removed: impl FnMut(Revision)) -> Pruned {
         let Some(newest) = self.at(compact) else { return Pruned::Same };
         let stays = |version: Version| {
             let replaced = version != self.newest();
@@ -195,13 +205,11 @@ impl Entry {
         };
         let mut dropped = false;
         for version in self.versions().take_while(|version| version.main <= compact) {
-            if stays(version) {
-                if version.tombstone {
-                    mark!("mvcc.tombstone_kept_at_compaction");
-                }
-                keep.push(version.revision());
-            } else {
+            if !stays(version) {
+                removed(version.revision());
                 dropped = true;
+            } else if version.tombstone {
+                mark!("mvcc.tombstone_kept_at_compaction");
             }
         }
         if !dropped {
@@ -268,7 +276,14 @@ impl History {
     }
 
     fn iter(&self) -> impl Iterator<Item = SizedVersion> {
-        let sealed = self.sealed.iter().flat_map(|sealed| sealed.iter());
+        self.pieces_from(0)
+    }
+
+    /// Leaves out the pieces that end before `main`.
+    fn pieces_from(&self, main: i64) -> impl Iterator<Item = SizedVersion> {
+        let sealed = self.sealed.iter().flat_map(move |sealed| {
+            &sealed[sealed.partition_point(|piece| piece[PIECE_VERSIONS - 1].main < main)..]
+        });
         sealed.flat_map(|piece| piece.iter()).chain(&self.tail).copied()
     }
 

@@ -7,6 +7,7 @@ use drystone_types::{KeyRange, RangeEnd};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 #[cfg(test)]
 mod tests;
@@ -85,6 +86,7 @@ struct Leaf {
     keys: Keys,
     /// Locked for [`Tree::add_version`] only.
     entries: RwLock<Vec<Entry>>,
+    changed: Changed,
 }
 
 #[derive(Clone, Debug)]
@@ -94,6 +96,36 @@ struct Inner {
     children: Vec<Arc<Node>>,
     /// Live keys under each child.
     live: Vec<usize>,
+    changed: Changed,
+}
+
+/// No version under a node is newer than this main revision. Only the writer raises it, before it
+/// publishes that revision.
+#[derive(Debug, Default)]
+struct Changed(AtomicI64);
+
+impl Changed {
+    fn get(&self) -> i64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    fn raise(&self, main: i64) {
+        self.0.store(self.get().max(main), Ordering::Relaxed);
+    }
+}
+
+impl Clone for Changed {
+    fn clone(&self) -> Self {
+        Self(self.get().into())
+    }
+}
+
+/// The entries that a visit is about.
+#[derive(Clone, Copy)]
+enum Wanted {
+    All,
+    Live,
+    ChangedFrom(i64),
 }
 
 /// The right half of a node that was split, and the key that separates it from the left half.
@@ -126,14 +158,15 @@ impl Tree {
 
     /// The entry of `key`, with the key as the tree holds it.
     pub(crate) fn get_pair(&self, key: &[u8]) -> Option<(Key<'_>, EntryRef<'_>)> {
-        let (leaf, at) = self.find(key)?;
+        let (leaf, at) = self.find(key, |_| {})?;
         let entry = RwLockReadGuard::map(leaf.entries.read(), |entries| &entries[at]);
         Some((leaf.keys.key(at), entry))
     }
 
-    fn find(&self, key: &[u8]) -> Option<(&Leaf, usize)> {
+    fn find(&self, key: &[u8], on_path: impl Fn(&Node)) -> Option<(&Leaf, usize)> {
         let mut node = &*self.root;
         loop {
+            on_path(node);
             match node {
                 Node::Leaf(leaf) => return Some((leaf, leaf.keys.search(key).ok()?)),
                 Node::Inner(inner) => node = &inner.children[inner.separators.not_above(key)],
@@ -143,9 +176,14 @@ impl Tree {
 
     /// [`Tree::set`] for a key that is live and stays so. No count changes, so the clones of this
     /// tree may get the version too, and nothing is copied.
-    pub(crate) fn add_version(&mut self, key: &[u8], change: impl FnOnce(Option<Entry>) -> Entry) {
+    pub(crate) fn add_version(
+        &mut self,
+        key: &[u8],
+        main: i64,
+        change: impl FnOnce(Option<Entry>) -> Entry,
+    ) {
         // The writer does not wait for a reader of the leaf, which may be reading from the disk.
-        if let Some((leaf, at)) = self.find(key)
+        if let Some((leaf, at)) = self.find(key, |node| node.changed().raise(main))
             && let Some(mut entries) = leaf.entries.try_write()
         {
             let delta = replace(&mut entries[at], change);
@@ -163,8 +201,9 @@ impl Tree {
             separators.insert(0, &separator);
             let left = std::mem::replace(&mut self.root, Arc::new(Node::Leaf(Leaf::default())));
             let live = vec![left.live(), right.live()];
+            let changed = left.changed().clone();
             let children = vec![left, Arc::new(right)];
-            self.root = Arc::new(Node::Inner(Inner { separators, children, live }));
+            self.root = Arc::new(Node::Inner(Inner { separators, children, live, changed }));
         }
     }
 
@@ -197,7 +236,19 @@ impl Tree {
         if span.is_empty() || (live_only && self.live == 0) {
             return ControlFlow::Continue(());
         }
-        self.root.visit(span, live_only, visit)
+        self.root.visit(span, if live_only { Wanted::Live } else { Wanted::All }, visit)
+    }
+
+    /// [`Tree::visit`] of the entries with a version at the main revision `from` or later.
+    pub(crate) fn visit_changed<'a>(
+        &'a self,
+        span: Span<'_>,
+        from: i64,
+        visit: &mut Visit<'a, '_>,
+    ) {
+        if !span.is_empty() {
+            let _ = self.root.visit(span, Wanted::ChangedFrom(from), visit);
+        }
     }
 
     /// Live keys in `span`.
@@ -231,6 +282,13 @@ impl Tree {
 }
 
 impl Node {
+    fn changed(&self) -> &Changed {
+        match self {
+            Self::Leaf(leaf) => &leaf.changed,
+            Self::Inner(inner) => &inner.changed,
+        }
+    }
+
     fn live(&self) -> usize {
         match self {
             Self::Leaf(leaf) => count_live(&leaf.entries.read()),
@@ -274,19 +332,20 @@ impl Node {
     fn visit<'a>(
         &'a self,
         span: Span<'_>,
-        live_only: bool,
+        wanted: Wanted,
         visit: &mut Visit<'a, '_>,
     ) -> ControlFlow<()> {
         #[cfg(test)]
         visits::count();
         match self {
-            Self::Leaf(leaf) => leaf.visit(span, live_only, visit),
-            Self::Inner(inner) => inner.visit(span, live_only, visit),
+            Self::Leaf(leaf) => leaf.visit(span, wanted, visit),
+            Self::Inner(inner) => inner.visit(span, wanted, visit),
         }
     }
 
     /// Appends `right`, the node after this one and of the same kind.
     fn append(&mut self, separator: &[u8], right: Self) {
+        self.changed().raise(right.changed().get());
         match (self, right) {
             (Self::Leaf(left), Self::Leaf(right)) => {
                 left.keys.append(&right.keys);
@@ -308,7 +367,7 @@ impl Clone for Leaf {
     fn clone(&self) -> Self {
         let mut entries = Vec::with_capacity(self.keys.len() + 1);
         entries.extend_from_slice(&self.entries.read());
-        Self { keys: self.keys.clone(), entries: entries.into() }
+        Self { keys: self.keys.clone(), entries: entries.into(), changed: self.changed.clone() }
     }
 }
 
@@ -318,6 +377,11 @@ impl Leaf {
         key: &[u8],
         change: impl FnOnce(Option<Entry>) -> Entry,
     ) -> (isize, Option<Split>) {
+        let change = |before| {
+            let entry = change(before);
+            self.changed.raise(entry.newest().main);
+            entry
+        };
         let entries = self.entries.get_mut();
         let at = match self.keys.search(key) {
             Ok(at) => return (replace(&mut entries[at], change), None),
@@ -340,7 +404,10 @@ impl Leaf {
         let entries = self.entries.get_mut().split_off(cut).into();
         self.entries.get_mut().shrink_to_fit();
         let separator = shortest_separator(self.keys.key(cut - 1), keys.key(0));
-        Some(Split { separator, right: Node::Leaf(Self { keys, entries }) })
+        Some(Split {
+            separator,
+            right: Node::Leaf(Self { keys, entries, changed: self.changed.clone() }),
+        })
     }
 
     fn remove(&mut self, key: &[u8]) -> isize {
@@ -352,7 +419,7 @@ impl Leaf {
     fn visit<'a>(
         &'a self,
         span: Span<'_>,
-        live_only: bool,
+        wanted: Wanted,
         visit: &mut Visit<'a, '_>,
     ) -> ControlFlow<()> {
         let first = match span.start {
@@ -366,7 +433,12 @@ impl Leaf {
         let entries = self.entries.read();
         for at in first..last {
             let entry = &entries[at];
-            if !live_only || entry.is_live() {
+            let is_wanted = match wanted {
+                Wanted::All => true,
+                Wanted::Live => entry.is_live(),
+                Wanted::ChangedFrom(main) => entry.newest().main >= main,
+            };
+            if is_wanted {
                 visit(self.keys.key(at), entry)?;
             }
         }
@@ -382,6 +454,7 @@ impl Inner {
     ) -> (isize, Option<Split>) {
         let at = self.separators.not_above(key);
         let (delta, split) = Arc::make_mut(&mut self.children[at]).set(key, change);
+        self.changed.raise(self.children[at].changed().get());
         self.live[at] = add(self.live[at], delta);
         let Some(Split { separator, right }) = split else { return (delta, None) };
         let moved = right.live();
@@ -401,7 +474,10 @@ impl Inner {
         let live = self.live.split_off(cut);
         self.children.shrink_to_fit();
         self.live.shrink_to_fit();
-        Some(Split { separator, right: Node::Inner(Self { separators, children, live }) })
+        Some(Split {
+            separator,
+            right: Node::Inner(Self { separators, children, live, changed: self.changed.clone() }),
+        })
     }
 
     fn remove(&mut self, key: &[u8]) -> isize {
@@ -450,7 +526,7 @@ impl Inner {
     fn visit<'a>(
         &'a self,
         span: Span<'_>,
-        live_only: bool,
+        wanted: Wanted,
         visit: &mut Visit<'a, '_>,
     ) -> ControlFlow<()> {
         let first = self.separators.not_above(span.start);
@@ -458,11 +534,16 @@ impl Inner {
             Some(end) => self.separators.search(end).unwrap_or_else(|at| at),
             None => self.separators.len(),
         };
-        for at in (first..=last).filter(|at| !live_only || self.live[*at] > 0) {
+        let is_wanted = |at: &usize| match wanted {
+            Wanted::All => true,
+            Wanted::Live => self.live[*at] > 0,
+            Wanted::ChangedFrom(main) => self.children[*at].changed().get() >= main,
+        };
+        for at in (first..=last).filter(is_wanted) {
             // The children between the two ends lie in the span, and need not compare keys.
             let start = if at == first { span.start } else { b"" };
             let span = Span { start, end: span.end.filter(|_| at == last) };
-            self.children[at].visit(span, live_only, visit)?;
+            self.children[at].visit(span, wanted, visit)?;
         }
         ControlFlow::Continue(())
     }

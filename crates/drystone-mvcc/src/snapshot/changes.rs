@@ -1,97 +1,180 @@
-//! Past events, read from the records.
+//! Past events of a range of keys.
+//!
+//! The index finds them if few keys of the range have changed. Otherwise it would visit all those keys for
+//! each piece, so the summaries are read, which are in the order of revisions.
 
 use super::Snapshot;
 use crate::codec;
-use crate::error::{Error, OpError};
+use crate::error::Error;
+use crate::index::{Entry, Key, Span, Version};
 use crate::outcome::Changes;
-use crate::store::{before_change, deleted};
+use crate::store::before_change;
+use crate::summary;
 use crate::view::fields;
 use bytes::Bytes;
-use drystone_backend::Table;
 use drystone_probe::{mark, mutant};
-use drystone_types::{Event, EventKind, Revision, RevisionEvents};
-use std::ops::{Bound, ControlFlow};
+use drystone_types::{Event, EventKind, KeyRange, Revision, RevisionEvents};
+use std::ops::{ControlFlow, Range};
+
+/// For each revision that is wanted, so many versions are looked at in the index, and so many summaries
+/// of other keys.
+const INDEXED_PER_REVISION: usize = 8;
+const SKIPPED_PER_REVISION: usize = 64;
+/// Values that are fetched at once.
+const GROUP: usize = 16;
+
+/// Versions in order, each with its key. They are all of the range before the main revision `end`.
+struct Found {
+    versions: Vec<(Version, Vec<u8>)>,
+    end: i64,
+}
 
 pub(super) fn read(
     snapshot: &Snapshot,
-    from: i64,
-    to: i64,
+    range: &KeyRange,
+    mains: Range<i64>,
     revisions_max: usize,
     bytes_max: usize,
-) -> Result<Changes, OpError> {
-    let mut changes = Changes { revisions: Vec::new(), next: to.max(from - 1) + 1 };
-    if from > to {
-        return Ok(changes);
-    }
-    let (low, high) = (Revision::first(from).to_key(false), Revision::first(to + 1).to_key(false));
-    let (mut bytes, mut failure) = (0usize, None);
-    let bounds = (Bound::Included(low.as_slice()), Bound::Excluded(high.as_slice()));
-    snapshot.reads().scan(Table::Key, bounds, &mut |key, value| {
-        let (main, event) = match event(snapshot, key, value) {
-            Ok(Some((main, event))) => (main, event),
-            Ok(None) => return ControlFlow::Continue(()),
-            Err(error) => {
-                failure = Some(error);
-                return ControlFlow::Break(());
+) -> Result<Changes, Error> {
+    let Found { mut versions, end } = match in_index(snapshot, range, mains.clone(), revisions_max)
+    {
+        Some(found) => found,
+        None => in_summaries(snapshot, range, mains, revisions_max)?,
+    };
+    versions.retain(|(version, key)| is_event(snapshot, *version, key));
+    let (mut changes, mut bytes) = (Changes { revisions: Vec::new(), next: end }, 0);
+    let mut pairs = Vec::new().into_iter();
+    for (at, (version, key)) in versions.iter().enumerate() {
+        if changes.revisions.last().is_none_or(|last| last.revision != version.main) {
+            if at > 0 && bytes >= bytes_max {
+                mark!("mvcc.history_cut");
+                changes.next = version.main;
+                break;
             }
-        };
-        match changes.revisions.last_mut() {
-            Some(last) if last.revision == main => last.events.push(event),
-            last => {
-                if last.is_some() && bytes >= bytes_max || changes.revisions.len() >= revisions_max
-                {
-                    mark!("mvcc.history_cut");
-                    let skipped = i64::from(mutant!("mvcc.history_skips_a_revision"));
-                    changes.next = main + skipped;
-                    return ControlFlow::Break(());
-                }
-                changes.revisions.push(RevisionEvents { revision: main, events: vec![event] });
-            }
+            changes.revisions.push(RevisionEvents { revision: version.main, events: Vec::new() });
         }
-        bytes += value.len();
-        ControlFlow::Continue(())
-    })?;
-    match failure {
-        Some(error) => Err(error.into()),
-        None => Ok(changes),
+        if !version.tombstone && pairs.len() == 0 {
+            // No more than will fit, if they are like those so far.
+            let fitting = bytes_max.saturating_sub(bytes).saturating_mul(at) / bytes.max(1);
+            let puts = versions[at..]
+                .iter()
+                .take(fitting.min(at).clamp(1, GROUP))
+                .filter(|(it, _)| !it.tombstone);
+            let puts = Vec::from_iter(puts.map(|(version, _)| version.revision()));
+            pairs = snapshot.view().values.get_many(puts.into_iter(), false)?.into_iter();
+        }
+        let event =
+            event(snapshot, *version, key, if version.tombstone { None } else { pairs.next() })?;
+        bytes += if version.tombstone { codec::chunk_length(key) } else { event.kv.len() };
+        changes.revisions.last_mut().expect("it was just added").events.push(event);
     }
+    if changes.next < snapshot.revision() && mutant!("mvcc.history_skips_a_revision") {
+        changes.next += 1;
+    }
+    Ok(changes)
 }
 
-/// The event of a record, and its main revision; `None` for a record that is no event.
-fn event(snapshot: &Snapshot, key: &[u8], value: &[u8]) -> Result<Option<(i64, Event)>, Error> {
-    let Some((revision, tombstone)) = Revision::from_key(key) else {
-        return Err(Error::corrupt(Table::Key, key, "not a revision"));
+/// `None` if too many keys have changed.
+fn in_index<'a>(
+    snapshot: &'a Snapshot,
+    range: &KeyRange,
+    mut mains: Range<i64>,
+    revisions_max: usize,
+) -> Option<Found> {
+    let from = mains.start + i64::from(mutant!("mvcc.history_misses_its_first_key"));
+    let (mut found, mut left) = (Vec::new(), revisions_max.saturating_mul(INDEXED_PER_REVISION));
+    let mut visit = |key: Key<'a>, entry: &Entry| {
+        let (before, mut last) = (found.len(), 0);
+        for version in entry.versions_from(mains.start) {
+            if found.len() - before >= revisions_max.saturating_mul(2) && version.main > last {
+                mains.end = mains.end.min(version.main);
+            }
+            if version.main >= mains.end {
+                break;
+            }
+            found.push((version, key));
+            last = version.main;
+        }
+        left = left.saturating_sub((found.len() - before).max(1));
+        if left > 0 { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
     };
-    let fields = fields(revision, value)?;
-    let name = &value[fields.key.clone()];
-    // A restore with a raised revision leaves this record. It counts as a revision and is no key.
-    if name.is_empty() {
-        return Ok(None);
+    if !range.is_single() {
+        snapshot.state.tree.visit_changed(Span::of(range), from, &mut visit);
+    } else if let Some((key, entry)) = snapshot.state.tree.get_pair(&range.start) {
+        let _ = visit(key, &entry);
     }
-    let (main, compacted) = (revision.main, snapshot.compacted());
-    let entry = snapshot.state.tree.get(name);
-    let entry = entry.as_deref();
+    if left == 0 {
+        return None;
+    }
+    found.sort_unstable_by_key(|(version, _)| version.revision());
+    if let Some(beyond) = found.chunk_by(|a, b| a.0.main == b.0.main).nth(revisions_max) {
+        mains.end = mains.end.min(beyond[0].0.main);
+    }
+    let inside = found.into_iter().take_while(|(version, _)| version.main < mains.end);
+    Some(Found {
+        versions: inside.map(|(version, key)| (version, key.to_vec())).collect(),
+        end: mains.end,
+    })
+}
+
+fn in_summaries(
+    snapshot: &Snapshot,
+    range: &KeyRange,
+    mains: Range<i64>,
+    revisions_max: usize,
+) -> Result<Found, Error> {
+    mark!("mvcc.history_from_summaries");
+    let mut found = Found { versions: Vec::new(), end: mains.end };
+    let (mut revisions, mut skipped, mut last) = (0, 0, 0);
+    summary::scan(snapshot.reads(), Revision::first(mains.start), |record| {
+        let main = record.version.main;
+        let is_full = revisions.max(skipped / SKIPPED_PER_REVISION) >= revisions_max;
+        if main >= mains.end || is_full && main > last {
+            found.end = found.end.min(main);
+            return ControlFlow::Break(());
+        }
+        last = main;
+        if range.contains(record.key) {
+            revisions += usize::from(found.versions.last().is_none_or(|(it, _)| it.main < main));
+            found.versions.push((record.version, record.key.to_vec()));
+        } else {
+            skipped += 1;
+        }
+        ControlFlow::Continue(())
+    })?;
+    Ok(found)
+}
+
+fn is_event(snapshot: &Snapshot, version: Version, key: &[u8]) -> bool {
     // A sweep removes those changes of the compacted revision that a later change in the same
     // revision replaced. Skip them here too, so that the answer does not depend on the sweep.
-    if main == compacted && !tombstone {
-        let newest = entry.and_then(|entry| entry.live_at(compacted));
-        if newest.map(|version| version.revision()) != Some(revision) {
-            mark!("mvcc.history_hides_what_a_sweep_removes");
-            return Ok(None);
-        }
+    let visible = || snapshot.state.tree.get(key)?.live_at(version.main);
+    if version.main == snapshot.compacted() && !version.tombstone && visible() != Some(version) {
+        mark!("mvcc.history_hides_what_a_sweep_removes");
+        return false;
     }
-    let born = !tombstone && fields.create_revision == main;
-    let before = before_change(main);
-    let prev = entry.filter(|_| !born && main > compacted).and_then(|e| e.live_at(before));
-    let event = |kind, key, kv| {
-        let prev = prev.map(|version| version.revision());
-        Some((main, Event { kind, key, revision, kv, prev }))
-    };
-    Ok(if tombstone {
-        let (kv, _) = deleted(name, main);
-        event(EventKind::Delete, codec::shared_key(&kv, name), kv)
-    } else {
-        let kv = Bytes::copy_from_slice(value);
-        event(EventKind::Put, kv.slice(fields.key), kv.clone())
+    // A restore with a raised revision leaves this record. It counts as a revision and is no key.
+    !key.is_empty()
+}
+
+/// `pair` is that of a put.
+fn event(
+    snapshot: &Snapshot,
+    version: Version,
+    key: &[u8],
+    pair: Option<Bytes>,
+) -> Result<Event, Error> {
+    let (revision, main) = (version.revision(), version.main);
+    let kind = if pair.is_some() { EventKind::Put } else { EventKind::Delete };
+    let kv = pair.unwrap_or_else(|| codec::encode_deleted(key, main));
+    let fields = fields(revision, &kv)?;
+    let has_prev = fields.create_revision != main && main > snapshot.compacted();
+    let prev = has_prev.then(|| snapshot.state.tree.get(key)?.live_at(before_change(main)));
+    Ok(Event {
+        kind,
+        key: kv.slice(fields.key),
+        revision,
+        kv,
+        prev: prev.flatten().map(Version::revision),
     })
 }

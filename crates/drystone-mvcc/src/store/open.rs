@@ -1,48 +1,38 @@
-//! Builds the key index from the backend's records.
+//! Builds the key index from the backend's summaries, and adds those that are missing.
 
-use super::{Staged, Store, record_bytes};
+use super::{Staged, Store};
 use crate::cache::Cache;
-use crate::codec::{Fields, Numbers};
 use crate::config::Config;
 use crate::error::Error;
-use crate::index::{Entry, Tree, Version};
+use crate::index::{Entry, Tree};
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
-use crate::view::fields;
-use drystone_backend::{Backend, Table};
+use crate::summary::{self, BlockBuilder, Blocks, Summary};
+use drystone_backend::{Backend, Batch, Table};
 use drystone_probe::mutant;
 use drystone_types::Revision;
-use std::ops::{Bound, ControlFlow};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
+/// Bytes of records whose summaries are written together.
+const BATCH_BYTES: u64 = 4 << 20;
+/// An interrupted start reads at most so many such batches again.
+const BATCHES_PER_FLUSH: usize = 64;
+
 pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, Error> {
-    let finished = compact_mark(&*backend, crate::FINISHED_COMPACT)?;
-    let scheduled = compact_mark(&*backend, crate::SCHEDULED_COMPACT)?;
-    let mut rebuild = Rebuild {
-        tree: Tree::default(),
-        cache: Cache::new(config.value_cache_bytes),
-        last: Revision::default(),
-        live_bytes: 0,
-    };
-    let mut failure = None;
-    backend.scan(
-        Table::Key,
-        (Bound::Unbounded, Bound::Unbounded),
-        &mut |key, value| match rebuild.record(key, value) {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(error) => {
-                failure = Some(error);
-                ControlFlow::Break(())
-            }
-        },
-    )?;
-    if let Some(error) = failure {
-        return Err(error);
-    }
-    let compacted = finished.unwrap_or(-1).max(scheduled.unwrap_or(-1));
-    let Rebuild { tree, cache, last, live_bytes } = rebuild;
+    let finished = compact_mark(&*backend, crate::FINISHED_COMPACT)?.unwrap_or(-1);
+    let scheduled = compact_mark(&*backend, crate::SCHEDULED_COMPACT)?.unwrap_or(-1);
+    let compacted = finished.max(scheduled);
+    let mut rebuild = Rebuild::default();
+    let mut blocks =
+        Blocks::open(&*backend, config.summary_block_bytes, (compacted, finished), |it| {
+            rebuild.add(it)
+        })?;
+    let newest_block = rebuild.add_records(&*backend, &mut blocks, scheduled > finished)?;
+    let Rebuild { tree, revision, live_bytes, first_replacing, .. } = rebuild;
+    let cache = Cache::new(config.value_cache_bytes);
     // Compaction may have removed the newest record, so the revision is at least the compacted one.
-    let revision = last.main.max(compacted).max(1);
+    let revision = revision.max(compacted).max(1);
     let pin = Arc::new(Pin);
     let state = State { tree: tree.clone(), revision, compacted, pin: pin.clone() };
     Ok(Store {
@@ -52,7 +42,9 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         compacted,
         pin,
         staged: Staged::default(),
-        sweeper: Sweeper::resume(finished.unwrap_or(-1), scheduled.unwrap_or(-1)),
+        sweeper: Sweeper::resume(finished, scheduled, first_replacing.unwrap_or(revision)),
+        blocks,
+        newest_block,
         live_bytes,
         digest: 0,
     })
@@ -67,48 +59,80 @@ fn compact_mark(backend: &dyn Backend, name: &'static str) -> Result<Option<i64>
     }
 }
 
+#[derive(Default)]
 struct Rebuild {
     tree: Tree,
-    cache: Cache,
-    last: Revision,
+    revision: i64,
+    /// The record to continue with.
+    next: Revision,
     live_bytes: u64,
+    /// The first revision that gives a compaction something to remove.
+    first_replacing: Option<i64>,
 }
 
 impl Rebuild {
     /// Adds the next record, in the order of revisions.
-    fn record(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
-        self.live_bytes += record_bytes(key, value);
-        let damaged = |reason| Error::corrupt(Table::Key, key, reason);
-        let (revision, tombstone) =
-            Revision::from_key(key).ok_or_else(|| damaged("not a revision"))?;
-        let sub = u32::try_from(revision.sub).map_err(|_| damaged("the sub revision is absurd"))?;
-        if revision.main < 1 || revision.main == i64::MAX {
-            return Err(damaged("the main revision is absurd"));
+    fn add(&mut self, summary: &Summary<'_>) {
+        let version = summary.version;
+        self.live_bytes += summary.checksum.bytes;
+        self.next = summary::after(version.revision());
+        if !(version.tombstone && mutant!("mvcc.revision_falls_at_restart")) {
+            self.revision = version.main;
         }
-        if !(tombstone && mutant!("mvcc.revision_falls_at_restart")) {
-            self.last = revision;
-        }
-        // A record without a value has the empty key. A restore that raises the revision leaves
-        // one; etcd indexes it like any other, which affects what its compaction keeps and hashes.
-        let Fields { key, create_revision, version, lease, .. } = fields(revision, value)?;
-        let key = &value[key];
-        let version = Numbers { create_revision, mod_revision: revision.main, version, lease };
-        let newest = Version { main: revision.main, sub, tombstone };
-        let cache = &self.cache;
-        self.tree.set(key, |before| {
-            // Only the newest pair of each key is cached.
-            if let Some(before) = &before {
-                cache.forget(before.newest().revision());
+        self.tree.set(summary.key, |before| {
+            if before.is_some() || version.tombstone {
+                self.first_replacing.get_or_insert(version.main);
             }
-            if tombstone {
-                Entry::delete(before, newest.main, newest.sub)
-            } else {
-                Entry::put(before, newest, version, value.len())
+            match version.tombstone {
+                true => Entry::delete(before, version.main, version.sub),
+                false => Entry::put(before, version, summary.numbers, summary.length()),
             }
         });
-        if !tombstone {
-            self.cache.offer(revision, value);
+    }
+
+    /// Adds the records after the last block: a few, or all after an upgrade or a restore. Returns the
+    /// block that is not full yet.
+    fn add_records(
+        &mut self,
+        backend: &dyn Backend,
+        blocks: &mut Blocks,
+        is_sweeping: bool,
+    ) -> Result<BlockBuilder, Error> {
+        let mut builder = BlockBuilder::default();
+        for number in 1.. {
+            let (mut batch, end) = (Batch::new(), self.live_bytes + BATCH_BYTES);
+            summary::scan_records(backend, self.next, |summary| {
+                self.add(summary);
+                blocks.push(&mut builder, summary, &mut batch);
+                if self.live_bytes < end {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            })?;
+            let is_last = self.live_bytes < end;
+            if is_last && is_sweeping {
+                blocks.seal(&mut builder, &mut batch);
+            }
+            if !batch.is_empty() {
+                backend.write(&batch)?;
+            }
+            if backend.keeps_summaries()
+                && (number % BATCHES_PER_FLUSH == 0 || is_last && number > 1)
+            {
+                backend.flush()?;
+                let (revision, bytes) = (self.revision, self.live_bytes);
+                tracing::info!(
+                    revision,
+                    bytes,
+                    done = is_last,
+                    "indexing the store; later starts read no values"
+                );
+            }
+            if is_last {
+                break;
+            }
         }
-        Ok(())
+        Ok(builder)
     }
 }

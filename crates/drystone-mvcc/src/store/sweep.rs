@@ -1,12 +1,12 @@
 //! Removes compacted records, a piece at a time.
 //!
-//! A compaction has two parts. First the index is walked: versions that no read can see any more
-//! are removed from it, and the remaining revisions up to the compacted one are collected. Then the
-//! records up to the compacted revision are read in order; those that were not collected are
-//! removed, and all of them go into the hash that members compare. Either part may stop after any
-//! number of keys or records, and a restart begins again with the first part: records that were
-//! removed before are simply not there.
+//! A compaction has two parts. First the keys that have changed since the previous one are walked:
+//! versions that no read can see any more are removed from the index, and collected. Then their records
+//! and summaries are removed, in order, and the hash that members compare is computed. Either part may
+//! stop after any number of keys or records, and a restart begins again with the first part: records
+//! that were removed before are simply not there.
 
+mod dead;
 mod records;
 
 use crate::error::Error;
@@ -14,6 +14,7 @@ use crate::hash::KvHasher;
 use crate::index::{Pruned, Span, Tree};
 use crate::state::Pin;
 use crate::store::Store;
+use dead::Dead;
 use drystone_backend::{Batch, Table};
 use drystone_probe::mark;
 use drystone_types::Revision;
@@ -32,6 +33,8 @@ const WAITING_MAX: usize = 10;
 pub(crate) struct Sweeper {
     /// The last complete compaction, -1 for none.
     finished: i64,
+    /// Keys whose versions are all older than this have nothing to remove.
+    changed_from: i64,
     running: Option<Running>,
     waiting: VecDeque<Compaction>,
 }
@@ -58,8 +61,9 @@ enum Part {
     Index {
         /// The key to continue with.
         next: Vec<u8>,
-        /// Revisions up to the compacted one that stay.
-        keep: Vec<Revision>,
+        dead: Dead,
+        /// How many of them are newer than the previous compaction.
+        new_dead: usize,
     },
     Records(Records),
 }
@@ -67,8 +71,8 @@ enum Part {
 impl Sweeper {
     /// The remaining work after a restart: there is an interrupted compaction when `scheduled` is
     /// above `finished`.
-    pub(crate) fn resume(finished: i64, scheduled: i64) -> Self {
-        let mut sweeper = Self { finished, running: None, waiting: VecDeque::new() };
+    pub(crate) fn resume(finished: i64, scheduled: i64, changed_from: i64) -> Self {
+        let mut sweeper = Self { finished, changed_from, running: None, waiting: VecDeque::new() };
         if scheduled > finished {
             mark!("mvcc.sweep_resumed_after_restart");
             sweeper.waiting.push_back(Compaction {
@@ -107,7 +111,7 @@ impl Sweeper {
     /// The next compaction to work on.
     fn take(&mut self) -> Option<Running> {
         let start = |compaction| {
-            let part = Part::Index { next: Vec::new(), keep: Vec::new() };
+            let part = Part::Index { next: Vec::new(), dead: Dead::default(), new_dead: 0 };
             Running { compaction, part }
         };
         self.running.take().or_else(|| self.waiting.pop_front().map(start))
@@ -154,21 +158,26 @@ impl Store {
         };
         let mut batch = Batch::new();
         let part = match part {
-            Part::Index { next, mut keep } => {
+            Part::Index { next, mut dead, mut new_dead } => {
                 // A key was put at 2, 5 and 9. After a compaction at 7, a read at 7 still sees 5:
-                // so 2 goes, 5 enters `keep`, and 9 is not touched. Had 5 been a delete, it would
+                // so 2 goes, 5 stays, and 9 is not touched. Had 5 been a delete, it would
                 // go too. Records are ordered by revision, so only the index knows this.
-                let next = prune(&mut self.tree, compaction.revision, next, &mut keep, budget);
+                let Compaction { previous, revision, .. } = compaction;
+                let revisions = (self.sweeper.changed_from, revision);
+                let next = prune(&mut self.tree, revisions, &next, budget, |removed| {
+                    dead.insert(removed);
+                    new_dead += usize::from(removed.main > previous);
+                });
                 // Publish the pruned index now, unless there are unpublished changes: they publish
                 // it later.
                 if !self.staged.any {
                     self.show();
                 }
                 match next {
-                    Some(next) => Part::Index { next, keep },
+                    Some(next) => Part::Index { next, dead, new_dead },
                     None => {
-                        let Compaction { previous, revision, .. } = compaction;
-                        Part::Records(Records::new(previous, revision, keep, budget))
+                        self.sweeper.changed_from = revisions.0.max(revision);
+                        Part::Records(Records::new(previous, revision, dead, new_dead, budget))
                     }
                 }
             }
@@ -183,7 +192,8 @@ impl Store {
                 return Ok(None);
             }
             Part::Records(mut records) => {
-                let removed = records.remove(&*self.shared.backend, budget, &mut batch)?;
+                let removed =
+                    records.remove(&*self.shared.backend, &mut self.blocks, budget, &mut batch)?;
                 self.live_bytes = self.live_bytes.saturating_sub(removed.bytes);
                 if removed.is_last {
                     mark!("mvcc.sweep_finished");
@@ -202,6 +212,7 @@ impl Store {
         // sweep, while an early one would leave records behind.
         let mark = Revision::first(compaction.revision).to_key(false);
         batch.put(Table::Meta, crate::FINISHED_COMPACT, mark);
+        self.blocks.set_marks((self.compacted, compaction.revision), batch);
         self.sweeper.finished = compaction.revision;
         if compaction.hashes {
             self.shared.hashes.lock().push(hasher.finish());
@@ -212,20 +223,20 @@ impl Store {
 /// Prunes the entries of up to `budget` keys from `next` on; returns the key to continue with.
 fn prune(
     tree: &mut Tree,
-    revision: i64,
-    next: Vec<u8>,
-    keep: &mut Vec<Revision>,
+    (changed_from, revision): (i64, i64),
+    next: &[u8],
     budget: usize,
+    mut removed: impl FnMut(Revision),
 ) -> Option<Vec<u8>> {
     let (mut seen, mut rest, mut less) = (0, None, Vec::new());
-    let _ = tree.visit(Span { start: &next, end: None }, false, &mut |key, entry| {
+    tree.visit_changed(Span { start: next, end: None }, changed_from, &mut |key, entry| {
         if seen == budget {
             mark!("mvcc.sweep_paused_in_index");
             rest = Some(key.to_vec());
             return ControlFlow::Break(());
         }
         seen += 1;
-        match entry.prune(revision, keep) {
+        match entry.prune(revision, &mut removed) {
             Pruned::Same => {}
             Pruned::Less(entry) => less.push((key.to_vec(), Some(entry))),
             Pruned::Gone => less.push((key.to_vec(), None)),

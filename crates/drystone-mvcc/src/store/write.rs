@@ -1,6 +1,7 @@
 //! Applies one log entry to the working state.
 
-use super::{Store, deleted, record_bytes};
+use super::{Store, deleted};
+use crate::checksum::Checksum;
 use crate::codec::{self, Numbers};
 use crate::deltas::Delta;
 use crate::digest::{DigestMark, RecordsDigest};
@@ -8,6 +9,7 @@ use crate::error::Error;
 use crate::index::{Entry, Version};
 use crate::outcome::{LeaseChange, RangeResult};
 use crate::request::{DeleteRange, Put, RangeQuery};
+use crate::summary::Summary;
 use crate::view::{View, fields};
 use bytes::Bytes;
 use drystone_backend::{Batch, Table};
@@ -111,10 +113,7 @@ impl<'s> Change<'s> {
                 .filter(|_| numbers.create_revision != next.main)
                 .map(Version::revision),
         });
-        let stored_key = next.revision().to_key(false);
-        self.store.live_bytes += record_bytes(&stored_key, &pair);
-        self.records.add(&stored_key, &pair);
-        self.out.put(Table::Key, stored_key, pair.clone());
+        self.record(next, &put.key, numbers, pair.clone());
         let staged = &mut self.store.staged;
         match before {
             Some((replaced, _)) => staged.replaced.push(replaced),
@@ -124,7 +123,7 @@ impl<'s> Change<'s> {
         staged.pairs.push((next.revision(), pair));
         let change = |before| Entry::put(before, next, numbers, length);
         match before {
-            Some(_) => self.store.tree.add_version(&put.key, change),
+            Some(_) => self.store.tree.add_version(&put.key, next.main, change),
             None => self.store.tree.set(&put.key, change),
         }
         Ok(old.map(|(_, pair)| pair).filter(|_| put.prev_kv))
@@ -172,15 +171,23 @@ impl<'s> Change<'s> {
             kv: event_pair,
             prev,
         });
-        let stored_key = next.revision().to_key(true);
-        self.store.live_bytes += record_bytes(&stored_key, &record);
-        self.records.add(&stored_key, &record);
-        self.out.put(Table::Key, stored_key, record);
+        self.record(Version { tombstone: true, ..next }, key, Numbers::default(), record);
         let staged = &mut self.store.staged;
         staged.replaced.push(newest);
         staged.deltas.push(delta(next.main, false, key));
         self.store.tree.set(key, |before| Entry::delete(before, next.main, next.sub));
         true
+    }
+
+    fn record(&mut self, version: Version, key: &[u8], numbers: Numbers, value: Bytes) {
+        let stored_key = version.stored_key();
+        let checksum = Checksum::of(&stored_key, &value);
+        self.store.live_bytes += checksum.bytes;
+        self.records.add(checksum);
+        self.out.put(Table::Key, stored_key, value);
+        let lease = if mutant!("mvcc.summary_without_lease") { 0 } else { numbers.lease };
+        let summary = Summary { version, key, numbers: Numbers { lease, ..numbers }, checksum };
+        self.store.blocks.push(&mut self.store.newest_block, &summary, self.out);
     }
 
     fn note_lease(&mut self, key: &[u8], before: i64, after: i64) {

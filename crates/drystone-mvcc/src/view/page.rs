@@ -84,7 +84,12 @@ impl View<'_> {
         at: i64,
     ) -> Result<Vec<Bytes>, OpError> {
         if !query.keys_only {
-            return Ok(self.values.get_many(rows.iter().map(|row| row.at), false)?);
+            let pairs = self.values.get_many(rows.iter().map(|row| row.at), false)?;
+            // The index has the numbers of newest pairs only.
+            for (row, pair) in rows.iter().zip(&pairs).filter(|(row, _)| row.numbers.is_some()) {
+                self.values.cache.fill(row.at, pair);
+            }
+            return Ok(pairs);
         }
         self.complete(rows, query, false, at)?;
         let lease = query.sort_target == SortTarget::Value;

@@ -9,5 +9,6 @@ mod ledger;
 mod model;
 mod reference;
 mod rig;
+mod summaries;
 mod threads;
 mod vectors;

@@ -447,12 +447,31 @@ fn check(snapshot: &Snapshot, model: &Model) {
     let changes = plain(snapshot.changes(from, i64::MAX, usize::MAX, usize::MAX));
     assert_eq!(changes, model.changes(from, i64::MAX, usize::MAX, usize::MAX));
     assert_eq!(plain(snapshot.hash_kv(0)), model.hash(0));
+    assert_eq!(snapshot.hash_kv_as_written(0, &|| true).unwrap(), model.hash(0).ok());
+    assert_eq!(snapshot.verify(Default::default(), u64::MAX).unwrap(), None);
+    for (start, end, revisions_max) in [("b", "", 1), ("b", "d", 1), ("a", "e", 3), ("d", "b", 1)] {
+        let range = KeyRange::from_fields(start, end);
+        let mut expected = changes.clone().unwrap().revisions;
+        expected.iter_mut().for_each(|it| it.events.retain(|event| range.contains(&event.key)));
+        expected.retain(|it| !it.events.is_empty());
+        let (mut found, mut next) = (Vec::new(), from);
+        while next <= model.revision {
+            let piece = snapshot.changes_of(&range, next, i64::MAX, revisions_max, 40).unwrap();
+            assert!(piece.next > next && piece.revisions.len() <= revisions_max);
+            found.extend(piece.revisions);
+            next = piece.next;
+        }
+        assert_eq!(found, expected, "{range:?}");
+    }
 }
 
 fn config() -> impl Strategy<Value = Config> {
     let bytes = || prop_oneof![Just(0), Just(300), Just(3000), Just(1 << 20)];
-    (bytes(), bytes()).prop_map(|(cache, log)| {
-        Config::default().with_value_cache_bytes(cache).with_count_log_bytes(log)
+    (bytes(), bytes(), prop_oneof![0..100_usize, Just(4096)]).prop_map(|(cache, log, block)| {
+        Config::default()
+            .with_value_cache_bytes(cache)
+            .with_count_log_bytes(log)
+            .with_summary_block_bytes(block)
     })
 }
 

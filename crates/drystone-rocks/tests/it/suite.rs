@@ -1,26 +1,31 @@
 //! Runs the backend's test suite.
 
-use drystone_backend::Backend;
 use drystone_backend::testing::{Fixture, suite};
-use drystone_rocks::{Config, RocksBackend};
+use drystone_backend::{Backend, BackendError, Batch, MemBackend, Read, Table};
+use drystone_rocks::{BufferedBackend, Config, RocksBackend};
+use drystone_types::{Applied, LogIndex, Term};
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 struct Rocks {
     dir: tempfile::TempDir,
     /// None only while the store is closed inside of `crash`.
-    store: Option<RocksBackend>,
+    store: Option<Arc<dyn Backend>>,
     broken: bool,
+    is_buffered: bool,
     config: Config,
 }
 
 impl Rocks {
-    fn new() -> Self {
+    fn new(is_buffered: bool) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config =
             Config { block_cache_bytes: 1 << 20, write_buffer_bytes: 1 << 20, ..Config::default() };
-        let store = RocksBackend::open(&dir.path().join("store"), config).unwrap();
-        Self { dir, store: Some(store), broken: false, config }
+        let mut rocks = Self { dir, store: None, broken: false, is_buffered, config };
+        rocks.crash();
+        rocks
     }
 
     fn path(&self) -> PathBuf {
@@ -34,7 +39,7 @@ impl Rocks {
 
 impl Fixture for Rocks {
     fn store(&self) -> &dyn Backend {
-        self.store.as_ref().unwrap()
+        self.store.as_deref().unwrap()
     }
 
     fn crash(&mut self) {
@@ -44,7 +49,12 @@ impl Fixture for Rocks {
             fs::rename(self.hidden(), self.path()).unwrap();
             self.broken = false;
         }
-        self.store = Some(RocksBackend::open(&self.path(), self.config).unwrap());
+        let store = Arc::new(RocksBackend::open(&self.path(), self.config).unwrap());
+        self.store = Some(if self.is_buffered {
+            Arc::new(BufferedBackend::new(store).unwrap())
+        } else {
+            store
+        });
     }
 
     fn break_disk(&mut self) -> bool {
@@ -64,5 +74,52 @@ impl Fixture for Rocks {
 
 #[test]
 fn passes_the_suite() {
-    suite(&|| Box::new(Rocks::new()), 12);
+    suite(&|| Box::new(Rocks::new(false)), 12);
+}
+
+#[test]
+fn passes_the_suite_behind_a_buffer() {
+    suite(&|| Box::new(Rocks::new(true)), 12);
+}
+
+fn revision(number: u64) -> Batch {
+    let mut batch = Batch::new();
+    batch.put(Table::Key, number.to_be_bytes().to_vec(), vec![1; 4 << 10]);
+    batch.set_summary(number.to_be_bytes().to_vec(), Some("summary".into()));
+    batch.set_applied(Applied { index: LogIndex(number), term: Term(1) });
+    batch
+}
+
+#[test]
+fn buffered_revisions_are_visible_at_once_and_survive_with_their_summaries() {
+    let mut rocks = Rocks::new(true);
+    for number in 1..=3_000 {
+        rocks.store().write(&revision(number)).unwrap();
+        let keys = [0, 30, 70, 500]
+            .map(|age| number.saturating_sub(age).max(1).to_be_bytes().to_vec().into());
+        assert!(rocks.store().get_many(Table::Key, &keys).unwrap().iter().all(Option::is_some));
+        assert!(keys.iter().all(|key| rocks.store().get(Table::Key, key).unwrap().is_some()));
+        if number == 1_001 {
+            assert_eq!(rocks.store().flush().unwrap().index.0, number);
+        }
+    }
+    rocks.crash();
+    let mut summaries = 0;
+    let count = &mut |key: &[u8], _: &[u8]| {
+        summaries += u64::from(rocks.store().get(Table::Key, key).unwrap().is_some());
+        ControlFlow::Continue(())
+    };
+    rocks.store().scan_summaries(&[], count).unwrap();
+    assert_eq!(summaries, rocks.store().applied().index.0.max(1_001));
+}
+
+#[test]
+fn a_failed_write_of_the_buffer_is_reported_with_its_cause() {
+    let engine = MemBackend::new();
+    engine.fail_write_after(0);
+    let store = BufferedBackend::new(Arc::new(engine)).unwrap();
+    let error = (1..2_000).find_map(|number| store.write(&revision(number)).err()).unwrap();
+    assert!(error.to_string().contains("injected"), "{error}");
+    assert!(matches!(store.flush(), Err(BackendError::Poisoned)));
+    assert!(store.get(Table::Key, &1_u64.to_be_bytes()).unwrap().is_some());
 }

@@ -2,7 +2,7 @@
 
 use super::Hub;
 use crate::index::Slot;
-use crate::watcher::Pending;
+use crate::watcher::{Pending, State};
 use crate::{Changes, History, HistoryError};
 use drystone_probe::{mark, mutant};
 
@@ -18,7 +18,7 @@ impl Hub {
     }
 
     /// Reads history for unsynced watchers whose streams have room, a piece at a time; a piece
-    /// serves every watcher whose position is inside it. Stops after about `revisions_max`
+    /// serves every watcher whose position is inside it, with [`History::changes_of`] those of one range. Stops after about `revisions_max`
     /// revisions, and after
     /// [`Config::catch_up_deliveries_max`](crate::Config::catch_up_deliveries_max) revisions were
     /// delivered, counted once per watcher. Returns true when it could continue at once; false when
@@ -38,13 +38,20 @@ impl Hub {
         let mut left = revisions_max.max(1);
         let mut deliveries_left = self.config.catch_up_deliveries_max.max(1);
         while left > 0 && deliveries_left > 0 {
-            let Some(from) = self.next_piece() else { return Ok(false) };
-            let piece = history.changes(
-                from,
-                self.revision,
-                self.piece_revisions(from),
-                self.config.response_bytes_max.min(self.config.queue_bytes_max),
-            );
+            let Some((from, first)) = self.next_piece() else { return Ok(false) };
+            let bytes_max = self.config.response_bytes_max.min(self.config.queue_bytes_max);
+            let mut alike = self.same_range(from, first);
+            let revisions = self.piece_revisions(alike.iter().filter(|(next, _)| *next == from));
+            let range = &self.watchers[first].wants.range;
+            let piece = history
+                .changes_of(range, from, self.revision, revisions, bytes_max)
+                .unwrap_or_else(|| {
+                    let all = self.positions.runnable.range((from, 0)..).copied();
+                    alike = all.take(self.config.catch_up_watchers_max.max(1)).collect();
+                    let revisions =
+                        self.piece_revisions(alike.iter().filter(|(next, _)| *next == from));
+                    history.changes(from, self.revision, revisions, bytes_max)
+                });
             let piece = match piece {
                 Ok(piece) => piece,
                 // The store was compacted and the hub has not been notified yet.
@@ -63,30 +70,48 @@ impl Hub {
             }
             left = left.saturating_sub(piece.batches.len().max(1));
             if self.sweep_next {
-                self.sweep_at = next;
+                self.sweep_at = (from, first + 1);
             }
-            let watchers = self.deliver_piece(&piece, from, next, history)?;
+            let inside = alike.into_iter().filter(|(position, _)| *position < next);
+            let watchers =
+                self.deliver_piece(&piece, inside.map(|(_, slot)| slot).collect(), next, history)?;
             deliveries_left = deliveries_left.saturating_sub(watchers * piece.batches.len());
         }
         Ok(self.wants_catch_up())
     }
 
-    /// Where the next piece begins.
-    fn next_piece(&mut self) -> Option<i64> {
+    /// Where the next piece begins, and the watcher that it is for.
+    fn next_piece(&mut self) -> Option<(i64, Slot)> {
         self.sweep_next = !self.sweep_next;
         let reach = i64::try_from(self.config.response_revisions_max).unwrap_or(i64::MAX);
         let begin =
-            if self.sweep_next { self.sweep_at } else { self.revision.saturating_sub(reach) };
+            if self.sweep_next { self.sweep_at } else { (self.revision.saturating_sub(reach), 0) };
         let runnable = &self.positions.runnable;
-        let next = runnable.range((begin, 0)..).next().or_else(|| runnable.first());
-        next.map(|(next, _)| *next)
+        runnable.range(begin..).next().or_else(|| runnable.first()).copied()
     }
 
-    /// The number of revisions of a piece that begins at `from`: fewer when it goes to many
-    /// watchers.
-    fn piece_revisions(&self, from: i64) -> usize {
-        let there = self.positions.runnable.range((from, 0)..(from + 1, 0));
-        let there = there.take(self.config.catch_up_watchers_max.max(1)).count().max(1);
+    /// The positions of `first`, which is at `from`, and of the next runnable watchers of its range.
+    fn same_range(&self, from: i64, first: Slot) -> Vec<(i64, Slot)> {
+        let (range, mut found) = (&self.watchers[first].wants.range, vec![(from, first)]);
+        self.index.visit(&range.start, |slot| {
+            let watcher = &self.watchers[slot];
+            if let State::Unsynced { next } = watcher.state
+                && next >= from
+                && slot != first
+                && !self.streams[watcher.stream].stalled
+                && watcher.wants.range == *range
+            {
+                found.push((next, slot));
+            }
+        });
+        found.sort_unstable();
+        found.truncate(self.config.catch_up_watchers_max.max(1));
+        found
+    }
+
+    /// The number of revisions of a piece: fewer when many watchers are at its beginning.
+    fn piece_revisions(&self, there: impl Iterator) -> usize {
+        let there = there.count().max(1);
         let revisions = self.config.catch_up_deliveries_max / there;
         revisions.min(self.config.response_revisions_max).max(1)
     }
@@ -95,17 +120,10 @@ impl Hub {
     fn deliver_piece(
         &mut self,
         piece: &Changes,
-        from: i64,
+        watchers: Vec<Slot>,
         next: i64,
         history: &dyn History,
     ) -> Result<usize, HistoryError> {
-        let watchers: Vec<Slot> = self
-            .positions
-            .runnable
-            .range((from, 0)..(next, 0))
-            .take(self.config.catch_up_watchers_max.max(1))
-            .map(|(_, slot)| *slot)
-            .collect();
         if watchers.len() > 1 {
             mark!("watch.piece_of_history_shared");
         }

@@ -73,7 +73,8 @@ proptest! {
     fn compaction_keeps_what_can_be_read(versions in versions(), compact in 0..1200i64) {
         let entry = entry(&versions);
         let mut keep = Vec::new();
-        let pruned = entry.prune(compact, &mut keep);
+        keep.extend(entry.versions().filter(|it| it.main <= compact).map(Version::revision));
+let pruned = entry.prune(compact, |removed| keep.retain(|kept| *kept != removed));
         let left: Vec<_> = versions
             .iter()
             .enumerate()

@@ -150,11 +150,11 @@ fn a_new_version_copies_a_leaf_only_while_it_is_read() {
         tree.set(&key(number), |before| entry(before, 1, true));
     }
     let held = tree.clone();
-    tree.add_version(&key(7), |before| entry(before, 2, true));
+    tree.add_version(&key(7), 2, |before| entry(before, 2, true));
     assert!(Arc::ptr_eq(&tree.root, &held.root));
 
     let reading = held.get(&key(7)).unwrap();
-    tree.add_version(&key(7), |before| entry(before, 3, true));
+    tree.add_version(&key(7), 3, |before| entry(before, 3, true));
     let mains = |entry: &Entry| entry.versions().map(|version| version.main).collect::<Vec<_>>();
     assert_eq!(mains(&reading), [1, 2]);
     assert_eq!(mains(&tree.get(&key(7)).unwrap()), [1, 2, 3]);

@@ -1,5 +1,7 @@
 //! The second part of a compaction: hashes the records, and removes those that are not kept.
 //!
+//! It reads summaries instead of records. Of a block that keeps all its records it needs only the checksum.
+//!
 //! Where a compaction leaves little of the revisions since the previous one, deleting them one by one
 //! is costly. The first pass over them then only hashes. The backend purges what it can, and a second
 //! pass deletes the rest.
@@ -10,9 +12,11 @@
 //! A key must not come back after a crash, so its tombstone must not go before its older puts. Deletes
 //! ensure that by their ascending order. A purge has no order, so it gets no tombstones.
 
+use super::dead::Dead;
+use crate::checksum::Checksum;
 use crate::error::Error;
 use crate::hash::KvHasher;
-use crate::store::record_bytes;
+use crate::summary::{Block, BlockBuilder, Blocks, Summary, after};
 use bytes::Bytes;
 use drystone_backend::{Backend, Batch, Garbage, Table};
 use drystone_probe::{mark, mutant};
@@ -26,17 +30,17 @@ const PURGED_STEPS_MIN: usize = 10;
 const DELETED_BYTES_MIN: u64 = 8 << 20;
 /// That rewrites the records between them, which may have at most so many times their bytes.
 const KEPT_PER_DELETED_MAX: u64 = 2;
+/// A block with fewer records takes in what is left of the next one.
+const SHORT_BLOCK_RECORDS: usize = 32;
 
 #[derive(Debug)]
 pub(super) struct Records {
-    /// The compacted revision.
+    /// The compacted revision before and now.
+    previous: i64,
     revision: i64,
-    /// The revisions up to it that stay, ascending.
-    keep: Arc<Vec<Revision>>,
-    /// The record to continue with, in stored form.
-    next: Vec<u8>,
-    /// How many of `keep` are before it.
-    passed: usize,
+    dead: Arc<Dead>,
+    /// The record to continue with.
+    next: Revision,
     hasher: KvHasher,
     pass: Pass,
     deleted: Deleted,
@@ -94,25 +98,32 @@ pub(super) struct Removed {
     pub(super) is_last: bool,
 }
 
+/// One step while it runs.
+struct Step<'a> {
+    /// Records that it may still look at.
+    left: usize,
+    removed_bytes: u64,
+    batch: &'a mut Batch,
+}
+
 impl Records {
     /// For the compaction at `revision`, in steps of about `budget` records.
     pub(super) fn new(
         previous: i64,
         revision: i64,
-        mut keep: Vec<Revision>,
+        dead: Dead,
+        new_dead: usize,
         budget: usize,
     ) -> Self {
-        keep.sort_unstable();
         let first_new = previous.max(0) + 1;
         let new = usize::try_from(revision - previous.max(0)).unwrap_or(0);
-        let kept = keep.len() - keep.partition_point(|kept| kept.main < first_new);
-        let purges = new / PURGED_STEPS_MIN >= budget && kept <= new / 2;
+        let purges = new / PURGED_STEPS_MIN >= budget && new_dead >= new.div_ceil(2);
         let purged_from = if purges { first_new } else { i64::MAX };
         Self {
             revision,
-            keep: Arc::new(keep),
-            next: Revision::first(0).to_key(false),
-            passed: 0,
+            previous,
+            dead: Arc::new(dead),
+            next: Revision::default(),
             hasher: KvHasher::new(previous, revision),
             pass: Pass::First { purged_from, garbage_bytes: 0 },
             deleted: Deleted::default(),
@@ -127,6 +138,7 @@ impl Records {
     pub(super) fn remove(
         &mut self,
         backend: &dyn Backend,
+        blocks: &mut Blocks,
         budget: usize,
         batch: &mut Batch,
     ) -> Result<Removed, Error> {
@@ -134,50 +146,17 @@ impl Records {
             backend.purge(self.deleted.garbage())?;
             return Ok(Removed { bytes: 0, is_last: true });
         }
-        let beyond = i64::from(mutant!("mvcc.sweep_goes_one_too_far"));
-        let end = Revision::first(self.revision + 1 + beyond).to_key(false);
-        let (mut seen, mut bytes, mut rest, mut damaged) = (0, 0, None, None);
-        let bounds = (Bound::Included(self.next.as_slice()), Bound::Excluded(end.as_slice()));
-        backend.scan(Table::Key, bounds, &mut |key, value| {
-            if seen == budget {
-                mark!("mvcc.sweep_paused_in_records");
-                rest = Some(key.to_vec());
-                return ControlFlow::Break(());
-            }
-            seen += 1;
-            let Some((revision, _)) = Revision::from_key(key) else {
-                damaged = Some(Error::corrupt(Table::Key, key, "not a revision"));
-                return ControlFlow::Break(());
-            };
-            // Records and `keep` both ascend, so one cursor replaces a search for each record.
-            self.passed += self.keep[self.passed..].iter().take_while(|it| **it < revision).count();
-            let mut deletes = self.keep.get(self.passed) != Some(&revision);
-            if let Pass::First { purged_from, garbage_bytes } = &mut self.pass {
-                // Tombstones that the previous compaction kept are not in `keep` of a later one.
-                // `keep` is never empty, because the change at the compacted revision is kept.
-                self.hasher.add(revision, &self.keep, key, value);
-                let removed = if deletes { record_bytes(key, value) } else { 0 };
-                bytes += removed;
-                if revision.main >= *purged_from {
-                    *garbage_bytes += removed;
-                    deletes = false;
-                }
-            }
-            self.deleted.add(revision.main, record_bytes(key, value), deletes);
-            if deletes {
-                batch.delete(Table::Key, Bytes::copy_from_slice(key));
-            }
-            ControlFlow::Continue(())
-        })?;
-        if let Some(error) = damaged {
-            return Err(error);
+        let (mut step, from) = (Step { left: budget, removed_bytes: 0, batch }, self.next);
+        self.walk(backend, blocks, &mut step)?;
+        let bytes = step.removed_bytes;
+        if matches!(self.pass, Pass::Second) {
+            self.delete_unpurged(backend, from, batch)?;
         }
-        match (rest, &self.pass) {
-            (Some(rest), _) => self.next = rest,
+        match (self.next_block(blocks), &self.pass) {
+            (Some(_), _) => mark!("mvcc.sweep_paused_in_records"),
             (None, &Pass::First { purged_from, garbage_bytes: bytes @ 1.. }) => {
                 mark!("mvcc.sweep_purged");
-                (self.next, self.pass) = (Revision::first(purged_from).to_key(false), Pass::Second);
-                self.passed = self.keep.partition_point(|kept| kept.main < purged_from);
+                (self.next, self.pass) = (Revision::first(purged_from), Pass::Second);
                 // The second pass sees again what stays of these.
                 self.deleted.later_bytes = 0;
                 backend.purge(self.garbage(bytes))?;
@@ -188,13 +167,126 @@ impl Records {
         Ok(Removed { bytes, is_last: false })
     }
 
+    fn next_block(&self, blocks: &Blocks) -> Option<Block> {
+        blocks.from(self.next).filter(|block| block.first.max(self.next).main <= self.revision)
+    }
+
+    fn walk(
+        &mut self,
+        backend: &dyn Backend,
+        blocks: &mut Blocks,
+        step: &mut Step<'_>,
+    ) -> Result<(), Error> {
+        let mut kept: Option<BlockBuilder> = None;
+        while step.left > 0
+            && let Some(block) = self.next_block(blocks)
+        {
+            let is_unchanged = !self.dead.may_overlap(block.first, block.last);
+            let is_purged = matches!(self.pass, Pass::First { purged_from, .. } if block.first.main >= purged_from);
+            if is_unchanged || is_purged {
+                // Only neighbours can share a block.
+                kept.iter_mut().for_each(|kept| blocks.seal(kept, step.batch));
+                let checksum = Some(self.pass_over(backend, &block, is_unchanged, step)?);
+                blocks.insert(Block { checksum, ..block });
+                continue;
+            }
+            // Later in the step, the block before may not be written yet.
+            let short = blocks
+                .before(&block)
+                .filter(|it| kept.is_none() && it.records < SHORT_BLOCK_RECORDS);
+            let kept = kept.get_or_insert_default();
+            for block in short.iter().chain([&block]) {
+                blocks.remove(block, step.batch);
+                block.read(backend, |summary| {
+                    if self.keeps(summary, step) {
+                        blocks.push(kept, summary, step.batch);
+                    }
+                })?;
+            }
+        }
+        kept.iter_mut().for_each(|kept| blocks.seal(kept, step.batch));
+        Ok(())
+    }
+
+    /// Looks at a block that this pass does not change, and returns its checksum.
+    fn pass_over(
+        &mut self,
+        backend: &dyn Backend,
+        block: &Block,
+        is_unchanged: bool,
+        step: &mut Step<'_>,
+    ) -> Result<Checksum, Error> {
+        let is_inside = block.first >= self.next && block.last.main <= self.revision;
+        if let Some(checksum) = block.checksum.filter(|_| is_unchanged && is_inside) {
+            if matches!(self.pass, Pass::First { .. }) {
+                self.hasher.append(checksum);
+                self.deleted.add(block.last.main, checksum.bytes, false);
+            }
+            (self.next, step.left) = (after(block.last), step.left - 1);
+            return Ok(checksum);
+        }
+        let (mut checksum, left) = (Checksum::default(), step.left);
+        block.read(backend, |summary| {
+            checksum.append(summary.checksum);
+            self.keeps(summary, step);
+        })?;
+        if step.left == left {
+            return Err(Error::corrupt(Table::Key, &block.last.to_key(false), "it is missing"));
+        }
+        Ok(checksum)
+    }
+
+    /// Looks at a record if it is the next one and the step has room. False if its summary is to go.
+    fn keeps(&mut self, summary: &Summary<'_>, step: &mut Step<'_>) -> bool {
+        let (revision, bytes) = (summary.revision(), summary.checksum.bytes);
+        if revision < self.next || step.left == 0 {
+            return true;
+        }
+        (self.next, step.left) = (after(revision), step.left - 1);
+        let is_too_far =
+            revision.main == self.revision + 1 && mutant!("mvcc.sweep_goes_one_too_far");
+        let is_dead = self.dead.contains(revision) || is_too_far;
+        let Pass::First { purged_from, garbage_bytes } = &mut self.pass else { return !is_dead };
+        if revision.main <= self.revision && (!is_dead || revision.main > self.previous) {
+            self.hasher.append(summary.checksum);
+        }
+        let deletes = is_dead && revision.main < *purged_from;
+        self.deleted.add(revision.main, bytes, deletes);
+        step.removed_bytes += if is_dead { bytes } else { 0 };
+        if deletes {
+            step.batch.delete(Table::Key, summary.version.stored_key());
+        } else if is_dead {
+            *garbage_bytes += bytes;
+        }
+        !deletes
+    }
+
+    /// Deletes what the purge has left of the records from `from` up to the next one.
+    fn delete_unpurged(
+        &mut self,
+        backend: &dyn Backend,
+        from: Revision,
+        batch: &mut Batch,
+    ) -> Result<(), Error> {
+        let (from, to) = (from.to_key(false), self.next.to_key(false));
+        let bounds = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
+        Ok(backend.scan(Table::Key, bounds, &mut |key, value| {
+            let (revision, _) = Revision::from_key(key).unwrap_or_default();
+            let is_dead = self.dead.contains(revision);
+            self.deleted.add(revision.main, (key.len() + value.len()) as u64, is_dead);
+            if is_dead {
+                batch.delete(Table::Key, Bytes::copy_from_slice(key));
+            }
+            ControlFlow::Continue(())
+        })?)
+    }
+
     /// The puts that are not kept, from the next record on.
     fn garbage(&self, bytes: u64) -> Garbage {
-        let (keep, end) = (self.keep.clone(), Revision::first(self.revision + 1).to_key(false));
-        Garbage::new(self.next.clone(), end, bytes, move |key| {
-            Revision::from_key(key).is_some_and(|(revision, is_tombstone)| {
-                !is_tombstone && keep.binary_search(&revision).is_err()
-            })
+        let (dead, end) = (self.dead.clone(), Revision::first(self.revision + 1).to_key(false));
+        Garbage::new(self.next.to_key(false), end, bytes, move |key| {
+            Revision::from_key(key)
+                .is_some_and(|(revision, is_tombstone)| !is_tombstone && dead.contains(revision))
         })
     }
 }

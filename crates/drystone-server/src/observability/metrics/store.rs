@@ -69,6 +69,10 @@ impl MeasuredStore {
 }
 
 impl Read for MeasuredStore {
+    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        self.store.scan_summaries(from, visit)
+    }
+
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         self.store.get(table, key)
     }
@@ -88,6 +92,10 @@ impl Read for MeasuredStore {
 }
 
 impl Backend for MeasuredStore {
+    fn keeps_summaries(&self) -> bool {
+        self.store.keeps_summaries()
+    }
+
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
         self.store.view()
     }

@@ -1,0 +1,69 @@
+//! CRC-32C of concatenated bytes, from the checksums of the parts.
+
+/// Castagnoli's polynomial. In all polynomials here, the highest bit stands for x^0.
+const POLYNOMIAL: u32 = 0x82f6_3b78;
+
+/// `POWERS[place][digit]` is x to the number of bits in `digit << (8 * place)` bytes.
+static POWERS: [[u32; 256]; 8] = {
+    let (mut powers, mut step, mut place) = ([[1 << 31; 256]; 8], 1 << 23, 0);
+    while place < 8 {
+        let mut digit = 1;
+        while digit < 256 {
+            powers[place][digit] = multiply(powers[place][digit - 1], step);
+            digit += 1;
+        }
+        step = multiply(powers[place][255], step);
+        place += 1;
+    }
+    powers
+};
+
+const fn multiply(mut left: u32, mut right: u32) -> u32 {
+    let mut product = 0;
+    while left != 0 {
+        product ^= right & (left >> 31).wrapping_neg();
+        right = right >> 1 ^ POLYNOMIAL & (right & 1).wrapping_neg();
+        left <<= 1;
+    }
+    product
+}
+
+/// The checksum and the length of some bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Checksum {
+    pub(crate) crc: u32,
+    pub(crate) bytes: u64,
+}
+
+impl Checksum {
+    /// Of a record's key, followed by its value.
+    pub(crate) fn of(key: &[u8], value: &[u8]) -> Self {
+        let crc = crc32c::crc32c_append(crc32c::crc32c(key), value);
+        Self { crc, bytes: (key.len() + value.len()) as u64 }
+    }
+
+    /// `crc32c::crc32c_combine` gives the same, but takes longer than reading a record.
+    pub(crate) fn append(&mut self, later: Self) {
+        for (powers, digit) in POWERS.iter().zip(later.bytes.to_le_bytes()) {
+            if digit != 0 {
+                self.crc = multiply(self.crc, powers[usize::from(digit)]);
+            }
+        }
+        self.crc ^= later.crc;
+        self.bytes += later.bytes;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn parts_of_any_length_combine(first: u32, crc: u32, bytes in 1..1_usize << 40) {
+            let mut sum = Checksum { crc: first, bytes: 1 };
+            sum.append(Checksum { crc, bytes: bytes as u64 });
+            assert_eq!(sum.crc, crc32c::crc32c_combine(first, crc, bytes));
+        }
+    }
+}
