@@ -63,8 +63,8 @@ pub enum WriteError {
 /// their place. For an output that cannot seek, write twice: first into [`io::sink`], then the
 /// layout's head and the same entries again. Equal entries give equal pages.
 ///
-/// Takes the memory of one page, or of one larger value, for each level of the tree. Each page is
-/// written in three pieces, so files and sockets need a [`BufWriter`].
+/// Takes the memory of 32 pages and one value, and of a page for each level of branches. Each page
+/// is written in three pieces, so files and sockets need a [`BufWriter`].
 #[derive(Debug)]
 pub struct Writer<W> {
     page_size: u32,

@@ -110,11 +110,13 @@ impl Tree {
         let level = &mut self.levels[height];
         let (count, bytes) = (level.elements.len(), level.bytes());
         let new_bytes = ELEMENT + new.key.len() + new.value.len();
-        // An element that is larger than a page has pages of its own. Not so in a branch: a level
+        // An element that is larger than a page may be alone in a leaf. Not so in a branch: a level
         // of branches with one child each would be as long as the one below.
         let is_large = |bytes| height == 0 && bytes > pages.size;
         let is_enough = count >= 2 || count == 1 && is_large(bytes);
-        if is_enough && (count == ELEMENTS_MAX || bytes + new_bytes > pages.size / 10 * 9) {
+        let is_full =
+            bytes + new_bytes > pages.size / 10 * 9 && (height > 0 || is_dense(bytes, pages.size));
+        if is_enough && (count == ELEMENTS_MAX || is_full) {
             level.full = count;
             if is_large(HEADER + new_bytes) {
                 self.write(height, count, pages)?;
@@ -185,13 +187,21 @@ impl Level {
     }
 }
 
+/// Whether a leaf that ends after `bytes` leaves little of its last page empty. Otherwise it takes
+/// more elements, in overflow pages. From 32 pages on, every leaf is dense.
+fn is_dense(bytes: usize, page_size: usize) -> bool {
+    let padded = bytes.next_multiple_of(page_size);
+    // A single page keeps a tenth free on purpose, as in etcd.
+    padded - bytes <= (padded / 32).max(page_size / 8)
+}
+
 fn flags(height: usize) -> u16 {
     if height == 0 { LEAF } else { BRANCH }
 }
 
 /// The beginning of a page, up to the first key.
 fn head(id: u64, flags: u16, overflow: usize, elements: &[Element]) -> Vec<u8> {
-    // A page has one value that is larger than a page, at most, and values are below 2 GiB.
+    // A leaf has about 32 pages at most besides its largest value, which is below 2 GiB.
     let u32 = |length: usize| u32::try_from(length).expect("pages are shorter than 4 GiB");
     let mut head = Vec::with_capacity(HEADER + elements.len() * ELEMENT);
     let count = u16::try_from(elements.len()).expect("full pages are written");

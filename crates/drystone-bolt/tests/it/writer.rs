@@ -65,6 +65,23 @@ fn pages_are_filled_to_nine_tenths() {
 }
 
 #[test]
+fn large_values_leave_little_of_their_pages_empty() {
+    let mixed = [100, 8192, 1024, 4096, 30, 102_400, 2150];
+    let cases: [(&[usize], usize); 6] =
+        [(&[1024], 8), (&[2150], 6), (&[4096], 4), (&[8192], 4), (&[102_400], 3), (&mixed, 4)];
+    for (sizes, percent_max) in cases {
+        let entries = (0..500_u32).zip(sizes.iter().cycle());
+        let bytes: usize = entries.clone().map(|(_, size)| 16 + 4 + size).sum();
+        let keys = entries.map(|(n, size)| (n.to_be_bytes().to_vec(), vec![1; *size])).collect();
+        let file = write(&Model::from([(b"key".to_vec(), keys)]), 4096);
+        let percent = (file.len() - bytes) * 100 / bytes;
+        assert!(percent <= percent_max, "{sizes:?}: {percent} % more than the elements");
+        let leaf_max = 32 * 4096 + sizes.iter().max().unwrap();
+        assert!(pages(&file, 4096).iter().all(|page| page.bytes <= leaf_max), "{sizes:?}");
+    }
+}
+
+#[test]
 fn small_buckets_have_no_pages() {
     let bucket = |bytes| Model::from([(b"b".to_vec(), [(b"k".to_vec(), vec![0; bytes])].into())]);
     // Header, element and key need 33 bytes of the 1024 that a bucket may have within a page.
