@@ -1,6 +1,7 @@
 //! Memory, processor time and files of processes on this machine, from Linux's `/proc`.
 
 use rustix::process::{Resource, Rlimit};
+use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use std::time::Duration;
@@ -21,24 +22,59 @@ pub fn memory(pid: i32) -> Memory {
 }
 
 fn kib(status: &str, name: &str) -> u64 {
-    let line = status.lines().find_map(|line| line.strip_prefix(name));
-    let number = line.and_then(|rest| rest.split_whitespace().next());
-    number.and_then(|number| number.parse::<u64>().ok()).unwrap_or(0) * 1024
+    number(status, name).unwrap_or(0) * 1024
 }
 
-/// The processor time of a process so far; `None` once it is gone.
+/// The first number of the line that begins with `name`.
+fn number(text: &str, name: &str) -> Option<u64> {
+    text.lines().find_map(|line| line.strip_prefix(name))?.split_whitespace().next()?.parse().ok()
+}
+
+/// The processor time of a process so far, with that of ended threads; `None` once it is gone.
 pub fn cpu_time(pid: i32) -> Option<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // User and system time, in hundredths of a second.
-    let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
-    let ticks: Option<u64> = times.map(|ticks| ticks.parse::<u64>().ok()).sum();
-    Some(Duration::from_millis(10 * ticks?))
+    // `/proc/PID/stat` counts hundredths of a second, too coarse for an idle server.
+    let clock = nix::time::clock_getcpuclockid(nix::unistd::Pid::from_raw(pid)).ok()?;
+    clock.now().ok().map(Duration::from)
+}
+
+/// What a thread has used.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Thread {
+    /// Its name, cut to 15 bytes.
+    pub name: String,
+    /// Its processor time.
+    pub cpu_time: Duration,
+    /// Its context switches, voluntary or not.
+    pub switches: u64,
+}
+
+/// The threads that a process has now, by their ids.
+pub fn threads(pid: i32) -> BTreeMap<u64, Thread> {
+    let thread = |task: std::fs::DirEntry| {
+        let read = |file| std::fs::read_to_string(task.path().join(file)).ok();
+        let status = read("status")?;
+        let thread = Thread {
+            name: read("comm")?.trim_end().to_owned(),
+            cpu_time: Duration::from_nanos(number(&read("schedstat")?, "")?),
+            switches: number(&status, "voluntary_ctxt_switches:")?
+                + number(&status, "nonvoluntary_ctxt_switches:")?,
+        };
+        Some((number(&status, "Pid:")?, thread))
+    };
+    let Ok(tasks) = std::fs::read_dir(format!("/proc/{pid}/task")) else { return BTreeMap::new() };
+    tasks.flatten().filter_map(thread).collect()
 }
 
 /// Bytes that a process has caused to be written to disks; `None` if the system does not count them.
 pub fn written_bytes(pid: i32) -> Option<u64> {
-    let io = std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?;
-    io.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
+    number(&std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?, "write_bytes:")
+}
+
+/// Bytes that a process has read by system calls, also from the page cache; `None` if the system
+/// does not count them.
+pub fn read_bytes(pid: i32) -> Option<u64> {
+    number(&std::fs::read_to_string(format!("/proc/{pid}/io")).ok()?, "rchar:")
 }
 
 /// Resets a process's peak memory to what it uses now.
@@ -83,6 +119,7 @@ mod tests {
         let memory = memory(pid);
         assert!(memory.now > 0 && memory.peak >= memory.now);
         assert_eq!(super::memory(i32::MAX), Memory::default());
+        assert!(cpu_time(pid).is_some());
     }
 
     #[test]
