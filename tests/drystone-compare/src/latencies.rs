@@ -55,3 +55,21 @@ impl Latencies {
         bucket.map(|(micros, _)| *micros as f64)
     }
 }
+
+/// The results of one load on two clusters.
+#[derive(Debug, Default)]
+pub(super) struct Turns {
+    pub(super) measures: Vec<[Measure; 2]>,
+    pub(super) latencies: [Latencies; 2],
+}
+
+impl Turns {
+    /// The median turn, with the latencies of all turns: one turn has too few lists for a p99.
+    pub(super) fn row(self) -> [Measure; 2] {
+        let median = Measure::median_turn(self.measures);
+        [0, 1].map(|side| {
+            let all = &self.latencies[side];
+            Measure { p50_us: all.p50_us(), p99_us: all.p99_us(), ..median[side] }
+        })
+    }
+}

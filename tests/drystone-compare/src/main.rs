@@ -6,14 +6,19 @@
 //! are compared by processor time per operation: they share the machine with the load generator,
 //! so that rates depend on the generator too.
 
+mod busiest_thread;
+mod bytes_read;
 mod compaction;
 mod driver;
 mod failover;
 mod instructions;
+mod kubernetes;
 mod latencies;
+mod low_load;
 mod soak;
 mod table;
 mod tls;
+mod usage;
 mod workloads;
 
 use anyhow::{Context as _, ensure};
@@ -108,7 +113,8 @@ async fn run(args: Args) -> anyhow::Result<String> {
         let mut rounds = Vec::new();
         for round in 0..args.rounds.max(1) {
             eprintln!("bench: {name}");
-            rounds.push(workload.run([&ours, &theirs], round, &driver).await.context(name)?);
+            let run = workload.run([&ours, &theirs], round, &driver, &mut table.notes);
+            rounds.push(run.await.context(name)?);
         }
         for (row, target) in workload.targets.iter().enumerate() {
             let median = |side: usize| Measure::median(rounds.iter().map(|round| round[side][row]));

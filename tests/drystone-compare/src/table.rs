@@ -19,11 +19,13 @@ pub(super) struct Table {
     theirs: String,
     quick: bool,
     rows: Vec<(Target, Measure, Measure)>,
+    /// Sentences below the table, for figures that have no floor.
+    pub(super) notes: Vec<String>,
 }
 
 impl Table {
     pub(super) fn new(ours: String, theirs: String, quick: bool) -> Table {
-        Table { ours, theirs, quick, rows: Vec::new() }
+        Table { ours, theirs, quick, rows: Vec::new(), notes: Vec::new() }
     }
 
     pub(super) fn add(&mut self, target: Target, ours: Measure, theirs: Measure) {
@@ -89,6 +91,9 @@ impl fmt::Display for Table {
                 both(ours.p99_us / 1e3, theirs.p99_us / 1e3),
                 both(ours.cost, theirs.cost),
             )?;
+        }
+        for note in &self.notes {
+            writeln!(f, "\n{note}")?;
         }
         let missed = self.missed();
         if !missed.is_empty() {

@@ -85,7 +85,7 @@ fn the_p99_of_several_turns_is_that_of_all_their_requests() {
 
 #[test]
 fn a_row_has_the_latencies_of_all_turns() {
-    let mut turns = workloads::Turns::default();
+    let mut turns = latencies::Turns::default();
     for (cost, micros, count) in [(1.0, 100, 60), (2.0, 200, 38), (3.0, 900, 2)] {
         turns.measures.push([cost, 10.0].map(Measure::of));
         for (side, all) in turns.latencies.iter_mut().enumerate() {
@@ -107,4 +107,13 @@ fn without_histograms_the_p99_of_several_turns_is_the_highest() {
     }
     assert_eq!((all.p50_us(), all.p99().cost), (4_500.0, 9.0));
     assert!(all.add(&serde_json::json!({ "load": { "errors": 0 } })).is_err());
+}
+
+#[test]
+fn a_cluster_keeps_up_with_the_whole_rate_in_time_and_without_errors() {
+    let good = Measure { per_second: 1_095.0, p99_us: 50e3, ..Measure::default() };
+    assert!(kubernetes::keeps_up(&good, 10_000));
+    assert!(!kubernetes::keeps_up(&good, 11_000));
+    assert!(!kubernetes::keeps_up(&Measure { p99_us: 2e6, ..good }, 10_000));
+    assert!(!kubernetes::keeps_up(&Measure { errors: 1.0, ..good }, 10_000));
 }

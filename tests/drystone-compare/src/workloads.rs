@@ -1,9 +1,9 @@
 //! The workloads of the table.
 
 use super::driver::{Driver, Measure, pid};
-use super::latencies::Latencies;
+use super::latencies::Turns;
 use super::table::Target;
-use super::{compaction, launch, tls};
+use super::{busiest_thread, bytes_read, compaction, kubernetes, launch, low_load, tls};
 use anyhow::Context as _;
 use drystone_cluster::{Cluster, Program, Stop, process};
 use std::time::{Duration, Instant};
@@ -47,6 +47,15 @@ enum Kind {
     Compaction {
         revisions: u32,
     },
+    Idle,
+    LowRate,
+    BusiestThread,
+    BytesRead {
+        mib: u32,
+    },
+    Kubernetes {
+        nodes: u32,
+    },
 }
 
 /// All workloads. With `quick` they are a tenth as large, or less.
@@ -70,7 +79,7 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
     vec![
         loads(1, &[(cpu("put", 0.3, 0.2), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("put, one client", 1.0, 0.5), "put --clients 1 --connections 1")]),
-        loads(3, &[(cpu("put, three members", 0.3, 0.15), &format!("put {CROWD}"))]),
+        loads(3, &[(cpu("put, three members", 0.2, 0.1), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("guarded update", 0.3, 0.2), &format!("txn {CROWD}"))]),
         loads(
             1,
@@ -125,6 +134,30 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
             ],
         )
         .turns(many_turns),
+        workload(Kind::Idle, &[other("three members, idle", "CPU ms/s", 0.4, 0.1)]),
+        workload(
+            Kind::LowRate,
+            &[
+                cpu("three members, 100 puts a second", 0.45, 0.25),
+                other("three members, 100 puts a second: memory", "MB", 0.8, 0.5),
+            ],
+        ),
+        workload(
+            Kind::BytesRead { mib: mib / 10 },
+            &[
+                other("1 GiB: restart", "kB read / stored", 0.1, 0.01),
+                // The goal is the size of its two events.
+                other("1 GiB: watch of a quiet prefix", "kB read / stored", 0.01, 0.00002),
+            ],
+        ),
+        workload(Kind::BusiestThread, &[cpu("put, busiest thread", 0.04, 0.015)]),
+        workload(
+            Kind::Kubernetes { nodes: keys },
+            &[
+                cpu("Kubernetes, 100,000 nodes", 0.25, 0.1),
+                other("Kubernetes, 100,000 nodes: p99", "ms", 0.5, 0.2),
+            ],
+        ),
     ]
 }
 
@@ -143,8 +176,10 @@ impl Workload {
         programs: [&Program; 2],
         round: usize,
         driver: &Driver,
+        notes: &mut Vec<String>,
     ) -> anyhow::Result<[Vec<Measure>; 2]> {
         let run = Run { driver, seconds: self.seconds, turns: self.turns };
+        let period = Duration::from_secs(self.seconds.into());
         let rows = match &self.kind {
             Kind::Loads { members, loads } => run.loads(programs, *members, loads).await?,
             Kind::Tls { is_grpc_only, total } => {
@@ -152,6 +187,20 @@ impl Workload {
             }
             Kind::LargeStore { mib } => run.large_store(programs[0], *mib).await?,
             Kind::Compaction { revisions } => vec![run.compaction(programs[0], *revisions).await?],
+            Kind::Idle => vec![low_load::idle(&start_both(programs, 3).await?, period).await?],
+            Kind::LowRate => {
+                low_load::puts(&start_both(programs, 3).await?, period, self.turns, driver, notes)
+                    .await?
+            }
+            Kind::BusiestThread => {
+                let (clusters, puts) =
+                    (start_both(programs, 1).await?, run.turn(&format!("put {CROWD}")));
+                vec![busiest_thread::run(&clusters, &puts, self.turns, driver, notes).await?]
+            }
+            Kind::BytesRead { mib } => bytes_read::run(programs[0], *mib, driver).await?,
+            Kind::Kubernetes { nodes } => {
+                kubernetes::run(programs, *nodes, 2 * self.seconds, driver, notes).await?
+            }
             Kind::ManyKeys { keys } => {
                 let mut measures = [Vec::new(), Vec::new()];
                 // The order alternates, so that neither server always finds the warmer disk.
@@ -167,24 +216,6 @@ impl Workload {
     }
 }
 
-/// The results of one load on two clusters.
-#[derive(Debug, Default)]
-pub(super) struct Turns {
-    pub(super) measures: Vec<[Measure; 2]>,
-    pub(super) latencies: [Latencies; 2],
-}
-
-impl Turns {
-    /// The median turn, with the latencies of all turns: one turn has too few lists for a p99.
-    pub(super) fn row(self) -> [Measure; 2] {
-        let median = Measure::median_turn(self.measures);
-        [0, 1].map(|side| {
-            let all = &self.latencies[side];
-            Measure { p50_us: all.p50_us(), p99_us: all.p99_us(), ..median[side] }
-        })
-    }
-}
-
 struct Run<'a> {
     driver: &'a Driver,
     seconds: u32,
@@ -196,9 +227,14 @@ impl Run<'_> {
         self.driver.measure(cluster, &format!("{load} --duration {}s", self.seconds)).await
     }
 
+    /// The arguments for one turn of a load.
+    fn turn(&self, load: &str) -> String {
+        format!("{load} --duration {}ms", 400 * self.seconds)
+    }
+
     /// Runs a load on two clusters by turns.
     async fn in_turns(&self, clusters: &[Cluster; 2], load: &str) -> anyhow::Result<Turns> {
-        let load = format!("{load} --duration {}ms", 400 * self.seconds);
+        let load = self.turn(load);
         let mut turns = Turns::default();
         for _ in 0..self.turns {
             let [first, second] = &mut turns.latencies;

@@ -1,0 +1,51 @@
+//! What the members use during a load. The load generator reports only clock ticks of processes.
+
+use super::driver::{Driver, Measure, RUN_MAX, pid};
+use anyhow::Context as _;
+use drystone_cluster::Cluster;
+use drystone_cluster::process::{self, Thread};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The processor time of all members so far.
+pub(super) fn cpu_time(cluster: &Cluster) -> anyhow::Result<Duration> {
+    let member = |n| process::cpu_time(pid(cluster, n)?).context("a member has ended");
+    (0..cluster.members().len()).map(member).sum()
+}
+
+fn threads(cluster: &Cluster) -> BTreeMap<u64, Thread> {
+    cluster.members().iter().filter_map(|it| it.pid()).flat_map(process::threads).collect()
+}
+
+/// One run of the load generator.
+pub(super) struct Usage {
+    pub(super) report: Value,
+    pub(super) measure: Measure,
+    pub(super) requests: f64,
+    /// What each thread used during the run, unless it has ended.
+    pub(super) threads: Vec<Thread>,
+}
+
+impl Usage {
+    pub(super) async fn of(
+        cluster: &Cluster,
+        load: &str,
+        driver: &Driver,
+    ) -> anyhow::Result<Usage> {
+        let (threads_before, time_before) = (threads(cluster), cpu_time(cluster)?);
+        let report = driver.report(&cluster.endpoints(), load, RUN_MAX).await;
+        let report = report.with_context(|| cluster.logs())?;
+        let (time, mut threads) = (cpu_time(cluster)? - time_before, threads(cluster));
+        for (id, before) in threads_before {
+            if let Some(thread) = threads.get_mut(&id) {
+                thread.cpu_time -= before.cpu_time;
+                thread.switches -= before.switches;
+            }
+        }
+        let requests = report["load"]["done"].as_f64().context("no requests in the report")?;
+        let cost = time.as_secs_f64() * 1e6 / requests;
+        let measure = Measure { cost, ..Measure::read(&report, 0)? };
+        Ok(Usage { report, measure, requests, threads: threads.into_values().collect() })
+    }
+}
