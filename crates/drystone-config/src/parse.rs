@@ -285,9 +285,9 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
         access_log: log::access(values),
         access_log_one_in: values.uint("drystone-access-log-one-in").max(1),
         tracing: super::spans::tracing(values),
-        value_cache_bytes: values.size("value-cache-bytes"),
-        block_cache_bytes: values.size("block-cache-bytes"),
-        write_buffer_bytes: values.size("write-buffer-bytes"),
+        value_cache_bytes: values.memory("value-cache-bytes"),
+        block_cache_bytes: values.memory("block-cache-bytes"),
+        write_buffer_bytes: values.memory("write-buffer-bytes"),
     })
 }
 

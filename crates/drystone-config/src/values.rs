@@ -84,6 +84,15 @@ impl Values {
         usize::try_from(self.uint(name)).unwrap_or(usize::MAX)
     }
 
+    /// A size whose default follows the memory limit.
+    pub(super) fn memory(&self, name: &str) -> usize {
+        if self.given(name).is_some() {
+            self.size(name)
+        } else {
+            crate::memory::scaled(self.size(name))
+        }
+    }
+
     pub(super) fn int(&self, name: &str) -> i64 {
         parse_int(self.text(name)).unwrap_or_default()
     }

@@ -15,7 +15,7 @@ pub const SEGMENT_BYTES: u32 = 16 << 20;
 const OLDER_BYTES_MAX: usize = 32 << 20;
 /// The most bytes that are written to the log at once: many may wait when a slow disk goes on.
 const LOG_BUFFER_BYTES_MAX: usize = 16 << 20;
-/// Segments that are kept for reuse: twice what one flush of the store frees.
+/// Segments that are kept for reuse: what a few flushes of the store free.
 const SPARE_SEGMENTS_MAX: usize = 8;
 
 /// An open log, and what it held.

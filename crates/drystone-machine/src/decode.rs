@@ -16,7 +16,9 @@ use prost::encoding::bytes::encode as put_bytes;
 use std::error::Error;
 
 /// Fields of `InternalRaftRequest`, `TxnRequest` and `RequestOp`.
+const PUT: u32 = 4;
 const TXN: u32 = 6;
+const COMPARE: u32 = 1;
 const SUCCESS: u32 = 2;
 const FAILURE: u32 = 3;
 const NESTED_TXN: u32 = 4;
@@ -32,6 +34,25 @@ pub fn decode_request(data: &Bytes) -> Result<InternalRaftRequest, String> {
         _ if txn_depth(data) > TXN_DEPTH_MAX => Err("the transaction is too deep".to_owned()),
         _ => translate_v2(data).unwrap_or_else(|| decode_any_depth(data)),
     }
+}
+
+/// The key of a put, or of a transaction's first comparison, without decoding the rest.
+pub(crate) fn first_key(data: &[u8]) -> Option<&[u8]> {
+    const PUT_KEY: u32 = 1;
+    const COMPARED_KEY: u32 = 3;
+    fn first(mut message: &[u8], wanted: u32) -> Option<&[u8]> {
+        loop {
+            if let (number, Value::Bytes(bytes)) = field::take(&mut message).ok()?
+                && number == u64::from(wanted)
+            {
+                return Some(bytes);
+            }
+        }
+    }
+    [PUT, PUT_KEY]
+        .into_iter()
+        .try_fold(data, first)
+        .or_else(|| [TXN, COMPARE, COMPARED_KEY].into_iter().try_fold(data, first))
 }
 
 /// False if the generated decoder has skipped the request, or a name in it must be escaped.

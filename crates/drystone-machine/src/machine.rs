@@ -8,7 +8,7 @@ use crate::alarm::{Alarm, Alarms, RaisedBy};
 use crate::auth_reader::AuthReader;
 use crate::call::{Call, identity};
 use crate::convert;
-use crate::decode::{decode_request, txn_depth};
+use crate::decode::{decode_request, first_key, txn_depth};
 use crate::extension::Extension;
 use crate::level::FeatureLevel;
 use crate::membership::{Change, ChangeError, Membership};
@@ -33,6 +33,9 @@ use prost::Message;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::Duration;
+
+/// Entries whose keys are looked up together.
+const PREFETCH_ENTRIES: usize = 32;
 
 /// Settings of a [`Machine`]. None of them changes what an entry does.
 #[derive(Clone, Debug)]
@@ -238,7 +241,12 @@ impl Machine {
     /// After a [`MachineError`] the member must stop; the machine must not be used any more.
     pub fn apply(&mut self, entries: &[Entry], now: Duration) -> Result<Output, MachineError> {
         let mut output = Output::default();
-        for entry in entries {
+        output.outcomes.reserve(entries.len());
+        for (at, entry) in entries.iter().enumerate() {
+            if at % PREFETCH_ENTRIES == 0 && at + 1 < entries.len() {
+                let group = entries[at..].iter().take(PREFETCH_ENTRIES);
+                self.store.prefetch(group.filter_map(|entry| first_key(&entry.data)));
+            }
             if entry.index <= self.applied.index {
                 continue;
             }
@@ -338,6 +346,12 @@ impl Machine {
         self.lessor.time_to_live(id, now, keys)
     }
 
+    /// Whether there is a lease.
+    #[must_use]
+    pub fn has_leases(&self) -> bool {
+        !self.lessor.is_empty()
+    }
+
     /// All leases.
     #[must_use]
     pub fn leases(&self) -> Vec<LeaseId> {
@@ -356,10 +370,10 @@ impl Machine {
                 output.leader_entry = Some(entry.term);
                 Ok(())
             }
-            EntryKind::Normal => match decode_request(&entry.data) {
+            EntryKind::Normal => match &mut decode_request(&entry.data) {
                 Ok(request) => self.apply_normal(entry, request, now, output),
                 Err(reason) => match txn_depth(&entry.data) {
-                    ..=TXN_DEPTH_MAX => Err(unknown(entry.index, &reason)),
+                    ..=TXN_DEPTH_MAX => Err(unknown(entry.index, reason)),
                     depth => self.apply_deep_txn(entry, depth, now, output),
                 },
             },
@@ -373,7 +387,7 @@ impl Machine {
     fn apply_normal(
         &mut self,
         entry: &Entry,
-        mut request: InternalRaftRequest,
+        request: &mut InternalRaftRequest,
         now: Duration,
         output: &mut Output,
     ) -> Result<(), MachineError> {
@@ -384,13 +398,13 @@ impl Machine {
         if request.cluster_member_attr_set.is_some() {
             self.change_rules(&extension(entry)?)?;
         }
-        let id = request_id(&request);
+        let id = request_id(request);
         output.cluster_changed |= request.alarm.is_some()
             || request.cluster_version_set.is_some()
             || request.downgrade_info_set.is_some()
             || request.cluster_member_attr_set.is_some();
         let is_txn = request.txn.is_some();
-        let mut answer = match self.refused_by_clock(&request, now) {
+        let mut answer = match self.refused_by_clock(request, now) {
             Some(refused) => Err(refused),
             None => self.apply_permitted(entry.index, request, now, output)?,
         };
@@ -413,11 +427,11 @@ impl Machine {
     fn apply_permitted(
         &mut self,
         index: LogIndex,
-        request: InternalRaftRequest,
+        request: &mut InternalRaftRequest,
         now: Duration,
         output: &mut Output,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
-        let call = Call::of(&request).ok_or_else(|| {
+        let call = Call::of(request).ok_or_else(|| {
             unknown(index, "it contains a request that this version does not support")
         })?;
         let caller = identity(request.header.as_ref());
@@ -425,7 +439,7 @@ impl Machine {
             mark!("machine.permission_denied");
             return Ok(Err(denied));
         }
-        if let Some(refused) = self.refused_by_alarm(&request) {
+        if let Some(refused) = self.refused_by_alarm(request) {
             return Ok(Err(refused));
         }
         if let Some(answer) = self.apply_auth(&call, output) {
@@ -437,40 +451,40 @@ impl Machine {
     fn apply_request(
         &mut self,
         index: LogIndex,
-        request: InternalRaftRequest,
+        request: &mut InternalRaftRequest,
         now: Duration,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
         // etcd neither records who raised an alarm nor asks who clears it.
-        let is_own = request_id(&request) == 0 && !self.membership.is_open_to_etcd();
+        let is_own = request_id(request) == 0 && !self.membership.is_open_to_etcd();
         let by = if is_own { RaisedBy::Itself } else { RaisedBy::Operator };
-        if let Some(put) = request.put {
+        if let Some(put) = request.put.take() {
             self.put(put)
-        } else if let Some(txn) = request.txn {
+        } else if let Some(txn) = request.txn.take() {
             self.txn(txn)
-        } else if let Some(delete) = request.delete_range {
+        } else if let Some(delete) = request.delete_range.take() {
             self.delete_range(delete)
-        } else if let Some(range) = request.range {
+        } else if let Some(range) = request.range.take() {
             answer(self.store.reader().snapshot().range(&convert::range(range)), |result| {
                 Answer::Range(convert::range_response(result))
             })
-        } else if let Some(compaction) = request.compaction {
+        } else if let Some(compaction) = request.compaction.take() {
             let compacted = self.store.compact(&mut self.batch, compaction.revision);
             let revision = self.store.revision();
             answer(compacted, |()| {
                 Answer::Compaction(CompactionResponse { header: convert::header(revision) })
             })
-        } else if let Some(grant) = request.lease_grant {
+        } else if let Some(grant) = request.lease_grant.take() {
             Ok(self.grant(&grant, now))
-        } else if let Some(revoke) = request.lease_revoke {
+        } else if let Some(revoke) = request.lease_revoke.take() {
             self.revoke(LeaseId(revoke.id))
-        } else if let Some(checkpoint) = request.lease_checkpoint {
+        } else if let Some(checkpoint) = request.lease_checkpoint.take() {
             Ok(self.checkpoint(&checkpoint, identity(request.header.as_ref())))
-        } else if let Some(alarm) = request.alarm {
+        } else if let Some(alarm) = request.alarm.take() {
             Ok(self.alarm(&alarm, by))
-        } else if let Some(set) = request.cluster_version_set {
+        } else if let Some(set) = request.cluster_version_set.take() {
             self.membership.set_version(set.ver, &mut self.batch);
             Ok(Ok(Answer::Empty))
-        } else if let Some(set) = request.cluster_member_attr_set {
+        } else if let Some(set) = request.cluster_member_attr_set.take() {
             let attributes = set.member_attributes.unwrap_or_default();
             self.membership.set_attributes(
                 MemberId(set.member_id),
@@ -479,7 +493,7 @@ impl Machine {
                 &mut self.batch,
             );
             Ok(Ok(Answer::Empty))
-        } else if let Some(set) = request.downgrade_info_set {
+        } else if let Some(set) = request.downgrade_info_set.take() {
             self.membership.set_downgrade(set.enabled.then_some(set.ver), &mut self.batch);
             Ok(Ok(Answer::Empty))
         } else if request.downgrade_version_test.is_some() {

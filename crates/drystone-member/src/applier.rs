@@ -183,6 +183,10 @@ impl<R> Applier<R> {
         self.leadership = leadership;
     }
 
+    pub(crate) fn times_leases(&self) -> bool {
+        self.leadership.is_leader && self.machine.has_leases()
+    }
+
     /// Commands that are due by the leader's clock: revocations of expired leases, and checkpoints.
     pub fn lease_commands(&mut self, now: Duration) -> Vec<LeaderCommand> {
         if !self.leadership.is_leader {

@@ -14,8 +14,10 @@
 
 mod apply;
 mod consensus;
-mod load;
+mod deprecated;
+mod inbox;
 mod log;
+mod pause;
 mod watch;
 
 pub use apply::{
@@ -25,8 +27,11 @@ pub use apply::{
 pub use consensus::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, Input, Progress, Round,
 };
-pub use load::{CommitRate, DirectRounds, HubPause, SyncDelay};
+#[expect(deprecated, reason = "released items stay")]
+pub use deprecated::{CommitRate, DirectRounds, SyncDelay};
+pub use inbox::Inbox;
 pub use log::{LogInput, LogLoop, LogLoopConfig};
+pub use pause::HubPause;
 pub use watch::{Room, WATCH_TICK, WatchDriver, WatchLoop};
 
 use drystone_api::errors::EtcdError;

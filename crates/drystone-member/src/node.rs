@@ -401,6 +401,15 @@ impl<R> Node<R> {
         self.committed
     }
 
+    /// The end of the log, if this member has done its part for all entries: a leader has committed
+    /// them, a follower has synced them. Its next proposals then travel with that news.
+    #[must_use]
+    pub fn settled(&self) -> Option<LogIndex> {
+        let done =
+            if self.leadership.is_leader { self.committed } else { self.replica.persisted() };
+        (done == self.replica.last_index()).then_some(done)
+    }
+
     /// What has to happen now. Call after every round of inputs and carry out all of it;
     /// nothing in it may be dropped but messages.
     pub fn effects(&mut self) -> Effects<R> {
@@ -445,6 +454,7 @@ impl<R> Node<R> {
 
     fn take_ready(&mut self, ready: Ready) {
         self.track_snapshots(&ready);
+        let needs_log = ready.writes() || !ready.messages_after_persist.is_empty();
         for state in ready.read_states {
             self.confirmed(&state.context, state.index);
         }
@@ -460,15 +470,18 @@ impl<R> Node<R> {
             self.pending.apply.extend(self.held.pass(install, None));
         }
         let syncs_commit = self.held.needs_sync(&ready.committed);
-        self.stall.log.given(ready.number);
-        self.pending.append.push(Append {
-            number: ready.number,
-            snapshot: ready.snapshot,
-            entries: ready.entries,
-            hard_state: ready.hard_state,
-            must_sync: ready.must_sync || syncs_commit,
-            then_send: ready.messages_after_persist,
-        });
+        // Heartbeats and reads do not wake the log.
+        if needs_log || syncs_commit {
+            self.stall.log.given(ready.number);
+            self.pending.append.push(Append {
+                number: ready.number,
+                snapshot: ready.snapshot,
+                entries: ready.entries,
+                hard_state: ready.hard_state,
+                must_sync: ready.must_sync || syncs_commit,
+                then_send: ready.messages_after_persist,
+            });
+        }
         if let Some(last) = ready.committed.last() {
             self.committed = self.committed.max(last.index);
             let after = syncs_commit.then_some(ready.number);

@@ -154,12 +154,13 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
     fn changes_of(
         &self,
         range: &KeyRange,
+        puts: bool,
         from: i64,
         to: i64,
         revisions_max: usize,
         bytes_max: usize,
     ) -> Option<Result<Changes, HistoryError>> {
-        let read = self.snapshot().changes_of(range, from, to, revisions_max, bytes_max);
+        let read = self.snapshot().changes_of(range, puts, from, to, revisions_max, bytes_max);
         Some(read.map(|it| Changes { batches: it.revisions, next: it.next }).map_err(history_error))
     }
 

@@ -151,7 +151,7 @@ impl Cache {
 
     /// Marks revisions, with the lengths of their pairs, as no longer their keys' newest.
     pub(crate) fn replaced(&self, pairs: impl IntoIterator<Item = (Revision, usize)>) {
-        let mut replaced = self.replaced.lock();
+        let (mut replaced, mut old) = (self.replaced.lock(), Vec::new());
         for (revision, length) in pairs {
             replaced.bytes += length + PAIR_BYTES;
             replaced.queue.push_back((revision, length + PAIR_BYTES));
@@ -159,8 +159,18 @@ impl Cache {
                 && let Some((oldest, bytes)) = replaced.queue.pop_front()
             {
                 replaced.bytes -= bytes;
-                self.forget(oldest);
+                old.push(oldest);
             }
+        }
+        for group in old.chunks(GROUP_MAX) {
+            if group.len() >= GROUP_MIN {
+                self.with_group(group, |found| {
+                    for pair in found.iter().flatten() {
+                        std::hint::black_box((pair.is_unique(), pair.first().copied()));
+                    }
+                });
+            }
+            group.iter().for_each(|revision| self.forget(*revision));
         }
     }
 

@@ -355,17 +355,18 @@ impl Snapshot {
         revisions_max: usize,
         bytes_max: usize,
     ) -> Result<Changes, OpError> {
-        self.changes_of(&KeyRange::all(), from, to, revisions_max, bytes_max)
+        self.changes_of(&KeyRange::all(), true, from, to, revisions_max, bytes_max)
     }
 
     /// [`Snapshot::changes`] of the keys of one range, without reading the values of others. It may end
-    /// early, also before the first change: go on at [`Changes::next`].
+    /// early, also before the first change: go on at [`Changes::next`]. Without `puts` there are only deletions.
     ///
     /// # Errors
     /// Those of [`Snapshot::changes`].
     pub fn changes_of(
         &self,
         range: &KeyRange,
+        puts: bool,
         from: i64,
         to: i64,
         revisions_max: usize,
@@ -375,6 +376,13 @@ impl Snapshot {
             return Err(OpError::Compacted { compacted: self.compacted() });
         }
         let (from, to) = (from.max(1), to.min(self.revision()));
-        Ok(changes::read(self, range, from..to.max(from - 1) + 1, revisions_max.max(1), bytes_max)?)
+        Ok(changes::read(
+            self,
+            range,
+            puts,
+            from..to.max(from - 1) + 1,
+            revisions_max.max(1),
+            bytes_max,
+        )?)
     }
 }

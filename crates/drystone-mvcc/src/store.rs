@@ -12,7 +12,7 @@ use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
 use crate::summary::{BlockBuilder, Blocks};
 use crate::view::View;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use drystone_backend::{Backend, Batch, Table};
 use drystone_probe::{mark, mutant};
 use drystone_types::{LeaseId, Revision, RevisionEvents};
@@ -64,6 +64,8 @@ pub struct Store {
 /// Changes that readers do not see yet.
 #[derive(Debug, Default)]
 pub(crate) struct Staged {
+    /// Room for the keys of the next records.
+    pub(crate) keys: BytesMut,
     /// New pairs by ascending revision.
     pub(crate) pairs: Vec<(Revision, Bytes)>,
     /// Revisions that are no longer their keys' newest, with the lengths of their pairs.
@@ -106,6 +108,12 @@ impl Store {
     #[must_use]
     pub fn live_bytes(&self) -> u64 {
         self.live_bytes
+    }
+
+    /// Loads the index entries of a few dozen keys into the processor's cache, which makes their next
+    /// writes faster. Changes nothing.
+    pub fn prefetch<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) {
+        self.tree.prefetch(keys);
     }
 
     /// Writes one key.
@@ -194,19 +202,21 @@ impl Store {
     /// Makes all changes since the last call visible to readers, and returns their events, in
     /// order. Call it when the batches of all earlier calls have been written to the backend.
     pub fn publish(&mut self) -> Vec<RevisionEvents> {
-        let staged = std::mem::take(&mut self.staged);
-        if !staged.any {
+        let staged = &mut self.staged;
+        if !std::mem::take(&mut staged.any) {
             return Vec::new();
         }
         let cache = &self.shared.cache;
-        for (revision, pair) in staged.pairs {
+        for (revision, pair) in staged.pairs.drain(..) {
             cache.insert(revision, pair);
         }
-        cache.replaced(staged.replaced);
-        self.shared.deltas.extend(staged.deltas.into_iter());
-        self.shared.digest_history.extend(staged.marks.into_iter());
+        cache.replaced(staged.replaced.drain(..));
+        self.shared.deltas.extend(std::mem::take(&mut staged.deltas).into_iter());
+        self.shared.digest_history.extend(staged.marks.drain(..));
+        // One delete can replace millions.
+        staged.replaced.shrink_to(staged.pairs.capacity());
         self.show();
-        staged.events
+        std::mem::take(&mut self.staged.events)
     }
 
     /// Calls `visit` for every live key that is attached to a lease, in key order, to rebuild the

@@ -241,7 +241,10 @@ impl Fetch {
         let mut outgoing = OutgoingRequest::get("/drystone/digest");
         outgoing.headers.insert(headers::CLUSTER_ID, headers::value(&cluster));
         outgoing.body = to_json(&DigestRequest { revisions: revisions.to_vec() }).into();
-        let (answer, body) = self.send(url, outgoing).await?;
+        let pool = self.pools.of(url);
+        let (connection, answer, body) =
+            self.in_time(self.send_repeatable(&pool, &outgoing)).await?;
+        pool.put(connection);
         let answer: DigestAnswer = serde_json::from_slice(&accept(&answer, &body)?)
             .map_err(|_| CallError::Malformed("a list of digests"))?;
         Ok(answer.marks)

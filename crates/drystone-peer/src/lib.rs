@@ -55,6 +55,7 @@ mod clock;
 pub mod codec;
 mod config;
 mod digest;
+mod direct;
 mod error;
 mod fetch;
 mod handler;
@@ -76,6 +77,7 @@ mod version;
 
 pub use config::{Config, ConfigError};
 pub use digest::DigestMark;
+pub use direct::write_directly;
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
 pub use handler::{

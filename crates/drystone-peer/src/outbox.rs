@@ -4,6 +4,9 @@ use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::task::{Context, Poll, Waker};
 
+/// A sender does not spend its time on encoding and encrypting a larger message.
+const DIRECT_BYTES_MAX: usize = 64 << 10;
+
 /// The size of a queued item.
 pub(crate) trait Weigh {
     /// Approximate memory of this item in bytes.
@@ -74,12 +77,13 @@ impl<T: Weigh> Outbox<T> {
     /// Appends an item, unless there is no reader or a bound is reached. An empty queue accepts an
     /// item of any size, so that a large message is not blocked forever.
     pub(crate) fn push(&self, item: T) -> Result<(), Refused<T>> {
+        let weight = item.weight();
         let waker = {
             let mut inner = self.inner.lock();
             if inner.reader.is_none() || inner.closed {
                 return Err(Refused::Detached(item));
             }
-            let bytes = inner.bytes.saturating_add(item.weight());
+            let bytes = inner.bytes.saturating_add(weight);
             let full = inner.queue.len() >= self.bounds.items_max || bytes > self.bounds.bytes_max;
             if full && !inner.queue.is_empty() {
                 return Err(Refused::Full);
@@ -88,8 +92,10 @@ impl<T: Weigh> Outbox<T> {
             inner.queue.push_back(item);
             inner.waker.take()
         };
-        if let Some(waker) = waker {
-            waker.wake();
+        match waker {
+            Some(waker) if weight <= DIRECT_BYTES_MAX => crate::direct::wake(waker),
+            Some(waker) => waker.wake(),
+            None => {}
         }
         Ok(())
     }

@@ -79,6 +79,8 @@ pub struct Replica {
     acked_entries: AckedEntries,
     has_fast_failover: bool,
     ranked: Option<RankedElection>,
+    /// The term and the index of the last acknowledgement of entries.
+    last_ack: (u64, u64),
 }
 
 impl Replica {
@@ -123,6 +125,7 @@ impl Replica {
             acked_entries: AckedEntries::recovered(hard_state, last),
             has_fast_failover: false,
             ranked: None,
+            last_ack: (0, 0),
         };
         replica.settle();
         Ok(replica)
@@ -163,6 +166,12 @@ impl Replica {
     #[must_use]
     pub fn last_index(&self) -> LogIndex {
         LogIndex(self.raw.raft.raft_log.last_index())
+    }
+
+    /// The newest entry that is durable here.
+    #[must_use]
+    pub fn persisted(&self) -> LogIndex {
+        LogIndex(self.raw.raft.raft_log.persisted)
     }
 
     /// The current configuration.

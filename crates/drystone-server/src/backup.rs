@@ -46,7 +46,7 @@ impl Backup {
     /// `None` if backup is off.
     pub(crate) fn open(reader: &Arc<Reader>, log: LogReader) -> anyhow::Result<Option<Self>> {
         let Some(archive) = open_archive(&reader.cluster.config)? else { return Ok(None) };
-        let (recent, log) = (Recent::default(), Arc::new(Mutex::new(log)));
+        let (recent, log) = (Recent::scaled(drystone_config::scaled), Arc::new(Mutex::new(log)));
         Ok(Some(Self { reader: reader.clone(), archive, recent, log, flushes: Mutex::default() }))
     }
 

@@ -71,6 +71,7 @@ pub use drystone_datadir::{
 };
 pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
 pub use limits::connection::{Accept, Connection, PeerIdentity};
+pub use member::shrink::set_allocator_release;
 pub use observe::{Load, Observer};
 pub use process::run;
 pub use serve::Server;

@@ -51,7 +51,7 @@ impl Observer {
             // All earlier inputs are proposed when this read is answered, and the waiter of a
             // proposal is removed when it is applied.
             let (token, confirmed) = oneshot::channel();
-            self.services.proposer.consensus.inbox.send(Input::Read(token)).ok()?;
+            self.services.proposer.consensus.send(Input::Read(token));
             let _ = confirmed.blocking_recv().ok()?;
             if self.services.proposer.consensus.waiters.is_empty() || Instant::now() > deadline {
                 break;

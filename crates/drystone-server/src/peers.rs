@@ -1,6 +1,7 @@
 //! Handles requests and messages of other members.
 
 use crate::auth::access::{Authority, Caller};
+use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::Input;
 use crate::member::snapshots::{outgoing, remove_outgoing, room};
 use crate::membership::convert::member_info;
@@ -8,7 +9,6 @@ use crate::migration::programs::{CLOSED, obstacle};
 use crate::migration::snapshots::Converter;
 use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
-use crossbeam_channel::TrySendError;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -42,16 +42,21 @@ impl PeerHandler {
     }
 
     fn send(&self, input: Input) -> Result<(), StepRefused> {
-        self.services()?.proposer.consensus.inbox.try_send(input).map_err(|error| match error {
-            TrySendError::Full(_) => StepRefused::Full,
-            TrySendError::Disconnected(_) => StepRefused::Stopped,
-        })
+        self.services()?.proposer.consensus.offer(input, INBOX_MAX).map_err(step_refused)
     }
+}
+
+fn step_refused(error: EtcdError) -> StepRefused {
+    if error == EtcdError::Stopped { StepRefused::Stopped } else { StepRefused::Full }
 }
 
 impl Inbox for PeerHandler {
     fn step(&self, message: Message) -> Result<(), StepRefused> {
-        self.send(Input::Peer(message))
+        self.services()?
+            .proposer
+            .consensus
+            .submit(Input::Peer(message), INBOX_MAX)
+            .map_err(step_refused)
     }
 
     fn report_unreachable(&self, id: MemberId) {
@@ -65,15 +70,10 @@ impl Inbox for PeerHandler {
     }
 
     fn report_snapshot(&self, id: MemberId, delivered: bool) {
-        // This must not be lost: raft sends nothing else to that member before. If the queue is
-        // full, a thread waits for room.
+        // This must not be lost: raft sends nothing else to that member before.
         let Ok(services) = self.services() else { return };
         remove_outgoing(&services.cluster.layout, id);
-        if let Err(TrySendError::Full(input)) =
-            services.proposer.consensus.inbox.try_send(Input::SnapshotSent(id, delivered))
-        {
-            std::thread::spawn(move || services.proposer.consensus.inbox.send(input).is_ok());
-        }
+        services.proposer.consensus.send(Input::SnapshotSent(id, delivered));
     }
 
     fn is_removed(&self, id: MemberId) -> bool {
@@ -247,7 +247,8 @@ impl Answers for PeerHandler {
             let snapshot = services.cluster.view().reader(&own).snapshot();
             let current = snapshot.revision();
             let hashed =
-                crate::integrity::corrupt::hash(&services.reader, snapshot, revision).await;
+                crate::integrity::corrupt::hash_for_members(&services.reader, snapshot, revision)
+                    .await;
             match hashed.map_err(|error| HashKvRefused::Other(error.to_string()))? {
                 Ok(hash) => Ok(HashKv {
                     revision: current,

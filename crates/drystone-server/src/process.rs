@@ -136,6 +136,10 @@ async fn run_until_stopped(
     repairs: RepairConfig,
     peer_runtime: Handle,
 ) -> anyhow::Result<StopReason> {
+    if let Some(limit_bytes) = drystone_config::memory_limit().map_err(anyhow::Error::msg)? {
+        let percent = drystone_config::scaled(100);
+        tracing::info!(limit_bytes, percent, "sized caches and buffers for the memory limit");
+    }
     if config.lock_memory {
         bootstrap::memory_lock::lock()?;
     }

@@ -252,6 +252,7 @@ impl Server {
             tokio::spawn(follow_peers(registry, peers, stop())),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
             tokio::spawn(cluster.times.clone().save_periodically(stop())),
+            tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
@@ -383,9 +384,8 @@ impl Server {
             return;
         }
         let (done, begun) = oneshot::channel();
-        if self.services.proposer.consensus.inbox.try_send(Input::HandOver(done)).is_err()
-            || begun.await.is_err()
-        {
+        self.services.proposer.consensus.send(Input::HandOver(done));
+        if begun.await.is_err() {
             return;
         }
         let cluster = &self.services.cluster;
@@ -398,7 +398,7 @@ impl Server {
 /// Ends the member's threads and flushes the store. Blocks.
 fn end_threads(services: &Services, threads: Threads) {
     services.hub.send_blocking(Command::Stop);
-    let _ = services.proposer.consensus.inbox.send(Input::Stop);
+    services.proposer.consensus.stop();
     let _ = services.proposer.consensus.apply.send(ApplyInput::Stop);
     for thread in threads.threads.into_iter().chain([threads.log]) {
         if thread.join().is_err() {

@@ -1,4 +1,4 @@
-//! Wakes connections once for a batch of answers.
+//! Wakes connections once for a batch of answers, and consensus once for a batch of requests.
 //!
 //! A connection that is woken by the first answer of a batch writes that answer alone. On a busy
 //! machine it also takes the processor from the thread that has the other answers.
@@ -25,7 +25,9 @@ pub(crate) fn batch<T>(answer: impl FnOnce() -> T) -> T {
 /// Wakes a task at the end of this thread's batch, or now if there is none.
 pub(crate) fn wake(task: Waker) {
     let Some(mut deferred) = DEFERRED.take() else { return task.wake() };
-    deferred.push(task);
+    if !deferred.last().is_some_and(|last| last.will_wake(&task)) {
+        deferred.push(task);
+    }
     if deferred.len() == DEFERRED_MAX {
         deferred.drain(..).for_each(Waker::wake);
     }
@@ -57,8 +59,12 @@ mod tests {
             assert_eq!(woken(), 0);
             batch(add);
             assert_eq!(woken(), 1);
+            // The same task in a row counts once.
             (0..DEFERRED_MAX).for_each(|_| add());
-            assert_eq!(woken(), DEFERRED_MAX);
+            assert_eq!(woken(), 0);
+            (1..DEFERRED_MAX).for_each(|_| wake(Arc::new(Task::default()).into()));
+            assert_eq!(woken(), 1);
+            add();
         });
         assert_eq!(woken(), 1);
         add();

@@ -31,13 +31,18 @@ impl Revision {
     pub fn to_key(self, tombstone: bool) -> Vec<u8> {
         // With spare capacity, `Bytes` would need a second allocation for it.
         let mut key = Vec::with_capacity(KEY_BYTES + usize::from(tombstone));
-        key.extend_from_slice(&self.main.to_be_bytes());
-        key.push(b'_');
-        key.extend_from_slice(&self.sub.to_be_bytes());
-        if tombstone {
-            key.push(b't');
-        }
+        self.put_key(tombstone, &mut key);
         key
+    }
+
+    /// Appends [`Revision::to_key`] to `out`.
+    pub fn put_key(self, tombstone: bool, out: &mut impl bytes::BufMut) {
+        out.put_i64(self.main);
+        out.put_u8(b'_');
+        out.put_i64(self.sub);
+        if tombstone {
+            out.put_u8(b't');
+        }
     }
 
     /// Reads a stored key back: the revision, and whether it marks a tombstone. `None` when

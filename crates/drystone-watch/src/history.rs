@@ -21,10 +21,11 @@ pub trait History {
     ) -> Result<Changes, HistoryError>;
 
     /// [`History::changes`] of one range, if the store finds them without reading the others. It may
-    /// return none, as long as [`Changes::next`] is above `from`.
+    /// return none, as long as [`Changes::next`] is above `from`. Without `puts` only deletions are needed.
     fn changes_of(
         &self,
         _range: &KeyRange,
+        _puts: bool,
         _from: i64,
         _to: i64,
         _revisions_max: usize,

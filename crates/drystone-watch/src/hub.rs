@@ -74,6 +74,8 @@ pub struct Hub {
     touched: Vec<(Slot, i64)>,
     /// Position of the sweep through history.
     sweep_at: (i64, Slot),
+    /// Revisions of which unsynced watchers need so many that all keys are read, once for all of them.
+    dense: std::ops::Range<i64>,
     sweep_next: bool,
 }
 
@@ -102,6 +104,7 @@ impl Hub {
             encoder: Encoder::default(),
             touched: Vec::new(),
             sweep_at: (0, 0),
+            dense: 0..0,
             sweep_next: false,
         }
     }

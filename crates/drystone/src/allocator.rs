@@ -8,6 +8,70 @@ use std::ffi::{CStr, c_char, c_void};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// Uses huge pages for all but the beginning of the heap, unless memory is scarce. They make a large
+/// index faster, but would triple the heap of a small member.
+#[cfg(target_os = "linux")]
+pub(crate) fn use_huge_pages_when_large() {
+    use rustix::mm::{Advice, madvise};
+    const SMALL_BYTES: usize = 32 << 20;
+    /// What the allocator reserves at first. It advises the kernel on later arenas itself.
+    const ARENA_BYTES: usize = 1 << 30;
+    if !may_use_huge_pages() {
+        return;
+    }
+    let mut first = Box::new(0_u8);
+    let arena = (&raw mut *first).cast::<c_void>().map_addr(|address| address & !((2 << 20) - 1));
+    // SAFETY: this advice changes the contents of no memory, and no other thread exists yet.
+    unsafe {
+        let _ = madvise(arena, SMALL_BYTES, Advice::LinuxNoHugepage);
+        let _ = madvise(
+            arena.wrapping_byte_add(SMALL_BYTES),
+            ARENA_BYTES - SMALL_BYTES,
+            Advice::LinuxHugepage,
+        );
+        libmimalloc_sys::mi_option_set(libmimalloc_sys::mi_option_allow_thp, 1);
+    }
+    // The feature `no_thp` has turned them off for the process.
+    let _ = rustix::thread::disable_transparent_huge_pages(false);
+}
+
+#[cfg(target_os = "linux")]
+fn may_use_huge_pages() -> bool {
+    drystone_config::scaled(1) == 1 && std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
+}
+
+/// Returns free memory to the system, which the allocators otherwise do only while they are in use.
+#[cfg(target_os = "linux")]
+pub(crate) fn release() {
+    use rustix::time::{ClockId, clock_gettime};
+    use std::sync::atomic::{AtomicI64, Ordering};
+    /// CPU time between two calls.
+    const BUSY_SECONDS: i64 = 10;
+    static CPU_SECONDS: AtomicI64 = AtomicI64::new(0);
+    if may_use_huge_pages() {
+        // The kernel fills the gaps again to make huge pages, which pays only for a busy member.
+        let now = clock_gettime(ClockId::ProcessCPUTime).tv_sec;
+        let is_busy = now - CPU_SECONDS.swap(now, Ordering::Relaxed) >= BUSY_SECONDS;
+        let _ = rustix::thread::disable_transparent_huge_pages(!is_busy);
+        if is_busy {
+            return;
+        }
+    }
+    // A thread that has never allocated collects nothing.
+    drop(std::hint::black_box(Box::new(0_u8)));
+    // SAFETY: any thread may call it at any time.
+    unsafe { libmimalloc_sys::mi_collect(true) };
+    // RocksDB uses the system's allocator.
+    #[cfg(target_env = "gnu")]
+    {
+        // SAFETY: this is glibc's signature, and the function has no preconditions.
+        unsafe extern "C" {
+            safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
+        }
+        malloc_trim(0);
+    }
+}
+
 /// Capacity for the statistics, which are about half as long.
 const STATISTICS_BYTES: usize = 16 << 10;
 

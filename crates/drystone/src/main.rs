@@ -14,6 +14,10 @@ use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    #[cfg(target_os = "linux")]
+    allocator::use_huge_pages_when_large();
+    #[cfg(target_os = "linux")]
+    drystone_server::set_allocator_release(allocator::release);
     drystone_server::set_allocator_report(allocator::statistics);
     if let Ok(program) = std::env::current_exe() {
         drystone_inspect::set_program(program);

@@ -396,6 +396,12 @@ pub const MUTANTS: &[Mutant] = &[
         "watch: events are not in the order of the log",
     ),
     mutant(
+        "mvcc.history_misses_its_first_key",
+        None,
+        "A watcher that catches up misses keys whose last change is at its position.",
+        "watches: watch-7-reliable",
+    ),
+    mutant(
         "mvcc.history_skips_a_revision",
         None,
         "Where a piece of history ends, the next one begins a revision too late.",
@@ -424,6 +430,18 @@ pub const MUTANTS: &[Mutant] = &[
         Some(17780),
         "A restart takes the revision of the newest pair and passes over tombstones.",
         "store: the revision after a restart is not the model's",
+    ),
+    mutant(
+        "mvcc.summaries_not_swept",
+        None,
+        "A compaction leaves old blocks of summaries in the store.",
+        "life: no member stops by itself",
+    ),
+    mutant(
+        "mvcc.summary_without_lease",
+        None,
+        "After a restart the index has keys without their leases.",
+        "store: answers are the model's",
     ),
     mutant(
         "mvcc.sweep_goes_one_too_far",

@@ -7,8 +7,8 @@ use drystone_backend::MemBackend;
 use drystone_judge::Request;
 use drystone_machine::EntrySettings;
 use drystone_member::drive::{
-    self, AppliedBatch, ApplyLoop, ConsensusLoop, DirectRounds, HubPause, LogInput, LogLoop,
-    Replies, SyncDelay, WatchLoop,
+    self, AppliedBatch, ApplyLoop, ConsensusLoop, HubPause, Inbox, LogInput, LogLoop, Replies,
+    WatchLoop,
 };
 use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
 use drystone_mvcc::Snapshot;
@@ -178,16 +178,11 @@ pub(crate) struct Promise {
     pub(crate) must_sync: bool,
 }
 
-/// The state of the rules for low and high load.
+/// The state of the rules for direct rounds and pauses of the hub.
 #[derive(Debug, Default)]
 pub(crate) struct LoadRules {
-    pub(crate) direct: DirectRounds,
-    pub(crate) is_high: bool,
     /// The server's lock of the consensus loop.
     pub(crate) is_in_round: bool,
-    pub(crate) delay: SyncDelay,
-    /// Entries of the waiting batch that `delay` knows of.
-    pub(crate) delayed_entries: usize,
     pub(crate) pause: HubPause,
     pub(crate) hub_paused_until: Micros,
 }
@@ -199,7 +194,7 @@ pub(crate) struct Process {
     pub(crate) timers: [Timer; 4],
     // The member's thread.
     pub(crate) consensus: ConsensusLoop<ByNumber>,
-    pub(crate) inbox: VecDeque<Input>,
+    pub(crate) inbox: Inbox<ByNumber>,
     /// The proposal that publishes its name.
     pub(crate) announcement: Option<u64>,
     /// Clients are served: since the start one read was confirmed.

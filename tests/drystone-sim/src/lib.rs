@@ -49,7 +49,7 @@ pub fn run(plan: Plan, keep_trace: bool) -> Report {
     world::World::new(plan, keep_trace).with_load_rules().run()
 }
 
-/// As [`run`], without direct rounds, delayed syncs and pauses of the hub, whatever the seed draws.
+/// As [`run`], without direct rounds and pauses of the hub, whatever the seed draws.
 #[must_use]
 pub fn run_without_load_rules(plan: Plan) -> Report {
     world::World::new(plan, false).run()

@@ -510,7 +510,7 @@ impl World {
             let Some(store) = store else { return false };
             disks.received.insert(snapshot.index, store);
         }
-        self.input(to, crate::host::Input::Peer(message));
+        self.run_round_or_wake(to, crate::host::Input::Peer(message));
         true
     }
 
@@ -521,7 +521,7 @@ impl World {
     /// Puts something into a member's inbox and wakes it.
     fn input(&mut self, m: usize, input: crate::host::Input) {
         if let Some(process) = &mut self.hosts[m].process {
-            process.inbox.push_back(input);
+            process.inbox.push(input);
             self.wake(m, Actor::Node);
         }
     }

@@ -79,6 +79,7 @@ impl Queue {
 #[derive(Debug, Default)]
 pub struct Recent {
     queue: Mutex<Queue>,
+    bytes_max: Option<usize>,
     pub(super) is_full: Notify,
 }
 
@@ -93,6 +94,12 @@ pub(super) struct BatchEntries {
 }
 
 impl Recent {
+    /// One for little memory: `scale` reduces the default number of bytes, down to one batch and a half.
+    #[must_use]
+    pub fn scaled(scale: fn(usize) -> usize) -> Self {
+        Self { bytes_max: Some(scale(KEPT_BYTES_MAX).max(BATCH_BYTES * 3 / 2)), ..Self::default() }
+    }
+
     /// Adds consecutive entries that were applied together.
     pub fn push(&self, entries: &[Entry], Applied { at, leader_term, mark }: Applied) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
@@ -109,7 +116,7 @@ impl Recent {
         queue.bytes += bytes;
         let (entries, marks) = (entries.to_vec(), (before, mark));
         queue.pieces.push_back(Piece { entries, at, is_exact, marks, bytes });
-        queue.drop_while(|queue, _| queue.bytes > KEPT_BYTES_MAX);
+        queue.drop_while(|queue, _| queue.bytes > self.bytes_max.unwrap_or(KEPT_BYTES_MAX));
         if queue.bytes >= BATCH_BYTES && is_exact {
             self.is_full.notify_one();
         }

@@ -24,9 +24,9 @@ impl Machine {
         output: &mut Output,
     ) -> Result<(), MachineError> {
         let apply = || {
-            let request =
+            let mut request =
                 decode_any_depth(&entry.data).map_err(|why| unknown(entry.index, &why))?;
-            self.apply_normal(entry, request, now, &mut Output::default())
+            self.apply_normal(entry, &mut request, now, &mut Output::default())
         };
         let stack_bytes = STORE_STACK_BYTES + depth * LEVEL_STACK_BYTES;
         std::thread::scope(|scope| {
@@ -60,7 +60,8 @@ impl Machine {
             branch.retain(|op| !matches!(op.request, Some(Request::RequestRange(_))));
         }
         let before = self.store.revision();
-        let answer = self.apply_permitted(entry.index, request, now, &mut Output::default())?;
+        let answer =
+            self.apply_permitted(entry.index, &mut request, now, &mut Output::default())?;
         Ok(answer.is_ok() && self.store.revision() > before)
     }
 }

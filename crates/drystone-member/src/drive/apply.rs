@@ -22,6 +22,8 @@ use std::time::Duration;
 /// How often the leader looks for leases that ran out. Often and a few at a time, so that ends of
 /// leases come between clients' writes and do not hold them up (etcd: 500 every 500 ms).
 const LEASE_TICK: Duration = Duration::from_millis(100);
+/// The longest wait for an input.
+const IDLE_TICK: Duration = Duration::from_secs(1);
 /// The consensus loop learns at once of an applied batch with so many bytes, because raft limits the
 /// bytes that are not applied. Of a smaller one it learns in its next round.
 const REPORTED_BYTES_MIN: usize = 16 << 10;
@@ -406,10 +408,8 @@ impl<C: Replies> ApplyLoop<C> {
     /// How long to wait for an input before something else is due.
     #[must_use]
     pub fn wait(&self, now: Duration) -> Duration {
-        let next = match self.is_sweeping {
-            true => self.next_leases.min(self.next_sweep),
-            false => self.next_leases,
-        };
+        let next = if self.applier.times_leases() { self.next_leases } else { now + IDLE_TICK };
+        let next = if self.is_sweeping { next.min(self.next_sweep) } else { next };
         next.saturating_sub(now)
     }
 

@@ -6,7 +6,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;
-use drystone_watch::{History, HistoryError, Hub, Response, StreamId, WatchId};
+use drystone_watch::{History, HistoryError, Hub, Response, Stats, StreamId, WatchId};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
@@ -99,6 +99,18 @@ impl<O> WatchLoop<O> {
     #[must_use]
     pub fn hub(&self) -> &Hub {
         &self.hub
+    }
+
+    /// How long to wait for an input, if new permissions count as one. Otherwise it is [`WATCH_TICK`].
+    #[must_use]
+    pub fn wait(&self, now: Duration) -> Duration {
+        match self.hub.stats() {
+            Stats { unsynced: 0, queued_bytes: 0, .. } => self
+                .hub
+                .next_tick()
+                .map_or(Duration::MAX, |tick| tick.saturating_sub(now).max(WATCH_TICK)),
+            _ => WATCH_TICK,
+        }
     }
 
     /// The end of a stream that is open.

@@ -121,6 +121,16 @@ impl Entry {
         Version { main: self.main, sub: self.sub, tombstone: self.tombstone }
     }
 
+    /// A number that depends on all memory that the next put of the key changes.
+    pub(super) fn touch(&self) -> i64 {
+        let last = self.older.as_ref().and_then(|older| older.tail.last());
+        self.main ^ i64::from(self.sub) ^ last.map_or(0, |version| version.main)
+    }
+
+    pub(super) fn history_owners(&self) -> usize {
+        self.older.as_ref().map_or(0, Arc::strong_count)
+    }
+
     pub(crate) fn is_live(&self) -> bool {
         !self.tombstone
     }

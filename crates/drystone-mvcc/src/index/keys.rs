@@ -108,7 +108,8 @@ impl Packed {
 
 /// The first four bytes as a number, filled up with zeros. A lower head means a lower key.
 fn head(rest: &[u8]) -> u32 {
-    u32::from_be_bytes(std::array::from_fn(|at| rest.get(at).copied().unwrap_or(0)))
+    let padded = || std::array::from_fn(|at| rest.get(at).copied().unwrap_or(0));
+    u32::from_be_bytes(rest.first_chunk().copied().unwrap_or_else(padded))
 }
 
 fn offset(bytes: usize) -> u32 {
@@ -155,6 +156,15 @@ impl Keys {
 
     pub(crate) fn key(&self, at: usize) -> Key<'_> {
         Key { prefix: self.0.prefix(), rest: self.0.rest(at) }
+    }
+
+    /// Reads from each cache line that a search needs.
+    pub(super) fn prefetch(&self) {
+        let Packed { bytes, heads, ends, .. } = &*self.0;
+        let byte = |at| u32::from(bytes.get(at).copied().unwrap_or(0_u8));
+        std::hint::black_box(
+            heads[8] ^ heads[24] ^ ends[7] ^ ends[23] ^ byte(0) ^ byte(bytes.len() / 2),
+        );
     }
 
     /// The place of `key`, or the place it would take.

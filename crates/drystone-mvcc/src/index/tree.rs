@@ -9,6 +9,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
+mod prefetch;
 #[cfg(test)]
 mod tests;
 
@@ -366,7 +367,10 @@ impl Clone for Leaf {
     /// Leaves room for one more entry: a leaf is copied because it is about to change.
     fn clone(&self) -> Self {
         let mut entries = Vec::with_capacity(self.keys.len() + 1);
-        entries.extend_from_slice(&self.entries.read());
+        let shared = self.entries.read();
+        // Plain reads overlap their cache misses; the increments of the copy do not.
+        std::hint::black_box(shared.iter().map(Entry::history_owners).sum::<usize>());
+        entries.extend_from_slice(&shared);
         Self { keys: self.keys.clone(), entries: entries.into(), changed: self.changed.clone() }
     }
 }

@@ -32,6 +32,7 @@ struct Found {
 pub(super) fn read(
     snapshot: &Snapshot,
     range: &KeyRange,
+    puts: bool,
     mains: Range<i64>,
     revisions_max: usize,
     bytes_max: usize,
@@ -41,7 +42,8 @@ pub(super) fn read(
         Some(found) => found,
         None => in_summaries(snapshot, range, mains, revisions_max)?,
     };
-    versions.retain(|(version, key)| is_event(snapshot, *version, key));
+    versions
+        .retain(|(version, key)| (puts || version.tombstone) && is_event(snapshot, *version, key));
     let (mut changes, mut bytes) = (Changes { revisions: Vec::new(), next: end }, 0);
     let mut pairs = Vec::new().into_iter();
     for (at, (version, key)) in versions.iter().enumerate() {

@@ -11,10 +11,12 @@ use crate::outcome::{LeaseChange, RangeResult};
 use crate::request::{DeleteRange, Put, RangeQuery};
 use crate::summary::Summary;
 use crate::view::{View, fields};
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use drystone_backend::{Batch, Table};
 use drystone_probe::mutant;
 use drystone_types::{Event, EventKind, KeyRange, LeaseId, RangeEnd, Revision, RevisionEvents};
+
+const KEYS_BYTES: usize = 2 << 10;
 
 /// Changes that share one main revision.
 #[derive(Debug)]
@@ -180,7 +182,13 @@ impl<'s> Change<'s> {
     }
 
     fn record(&mut self, version: Version, key: &[u8], numbers: Numbers, value: Bytes) {
-        let stored_key = version.stored_key();
+        // Keys share their allocations, which the backend may free on another thread.
+        let keys = &mut self.store.staged.keys;
+        if keys.capacity() < KEYS_BYTES / 64 {
+            *keys = BytesMut::with_capacity(KEYS_BYTES);
+        }
+        version.revision().put_key(version.tombstone, keys);
+        let stored_key = keys.split().freeze();
         let checksum = Checksum::of(&stored_key, &value);
         self.store.live_bytes += checksum.bytes;
         self.records.add(checksum);

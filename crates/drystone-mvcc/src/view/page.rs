@@ -48,6 +48,13 @@ impl View<'_> {
                 }
             }
         }
+        // Short lists are repeated; a long one must not fill the cache.
+        if beyond.is_none() && !query.keys_only {
+            // The index has the numbers of newest pairs only.
+            for (row, pair) in rows.iter().zip(&kvs).filter(|(row, _)| row.numbers.is_some()) {
+                self.values.cache.fill(row.at, pair);
+            }
+        }
         Ok(Page { kvs, next: beyond })
     }
 
@@ -84,12 +91,7 @@ impl View<'_> {
         at: i64,
     ) -> Result<Vec<Bytes>, OpError> {
         if !query.keys_only {
-            let pairs = self.values.get_many(rows.iter().map(|row| row.at), false)?;
-            // The index has the numbers of newest pairs only.
-            for (row, pair) in rows.iter().zip(&pairs).filter(|(row, _)| row.numbers.is_some()) {
-                self.values.cache.fill(row.at, pair);
-            }
-            return Ok(pairs);
+            return Ok(self.values.get_many(rows.iter().map(|row| row.at), false)?);
         }
         self.complete(rows, query, false, at)?;
         let lease = query.sort_target == SortTarget::Value;

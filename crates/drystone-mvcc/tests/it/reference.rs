@@ -456,7 +456,8 @@ fn check(snapshot: &Snapshot, model: &Model) {
         expected.retain(|it| !it.events.is_empty());
         let (mut found, mut next) = (Vec::new(), from);
         while next <= model.revision {
-            let piece = snapshot.changes_of(&range, next, i64::MAX, revisions_max, 40).unwrap();
+            let piece =
+                snapshot.changes_of(&range, true, next, i64::MAX, revisions_max, 40).unwrap();
             assert!(piece.next > next && piece.revisions.len() <= revisions_max);
             found.extend(piece.revisions);
             next = piece.next;

@@ -119,13 +119,15 @@ fn starts_hashes_watches_and_compactions_read_only_the_values_that_they_need() {
     let events = |start: &'static str, end: &'static str, revisions_max| {
         let range = KeyRange::from_fields(start, end);
         let changes =
-            rig.snapshot().changes_of(&range, 1, i64::MAX, revisions_max, 1 << 20).unwrap();
+            rig.snapshot().changes_of(&range, true, 1, i64::MAX, revisions_max, 1 << 20).unwrap();
         (changes.revisions.len(), counted.reads())
     };
     assert_eq!(events("quiet/", "quiet0", 10), (1, (1, 0)));
     assert_eq!(events("absent", "", 10), (0, (0, 0)));
     assert_eq!(events("3/", "30", 1_000), (500, (500, 0)));
     assert_eq!(events("3/", "30", 10), (10, (10, 2)));
+    let deletions = rig.snapshot().changes_of(&KeyRange::all(), false, 1, i64::MAX, 1_000, 1 << 20);
+    assert_eq!((deletions.unwrap().revisions.len(), counted.reads().0), (0, 0));
 
     rig.compact(rig.store.revision()).unwrap();
     rig.sweep(100);

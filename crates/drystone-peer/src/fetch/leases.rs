@@ -144,7 +144,7 @@ impl Fetch {
     }
 
     /// Sends over an idle connection. If there is none, or it is closed or silent, over a new one.
-    async fn send_repeatable(
+    pub(super) async fn send_repeatable(
         &self,
         pool: &Pool,
         outgoing: &OutgoingRequest,

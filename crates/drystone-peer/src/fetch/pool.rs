@@ -1,4 +1,4 @@
-//! What the lease requests to one member share: idle connections, and the turns to send.
+//! What the requests for leases and digests to one member share: idle connections, and the turns to send.
 
 use super::batches::Batches;
 use crate::PeerUrl;

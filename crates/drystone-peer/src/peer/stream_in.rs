@@ -11,7 +11,7 @@ use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use std::sync::Arc;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Opens the stream, reads until it ends, and repeats this as long as the peer exists.
 pub(crate) async fn run(peer: Arc<Peer>, kind: StreamKind) {
@@ -124,9 +124,18 @@ async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<()
     let after = peer.shared.config.read_timeout;
     let mut decoder = Decoder::new(peer, kind);
     let mut buf = BytesMut::new();
+    // Moving a timer to a later time is much cheaper than a new one.
+    let mut silence = std::pin::pin!(sleep(after));
     loop {
-        let frame = timeout(after, body.frame()).await;
-        let Some(frame) = frame.map_err(|_| CallError::ReadTimeout { after })? else {
+        let frame = tokio::select! {
+            biased;
+            frame = body.frame() => frame,
+            () = &mut silence => return Err(CallError::ReadTimeout { after }),
+        };
+        if let Some(deadline) = Instant::now().checked_add(after) {
+            silence.as_mut().reset(deadline);
+        }
+        let Some(frame) = frame else {
             return Ok(());
         };
         let Ok(data) = frame.map_err(CallError::http)?.into_data() else { continue };

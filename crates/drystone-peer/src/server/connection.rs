@@ -53,6 +53,10 @@ pub(crate) async fn serve(transport: Arc<Inner>, mut listener: impl Listen) {
 
 /// Serves one connection until it ends, or until the transport stops.
 pub(crate) async fn serve_connection(transport: Arc<Inner>, opened: AcceptedStream) {
+    crate::direct::run(Box::pin(serve_http(transport, opened))).await;
+}
+
+async fn serve_http(transport: Arc<Inner>, opened: AcceptedStream) {
     let AcceptedStream { stream, is_proven } = opened;
     let shared = Arc::clone(&transport.shared);
     let config = &shared.config;

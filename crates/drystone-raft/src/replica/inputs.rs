@@ -56,6 +56,7 @@ impl Replica {
                 Ok(())
             }
             MessageKind::Propose => self.step_propose(message).map_err(StepError::from),
+            MessageKind::Append => self.step_append(message),
             _ => {
                 let from = message.from;
                 self.raw.step(message_in(message)).map_err(|_| StepError::UnknownPeer(from))
@@ -67,6 +68,25 @@ impl Replica {
         }
         self.settle();
         outcome
+    }
+
+    /// An append that brings no more than a new commit index gets no response: the leader has had the
+    /// same one. If that was lost, the leader repeats the append after a heartbeat, and that is answered.
+    fn step_append(&mut self, message: Message) -> Result<(), StepError> {
+        let (from, commit, is_empty) = (message.from, self.commit(), message.entries.is_empty());
+        let queued = self.raw.raft.msgs.len();
+        self.raw.step(message_in(message)).map_err(|_| StepError::UnknownPeer(from))?;
+        if let [response] = &self.raw.raft.msgs[queued..]
+            && !response.reject
+        {
+            let ack = (response.term, response.index);
+            let is_repeated = std::mem::replace(&mut self.last_ack, ack) == ack;
+            if is_repeated && is_empty && self.commit() > commit {
+                mark!("raft.commit_not_answered");
+                self.raw.raft.msgs.pop();
+            }
+        }
+        Ok(())
     }
 
     /// Proposes one command. A follower forwards it to its leader; then its loss is not reported,

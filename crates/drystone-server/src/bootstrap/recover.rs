@@ -5,7 +5,7 @@ use crate::member::inputs::ReadToken;
 use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
 use anyhow::Context;
 use drystone_backend::Backend;
-use drystone_config::Config;
+use drystone_config::{Config, scaled};
 use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{FeatureLevel, MachineConfig, Membership};
@@ -37,11 +37,15 @@ const CHECKPOINTS_MAX: usize = 100;
 /// Bytes of entries in one message. With 128 messages in flight, a member that catches up is sent no
 /// more than the 32 MiB that it accepts ahead of applying.
 const APPEND_BYTES_MAX: u64 = 256 << 10;
+const IN_FLIGHT_MAX: usize = 128;
 /// Bytes of entries that are applied at once (etcd: 1 MiB). Applying holds several copies of them.
 const APPLY_BYTES_MAX: u64 = 1 << 20;
 /// The store is flushed after so many bytes of applied entries, so that a restart has less to apply
 /// again.
-const FLUSH_BYTES: u64 = 64 << 20;
+const FLUSH_BYTES: usize = 32 << 20;
+/// Bytes of applied entries in memory.
+const LOG_BYTES_MAX: usize = 64 << 20;
+const COUNT_LOG_BYTES: usize = 8 << 20;
 
 /// The parts of a member, restored.
 pub(crate) struct Parts {
@@ -94,7 +98,7 @@ fn open_rocksdb(
     };
     let store = Arc::new(drystone_rocks::RocksBackend::open(dir, settings)?);
     *metrics.store.current.lock() = Arc::downgrade(&store);
-    Ok(store)
+    Ok(Arc::new(drystone_rocks::BufferedBackend::new(store)?))
 }
 
 /// What the data directory holds.
@@ -114,6 +118,7 @@ pub(super) fn log_settings(
     seed: u64,
 ) -> (Arc<dyn Disk>, drystone_wal::Config) {
     let mut config = wal_config(seed);
+    config.older_bytes_max = scaled(config.older_bytes_max);
     if let Some(storage) = &layout.storage {
         config.segment_bytes = storage.segment_bytes();
     }
@@ -276,12 +281,16 @@ fn assemble(
     let unapplied = recovered.entries.iter().filter(|entry| entry.index > applied.index);
     let expected = membership.after(unapplied, applier.machine().fallback_settings().learners_max);
     let expected = expected.unwrap_or_else(|_| membership.clone());
+    let in_flight = scaled(IN_FLIGHT_MAX).max(IN_FLIGHT_MAX / 4);
     let replica = Replica::new(
         drystone_raft::Config {
             election_ticks: config.election_ticks,
             proposal_bytes_max: config.max_request_bytes + (1 << 20),
             entry_bytes_max_per_message: APPEND_BYTES_MAX,
             committed_bytes_max_per_ready: APPLY_BYTES_MAX,
+            unapplied_bytes_max: 8 * in_flight as u64 * APPEND_BYTES_MAX,
+            uncommitted_bytes_max: 4 * in_flight as u64 * APPEND_BYTES_MAX,
+            inflight_messages_max: in_flight,
             ..drystone_raft::Config::new(identity.member)
         },
         Recovered {
@@ -306,6 +315,7 @@ fn assemble(
         read_retry_ticks: ticks(READ_RETRY),
         snapshot_hold_ticks: ticks(SNAPSHOT_HOLD),
         first_read_context: seed,
+        log_bytes_max: scaled(LOG_BYTES_MAX) as u64,
         ..NodeConfig::default()
     };
     Ok(Parts {
@@ -325,6 +335,7 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
     ApplierConfig {
         machine: MachineConfig {
             store: drystone_mvcc::Config::default()
+                .with_count_log_bytes(scaled(COUNT_LOG_BYTES))
                 .with_value_cache_bytes(config.value_cache_bytes),
             lease: drystone_lease::Config {
                 ttl_seconds_min: crate::member::settings::settings(config, level).ttl_seconds_min,
@@ -335,7 +346,7 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
             learners_max: config.learners_max,
         },
         flush_entries: config.snapshot_count,
-        flush_bytes: FLUSH_BYTES,
+        flush_bytes: scaled(FLUSH_BYTES) as u64,
         lease_extend: config.election_timeout(),
         expiries_max: EXPIRIES_MAX,
         checkpoints_max: CHECKPOINTS_MAX,

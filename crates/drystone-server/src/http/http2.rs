@@ -149,7 +149,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
         self.limit_collecting(cx);
         // Before the calls count what has arrived, and again because some have ended.
         self.backpressure.adjust(&mut self.protocol);
-        self.poll_calls(cx)?;
+        crate::wakeups::batch(|| self.poll_calls(cx))?;
         self.backpressure.adjust(&mut self.protocol);
         if self.poll_write(cx)?.is_ready() && self.protocol.is_finished() {
             return Poll::Ready(Ok(ControlFlow::Break(())));

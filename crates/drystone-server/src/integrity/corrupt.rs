@@ -82,6 +82,30 @@ pub(crate) async fn hash(
     snapshot: Snapshot,
     revision: i64,
 ) -> Result<Result<HashKv, OpError>, EtcdError> {
+    hash_with(reader, snapshot, revision, Snapshot::hash_kv_while).await
+}
+
+/// [`hash`] for comparisons between members. It reads the values only with `--corrupt-check-time`:
+/// otherwise each start would make all members read their whole stores.
+pub(crate) async fn hash_for_members(
+    reader: &Reader,
+    snapshot: Snapshot,
+    revision: i64,
+) -> Result<Result<HashKv, OpError>, EtcdError> {
+    match reader.cluster.config.corrupt_check_interval {
+        Duration::ZERO => hash_with(reader, snapshot, revision, Snapshot::hash_kv_as_written).await,
+        _ => hash(reader, snapshot, revision).await,
+    }
+}
+
+type Hasher = fn(&Snapshot, i64, &dyn Fn() -> bool) -> Result<Option<HashKv>, OpError>;
+
+async fn hash_with(
+    reader: &Reader,
+    snapshot: Snapshot,
+    revision: i64,
+    hasher: Hasher,
+) -> Result<Result<HashKv, OpError>, EtcdError> {
     let remembered = reader.cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
     if let Some(hash) = remembered.into_iter().find(|hash| hash.revision == revision) {
         return Ok(Ok(hash));
@@ -92,7 +116,7 @@ pub(crate) async fn hash(
     let hashed = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         let waits = || waits.strong_count() > 0;
-        metrics.timed_hash_kv(|| snapshot.hash_kv_while(revision, &waits))
+        metrics.timed_hash_kv(|| hasher(&snapshot, revision, &waits))
     });
     let hashed = hashed.await.map_err(|_| EtcdError::Stopped)?;
     drop(caller);
@@ -107,7 +131,7 @@ fn is_checking(cluster: &Cluster) -> bool {
 
 /// The hash of a snapshot at its newest revision.
 pub(crate) async fn own_hash(reader: &Reader, snapshot: Snapshot) -> anyhow::Result<HashKv> {
-    hash(reader, snapshot, 0).await?.context("cannot hash the store")
+    hash_for_members(reader, snapshot, 0).await?.context("cannot hash the store")
 }
 
 /// Compares whole stores every `--corrupt-check-time`, while this member leads.

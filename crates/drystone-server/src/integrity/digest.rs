@@ -26,13 +26,20 @@ const NARROW_QUESTIONS: usize = 8;
 /// Compares digests until `stop` is set.
 pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut reported = DigestStatus::Sound;
+    // The store and the revision at which all members last agreed.
+    let mut agreed = None;
     while sleep_unless_stopped(INTERVAL, &mut stop).await {
         if cluster.quarantine.get().is_some() {
             cluster.quarantine.persist();
             continue;
         }
         let store = cluster.quarantine.store();
-        let status = compare_once(&cluster).await;
+        let state = Some((store, cluster.revision()));
+        if state == agreed {
+            continue;
+        }
+        let (status, is_complete) = compare_once(&cluster).await;
+        agreed = state.filter(|_| is_complete && status == DigestStatus::Sound);
         match &status {
             DigestStatus::Minority(right) => {
                 let Some(right) = right.first() else { continue };
@@ -65,20 +72,22 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
     }
 }
 
-/// Compares this member's digests with those of all others.
-async fn compare_once(cluster: &Cluster) -> DigestStatus {
+/// Compares this member's digests with those of all others. True if each had the newest one.
+async fn compare_once(cluster: &Cluster) -> (DigestStatus, bool) {
     let own = own_marks(cluster);
     let membership = cluster.membership();
     let members = membership.members().count();
     if members < 2 || own.len() < 2 {
-        return DigestStatus::Sound;
+        return (DigestStatus::Sound, false);
     }
     let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
     let others = membership.members().filter(|member| member.member_id() != cluster.member);
     let answers =
         others.map(|it| async { (it.member_id(), ask(cluster, it.member_id(), &revisions).await) });
     let answers = join_all(answers).await;
-    DigestStatus::of(&own, &answers, members)
+    let is_complete =
+        answers.iter().all(|(_, marks)| marks.last().map(|it| &it.revision) == revisions.last());
+    (DigestStatus::of(&own, &answers, members), is_complete)
 }
 
 fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {

@@ -68,6 +68,9 @@ pub(crate) const REQUEST_STREAMS: [&str; 6] = [
 #[derive(Debug)]
 struct Budget {
     bytes_max: usize,
+    /// The limit for uploads and large responses, which can wait. It is lower under a memory limit.
+    /// Refusing at it would let a few unread responses lock all clients out.
+    soft_max: usize,
     /// May exceed `bytes_max`, since responses that have begun are not cut off, and since threads
     /// may find room at the same time.
     used: AtomicUsize,
@@ -75,7 +78,11 @@ struct Budget {
 
 impl Budget {
     fn of(bytes_max: usize) -> Arc<Self> {
-        Arc::new(Self { bytes_max, used: AtomicUsize::new(0) })
+        Arc::new(Self {
+            bytes_max,
+            soft_max: drystone_config::scaled(bytes_max),
+            used: AtomicUsize::new(0),
+        })
     }
 
     fn used(&self) -> usize {
@@ -97,7 +104,7 @@ impl Uploads {
     /// What is free of the first quarter of all memory. The rest is for responses, and for the data
     /// that many connections have under way when they are told to wait.
     pub(crate) fn spare_bytes(&self) -> usize {
-        (self.all.bytes_max / 4).saturating_sub(self.all.used())
+        (self.all.soft_max / 4).saturating_sub(self.all.used())
     }
 
     /// Lets the connection's requests grow by so many bytes, whatever becomes of its share.
@@ -163,11 +170,12 @@ impl Reservation {
         if more == 0 {
             return true;
         }
-        let (left, all) = (self.all.left(), self.all.bytes_max);
-        let (left, share) = match bytes <= SMALL_BYTES_MAX {
-            true => (left, SMALL_SHARE),
-            false => (left.saturating_sub(all / SPARED), LARGE_SHARE),
+        let Budget { bytes_max, soft_max, .. } = *self.all;
+        let (all, spared, share) = match bytes <= SMALL_BYTES_MAX {
+            true => (bytes_max, 0, SMALL_SHARE),
+            false => (soft_max, soft_max / SPARED, LARGE_SHARE),
         };
+        let left = all.saturating_sub(self.all.used() + spared);
         let responses = self.connection.responses.load(Ordering::Acquire);
         if responses == own {
             // A connection's only response may exceed its share, or no client could ever read it.
@@ -199,7 +207,7 @@ impl Reservation {
             return true;
         }
         // An estimate may be far too high, and must not take all memory from other clients.
-        let bytes = bytes.min(self.all.bytes_max / (SHARE + 1));
+        let bytes = bytes.min(self.all.soft_max / (SHARE + 1));
         let has_room = self.has_room(bytes);
         if has_room {
             self.expected.fetch_max(bytes, Ordering::AcqRel);

@@ -30,7 +30,6 @@ pub(crate) struct Status {
     pub(super) term: AtomicU64,
     pub(super) is_leader: AtomicBool,
     pub(super) leader_changed: Notify,
-    pub(super) is_load_high: AtomicBool,
     /// Asks the member's thread to start an election.
     pub(crate) should_campaign: AtomicBool,
     /// This member has no vote (yet).

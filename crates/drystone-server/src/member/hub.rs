@@ -14,7 +14,8 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_auth::Auth;
-use drystone_member::drive::{HubPause, Room, WATCH_TICK, WatchDriver, WatchLoop};
+use drystone_config::scaled;
+use drystone_member::drive::{HubPause, Room, WatchDriver, WatchLoop};
 use drystone_member::{EventBatch, Feed, LazyHistory};
 use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
@@ -27,7 +28,7 @@ use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 
 /// Capacity of the hub's command queue.
-const COMMANDS_MAX: usize = 8_192;
+const COMMANDS_MAX: usize = 1_024;
 /// Capacity of the channel between the hub and one stream's task, in pieces.
 const PIECES_MAX: usize = 4;
 /// Approximate size of a piece.
@@ -71,10 +72,8 @@ pub(crate) enum Command {
     Progress(StreamId),
     /// A stream whose channel was full has capacity again.
     Drained(StreamId),
-    /// The feed has new events.
-    EventsPublished,
-    /// The store's view was replaced by a snapshot.
-    Replaced,
+    /// The feed or the permissions have changed.
+    Wake,
     /// Replies with statistics once the hub has no more work that it could do immediately.
     WaitUntilIdle(oneshot::Sender<Stats>),
     /// Replies with the number of watchers, and the streams that lag most.
@@ -88,6 +87,8 @@ pub(crate) struct HubHandle {
     commands: Sender<Command>,
     feed: Arc<Mutex<Feed>>,
     is_notified: Arc<AtomicBool>,
+    /// Read with the feed locked, and set before the hub takes events for a stream's first watcher.
+    has_streams: Arc<AtomicBool>,
     /// Notified when the hub has taken commands, or has stopped.
     has_room: Arc<Notify>,
 }
@@ -96,25 +97,42 @@ impl HubHandle {
     /// A handle, and the command queue's receiver for the hub's thread.
     pub(crate) fn new(revision: i64, compacted: i64) -> (Self, Receiver<Command>) {
         let (commands, receiver) = crossbeam_channel::bounded(COMMANDS_MAX);
-        let feed = Arc::new(Mutex::new(Feed::new(revision, compacted, FEED_BYTES_MAX)));
-        (Self { commands, feed, is_notified: Arc::default(), has_room: Arc::default() }, receiver)
+        let feed = Arc::new(Mutex::new(Feed::new(revision, compacted, scaled(FEED_BYTES_MAX))));
+        (
+            Self {
+                commands,
+                feed,
+                is_notified: Arc::default(),
+                has_streams: Arc::default(),
+                has_room: Arc::default(),
+            },
+            receiver,
+        )
     }
 
     /// Passes events to the hub without blocking. `revision` and `compacted` are the store's.
     pub(crate) fn publish(&self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
-        if !self.feed.lock().publish(events, revision, compacted) {
-            return;
+        let mut feed = self.feed.lock();
+        if !self.has_streams.load(Ordering::Acquire) {
+            feed.replaced(revision, compacted);
+        } else if feed.publish(events, revision, compacted) {
+            drop(feed);
+            self.wake();
         }
+    }
+
+    /// Lets the hub look at the feed and at the permissions.
+    pub(crate) fn wake(&self) {
         if !self.is_notified.swap(true, Ordering::AcqRel) {
             // If the queue is full, the hub is awake and checks the feed anyway.
-            let _ = self.commands.try_send(Command::EventsPublished);
+            let _ = self.commands.try_send(Command::Wake);
         }
     }
 
     /// Notifies the hub that the store was replaced by a snapshot.
     pub(crate) fn replaced(&self, revision: i64, compacted: i64) {
         self.feed.lock().replaced(revision, compacted);
-        let _ = self.commands.try_send(Command::Replaced);
+        self.wake();
     }
 
     /// Sends a command; waits while the queue is full. False if the hub has stopped.
@@ -160,8 +178,9 @@ impl HubThread {
     ) -> Self {
         let config = drystone_watch::Config {
             fragment_bytes: cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES,
-            response_bytes_max: RESPONSE_BYTES_MAX,
+            response_bytes_max: scaled(RESPONSE_BYTES_MAX),
             progress_interval: cluster.config.watch_progress_interval,
+            queues_bytes_max: scaled(WAITING_BYTES_MAX),
             ..drystone_watch::Config::default()
         };
         let (view, metrics) = (cluster.view.clone(), cluster.metrics.clone());
@@ -197,7 +216,8 @@ impl HubThread {
                 // Catching up may take long: let threads with shorter work run first.
                 std::thread::yield_now();
             }
-            let wait = if is_busy { Duration::ZERO } else { WATCH_TICK };
+            let wait =
+                if is_busy { Duration::ZERO } else { self.watches.wait(self.origin.elapsed()) };
             if let Ok(first) = receive(&self.commands, wait) {
                 // Only the commands that are queued now, so that new ones cannot starve events.
                 let rest = Vec::from_iter(self.commands.try_iter().take(self.commands.len()));
@@ -216,6 +236,7 @@ impl HubThread {
                 false
             });
             let stats = self.watches.hub().stats();
+            self.driver.handle.has_streams.store(stats.streams > 0, Ordering::Release);
             self.driver.metrics.watches.hub(stats);
             let responses = std::mem::take(&mut self.driver.responses);
             if !is_busy {
@@ -233,6 +254,7 @@ impl HubThread {
         let Self { watches, driver, .. } = self;
         match command {
             Command::Open(responses, reply) => {
+                driver.handle.has_streams.store(true, Ordering::Release);
                 let stream = watches.open(responses, self.origin.elapsed());
                 if reply.send(stream).is_err() {
                     watches.close(stream);
@@ -255,7 +277,7 @@ impl HubThread {
             Command::Lags(reply) => {
                 drop(reply.send((watches.hub().stats().watchers, lags(watches))))
             }
-            Command::Replaced | Command::EventsPublished | Command::Stop => {}
+            Command::Wake | Command::Stop => {}
         }
     }
 }
@@ -320,8 +342,8 @@ impl WatchDriver for HubDriver {
         }
         let room = || match outlet.pieces.capacity() {
             0 => Room::Full,
-            _ if self.metrics.watches.waiting_bytes() < WAITING_BYTES_MAX => {
-                Room::Bytes(PIECE_BYTES)
+            _ if self.metrics.watches.waiting_bytes() < scaled(WAITING_BYTES_MAX) => {
+                Room::Bytes(scaled(PIECE_BYTES))
             }
             PIECES_MAX => Room::Bytes(SHORT_PIECE_BYTES),
             _ => Room::Full,

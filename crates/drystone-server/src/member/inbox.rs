@@ -1,7 +1,5 @@
 //! Priorities in the queue of the member's thread.
 
-use crate::member::inputs::Input;
-use crossbeam_channel::{Sender, TrySendError};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::limits::{APPLY_LAG_ENTRIES_MAX, APPLY_LAG_ENTRIES_MAX_URGENT};
@@ -34,7 +32,7 @@ impl Class {
     }
 
     /// How many inputs may be queued when one of this class is added.
-    fn waiting_max(self) -> usize {
+    pub(crate) fn waiting_max(self) -> usize {
         match self {
             Self::Lease => INBOX_MAX / 4 * 3,
             Self::Client => INBOX_MAX / 2,
@@ -49,20 +47,6 @@ impl Class {
             Self::Client => APPLY_LAG_ENTRIES_MAX,
         }
     }
-}
-
-/// Adds an input to the queue if there is room for its class.
-///
-/// # Errors
-/// [`EtcdError::RequestTooManyRequests`]; [`EtcdError::Stopped`].
-pub(crate) fn offer(inbox: &Sender<Input>, class: Class, input: Input) -> Result<(), EtcdError> {
-    if inbox.len() >= class.waiting_max() {
-        return Err(EtcdError::RequestTooManyRequests);
-    }
-    inbox.try_send(input).map_err(|error| match error {
-        TrySendError::Full(_) => EtcdError::RequestTooManyRequests,
-        TrySendError::Disconnected(_) => EtcdError::Stopped,
-    })
 }
 
 /// Waits before an input is offered again to a full queue.
@@ -82,35 +66,6 @@ mod tests {
     use super::*;
     use drystone_api::etcdserverpb::{LeaseCheckpointRequest, LeaseRevokeRequest, PutRequest};
 
-    /// Offers inputs of a class until one is refused; returns the length of the queue.
-    fn fill(inbox: &Sender<Input>, class: Class) -> usize {
-        while offer(inbox, class, Input::Wake).is_ok() {}
-        inbox.len()
-    }
-
-    #[test]
-    fn leases_get_in_when_other_clients_do_not_and_members_when_no_client_does() {
-        let (inbox, thread) = crossbeam_channel::bounded(INBOX_MAX);
-        assert_eq!(fill(&inbox, Class::Client), INBOX_MAX / 2);
-        assert_eq!(fill(&inbox, Class::Lease), INBOX_MAX / 4 * 3);
-        let refused = offer(&inbox, Class::Client, Input::Wake);
-        assert_eq!(refused, Err(EtcdError::RequestTooManyRequests));
-        for _ in 0..INBOX_MAX / 4 {
-            inbox.try_send(Input::Wake).unwrap();
-        }
-        // As the queue drains, leases are accepted again first.
-        for _ in 0..=INBOX_MAX / 4 {
-            thread.recv().unwrap();
-        }
-        assert!(offer(&inbox, Class::Client, Input::Wake).is_err());
-        assert!(offer(&inbox, Class::Lease, Input::Wake).is_ok());
-        drop(thread);
-        while inbox.try_send(Input::Wake).is_ok() {}
-        let (inbox, thread) = crossbeam_channel::bounded(1);
-        drop(thread);
-        assert_eq!(offer(&inbox, Class::Client, Input::Wake), Err(EtcdError::Stopped));
-    }
-
     #[test]
     fn revokes_and_remainders_are_about_the_lives_of_leases() {
         let put = Some(PutRequest::default());
@@ -123,6 +78,7 @@ mod tests {
             [&put, &revoke, &left].map(Class::of),
             [Class::Client, Class::Lease, Class::Lease]
         );
+        assert!((Class::Client.waiting_max() + 1..INBOX_MAX).contains(&Class::Lease.waiting_max()));
         assert!(Class::Lease.lag_max() > Class::Client.lag_max());
     }
 }

@@ -20,6 +20,7 @@ pub(crate) type Reply = oneshot::Sender<Result<Answer, EtcdError>>;
 pub(crate) type ReadToken = oneshot::Sender<Result<(), EtcdError>>;
 /// Inputs of the member's thread.
 pub(crate) type Input = drive::Input<Oneshot>;
+pub(crate) type Inbox = drive::Inbox<Oneshot>;
 /// Inputs of the apply thread.
 pub(crate) type ApplyInput = drive::ApplyInput<Oneshot>;
 

@@ -47,7 +47,7 @@ impl Drop for WaiterGuard<'_> {
 pub(crate) struct Proposer {
     pub(crate) cluster: Arc<Cluster>,
     pub(crate) reader: Arc<Reader>,
-    pub(crate) consensus: Consensus,
+    pub(crate) consensus: Arc<Consensus>,
     pub(crate) ids: Ids,
     /// Taken by the apply thread after each of its inputs.
     pub(crate) lease_batches: Mutex<Vec<LeaseBatch>>,
@@ -58,14 +58,11 @@ pub(crate) struct Proposer {
 }
 
 impl Proposer {
-    pub(crate) fn new(
-        cluster: Arc<Cluster>,
-        inbox: Sender<Input>,
-        apply: Sender<ApplyInput>,
-    ) -> Self {
+    pub(crate) fn new(cluster: Arc<Cluster>, apply: Sender<ApplyInput>) -> Self {
+        let consensus = Arc::new(Consensus::new(cluster.clone(), apply));
         Self {
-            reader: Arc::new(Reader::new(cluster.clone(), inbox.clone())),
-            consensus: Consensus::new(cluster.clone(), inbox, apply),
+            reader: Arc::new(Reader::new(cluster.clone(), consensus.clone())),
+            consensus,
             ids: Ids::new(cluster.member, SystemTime::now()),
             lease_batches: Mutex::default(),
             no_space: AlarmGuard::default(),
@@ -179,9 +176,7 @@ impl Proposer {
             return Err(EtcdError::RequestTooManyRequests);
         }
         let (_guard, mut answer) = self.register_waiter(id);
-        if let Some(proposal) = self.consensus.try_round(Input::Propose { id, data }) {
-            inbox::offer(&self.consensus.inbox, class, proposal)?;
-        }
+        self.consensus.submit(Input::Propose { id, data }, class.waiting_max())?;
         // A proposal that was lost with its leader must not hold up others until it times out.
         let mut until = deadline.min(Instant::now() + self.cluster.config.election_timeout());
         loop {
@@ -243,7 +238,7 @@ impl Proposer {
 
     /// Sends a client's input to the member's thread.
     pub(crate) fn send(&self, input: Input) -> Result<(), EtcdError> {
-        inbox::offer(&self.consensus.inbox, Class::Client, input)
+        self.consensus.offer(input, Class::Client.waiting_max())
     }
 
     /// Refuses a command before it is proposed, if the member stops or the store is full.

@@ -6,7 +6,7 @@ use crate::limits::read_batch::ReadBatch;
 use crate::member::cluster::Cluster;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::Input;
-use crossbeam_channel::Sender;
+use crate::member::threads::Consensus;
 use drystone_api::errors::EtcdError;
 use drystone_mvcc::Snapshot;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ pub(crate) const DOWNLOADS_MAX: usize = 2;
 #[derive(Debug)]
 pub(crate) struct Reader {
     pub(crate) cluster: Arc<Cluster>,
-    inbox: Sender<Input>,
+    consensus: Arc<Consensus>,
     /// Runs large range reads.
     pub(crate) range_pool: Pool,
     /// Held while the whole store is hashed: one hash at a time.
@@ -32,10 +32,10 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
-    pub(crate) fn new(cluster: Arc<Cluster>, inbox: Sender<Input>) -> Self {
+    pub(crate) fn new(cluster: Arc<Cluster>, consensus: Arc<Consensus>) -> Self {
         Self {
             cluster,
-            inbox,
+            consensus,
             range_pool: Pool::new(1..=READING_THREADS_MAX),
             hashing: Arc::new(Semaphore::new(1)),
             downloads: Arc::new(Semaphore::new(DOWNLOADS_MAX)),
@@ -76,7 +76,7 @@ impl Reader {
 
     async fn confirm_once(&self, class: Class, deadline: Instant) -> Result<(), EtcdError> {
         let (token, confirmed) = oneshot::channel();
-        inbox::offer(&self.inbox, class, Input::Read(token))?;
+        self.consensus.submit(Input::Read(token), class.waiting_max())?;
         match tokio::time::timeout_at(deadline, confirmed).await {
             Ok(Ok(result)) => result,
             Ok(Err(_)) => Err(EtcdError::Stopped),

@@ -14,17 +14,18 @@ pub(crate) use handover::run_member;
 pub(crate) use rounds::{Consensus, Rounds};
 
 use crate::auth::access::Authority;
-use crate::member::inputs::{Input, ReadToken};
-use crate::member::wait::{log_batch, receive};
+use crate::member::cluster::Cluster;
+use crate::member::inputs::{Inbox, Input, ReadToken};
+use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
-use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig, SyncDelay};
+use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
-use parking_lot::Mutex;
+use handover::Handover;
 use std::error::Error;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 /// Gets the error of [`fatal`] first, and may restart the process instead.
@@ -53,15 +54,14 @@ pub(super) fn release(reads: Vec<ReadToken>) {
 
 /// The log's thread: writes entries in batches, with one sync for each batch.
 pub(crate) fn run_log(
-    consensus: &Consensus,
+    consensus: &Arc<Consensus>,
     log: LogWriter,
     inputs: &Receiver<LogInput>,
     synced: &Sender<()>,
 ) {
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
-    let reader = Arc::new(Mutex::new(log.reader()));
+    let reader = Arc::new(parking_lot::Mutex::new(log.reader()));
     let mut log = LogLoop::new(log, LogLoopConfig::default());
-    let (mut delay, origin) = (SyncDelay::default(), Instant::now());
     loop {
         let first = match receive(inputs, log.idle_pause().unwrap_or(Duration::MAX)) {
             Ok(first) => first,
@@ -75,21 +75,22 @@ pub(crate) fn run_log(
             Err(RecvTimeoutError::Disconnected) => break,
         };
         let work = consensus.cluster.metrics.log.work.mark();
-        let batch = log_batch(first, inputs, (&mut delay, origin), consensus.is_load_high());
+        let batch = std::iter::once(first).chain(inputs.try_iter());
         let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
-        if let Some(number) = number {
-            consensus.cluster.status.persisted.store(number, Ordering::Release);
-            let _ = synced.try_send(());
-        }
-        // These messages acknowledge entries or votes, so they must follow the sync.
-        if let (false, Some(transport)) = (send.is_empty(), consensus.cluster.transport.get()) {
-            transport.send(send);
-        }
-        if number.is_some() {
-            consensus.run_round_or_wake();
-        }
+        drystone_peer::write_directly(|| {
+            if let Some(number) = number {
+                consensus.cluster.status.persisted.store(number, Ordering::Release);
+                let _ = synced.try_send(());
+                // First, so that a follower's next proposals reach the leader before its next batch begins.
+                let _ = consensus.submit(Input::Wake, usize::MAX);
+            }
+            // These messages acknowledge entries or votes, so they must follow the sync.
+            if let (false, Some(transport)) = (send.is_empty(), consensus.cluster.transport.get()) {
+                transport.send(send);
+            }
+        });
         consensus.cluster.metrics.log.synced(work, appends);
         log.compact().unwrap_or_else(|e| stop(e));
     }
@@ -100,29 +101,34 @@ pub(crate) fn run_log(
 
 /// Reads old entries for a member that lags. This runs on a separate thread, so that it does not
 /// delay appends.
-fn read_back(consensus: &Consensus, reader: &Arc<Mutex<LogReader>>, wanted: Vec<Applied>) {
-    let (inbox, reader) = (consensus.inbox.clone(), reader.clone());
+fn read_back(
+    consensus: &Arc<Consensus>,
+    reader: &Arc<parking_lot::Mutex<LogReader>>,
+    wanted: Vec<Applied>,
+) {
+    let (receiver, reader) = (consensus.clone(), reader.clone());
     let read = move || {
         let entries = reader.lock().read(&wanted);
-        let _ = inbox.send(Input::LogRead(entries));
+        receiver.send(Input::LogRead(entries));
     };
     let spawned = std::thread::Builder::new().name("log reader".to_owned()).spawn(read);
     if let Err(error) = spawned {
         tracing::warn!(%error, "cannot read old log entries for a member that lags");
-        let _ = consensus.inbox.send(Input::LogRead(Vec::new()));
+        consensus.send(Input::LogRead(Vec::new()));
     }
 }
 
 /// The flusher's thread: flushes the store on request, one flush at a time.
 pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
     while requests.recv().is_ok() {
-        let backend = consensus.cluster.view().backend(&Authority::of_this_member()).clone();
-        match backend.flush() {
-            Ok(durable) => {
-                consensus.cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
-                consensus.wake();
-            }
-            Err(error) => fatal("failed to flush the store", &error),
-        }
+        flush(&consensus.cluster);
     }
+}
+
+/// Consensus learns of the flush at its next tick.
+pub(super) fn flush(cluster: &Cluster) {
+    let backend = cluster.view().backend(&Authority::of_this_member()).clone();
+    let durable =
+        backend.flush().unwrap_or_else(|error| fatal("failed to flush the store", &error));
+    cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
 }

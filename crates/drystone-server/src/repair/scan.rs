@@ -1,9 +1,10 @@
 //! Reads the log and the store, so that damage is found before the data is needed.
 
 use crate::auth::access::Authority;
+use crate::integrity::corrupt::frozen;
 use crate::member::cluster::Cluster;
 use drystone_backend::{Backend, Table};
-use drystone_types::LogIndex;
+use drystone_types::{LogIndex, Revision};
 use drystone_wal::{FsDisk, Identity, Wal};
 use std::convert::Infallible;
 use std::ops::{Bound, ControlFlow};
@@ -27,7 +28,8 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
         })
         .await;
         scan_log(cluster).await;
-        for table in Table::ALL {
+        scan_revisions(cluster).await;
+        for table in Table::ALL.into_iter().filter(|table| *table != Table::Key) {
             let mut from = Vec::new();
             loop {
                 let store = cluster.view().backend(&Authority::of_this_member()).clone();
@@ -40,6 +42,22 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
                 sleep(PAUSE).await;
             }
         }
+    }
+}
+
+/// Compares each record with its summary, from which the hashes between members are computed.
+async fn scan_revisions(cluster: &Cluster) {
+    let mut next = Some(Revision::default());
+    while let Some(from) = next {
+        let snapshot = frozen(cluster);
+        let Ok(read) = spawn_blocking(move || snapshot.verify(from, PIECE_BYTES as u64)).await
+        else {
+            return;
+        };
+        next = read
+            .inspect_err(|error| tracing::warn!(%error, "the scan cannot read the store"))
+            .unwrap_or_default();
+        sleep(PAUSE).await;
     }
 }
 

@@ -5,7 +5,6 @@ use crate::bootstrap::recover::{Parts, open_store};
 use crate::limits::memory::MemoryLimitLayer;
 use crate::member::cluster::Cluster;
 use crate::member::hub::{HubHandle, HubThread};
-use crate::member::inbox::INBOX_MAX;
 use crate::member::proposer::Proposer;
 use crate::member::threads::{
     ApplyLinks, ApplyThread, OnApplied, Rounds, run_flusher, run_log, run_member,
@@ -21,7 +20,7 @@ use crate::services::authorizer::Authorizer;
 use crate::tls;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
-use drystone_config::Config;
+use drystone_config::{Config, scaled};
 use drystone_datadir::{Layout, restored_state};
 use drystone_machine::Membership;
 use drystone_peer::{Dial, Fetch, Transport};
@@ -61,7 +60,6 @@ pub(super) fn launch(
         cluster.leave();
     }
 
-    let (inbox, inputs) = crossbeam_channel::bounded(INBOX_MAX);
     // The log's queue and the apply queue have no bound of their own: raft bounds what is in them.
     let (to_log, log_inputs) = crossbeam_channel::unbounded();
     let (to_apply, apply_inputs) = crossbeam_channel::unbounded();
@@ -70,7 +68,7 @@ pub(super) fn launch(
     let snapshot = machine.reader().snapshot();
     let (hub, hub_commands) = HubHandle::new(snapshot.revision(), snapshot.compacted());
     drop(snapshot);
-    let proposer = Arc::new(Proposer::new(Arc::new(cluster), inbox, to_apply));
+    let proposer = Arc::new(Proposer::new(Arc::new(cluster), to_apply));
     let services = Arc::new(make_services(proposer.clone(), hub)?);
     let backup = Backup::open(&proposer.reader, log.reader())?.map(Arc::new);
     {
@@ -84,7 +82,7 @@ pub(super) fn launch(
     let hub_thread = HubThread::of(&services.cluster, seed, services.hub.clone(), hub_commands);
     let (for_member, for_flusher) = (proposer.clone(), proposer.clone());
     let threads = vec![
-        spawn("member", move || run_member(&for_member.consensus, rounds, &inputs))?,
+        spawn("member", move || run_member(&for_member.consensus, Box::new(rounds)))?,
         spawn("apply", move || apply_thread.run())?,
         spawn("watch", move || hub_thread.run())?,
         spawn("flush", move || run_flusher(&for_flusher.consensus, &flushes))?,
@@ -155,6 +153,7 @@ fn connect(
     let mut config = drystone_peer::Config::new(services.cluster.member, services.cluster.id);
     config.peer_urls = parse_urls(&services.cluster.config.initial_advertise_peer_urls);
     config.token_hash = Some(crate::bootstrap::founding::token_hash(&services.cluster.config));
+    config.stream_bytes_max = scaled(config.stream_bytes_max).max(config.pipeline_bytes_max);
     config.read_timeout = services.cluster.config.raft_read_timeout;
     config.write_timeout = services.cluster.config.raft_write_timeout;
     let layout = services.cluster.layout.clone();

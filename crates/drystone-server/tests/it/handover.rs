@@ -1,130 +1,82 @@
 //! The hand-over of the consensus loop between threads, under shuttle's schedules.
 //!
-//! The server's own file runs here, with a loop that only records what its rounds have seen. There
-//! are no ticks, so a lost wake-up is a deadlock, which shuttle reports.
+//! The server's own file runs here, with a loop that only records what its rounds have seen. Time
+//! stands still, so a lost wake-up is a deadlock, which shuttle reports.
 
 #[path = "../../src/member/threads/handover.rs"]
 mod product;
 
-use crossbeam_channel::RecvTimeoutError;
-use drystone_member::drive::DirectRounds;
+use drystone_api::errors::EtcdError;
+use drystone_member::drive::{self, Replies};
+use drystone_types::LogIndex;
 use shuttle::scheduler::RandomScheduler;
-use shuttle::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use shuttle::sync::atomic::{AtomicU64, Ordering};
 use shuttle::sync::{Condvar, Mutex, MutexGuard};
 use shuttle::thread;
-use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-const SCHEDULES: usize = 2_000;
-const INBOX_MAX: usize = 2;
-const PROPOSALS: [u64; 2] = [1, 2];
+const SCHEDULES: usize = 4_000;
+const PROPOSALS: [u64; 3] = [1, 2, 3];
 const SYNCS: u64 = 2;
 
-enum Input {
-    Propose { id: u64 },
-    Wake,
-    Stop,
+#[derive(Debug)]
+struct NoReplies;
+
+impl Replies for NoReplies {
+    type Reply<T: std::fmt::Debug> = ();
 }
 
-/// A value for whose changes threads can wait.
-#[derive(Default)]
-struct Monitor<T>(Mutex<T>, Condvar);
-
-impl<T> Monitor<T> {
-    fn when<R>(&self, is_ready: impl Fn(&T) -> bool, change: impl FnOnce(&mut T) -> R) -> R {
-        let result = change(&mut self.1.wait_while(self.lock(), |it| !is_ready(it)).unwrap());
-        self.1.notify_all();
-        result
-    }
-
-    fn lock(&self) -> MutexGuard<'_, T> {
-        self.0.lock().unwrap()
-    }
-
-    fn try_lock(&self) -> Option<MutexGuard<'_, T>> {
-        self.0.try_lock().ok()
-    }
-}
-
-type Receiver<T> = Monitor<VecDeque<T>>;
-
-impl Receiver<Input> {
-    fn is_empty(&self) -> bool {
-        self.lock().is_empty()
-    }
-
-    fn send(&self, input: Input) {
-        self.when(|queue| queue.len() < INBOX_MAX, |queue| queue.push_back(input));
-    }
-
-    fn try_send(&self, input: Input) -> Option<()> {
-        self.when(|_| true, |queue| (queue.len() < INBOX_MAX).then(|| queue.push_back(input)))
-    }
-
-    fn try_recv(&self) -> Result<Input, ()> {
-        self.when(|_| true, VecDeque::pop_front).ok_or(())
-    }
-}
-
-fn receive(inbox: &Receiver<Input>, _: Duration) -> Result<Input, RecvTimeoutError> {
-    Ok(inbox.when(|queue| !queue.is_empty(), VecDeque::pop_front).unwrap())
-}
+type Input = drive::Input<NoReplies>;
+type Inbox = drive::Inbox<NoReplies>;
 
 #[derive(Default)]
 struct Consensus {
-    inbox: Receiver<Input>,
-    rounds: Monitor<Option<Rounds>>,
+    handover: product::Handover,
+    now: Duration,
     persisted: AtomicU64,
-    is_load_high: AtomicBool,
     /// The proposals and the last sync of the rounds that have finished.
-    seen: Monitor<(Vec<u64>, u64)>,
+    seen: Mutex<(Vec<u64>, u64)>,
+    has_seen: Condvar,
 }
 
 impl Consensus {
-    fn is_load_high(&self) -> bool {
-        self.is_load_high.load(Ordering::SeqCst)
+    fn now(&self) -> Duration {
+        self.now
     }
 }
 
-#[derive(Default)]
+/// Commits each proposal at once.
+#[derive(Debug)]
 struct Rounds {
-    proposals: Vec<u64>,
-    direct: DirectRounds,
-    /// Entries that each sync commits. With many, the load becomes high.
-    entries_per_sync: u64,
+    committed: LogIndex,
     stops: Arc<AtomicU64>,
 }
 
 impl Rounds {
-    fn until_tick(&self) -> Duration {
+    fn next_tick(&self) -> Duration {
         Duration::MAX
     }
 
-    fn admit_direct(&mut self, has_proposal: bool) -> bool {
-        self.direct.admit(has_proposal, self.until_tick())
+    fn settled(&self) -> Option<LogIndex> {
+        Some(self.committed)
     }
 
-    fn is_full(&self) -> bool {
-        self.proposals.len() == PROPOSALS.len()
-    }
-
-    fn take(&mut self, _: &Consensus, input: Input) -> bool {
-        let Input::Propose { id } = input else { return false };
-        self.proposals.push(id);
+    fn leads(&self) -> bool {
         true
     }
 
-    fn finish(&mut self, consensus: &Consensus) {
+    fn run(&mut self, consensus: &Consensus, inputs: Vec<Input>) {
         let persisted = consensus.persisted.load(Ordering::SeqCst);
-        let record = |seen: &mut (Vec<u64>, u64)| {
-            seen.0.append(&mut self.proposals);
-            seen.1 = persisted;
-        };
-        consensus.seen.when(|_| true, record);
-        let committed = persisted * self.entries_per_sync;
-        let is_load_high = self.direct.after_round(committed, persisted, Duration::ZERO);
-        consensus.is_load_high.store(is_load_high, Ordering::SeqCst);
+        let mut seen = consensus.seen.lock().unwrap();
+        for input in inputs {
+            if let Input::Propose { id, .. } = input {
+                seen.0.push(id);
+            }
+        }
+        seen.0.sort_unstable();
+        (seen.1, self.committed) = (persisted, LogIndex(seen.0.len() as u64));
+        consensus.has_seen.notify_all();
     }
 
     fn stop(self) {
@@ -132,48 +84,62 @@ impl Rounds {
     }
 }
 
-/// Runs `others` beside the member's thread, which they must stop.
-fn check(entries_per_sync: u64, others: fn(&Consensus)) {
-    let scheduler = RandomScheduler::new_from_seed(entries_per_sync, SCHEDULES);
+/// Runs `others` beside the member's thread and the log's, and then stops the loop.
+fn check(others: fn(&Consensus)) {
+    let scheduler = RandomScheduler::new_from_seed(1, SCHEDULES);
     shuttle::Runner::new(scheduler, shuttle::Config::new()).run(move || {
-        let rounds = Rounds { entries_per_sync, ..Rounds::default() };
+        let rounds = Box::new(Rounds { committed: LogIndex(0), stops: Arc::default() });
         let (consensus, stops) = (Consensus::default(), rounds.stops.clone());
         thread::scope(|scope| {
-            scope.spawn(|| product::run_member(&consensus, rounds, &consensus.inbox));
+            scope.spawn(|| product::run_member(&consensus, rounds));
             scope.spawn(|| {
-                for number in 1..=SYNCS {
-                    consensus.persisted.store(number, Ordering::SeqCst);
-                    consensus.run_round_or_wake();
-                }
+                consensus.persisted.store(1, Ordering::SeqCst);
+                consensus.wake();
+                consensus.persisted.store(SYNCS, Ordering::SeqCst);
+                let _ = consensus.queue(Input::Wake, usize::MAX);
+                consensus.run_rounds();
             });
             others(&consensus);
+            consensus.stop();
         });
         assert_eq!(stops.load(Ordering::SeqCst), 1);
-        assert!(consensus.rounds.lock().is_none());
+        assert_eq!(consensus.queue(Input::Wake, usize::MAX), Err(EtcdError::Stopped));
     });
+}
+
+fn proposal(id: u64) -> Input {
+    Input::Propose { id, data: "put".into() }
 }
 
 #[test]
 fn each_proposal_and_each_sync_gets_a_round() {
-    for entries_per_sync in [1, 1_000] {
-        check(entries_per_sync, |consensus| {
-            thread::scope(|scope| {
-                for id in PROPOSALS {
-                    let propose = move || consensus.try_round(Input::Propose { id });
-                    scope.spawn(move || propose().map(|input| consensus.inbox.send(input)));
-                }
-            });
-            consensus.seen.when(
-                |(proposals, synced)| proposals.len() >= PROPOSALS.len() && *synced == SYNCS,
-                |(proposals, _)| proposals.sort_unstable(),
-            );
-            assert_eq!(consensus.seen.lock().0, PROPOSALS);
-            consensus.inbox.send(Input::Stop);
+    check(|consensus| {
+        thread::scope(|scope| {
+            for id in PROPOSALS {
+                scope.spawn(move || {
+                    consensus.queue(proposal(id), usize::MAX).map(|()| consensus.run_rounds())
+                });
+            }
         });
-    }
+        let is_missing = |seen: &mut (Vec<u64>, u64)| seen.0 != PROPOSALS || seen.1 < SYNCS;
+        drop(consensus.has_seen.wait_while(consensus.seen.lock().unwrap(), is_missing));
+    });
 }
 
 #[test]
 fn the_loop_stops_once_while_another_thread_runs_rounds() {
-    check(1, |consensus| consensus.inbox.send(Input::Stop));
+    check(|_| {});
+}
+
+#[test]
+fn a_full_inbox_takes_only_inputs_with_a_higher_limit() {
+    shuttle::check_dfs(
+        || {
+            let consensus = Consensus::default();
+            let queued = [1, 1, 2].map(|limit| consensus.queue(proposal(1), limit));
+            assert_eq!(queued, [Ok(()), Err(EtcdError::RequestTooManyRequests), Ok(())]);
+            assert_eq!(consensus.waiting(), 2);
+        },
+        None,
+    );
 }

@@ -36,6 +36,8 @@ proptest! {
         store.fail_write_after(BATCHES - kept + 1);
         run(&store).unwrap();
         prop_assert_eq!(store.applied() == applied, !is_restore);
+        // Opening it writes summaries.
+        store.fail_write_after(usize::MAX);
         prop_assert_eq!(hashes(store), hashes(source));
     }
 }

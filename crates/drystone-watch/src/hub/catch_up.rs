@@ -18,8 +18,8 @@ impl Hub {
     }
 
     /// Reads history for unsynced watchers whose streams have room, a piece at a time; a piece
-    /// serves every watcher whose position is inside it, with [`History::changes_of`] those of one range. Stops after about `revisions_max`
-    /// revisions, and after
+    /// serves every watcher whose position is inside it, with [`History::changes_of`] those of one
+    /// range. Stops after about `revisions_max` revisions, and after
     /// [`Config::catch_up_deliveries_max`](crate::Config::catch_up_deliveries_max) revisions were
     /// delivered, counted once per watcher. Returns true when it could continue at once; false when
     /// all is done, or `history` is older than the published revision and a new view is needed.
@@ -38,22 +38,9 @@ impl Hub {
         let mut left = revisions_max.max(1);
         let mut deliveries_left = self.config.catch_up_deliveries_max.max(1);
         while left > 0 && deliveries_left > 0 {
-            let Some((from, first)) = self.next_piece() else { return Ok(false) };
-            let bytes_max = self.config.response_bytes_max.min(self.config.queue_bytes_max);
-            let mut alike = self.same_range(from, first);
-            let revisions = self.piece_revisions(alike.iter().filter(|(next, _)| *next == from));
-            let range = &self.watchers[first].wants.range;
-            let piece = history
-                .changes_of(range, from, self.revision, revisions, bytes_max)
-                .unwrap_or_else(|| {
-                    let all = self.positions.runnable.range((from, 0)..).copied();
-                    alike = all.take(self.config.catch_up_watchers_max.max(1)).collect();
-                    let revisions =
-                        self.piece_revisions(alike.iter().filter(|(next, _)| *next == from));
-                    history.changes(from, self.revision, revisions, bytes_max)
-                });
-            let piece = match piece {
-                Ok(piece) => piece,
+            let Some((from, first)) = self.next_piece() else { break };
+            let (piece, alike) = match self.read_piece(history, from, first) {
+                Ok(read) => read,
                 // The store was compacted and the hub has not been notified yet.
                 Err(HistoryError::Compacted { revision }) if revision > from => {
                     mark!("watch.history_was_compacted");
@@ -77,7 +64,52 @@ impl Hub {
                 self.deliver_piece(&piece, inside.map(|(_, slot)| slot).collect(), next, history)?;
             deliveries_left = deliveries_left.saturating_sub(watchers * piece.batches.len());
         }
+        if !self.wants_catch_up() {
+            self.dense = 0..0;
+        }
         Ok(self.wants_catch_up())
+    }
+
+    /// The piece for `first`, which is at `from`, and the positions of the watchers that it can serve.
+    fn read_piece(
+        &mut self,
+        history: &dyn History,
+        from: i64,
+        first: Slot,
+    ) -> Result<(Changes, Vec<(i64, Slot)>), HistoryError> {
+        let bytes_max = self.config.response_bytes_max.min(self.config.queue_bytes_max);
+        let alike = self.same_range(from, first);
+        let all = self
+            .positions
+            .runnable
+            .range((from, 0)..)
+            .copied()
+            .take(self.config.catch_up_watchers_max.max(1));
+        let ranges_before =
+            |end| all.clone().take_while(|(next, _)| *next < end).count() / alike.len();
+        if !self.dense.contains(&from) || ranges_before(self.dense.end) <= 1 {
+            let puts = alike.iter().any(|(_, slot)| !self.watchers[*slot].wants.no_put);
+            let (range, revisions) =
+                (&self.watchers[first].wants.range, self.piece_revisions(&alike, from));
+            if let Some(piece) = history
+                .changes_of(range, puts, from, self.revision, revisions, bytes_max)
+                .transpose()?
+            {
+                // If the other ranges are as busy as this one, they need half of these revisions or more.
+                let span = usize::try_from(piece.next - from).unwrap_or(0);
+                if piece.next <= self.revision
+                    && piece.batches.len() * ranges_before(piece.next) >= span / 2
+                {
+                    self.dense = from..piece.next;
+                }
+                return Ok((piece, alike));
+            }
+        }
+        let all = Vec::from_iter(all);
+        Ok((
+            history.changes(from, self.revision, self.piece_revisions(&all, from), bytes_max)?,
+            all,
+        ))
     }
 
     /// Where the next piece begins, and the watcher that it is for.
@@ -110,8 +142,8 @@ impl Hub {
     }
 
     /// The number of revisions of a piece: fewer when many watchers are at its beginning.
-    fn piece_revisions(&self, there: impl Iterator) -> usize {
-        let there = there.count().max(1);
+    fn piece_revisions(&self, positions: &[(i64, Slot)], from: i64) -> usize {
+        let there = positions.iter().filter(|(next, _)| *next == from).count().max(1);
         let revisions = self.config.catch_up_deliveries_max / there;
         revisions.min(self.config.response_revisions_max).max(1)
     }
@@ -193,5 +225,84 @@ impl Hub {
             }
         }
         outcome
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Config, Create, MemoryHistory};
+    use drystone_types::{KeyRange, Revision};
+    use std::cell::Cell;
+
+    /// Counts the pieces of all keys and those of one range.
+    struct Counting(MemoryHistory, Cell<usize>, Cell<usize>);
+
+    impl History for Counting {
+        fn changes(
+            &self,
+            from: i64,
+            to: i64,
+            revisions: usize,
+            bytes: usize,
+        ) -> Result<Changes, HistoryError> {
+            self.1.update(|it| it + 1);
+            self.0.changes(from, to, revisions, bytes)
+        }
+
+        fn changes_of(
+            &self,
+            range: &KeyRange,
+            _: bool,
+            from: i64,
+            to: i64,
+            revisions: usize,
+            _: usize,
+        ) -> Option<Result<Changes, HistoryError>> {
+            self.2.update(|it| it + 1);
+            let mut piece = self.0.changes(from, to, usize::MAX, usize::MAX).unwrap();
+            piece.batches.retain(|batch| range.contains(&batch.events[0].key));
+            piece.next = piece.batches.get(revisions).map_or(piece.next, |batch| batch.revision);
+            piece.batches.truncate(revisions);
+            Some(Ok(piece))
+        }
+
+        fn value_at(&self, revision: Revision) -> Result<Option<bytes::Bytes>, HistoryError> {
+            self.0.value_at(revision)
+        }
+
+        fn revision(&self) -> i64 {
+            self.0.revision()
+        }
+
+        fn compacted(&self) -> i64 {
+            self.0.compacted()
+        }
+    }
+
+    #[test]
+    fn all_keys_are_read_only_if_many_busy_ranges_need_them() {
+        let pieces = |ranges: usize| {
+            let mut store = Counting(MemoryHistory::new(), Cell::new(0), Cell::new(0));
+            (0..2_000).for_each(|n| _ = store.0.put_one(format!("{}/", n % 20), "v"));
+            let config = Config { response_revisions_max: 25, ..Config::default() };
+            let mut hub = Hub::new(config, 7, store.revision(), store.compacted());
+            let streams = Vec::from_iter((0..ranges).map(|_| hub.open_stream(Default::default())));
+            for (n, stream) in streams.iter().enumerate() {
+                let range = KeyRange::prefix(format!("{n}/").as_bytes());
+                hub.create(*stream, Create { start_revision: 2, ..Create::new(range) });
+            }
+            while hub.catch_up(&store, 1).unwrap() {}
+            for stream in streams {
+                assert_eq!(
+                    hub.drain(stream, 1 << 20).iter().map(|it| it.events.len()).sum::<usize>(),
+                    100
+                );
+            }
+            (store.1.get(), store.2.get())
+        };
+        assert_eq!(pieces(3), (0, 12));
+        let (shared, own) = pieces(20);
+        assert!(shared <= 100 && own <= 30, "{shared} {own}");
     }
 }

@@ -285,7 +285,7 @@ impl World {
             awake: [false; 4],
             timers: [Timer::default(); 4],
             consensus: ConsensusLoop::new(self.consensus_config(), node, first_tick),
-            inbox: VecDeque::new(),
+            inbox: Default::default(),
             announcement: None,
             serving: false,
             own_change: None,
@@ -347,7 +347,8 @@ impl World {
         ApplierConfig {
             machine: MachineConfig {
                 store: drystone_mvcc::Config::default()
-                    .with_value_cache_bytes(knobs.value_cache_bytes),
+                    .with_value_cache_bytes(knobs.value_cache_bytes)
+                    .with_summary_block_bytes(64),
                 lease: LeaseConfig {
                     ttl_seconds_min: flags.ttl_seconds_min,
                     expiry_retry: Duration::from_millis(knobs.expiry_retry_ms),

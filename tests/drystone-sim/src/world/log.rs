@@ -9,7 +9,7 @@ use drystone_member::{Append, Persisted};
 impl World {
     pub(super) fn run_log(&mut self, m: usize) {
         let Some(process) = &self.hosts[m].process else { return };
-        if !process.syncing && !process.log_inputs.is_empty() && !self.is_sync_delayed(m) {
+        if !process.syncing && !process.log_inputs.is_empty() {
             self.begin_sync(m);
         }
     }
@@ -21,7 +21,7 @@ impl World {
         let waiting = inbox.len();
         let inputs = std::iter::from_fn(|| log_inputs.pop_front());
         let gathered = log.gather(inputs, |wanted| {
-            inbox.push_back(Input::LogRead(log_reader.read(&wanted)));
+            inbox.push(Input::LogRead(log_reader.read(&wanted)));
         });
         let has_read = inbox.len() > waiting;
         if let Err(error) = gathered {
@@ -59,7 +59,7 @@ impl World {
             return self.crash_as_scheduled(m);
         }
         if number.is_some() {
-            self.run_round_or_wake(m, None);
+            self.run_round_or_wake(m, Input::Wake);
             // The apply loop installs a snapshot only after this.
             self.wake(m, Actor::Apply);
         }
@@ -90,9 +90,6 @@ impl World {
     /// The log had no input for a while.
     pub(super) fn log_idle(&mut self, m: usize) {
         let Some(process) = &mut self.hosts[m].process else { return };
-        if process.load.delay.deadline().is_some() {
-            return self.run_log(m);
-        }
         if process.syncing || !process.log_inputs.is_empty() {
             return;
         }

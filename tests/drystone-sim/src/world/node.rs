@@ -107,7 +107,7 @@ impl World {
         let clock = self.hosts[m].clock.duration(self.now);
         let Some(process) = &mut self.hosts[m].process else { return };
         while !process.consensus.is_full() {
-            let Some(input) = process.inbox.pop_front() else { break };
+            let Some(input) = process.inbox.pop(clock) else { break };
             match &input {
                 Input::Lead(command) => self.checkers.expiry.decided(m, command),
                 Input::Peer(message) => self.checkers.expiry.received(m, message),
@@ -193,13 +193,11 @@ impl World {
     pub(super) fn await_inputs(&mut self, m: usize) {
         let clock = self.hosts[m].clock.duration(self.now);
         let Some(process) = &self.hosts[m].process else { return };
-        let (timer, next_tick) =
-            (process.timers[Actor::Node as usize], process.consensus.next_tick());
-        if !process.inbox.is_empty() {
+        let (due_at, next_tick) = (process.inbox.due_at(), process.consensus.next_tick());
+        if due_at <= clock {
             self.wake(m, Actor::Node);
-        }
-        if timer.due.is_none() {
-            self.set_timer(m, Actor::Node, next_tick.saturating_sub(clock));
+        } else {
+            self.set_timer(m, Actor::Node, due_at.min(next_tick).saturating_sub(clock));
         }
     }
 

@@ -16,6 +16,7 @@ use drystone_wal::testing::CrashMode;
 use rand::Rng;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 impl World {
     /// Copies a member's disks, and puts the copy in their place later.
@@ -46,7 +47,12 @@ impl World {
         self.checkers.raft.put_back(m);
         self.start(m);
         if let Some(process) = &mut self.hosts[m].process {
-            process.inbox.push_front(Input::Peer(heartbeat));
+            // Before the read of its start, since a round may take only one input.
+            let mut later = std::mem::take(&mut process.inbox);
+            process.inbox.push(Input::Peer(heartbeat));
+            while let Some(input) = later.pop(Duration::ZERO) {
+                process.inbox.push(input);
+            }
             self.run_node(m);
             self.begin_sync(m);
             self.synced(m);

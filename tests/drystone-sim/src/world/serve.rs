@@ -80,7 +80,7 @@ impl World {
             self.proposed(id, settings);
         }
         let data = settings.map_or_else(|| command.encode_to_vec(), |it| it.encode(&command));
-        self.run_round_or_wake(m, Some(Input::Propose { id, data: data.into() }));
+        self.run_round_or_wake(m, Input::Propose { id, data: data.into() });
     }
 
     pub(super) fn confirm(&mut self, m: usize, id: u64) {

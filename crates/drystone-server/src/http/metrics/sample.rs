@@ -109,7 +109,7 @@ fn raft(proposer: &Proposer, registry: &Registry) {
 }
 
 fn queues(services: &Services, registry: &Registry) {
-    size(registry, metric!("drystone_inbox_depth"), services.proposer.consensus.inbox.len());
+    size(registry, metric!("drystone_inbox_depth"), services.proposer.consensus.waiting());
     size(registry, metric!("drystone_inbox_depth_max"), crate::member::inbox::INBOX_MAX);
     size(registry, metric!("drystone_apply_queue_depth"), services.proposer.consensus.apply.len());
     let (bytes, bytes_max) = services.memory_limit.bytes();

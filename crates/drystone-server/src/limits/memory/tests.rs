@@ -210,3 +210,16 @@ fn a_promise_holds_when_other_connections_have_shrunk_the_share() {
     layer.uploads(&own).promise(None);
     assert!(layer.reserve(&own, 1).is_none());
 }
+
+#[test]
+fn above_the_soft_limit_only_uploads_and_large_responses_wait() {
+    let all = Budget { bytes_max: ALL_BYTES_MAX, soft_max: 32 << 20, used: AtomicUsize::new(0) };
+    let layer = MemoryLimitLayer { all: Arc::new(all) };
+    let unread = layer.reserve(&connection(), CALL_BYTES).unwrap();
+    unread.hold(60 << 20);
+    let call = layer.reserve(&connection(), 1 << 20).unwrap();
+    assert_eq!(layer.uploads(&connection()).spare_bytes(), 0);
+    assert!(call.try_expect(SMALL_BYTES_MAX) && !call.try_expect(4 << 20));
+    drop(unread);
+    assert!(call.try_expect(4 << 20));
+}

@@ -68,11 +68,11 @@ fn a_stream_reports_its_room_only_after_the_hub_found_none() {
 #[tokio::test]
 async fn a_sender_waits_at_a_full_queue_until_the_hub_takes_commands() {
     let (thread, handle) = hub();
-    while handle.try_send(Command::Replaced).is_ok() {}
+    while handle.try_send(Command::Wake).is_ok() {}
     let mut stop = std::pin::pin!(handle.send(Command::Stop));
     assert!(futures::poll!(&mut stop).is_pending());
     let thread = std::thread::spawn(|| thread.run());
     assert!(stop.await);
     thread.join().unwrap();
-    assert!(!handle.send(Command::Replaced).await);
+    assert!(!handle.send(Command::Wake).await);
 }

@@ -6,6 +6,7 @@ use crate::auth::tokens::Tokens;
 use crate::member::checkpoint;
 use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
+use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Oneshot, ReadToken};
 use crate::member::proposer::Proposer;
 use crate::member::snapshots::Received;
@@ -22,10 +23,10 @@ use drystone_machine::quota::QuotaMonitor;
 use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
 use drystone_machine::{FeatureLevel, Membership, Migration};
 use drystone_member::Applier;
-use drystone_member::Decision;
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
+use drystone_member::{Decision, Work};
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
 use std::path::Path;
@@ -35,6 +36,8 @@ use std::time::{Duration, Instant};
 
 /// How often the size of the store is compared with the quota.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+/// Batches that have queued up are applied as one, up to this size.
+const JOINED_BYTES_MAX: usize = 256 << 10;
 /// Revisions that one step of a compaction looks at: a fifth of a millisecond.
 const SWEEP_STEP_REVISIONS: usize = 100;
 
@@ -49,6 +52,8 @@ pub(crate) struct ApplyThread {
     compaction_began: Option<Instant>,
     quota: QuotaMonitor,
     next_quota_check: Duration,
+    /// The revision of the permissions that the hub was told of, and whether they were enforced.
+    auth: (u64, bool),
 }
 
 /// The other parts of the server that the apply thread uses.
@@ -91,6 +96,7 @@ impl ApplyThread {
             compaction_began: None,
             quota: QuotaMonitor::new(cluster.config.quota()),
             next_quota_check: now,
+            auth: (0, false),
             cluster,
             proposer,
         }
@@ -98,6 +104,7 @@ impl ApplyThread {
 
     /// Runs until [`ApplyInput::Stop`].
     pub(crate) fn run(mut self) {
+        let mut next = None;
         loop {
             let now = self.cluster.now();
             if now >= self.next_quota_check {
@@ -109,15 +116,19 @@ impl ApplyThread {
             let membership = self.apply.machine().membership();
             for command in commands.filter(|command| is_proposed(&command.decision, membership)) {
                 // If the inbox is full, the lessor repeats the command after a pause.
-                if self.proposer.consensus.inbox.try_send(Input::Lead(command)).is_err() {
+                if self.proposer.consensus.offer(Input::Lead(command), INBOX_MAX).is_err() {
                     break;
                 }
             }
             if self.apply.is_sweep_due(now) {
                 self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
             }
-            match receive(&self.inputs, self.apply.wait(now)) {
+            let is_full = self.apply.machine().alarms().is_set(Alarm::NoSpace);
+            let wait_max = if is_full { QUOTA_CHECK_INTERVAL } else { Duration::MAX };
+            let wait = self.apply.wait(now).min(wait_max);
+            match next.take().map_or_else(|| receive(&self.inputs, wait), Ok) {
                 Ok(ApplyInput::Stop) | Err(RecvTimeoutError::Disconnected) => return,
+                Ok(ApplyInput::Work(work)) => next = self.take_work(work),
                 Ok(input) => {
                     if let Some(answer) = self.apply.take(input, self.cluster.now()) {
                         self.reply(answer);
@@ -127,6 +138,23 @@ impl ApplyThread {
             }
             self.apply_all().unwrap_or_else(|e| fatal("failed to apply committed entries", &e));
             self.answer_lease_batches();
+        }
+    }
+
+    /// Takes `work` and the work that is queued behind it. Returns the input that it has stopped at.
+    fn take_work(&mut self, mut work: Vec<Work>) -> Option<ApplyInput> {
+        let size = |work: &Work| match work {
+            Work::Entries(entries) => entries.iter().map(|entry| entry.data.len()).sum(),
+            Work::Install { .. } => JOINED_BYTES_MAX,
+        };
+        let mut bytes = 0;
+        loop {
+            bytes += work.iter().map(size).sum::<usize>();
+            self.apply.take(ApplyInput::Work(work), self.cluster.now());
+            match self.inputs.try_recv().ok()? {
+                ApplyInput::Work(more) if bytes < JOINED_BYTES_MAX => work = more,
+                next => return Some(next),
+            }
         }
     }
 
@@ -193,7 +221,7 @@ impl ApplyThread {
                 );
             }
             ApplyAnswer::Consensus(input) => {
-                let _ = self.proposer.consensus.inbox.send(input);
+                self.proposer.consensus.send(input);
             }
         }
     }
@@ -339,6 +367,10 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn tokens_changed(&mut self, changes: Vec<TokenChange>) {
         let revision = self.apply.machine().auth().revision();
+        let auth = (revision, self.apply.machine().auth().is_enabled());
+        if std::mem::replace(&mut self.auth, auth) != auth {
+            self.links.hub.wake();
+        }
         self.links.tokens.change(changes, revision, self.cluster.now());
     }
 
@@ -377,7 +409,7 @@ impl ApplyDriver<Oneshot> for ApplyThread {
         // If the state machine refused the change, it has no id here, and its caller gets the error
         // through `answer`.
         let waiter = self.proposer.consensus.waiters.remove(&change.id).map(|(_, waiter)| waiter);
-        let _ = self.proposer.consensus.inbox.send(Input::Membership(index, change, waiter));
+        self.proposer.consensus.send(Input::Membership(index, change, waiter));
     }
 
     fn answer(&mut self, id: u64, answer: Result<Answer, EtcdError>) {

@@ -1,89 +1,140 @@
 //! Which thread runs a round of consensus.
 //!
-//! The member's thread runs rounds for the inputs of its inbox, and for ticks. A worker with a proposal,
-//! or the log's thread after a sync, runs the round itself if the loop is idle. If it cannot, it must
-//! leave an input in the inbox: the running round may have read the counters already.
+//! Waking a thread costs more than a round. So the thread that has brought a request, a message or a sync
+//! runs the round itself, unless another one is running. The member's thread runs the rest, and ticks.
 
 // Only from the parent: `tests/it/handover.rs` compiles this file with shuttle's locks.
-use super::{Consensus, Input, Receiver, RecvTimeoutError, Rounds, receive};
+use super::{Condvar, Consensus, Inbox, Input, Mutex, MutexGuard, Rounds};
+use drystone_api::errors::EtcdError;
+use std::sync::PoisonError;
+use std::time::Duration;
 
-/// How often a round with proposals yields under high load, so that more of them join it.
-const YIELDS_MAX: usize = 4;
+/// A commit lets the next batch of proposals go, which takes a second round. Further ones would keep a
+/// thread from its own work.
+const OWN_ROUNDS_MAX: usize = 2;
 
-/// Runs until [`Input::Stop`]. Meanwhile the loop is in [`Consensus::rounds`].
-pub(crate) fn run_member(consensus: &Consensus, mut rounds: Rounds, inbox: &Receiver<Input>) {
+#[derive(Debug, Default)]
+pub(super) struct Handover {
+    state: Mutex<State>,
+    member: Condvar,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    inbox: Inbox,
+    /// The thread that runs a round has taken it.
+    rounds: Option<Box<Rounds>>,
+    /// When the member's thread looks at the state again.
+    member_wakes_at: Duration,
+    is_stopped: bool,
+}
+
+type Locked<'a> = MutexGuard<'a, State>;
+
+impl State {
+    /// While a round runs nothing is due: its thread looks again afterwards.
+    fn due_at(&self) -> Duration {
+        self.rounds.as_ref().map_or(Duration::MAX, |it| it.next_tick().min(self.inbox.due_at()))
+    }
+}
+
+/// Runs until [`Consensus::stop`].
+pub(crate) fn run_member(consensus: &Consensus, mut rounds: Box<Rounds>) {
     // Apply the committed entries of the log before the first input.
-    rounds.finish(consensus);
-    let mut timeout = rounds.until_tick();
-    *consensus.rounds.lock() = Some(rounds);
-    let _running = Running(consensus);
-    loop {
-        let first = receive(inbox, timeout);
-        let mut slot = consensus.rounds.lock();
-        let rounds = slot.as_mut().expect("no round panicked");
-        let mut has_proposals = match first {
-            Ok(Input::Stop) | Err(RecvTimeoutError::Disconnected) => return,
-            Ok(input) => rounds.take(consensus, input),
-            Err(RecvTimeoutError::Timeout) => false,
-        };
-        let mut yields = if consensus.is_load_high() { YIELDS_MAX } else { 0 };
-        // Handle more inputs in the same round: they share one append, one sync and one message
-        // to each member.
-        while !rounds.is_full() {
-            match inbox.try_recv() {
-                Ok(Input::Stop) => return,
-                Ok(input) => has_proposals |= rounds.take(consensus, input),
-                Err(_) if has_proposals && yields > 0 => {
-                    yields -= 1;
-                    std::thread::yield_now();
-                }
-                Err(_) => break,
+    rounds.run(consensus, Vec::new());
+    let mut state = consensus.put_back(rounds);
+    while !state.is_stopped {
+        state.member_wakes_at = state.due_at();
+        state = match state.member_wakes_at.saturating_sub(consensus.now()) {
+            Duration::ZERO => {
+                drop(state);
+                drystone_peer::write_directly(|| drop(consensus.round(consensus.lock())));
+                consensus.lock()
             }
-        }
-        rounds.finish(consensus);
-        timeout = rounds.until_tick();
+            wait => {
+                consensus
+                    .handover
+                    .member
+                    .wait_timeout(state, wait)
+                    .unwrap_or_else(PoisonError::into_inner)
+                    .0
+            }
+        };
     }
 }
 
 impl Consensus {
-    /// Wakes the member's thread after a counter changed.
+    fn lock(&self) -> Locked<'_> {
+        self.handover.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn waiting(&self) -> usize {
+        self.lock().inbox.len()
+    }
+
+    /// Queues an input unless so many wait. [`Self::run_rounds`] or [`Self::wake`] must follow.
+    pub(super) fn queue(&self, input: Input, waiting_max: usize) -> Result<(), EtcdError> {
+        let mut state = self.lock();
+        if state.is_stopped {
+            return Err(EtcdError::Stopped);
+        }
+        if state.inbox.len() >= waiting_max {
+            return Err(EtcdError::RequestTooManyRequests);
+        }
+        state.inbox.push(input);
+        Ok(())
+    }
+
+    /// Has the member's thread run a round.
     pub(crate) fn wake(&self) {
-        // A full inbox keeps the thread awake anyway.
-        let _ = self.inbox.try_send(Input::Wake);
+        let mut state = self.lock();
+        state.inbox.push(Input::Wake);
+        self.leave_to_member(state);
     }
 
-    /// As [`Self::wake`], but runs the round on this thread if it may.
-    pub(super) fn run_round_or_wake(&self) {
-        if self.try_round(Input::Wake).is_some() {
-            self.wake();
+    /// Runs the rounds that are due on this thread. Never waits for another round.
+    pub(super) fn run_rounds(&self) {
+        let mut state = self.lock();
+        for _ in 0..OWN_ROUNDS_MAX {
+            if state.due_at() <= self.now() {
+                state = self.round(state);
+            }
         }
+        self.leave_to_member(state);
     }
 
-    /// Runs a round for `input` on this thread, or returns it for the inbox. Never waits.
-    pub(crate) fn try_round(&self, input: Input) -> Option<Input> {
-        let has_proposal = matches!(input, Input::Propose { .. });
-        if self.inbox.is_empty()
-            && let Some(mut slot) = self.rounds.try_lock()
-            // Taken out, so that a panic ends the loop also in a program that unwinds.
-            && let Some(mut rounds) = slot.take_if(|it| it.admit_direct(has_proposal))
-        {
-            rounds.take(self, input);
-            rounds.finish(self);
-            *slot = Some(rounds);
-            return None;
+    /// Drops the inputs that wait. The log's thread ends after the last round.
+    pub(crate) fn stop(&self) {
+        let stopped = State { is_stopped: true, ..State::default() };
+        let state = std::mem::replace(&mut *self.lock(), stopped);
+        state.rounds.into_iter().for_each(|rounds| rounds.stop());
+        self.handover.member.notify_one();
+    }
+
+    fn round<'a>(&'a self, mut state: Locked<'a>) -> Locked<'a> {
+        let Some(mut rounds) = state.rounds.take() else { return state };
+        let (now, mut inputs) = (self.now(), Vec::with_capacity(state.inbox.len()));
+        inputs.extend(std::iter::from_fn(|| state.inbox.pop(now)));
+        drop(state);
+        rounds.run(self, inputs);
+        self.put_back(rounds)
+    }
+
+    fn put_back(&self, rounds: Box<Rounds>) -> Locked<'_> {
+        let mut state = self.lock();
+        state.inbox.settled(rounds.settled(), rounds.leads(), self.now());
+        match state.is_stopped {
+            true => rounds.stop(),
+            false => state.rounds = Some(rounds),
         }
-        Some(input)
+        state
     }
-}
 
-/// Stops the loop when it is dropped, also by a panic. The log's thread waits for that.
-struct Running<'a>(&'a Consensus);
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        let rounds = self.0.rounds.lock().take();
-        if let Some(rounds) = rounds {
-            rounds.stop();
+    fn leave_to_member(&self, mut state: Locked<'_>) {
+        if state.due_at() < state.member_wakes_at {
+            state.member_wakes_at = Duration::ZERO;
+            drop(state);
+            self.handover.member.notify_one();
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Rounds of the consensus loop, and their effects. `handover.rs` decides which thread runs them.
 
-use super::{fatal, release, send};
+use super::{Handover, fatal, release, send};
 use crate::member::cluster::Cluster;
 use crate::member::inputs::{ApplyInput, Input, Oneshot, ReadToken, Reply};
 use crossbeam_channel::Sender;
@@ -8,26 +8,21 @@ use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_member::drive::{
-    ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, DirectRounds, LogInput,
-    Progress,
+    ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
 };
 use drystone_member::{Leadership, Node};
 use drystone_raft::{Message, StepError};
 use drystone_types::{LogIndex, Term};
-use parking_lot::Mutex;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
-/// The consensus loop. Only the member's thread waits for its lock; the others try it.
+/// The consensus loop.
 #[derive(Debug)]
 pub(crate) struct Rounds {
     core: ConsensusLoop<Oneshot>,
     log: Sender<LogInput>,
-    /// Origin of the loop's time. This is real time, not the runtime's clock, which tests may
-    /// pause: the other members' election timeouts go on meanwhile.
-    origin: Instant,
-    direct: DirectRounds,
 }
 
 impl Rounds {
@@ -38,34 +33,36 @@ impl Rounds {
             ..ConsensusLoopConfig::new(tick)
         };
         let core = ConsensusLoop::new(config, node, tick);
-        Self { core, log, origin: Instant::now(), direct: DirectRounds::default() }
+        Self { core, log }
     }
 
-    pub(super) fn until_tick(&self) -> Duration {
-        self.core.next_tick().saturating_sub(self.origin.elapsed())
+    pub(super) fn next_tick(&self) -> Duration {
+        self.core.next_tick()
     }
 
-    /// Whether another thread than the member's may run a round now.
-    pub(super) fn admit_direct(&mut self, has_proposal: bool) -> bool {
-        self.direct.admit(has_proposal, self.until_tick())
+    pub(super) fn settled(&self) -> Option<LogIndex> {
+        self.core.node().settled()
     }
 
-    /// Whether the current round has enough inputs.
-    pub(super) fn is_full(&self) -> bool {
-        self.core.is_full()
+    pub(super) fn leads(&self) -> bool {
+        self.core.node().leadership().is_leader
     }
 
-    /// Adds an input to the current round. Returns whether it was a proposal.
-    pub(super) fn take(&mut self, consensus: &Consensus, input: Input) -> bool {
-        let is_proposal = matches!(input, Input::Propose { .. });
-        if let Err(error) = self.core.take(input) {
-            exit_unless_harmless(consensus, &error);
+    /// Runs one round, or more if the inputs do not fit into one.
+    pub(super) fn run(&mut self, consensus: &Consensus, inputs: Vec<Input>) {
+        for input in inputs {
+            if self.core.is_full() {
+                self.finish(consensus);
+            }
+            if let Err(error) = self.core.take(input) {
+                exit_unless_harmless(consensus, &error);
+            }
         }
-        is_proposal
+        self.finish(consensus);
     }
 
     /// Ends the current round, and carries out its effects.
-    pub(super) fn finish(&mut self, consensus: &Consensus) {
+    fn finish(&mut self, consensus: &Consensus) {
         let status = &consensus.cluster.status;
         if status.should_campaign.swap(false, Ordering::AcqRel) {
             self.core.campaign();
@@ -85,15 +82,13 @@ impl Rounds {
         if self.core.node().has_leader() {
             status.rounds_with_leader.fetch_add(1, Ordering::SeqCst);
         }
-        let (now, is_waiting) = (self.origin.elapsed(), |id| consensus.waiters.contains_key(&id));
+        let (now, is_waiting) = (consensus.now(), |id| consensus.waiters.contains_key(&id));
         let round = self.core.finish_round(now, progress, is_waiting);
         status.has_lost_entries.store(self.core.node().has_lost_entries(), Ordering::Release);
         if round.is_heartbeat_late {
             consensus.cluster.metrics.late_ticks.increment(1);
         }
         round.carry_out(&mut Driver { consensus, log: &self.log });
-        let is_load_high = self.direct.after_round(status.committed(), progress.persisted, now);
-        status.is_load_high.store(is_load_high, Ordering::Relaxed);
     }
 
     /// Ends the loop, and with it the log's inputs.
@@ -108,25 +103,58 @@ impl Rounds {
 #[derive(Debug)]
 pub(crate) struct Consensus {
     pub(super) cluster: Arc<Cluster>,
-    pub(crate) inbox: Sender<Input>,
     pub(crate) apply: Sender<ApplyInput>,
     /// Requests that wait for the result of their proposal, by its id.
     pub(crate) waiters: DashMap<u64, Reply>,
-    /// The loop, while the member's thread runs.
-    pub(super) rounds: Mutex<Option<Rounds>>,
+    pub(super) handover: Handover,
+    origin: Instant,
+}
+
+impl Wake for Consensus {
+    fn wake(self: Arc<Self>) {
+        drystone_peer::write_directly(|| self.run_rounds());
+    }
 }
 
 impl Consensus {
-    pub(crate) fn new(
-        cluster: Arc<Cluster>,
-        inbox: Sender<Input>,
-        apply: Sender<ApplyInput>,
-    ) -> Self {
-        Self { cluster, inbox, apply, waiters: DashMap::new(), rounds: Mutex::new(None) }
+    pub(crate) fn new(cluster: Arc<Cluster>, apply: Sender<ApplyInput>) -> Self {
+        Self {
+            cluster,
+            apply,
+            waiters: DashMap::new(),
+            handover: Handover::default(),
+            origin: Instant::now(),
+        }
     }
 
-    pub(super) fn is_load_high(&self) -> bool {
-        self.cluster.status.is_load_high.load(Ordering::Relaxed)
+    /// Real time, not the runtime's clock, which tests may pause: the other members' election timeouts go
+    /// on meanwhile.
+    pub(super) fn now(&self) -> Duration {
+        self.origin.elapsed()
+    }
+
+    /// Queues an input unless so many wait. This thread runs the round, at the end of its batch of
+    /// wake-ups, so the caller must hold no lock.
+    ///
+    /// # Errors
+    /// [`EtcdError::RequestTooManyRequests`]; [`EtcdError::Stopped`].
+    pub(crate) fn submit(
+        self: &Arc<Self>,
+        input: Input,
+        waiting_max: usize,
+    ) -> Result<(), EtcdError> {
+        self.queue(input, waiting_max).map(|()| crate::wakeups::wake(Waker::from(self.clone())))
+    }
+
+    /// [`Self::submit`] that leaves the round to the member's thread.
+    pub(crate) fn offer(&self, input: Input, waiting_max: usize) -> Result<(), EtcdError> {
+        self.queue(input, waiting_max).map(|()| self.wake())
+    }
+
+    /// [`Self::offer`] for an input that must not be lost, and of which there are few.
+    pub(crate) fn send(&self, input: Input) {
+        // After a stop nothing needs it.
+        let _ = self.offer(input, usize::MAX);
     }
 
     /// Sends the result of a proposal to its waiter, if there is one.

@@ -1,4 +1,5 @@
-//! How the loops trade latency for fewer wake-ups under high load. All times are since any one origin.
+//! Released items that [`Inbox`](super::Inbox) has replaced. All times are since any one origin.
+#![expect(deprecated, reason = "they are defined here")]
 
 use std::time::Duration;
 
@@ -22,15 +23,9 @@ const DELAY_MAX: Duration = Duration::from_millis(3);
 /// few entries. It doubles each time, up to this.
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
-/// The hub does not pause up to one response in this time, which is 100,000 a second.
-const PER_RESPONSE: Duration = Duration::from_micros(10);
-/// The responses of this much time may be sent at once.
-const BURST: Duration = Duration::from_millis(50);
-/// The most that a pause adds to the latency of an event.
-const PAUSE_MAX: Duration = Duration::from_millis(10);
-
 /// Whether the load is high: a leaky bucket of committed entries.
 #[derive(Debug, Default)]
+#[deprecated(note = "`Inbox` batches proposals at every rate")]
 pub struct CommitRate {
     committed: u64,
     /// When the bucket is empty again.
@@ -58,6 +53,7 @@ impl CommitRate {
 ///
 /// Waking the member's thread takes longer than a short round, and a write would wake it twice.
 #[derive(Debug, Default)]
+#[deprecated(note = "`Inbox` batches proposals at every rate")]
 pub struct DirectRounds {
     rate: CommitRate,
     persisted: u64,
@@ -91,6 +87,7 @@ impl DirectRounds {
 /// On a fast disk few entries arrive during one sync. Each sync wakes four threads and writes the
 /// log's last page again.
 #[derive(Debug, Default)]
+#[deprecated(note = "`Inbox` batches proposals at every rate")]
 pub struct SyncDelay {
     deadline: Option<Duration>,
     entries: usize,
@@ -125,25 +122,6 @@ impl SyncDelay {
         self.deadline = None;
         self.backoff = (2 * self.backoff).clamp(DELAY_MAX, BACKOFF_MAX);
         self.off_until = now + self.backoff;
-    }
-}
-
-/// Pauses the watch hub while it sends very many responses: a token bucket of responses.
-///
-/// A response costs the server and the client several times as much as one more event in it. The
-/// events that arrive during a pause share one response for each watcher.
-#[derive(Debug, Default)]
-pub struct HubPause {
-    /// When the bucket is full again.
-    full_at: Duration,
-}
-
-impl HubPause {
-    /// The pause after so many responses with events.
-    pub fn after(&mut self, responses: usize, now: Duration) -> Duration {
-        let cost = PER_RESPONSE * u32::try_from(responses).unwrap_or(u32::MAX);
-        self.full_at = (self.full_at.max(now) + cost).min(now + BURST + PAUSE_MAX);
-        self.full_at.saturating_sub(now + BURST)
     }
 }
 
@@ -200,17 +178,5 @@ mod tests {
         now += BACKOFF_MAX;
         assert!(waits_at(now, ENTRIES_ENOUGH) && waits_at(now, 0));
         assert!(!waits_at(now, 0) && waits_at(now + DELAY_MAX, 0));
-    }
-
-    #[test]
-    fn only_a_lasting_high_rate_is_paused() {
-        let (mut pause, millis) = (HubPause::default(), Duration::from_millis);
-        for now in 0..1_000 {
-            assert_eq!(pause.after(100, millis(now)), Duration::ZERO);
-        }
-        assert_eq!(pause.after(5_000, millis(1_000)), Duration::ZERO);
-        assert_eq!(pause.after(200, millis(1_000)), millis(2));
-        assert_eq!(pause.after(usize::MAX, millis(1_002)), millis(10));
-        assert_eq!(pause.after(0, millis(1_012)), Duration::ZERO);
     }
 }

@@ -1,0 +1,90 @@
+//! The memory that this process may use.
+
+use std::path::Path;
+use std::sync::LazyLock;
+
+const VARIABLE: &str = "DRYSTONE_MEMORY_BYTES";
+/// The defaults and the limits of buffers are made for this much memory.
+const FULL_BYTES: usize = 2 << 30;
+/// With buffers for less, a request of the usual maximum size would not fit.
+const BYTES_MIN: usize = 128 << 20;
+
+static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
+    let Some(text) = std::env::var_os(VARIABLE).filter(|text| !text.is_empty()) else {
+        return Ok(of_cgroup(|path| std::fs::read_to_string(path).ok()));
+    };
+    let bytes = text.to_str().and_then(|text| text.trim().parse().ok());
+    // A number of MiB is a likely mistake.
+    let bytes = bytes.filter(|it| !(1..1 << 20).contains(it)).ok_or_else(|| {
+        format!(
+            "{VARIABLE} is {text:?}; give a number of bytes, such as 134217728, or 0 for no limit"
+        )
+    })?;
+    Ok((bytes > 0).then_some(bytes))
+});
+
+/// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else of the cgroup.
+///
+/// # Errors
+/// What is wrong with the variable.
+pub fn memory_limit() -> Result<Option<usize>, String> {
+    LIMIT.clone()
+}
+
+/// A size for a process with 2 GiB or more, reduced in proportion to a lower [`memory_limit`].
+#[must_use]
+pub fn scaled(size: usize) -> usize {
+    let limit = LIMIT.as_ref().ok().copied().flatten().unwrap_or(FULL_BYTES);
+    size.saturating_mul(limit.clamp(BYTES_MIN, FULL_BYTES) >> 20) / (FULL_BYTES >> 20)
+}
+
+/// The lowest limit of the cgroup and its ancestors. In a container without a cgroup namespace the path
+/// is the host's, and only the root exists.
+fn of_cgroup(read: impl Fn(&Path) -> Option<String>) -> Option<usize> {
+    let lowest = |line: &str| {
+        let (controllers, path) = line.split_once(':')?.1.split_once(":/")?;
+        let (root, files): (_, &[_]) = match controllers {
+            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
+            _ if controllers.split(',').any(|it| it == "memory") => {
+                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
+            }
+            _ => return None,
+        };
+        let folders = Path::new(path).ancestors().map(|folder| Path::new(root).join(folder));
+        let files = folders.flat_map(|folder| files.iter().map(move |file| folder.join(file)));
+        files.filter_map(|file| read(&file)?.trim().parse().ok()).min()
+    };
+    // Version 1 shows no limit as a number near 2^63.
+    read(Path::new("/proc/self/cgroup"))?
+        .lines()
+        .filter_map(lowest)
+        .min()
+        .filter(|it| *it < usize::MAX / 4)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lowest_limit_on_the_way_to_the_root_counts() {
+        let limit = |own: &str, files: &[(&str, &str)]| {
+            of_cgroup(|path| match path.strip_prefix("/sys/fs/cgroup") {
+                Ok(path) => files
+                    .iter()
+                    .find(|file| Path::new(file.0) == path)
+                    .map(|file| format!("{}\n", file.1)),
+                Err(_) => Some(own.to_owned()),
+            })
+        };
+        assert_eq!(limit("0::/", &[("memory.max", "7"), ("memory.high", "max")]), Some(7));
+        assert_eq!(
+            limit("0::/a/b:c", &[("a/b:c/memory.max", "9"), ("a/memory.high", "8")]),
+            Some(8)
+        );
+        assert_eq!(limit("0::/a", &[("a/memory.max", "max"), ("b/memory.max", "1")]), None);
+        let (old, file) = ("5:cpu:/\n4:memory:/docker/a\n0::/", "memory/memory.limit_in_bytes");
+        assert_eq!(limit(old, &[(file, "6")]), Some(6));
+        assert_eq!(limit(old, &[(file, "9223372036854771712")]), None);
+    }
+}
