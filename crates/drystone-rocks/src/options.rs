@@ -2,6 +2,7 @@
 
 use crate::Config;
 use crate::pace::CompactionThrottle;
+use crate::read::SUMMARIES;
 use drystone_backend::{BackendError, Table};
 use rocksdb::{
     BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, Env, LogLevel, Options,
@@ -9,9 +10,6 @@ use rocksdb::{
 use std::fs;
 use std::io;
 use std::path::Path;
-
-/// Earlier releases open this column family and ignore it. They would refuse a store with a new one.
-pub(crate) const SUMMARIES: &str = "default";
 
 /// The most memory tables of a column family, including the one being filled. Only from four on
 /// does RocksDB slow writers down before it stops them.

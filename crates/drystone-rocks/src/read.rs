@@ -1,11 +1,13 @@
 //! Reads, shared by the store and its views.
 
 use crate::error::from_engine;
-use crate::options::SUMMARIES;
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Table, Visit, bounds_are_empty};
 use rocksdb::{ColumnFamily, DB, DBRawIterator, ReadOptions};
 use std::ops::Bound;
+
+/// Earlier releases open this column family and ignore it. They would refuse a store with a new one.
+pub(crate) const SUMMARIES: &str = "default";
 
 /// The size of the reads of a scan from the first record on.
 const READAHEAD_BYTES: usize = 256 << 10;

@@ -369,7 +369,7 @@ impl Backend for RocksBackend {
 /// own mark: batches that were written meanwhile may or may not be in it.
 fn read_back(dir: &Path) -> Result<Applied, BackendError> {
     const OPEN_FILES_MAX: i32 = 32;
-    let families = Table::ALL.iter().map(|table| table.name()).chain([options::SUMMARIES]);
+    let families = Table::ALL.iter().map(|table| table.name()).chain([read::SUMMARIES]);
     let mut quiet = Options::default();
     quiet.set_log_level(rocksdb::LogLevel::Error);
     quiet.set_max_open_files(OPEN_FILES_MAX);

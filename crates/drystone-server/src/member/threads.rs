@@ -7,6 +7,7 @@
 
 mod apply;
 mod handover;
+mod handover_state;
 mod rounds;
 
 pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
@@ -21,7 +22,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
-use handover::Handover;
+use handover_state::Handover;
 use std::error::Error;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};

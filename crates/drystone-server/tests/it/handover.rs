@@ -3,6 +3,8 @@
 //! The server's own file runs here, with a loop that only records what its rounds have seen. Time
 //! stands still, so a lost wake-up is a deadlock, which shuttle reports.
 
+#[path = "../../src/member/threads/handover_state.rs"]
+mod handover_state;
 #[path = "../../src/member/threads/handover.rs"]
 mod product;
 
@@ -32,7 +34,7 @@ type Inbox = drive::Inbox<NoReplies>;
 
 #[derive(Default)]
 struct Consensus {
-    handover: product::Handover,
+    handover: handover_state::Handover<Rounds>,
     now: Duration,
     persisted: AtomicU64,
     /// The proposals and the last sync of the rounds that have finished.

@@ -4,7 +4,7 @@
 //! runs the round itself, unless another one is running. The member's thread runs the rest, and ticks.
 
 // Only from the parent: `tests/it/handover.rs` compiles this file with shuttle's locks.
-use super::{Condvar, Consensus, Inbox, Input, Mutex, MutexGuard, Rounds};
+use super::{Consensus, Input, MutexGuard, Rounds};
 use drystone_api::errors::EtcdError;
 use std::sync::PoisonError;
 use std::time::Duration;
@@ -13,22 +13,7 @@ use std::time::Duration;
 /// thread from its own work.
 const OWN_ROUNDS_MAX: usize = 2;
 
-#[derive(Debug, Default)]
-pub(super) struct Handover {
-    state: Mutex<State>,
-    member: Condvar,
-}
-
-#[derive(Debug, Default)]
-struct State {
-    inbox: Inbox,
-    /// The thread that runs a round has taken it.
-    rounds: Option<Box<Rounds>>,
-    /// When the member's thread looks at the state again.
-    member_wakes_at: Duration,
-    is_stopped: bool,
-}
-
+type State = super::handover_state::State<Rounds>;
 type Locked<'a> = MutexGuard<'a, State>;
 
 impl State {

@@ -106,7 +106,7 @@ pub(crate) struct Consensus {
     pub(crate) apply: Sender<ApplyInput>,
     /// Requests that wait for the result of their proposal, by its id.
     pub(crate) waiters: DashMap<u64, Reply>,
-    pub(super) handover: Handover,
+    pub(super) handover: Handover<Rounds>,
     origin: Instant,
 }
 
