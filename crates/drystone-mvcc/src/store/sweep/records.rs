@@ -177,11 +177,15 @@ impl Records {
         blocks: &mut Blocks,
         step: &mut Step<'_>,
     ) -> Result<(), Error> {
-        let mut kept: Option<BlockBuilder> = None;
+        let (mut kept, budget) = (None::<BlockBuilder>, step.left);
         while step.left > 0
             && let Some(block) = self.next_block(blocks)
         {
             let is_unchanged = !self.dead.may_overlap(block.first, block.last);
+            // A block that two steps share is read and written twice.
+            if !is_unchanged && (step.left + 1..=budget).contains(&block.records) {
+                break;
+            }
             let is_purged = matches!(self.pass, Pass::First { purged_from, .. } if block.first.main >= purged_from);
             if is_unchanged || is_purged {
                 // Only neighbours can share a block.
