@@ -1,18 +1,22 @@
 //! The corruption check of a member that starts, before it serves clients (etcd's `InitialCheck` in
 //! `server/etcdserver/corrupt.go`, with its messages).
 
-use super::corrupt::{NoHash, as_kv, ask, ask_some, frozen, own_hash};
+use super::corrupt::{NoHash, PeerHash, as_kv, ask_some, frozen, own_hash};
+use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
 use crate::membership::quorum::Contact;
 use crate::membership::reconfigure::contact;
 use anyhow::Context;
 use drystone_member::{PeriodicAnswer, StartVerdict};
-use drystone_mvcc::Snapshot;
-use drystone_types::LogIndex;
+use drystone_mvcc::{HashKv, Snapshot};
+use drystone_types::{LogIndex, MemberId};
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::time::Duration;
 
 /// Pause before a member compares its data again that differs from others, but not from a majority.
 const RECHECK_PAUSE: Duration = Duration::from_secs(5);
+/// How long a start waits for a hash that only serves to log a member that differs.
+const LATE_HASH_MAX: Duration = Duration::from_millis(500);
 
 /// Compares `found`, the member's data at start, with the other members. Returns a [`Recheck`] if that
 /// shows too little: there is no data yet, or others have compacted since.
@@ -38,7 +42,7 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     tracing::info!("starting initial corruption check");
     let own = own_hash(reader, found).await?;
     let mut others = Vec::new();
-    for (member, answer) in ask(&reader.cluster, own.revision).await {
+    for (member, answer) in ask_until_agreed(&reader.cluster, own).await {
         match answer {
             Ok(hash) => others.push((member, as_kv(&hash))),
             Err(error) => {
@@ -68,6 +72,23 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     tracing::info!(agree, "initial corruption checking passed; no corruption");
     is_incomplete |= agree + verdict.differ.len() < others.len();
     Ok(is_incomplete.then_some(recheck))
+}
+
+/// The hashes of the other members. Once a majority has `own`, no answer can change the verdict, so
+/// clients do not wait for the timeout of a silent member.
+async fn ask_until_agreed(cluster: &Cluster, own: HashKv) -> Vec<(MemberId, PeerHash)> {
+    let members = Vec::from_iter(cluster.membership().members().map(|it| it.member_id()));
+    let ask = |member| ask_some(cluster, own.revision, move |it| it == member);
+    let mut asked = FuturesUnordered::from_iter(members.iter().copied().map(ask));
+    let (mut answers, mut patience) = (Vec::new(), Duration::MAX);
+    while let Ok(Some(answer)) = tokio::time::timeout(patience, asked.next()).await {
+        answers.extend(answer);
+        let agree = answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|it| as_kv(it) == own));
+        if agree.count() >= members.len() / 2 {
+            patience = LATE_HASH_MAX;
+        }
+    }
+    answers
 }
 
 /// A second comparison, once the member has caught up.

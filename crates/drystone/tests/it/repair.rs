@@ -135,3 +135,17 @@ async fn writes_that_are_lost_with_the_leader_are_applied_once() {
     writers.join_all().await;
     assert_eq!(kv.get("key").await.unwrap().unwrap().version, 801);
 }
+
+#[tokio::test]
+async fn a_start_does_not_wait_for_the_hash_of_a_silent_member() {
+    let mut cluster = start(3).await;
+    cluster.settle().await.unwrap();
+    // This flushes its store, without which it has nothing to compare.
+    cluster.member_mut(1).stop(Stop::Terminate).await.unwrap();
+    cluster.members()[0].signal(rustix::process::Signal::STOP).unwrap();
+    let count =
+        |member: &Member| ["checking passed", "cannot compare with"].map(|it| logged(member, it));
+    let [passed, timeouts] = count(&cluster.members()[1]);
+    cluster.member_mut(1).restart(Stop::Kill).await.unwrap();
+    assert_eq!(count(&cluster.members()[1]), [passed + 1, timeouts]);
+}
