@@ -10,11 +10,8 @@ use std::process::{Command, Stdio};
 /// An example is shorter than this.
 const EXAMPLE_LINES: usize = 60;
 /// Other crates that examples use: how a source names them, and the arguments of `cargo add`.
-const EXTERNAL: &[(&str, &str)] = &[
-    ("tokio::", "tokio --features macros,rt-multi-thread"),
-    ("rand::", "rand@0.9"),
-    ("http::", "http"),
-];
+const EXTERNAL: &[(&str, &str)] =
+    &[("tokio::", "tokio --features macros,rt-multi-thread"), ("http::", "http")];
 
 /// Arguments of `cargo xtask semver`.
 #[derive(clap::Args)]

@@ -2,9 +2,9 @@
 //!
 //! `cargo run -p drystone-auth --example roles`
 
+use drystone_auth::backend::Batch;
+use drystone_auth::types::KeyRange;
 use drystone_auth::{Auth, Identity, Need, Permission, PermissionKind};
-use drystone_backend::Batch;
-use drystone_types::KeyRange;
 use std::io::Write;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

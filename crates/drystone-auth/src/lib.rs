@@ -83,3 +83,10 @@ pub use password::{
 };
 pub use record::{Permission, PermissionKind, Role, User};
 pub use simple::{SIMPLE_TOKENS_MAX, SimpleTokens, WORD_LETTERS, random_word, token_index};
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_backend as backend;
+pub use drystone_types as types;
+#[cfg(feature = "testing")]
+pub use rand;

@@ -1,7 +1,7 @@
 //! What a power cut removes from a store, and how the applied mark shows it.
 
+use drystone_backend::types::{Applied, LogIndex, Term};
 use drystone_backend::{Backend, BackendError, Batch, MemBackend, Read, Table, applied_of};
-use drystone_types::{Applied, LogIndex, Term};
 use std::io::{self, Write};
 use std::ops::{Bound, ControlFlow};
 

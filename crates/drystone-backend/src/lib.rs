@@ -69,3 +69,7 @@ pub use marks::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, applied_of, bounds_are_empt
 pub use mem::{MemBackend, MemConfig};
 pub use store::{Backend, Read, Size, Visit};
 pub use table::{KeyBounds, Table};
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_types as types;

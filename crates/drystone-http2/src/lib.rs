@@ -59,3 +59,6 @@ pub use frame::{PREFACE, StreamId};
 pub use head::Head;
 pub use hpack::HeaderBlock;
 pub use timeout::Timeout;
+
+// The crates whose types are in the signatures.
+pub use http;

@@ -2,9 +2,9 @@
 //!
 //! `cargo run -p drystone-lease --example lifetime`
 
-use drystone_backend::{Batch, Change};
+use drystone_lease::backend::{Batch, Change};
+use drystone_lease::types::LeaseId;
 use drystone_lease::{Config, Error, Lessor};
-use drystone_types::LeaseId;
 use std::io::Write;
 use std::time::Duration;
 

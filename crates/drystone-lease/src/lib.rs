@@ -56,3 +56,8 @@ mod record;
 pub use config::Config;
 pub use error::Error;
 pub use lessor::{Granted, Lessor, Renewed, TTL_SECONDS_MAX, TimeToLive};
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_backend as backend;
+pub use drystone_types as types;

@@ -178,8 +178,7 @@ impl LogReader {
     /// The first of the `wanted` entries, for [`Node::log_read`](crate::Node::log_read); none when
     /// they are gone, so that the member that lacks them needs a snapshot.
     pub fn read(&mut self, wanted: &[Applied]) -> Vec<Entry> {
-        let wanted: Vec<Marker> =
-            wanted.iter().map(|at| Marker { index: at.index, term: at.term }).collect();
+        let wanted: Vec<Marker> = wanted.iter().map(|at| Marker::from(*at)).collect();
         self.read_at(&wanted)
     }
 

@@ -6,22 +6,14 @@ use bytes::Bytes;
 use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use drystone_backend::{Backend, Batch, MemBackend};
 use drystone_mvcc::{
-    Compare, CompareResult, CompareTarget, Config, Leases, Op, Put, RangeQuery, Store, Txn,
+    Compare, CompareResult, CompareTarget, Config, NoLeases, Op, Put, RangeQuery, Store, Txn,
 };
-use drystone_types::{KeyRange, LeaseId};
+use drystone_types::KeyRange;
 use std::hint::black_box;
 use std::sync::Arc;
 
 const VALUE_BYTES: usize = 256;
 const BATCH_CALLS: usize = 100;
-
-struct NoLeases;
-
-impl Leases for NoLeases {
-    fn exists(&self, _: LeaseId) -> bool {
-        false
-    }
-}
 
 struct Fixture {
     backend: MemBackend,

@@ -1,22 +1,14 @@
 //! Versions, a guarded update and history, over a store in memory.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
-use drystone_backend::{Backend, Batch, MemBackend};
+use drystone_mvcc::backend::{Backend, Batch, MemBackend};
+use drystone_mvcc::types::KeyRange;
 use drystone_mvcc::{
-    Compare, CompareResult, CompareTarget, Config, KeyValue, Leases, Op, Put, RangeQuery, Store,
+    Compare, CompareResult, CompareTarget, Config, KeyValue, NoLeases, Op, Put, RangeQuery, Store,
     Txn,
 };
-use drystone_types::{KeyRange, LeaseId};
 use std::error::Error;
 use std::sync::Arc;
-
-struct NoLeases;
-
-impl Leases for NoLeases {
-    fn exists(&self, _: LeaseId) -> bool {
-        false
-    }
-}
 
 fn main() -> Result<(), Box<dyn Error>> {
     let backend = Arc::new(MemBackend::new());

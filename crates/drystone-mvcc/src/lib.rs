@@ -28,16 +28,9 @@
 //! # Example
 //! ```
 //! use drystone_backend::{Backend, Batch, MemBackend};
-//! use drystone_mvcc::{Config, KeyValue, Leases, Put, RangeQuery, Store};
-//! use drystone_types::{KeyRange, LeaseId};
+//! use drystone_mvcc::{Config, KeyValue, NoLeases, Put, RangeQuery, Store};
+//! use drystone_types::KeyRange;
 //! use std::sync::Arc;
-//!
-//! struct NoLeases;
-//! impl Leases for NoLeases {
-//!     fn exists(&self, _: LeaseId) -> bool {
-//!         false
-//!     }
-//! }
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! let backend = Arc::new(MemBackend::new());
@@ -98,9 +91,14 @@ pub use request::{
     Txn,
 };
 pub use snapshot::{Reader, Snapshot};
-pub use store::{Leases, Store};
+pub use store::{Leases, NoLeases, Store};
 pub use times::RevisionTimes;
 pub use usage::{Space, Usage, UsageCounter};
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_backend as backend;
+pub use drystone_types as types;
 
 /// The key in [`Table::Meta`](drystone_backend::Table::Meta) of the last requested compaction: the
 /// stored form of its revision, with sub revision 0.

@@ -34,6 +34,16 @@ pub trait Leases {
     fn exists(&self, id: LeaseId) -> bool;
 }
 
+/// For a store without leases: a put with one fails.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NoLeases;
+
+impl Leases for NoLeases {
+    fn exists(&self, _: LeaseId) -> bool {
+        false
+    }
+}
+
 /// The single writer of a store; owned by the thread that applies the log.
 ///
 /// Each call is one entry of the log. It adds to a batch and changes the working state, which later

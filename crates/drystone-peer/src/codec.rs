@@ -4,8 +4,9 @@ mod frames;
 mod message;
 mod msgapp;
 
+pub use drystone_raft::codec::{MessageError, decode_message, encode_message};
 pub use frames::{FRAME_HEARTBEAT, FrameDecoder, encode_frame};
-pub use message::{MessageError, decode_message, encode_message, message_bytes};
+pub use message::message_bytes;
 pub use msgapp::{MSGAPP_HEARTBEAT, MsgAppDecoder, MsgAppEncoder};
 
 use bytes::{Buf, BytesMut};

@@ -1,8 +1,8 @@
 //! Three replicas in one thread elect a leader and commit a command.
 
+use drystone_raft::rand::{SeedableRng, rngs::SmallRng};
+use drystone_raft::types::{ConfState, MemberId};
 use drystone_raft::{Config, Recovered, Replica, Role};
-use drystone_types::{ConfState, MemberId};
-use rand::{SeedableRng, rngs::SmallRng};
 use std::collections::BTreeMap;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {

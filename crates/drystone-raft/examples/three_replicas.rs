@@ -1,9 +1,9 @@
 //! Three replicas in one thread: an election, a few commands, the loss of the leader, and a
 //! read that sees it all. `cargo run -p drystone-raft --example three_replicas`
 
+use drystone_raft::rand::{SeedableRng, rngs::SmallRng};
+use drystone_raft::types::{ConfState, MemberId};
 use drystone_raft::{Config, Message, Recovered, Replica, Role};
-use drystone_types::{ConfState, MemberId};
-use rand::{SeedableRng, rngs::SmallRng};
 use std::collections::{BTreeMap, VecDeque};
 use std::error::Error;
 use std::io::{Write, stdout};

@@ -8,8 +8,8 @@
 //!
 //! # What it is not
 //! It does no disk or network I/O and has no clock: a member drives it (`drystone-member`, in
-//! production and in simulation alike). It does not interpret commands, and does not encode
-//! messages for the wire. Joint consensus is not supported, since no etcd member could take part in
+//! production and in simulation alike). It does not interpret commands.
+//! Joint consensus is not supported, since no etcd member could take part in
 //! it.
 //!
 //! # The model
@@ -70,6 +70,8 @@
 //! * A peer's next entry is always above its matched one.
 //! * Queues, messages and memory beyond the log are bounded by [`Config`].
 
+#[cfg(feature = "codec")]
+pub mod codec;
 mod conf_change;
 mod config;
 mod convert;
@@ -91,3 +93,8 @@ pub use replica::{
     PeerState, PeerStatus, ReadState, Ready, Recovered, Replica, Role, SoftState, Status,
     hard_state_after_loss,
 };
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_types as types;
+pub use rand;

@@ -2,8 +2,8 @@
 //!
 //! Run with `cargo run -p drystone-wal --features testing --example survive [SEED]`.
 
-use drystone_types::{ClusterId, Entry, HardState, LogIndex, MemberId, Term};
 use drystone_wal::testing::{CrashMode, SimDisk};
+use drystone_wal::types::{ClusterId, Entry, HardState, LogIndex, MemberId, Term};
 use drystone_wal::{Config, Identity, Wal};
 use std::io::Write as _;
 use std::path::Path;

@@ -81,3 +81,7 @@ pub use outcome::{Durable, Position, Recovered, SnapshotMark, TornTail};
 pub use reader::Reader;
 pub use state::Marker;
 pub use wal::Wal;
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_types as types;

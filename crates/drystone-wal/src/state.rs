@@ -3,7 +3,7 @@
 
 use crate::format::{BASE_FIXED, get64};
 use bytes::Bytes;
-use drystone_types::{HardState, LogIndex, MemberId, Term};
+use drystone_types::{Applied, HardState, LogIndex, MemberId, Term};
 
 /// The largest accepted index, so that arithmetic on indexes cannot overflow.
 const INDEX_MAX: LogIndex = LogIndex(u64::MAX >> 1);
@@ -15,6 +15,18 @@ pub struct Marker {
     pub index: LogIndex,
     /// The entry's term; 0 before the first entry.
     pub term: Term,
+}
+
+impl From<Applied> for Marker {
+    fn from(Applied { index, term }: Applied) -> Self {
+        Self { index, term }
+    }
+}
+
+impl From<Marker> for Applied {
+    fn from(Marker { index, term }: Marker) -> Self {
+        Self { index, term }
+    }
 }
 
 /// The state that is repeated at the beginning of each segment.

@@ -2,7 +2,7 @@
 //!
 //! `cargo run -p drystone-watch --example slow_reader`
 
-use drystone_types::KeyRange;
+use drystone_watch::types::KeyRange;
 use drystone_watch::{Config, Create, History, Hub, MemoryHistory};
 use std::io::Write;
 use std::time::Duration;

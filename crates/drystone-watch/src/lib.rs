@@ -72,3 +72,7 @@ pub use memory::{MemoryHistory, Op};
 pub use response::{Response, ResponseKind, WatchId};
 pub use stream::StreamId;
 pub use watcher::Create;
+
+// The crates whose types are in the signatures.
+pub use bytes;
+pub use drystone_types as types;

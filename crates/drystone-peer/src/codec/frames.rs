@@ -1,9 +1,10 @@
 //! The message stream: repeated `u64 length | Message`.
 
-use super::message::{decode_message, encode_message, is_link_heartbeat};
+use super::message::is_link_heartbeat;
 use super::{CodecError, Item, take_length};
 use bytes::{BufMut, BytesMut};
 use drystone_raft::Message;
+use drystone_raft::codec::{decode_message, encode_message};
 
 /// The heartbeat of an idle message stream, as in etcd 3.7: a raft heartbeat without sender and
 /// recipient.

@@ -2,9 +2,10 @@
 //!
 //! The rules are those of etcd's `rafthttp/msgappv2_codec.go`.
 
-use super::message::{append_of, decode_entry, decode_message, encode_entry, encode_message};
+use super::message::append_of;
 use super::{CodecError, Item, take_length};
 use bytes::{Buf, BufMut, BytesMut};
+use drystone_raft::codec::{decode_entry, decode_message, encode_entry, encode_message};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{Entry, LogIndex, MemberId, Term};
 

@@ -1,8 +1,8 @@
 //! Stores with a random history.
 
 use drystone_backend::{Backend, Batch, MemBackend, Table};
-use drystone_mvcc::{Config, DeleteRange, HashKv, Leases, Put, Store};
-use drystone_types::{KeyRange, LeaseId};
+use drystone_mvcc::{Config, DeleteRange, HashKv, NoLeases, Put, Store};
+use drystone_types::KeyRange;
 use proptest::prelude::*;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,14 +25,6 @@ pub(crate) fn ops() -> impl Strategy<Value = Vec<Op>> {
         1 => any::<u8>().prop_map(Op::Compact),
     ];
     prop::collection::vec(op, 0..60)
-}
-
-struct NoLeases;
-
-impl Leases for NoLeases {
-    fn exists(&self, _: LeaseId) -> bool {
-        false
-    }
 }
 
 /// A store after these changes, with an entry in each of the small tables.
