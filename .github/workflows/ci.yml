@@ -30,7 +30,7 @@ jobs:
             rust: "1.90"
             run: >-
               rm .cargo/config.toml && cargo check --locked
-              -p drystone-client -p drystone-http2 -p drystone-testing -p drystone-bolt
+              -p drystone-client -p drystone-http2 -p drystone-testing -p drystone-bolt -p drystone-raft-wal
     steps:
       - uses: actions/checkout@v4
         with:
