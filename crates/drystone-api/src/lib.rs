@@ -119,6 +119,7 @@ generated!(
     "drystonepb.rs"
 );
 
+mod accessors;
 pub mod errors;
 pub mod limits;
 pub mod raw;

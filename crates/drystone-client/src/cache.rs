@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use drystone_api::etcdserverpb::WatchCreateRequest;
-use drystone_api::mvccpb::event::EventType;
 use drystone_api::mvccpb::{Event, KeyValue};
 use drystone_types::KeyRange;
 use futures::TryStreamExt as _;
 use parking_lot::RwLock;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::kv::{LastWrite, revision};
+use crate::kv::LastWrite;
 use crate::{Error, ErrorKind, Keys, Kv, WatchOptions};
 
 /// Keys that are listed at a time.
@@ -48,12 +48,16 @@ struct Shared {
     content: RwLock<Option<Content>>,
     /// A read found the copy older than an own write, which may have caused no event.
     behind: Notify,
+    updated: Notify,
 }
 
 #[derive(Debug, Default)]
 struct Content {
     pairs: BTreeMap<Bytes, KeyValue>,
     revision: i64,
+    /// The revision of the last event, or of the list.
+    changed: i64,
+    received: Option<Instant>,
     bytes: usize,
 }
 
@@ -71,6 +75,7 @@ impl Kv {
             last_write,
             content: RwLock::default(),
             behind: Notify::new(),
+            updated: Notify::new(),
         });
         let loaded = shared.load().await?;
         let task = AbortOnDropHandle::new(tokio::spawn(shared.clone().run(loaded)));
@@ -95,6 +100,30 @@ impl Cache {
     /// The estimated memory of the copy; `None` while there is none.
     pub fn bytes(&self) -> Option<usize> {
         self.shared.content.read().as_ref().map(|content| content.bytes)
+    }
+
+    /// The revision of the copy; `None` while there is none.
+    pub fn revision(&self) -> Option<i64> {
+        self.shared.content.read().as_ref().map(|content| content.revision)
+    }
+
+    /// The time since the server last sent something for the copy; `None` while there is none. Without
+    /// changes it does so every `--watch-progress-notify-interval`, 10 minutes by default.
+    pub fn age(&self) -> Option<Duration> {
+        Some(self.shared.content.read().as_ref()?.received?.elapsed())
+    }
+
+    /// Waits until the revision of the copy's last change is not `seen`, and returns it for the next call.
+    /// Begin with 0. A new list counts as a change. It goes on waiting while the keys do not fit.
+    pub async fn changed(&self, seen: i64) -> i64 {
+        loop {
+            let updated = self.shared.updated.notified();
+            let changed = self.shared.content.read().as_ref().map(|content| content.changed);
+            match changed {
+                Some(changed) if changed != seen => return changed,
+                _ => updated.await,
+            }
+        }
     }
 
     async fn read(&self, keys: Keys) -> Result<Vec<KeyValue>, Error> {
@@ -140,10 +169,12 @@ impl Shared {
 
     /// Lists the keys, and returns their revision; `None` if they do not fit.
     async fn load(&self) -> Result<Option<i64>, Error> {
+        // The list has all earlier writes, except those that a restore has undone.
+        self.last_write.forget();
         let mut content = Content::default();
         let mut pages = self.kv.range(self.keys.clone()).pages(PAGE_KEYS);
         while let Some(page) = pages.try_next().await? {
-            content.revision = revision(page.header);
+            content.revision = page.revision();
             page.kvs.iter().for_each(|pair| content.insert(pair));
             if content.bytes > self.bytes_max {
                 tracing::warn!(
@@ -153,7 +184,10 @@ impl Shared {
                 return Ok(None);
             }
         }
-        Ok(Some(self.content.write().insert(content).revision))
+        (content.changed, content.received) = (content.revision, Some(Instant::now()));
+        let revision = self.content.write().insert(content).revision;
+        self.updated.notify_waiters();
+        Ok(Some(revision))
     }
 
     /// Applies changes until some were missed, or the keys no longer fit.
@@ -169,6 +203,7 @@ impl Shared {
         };
         // A stream of its own: on a shared one, progress waits for the slowest watch.
         let mut watch = self.kv.client.watch(request, WatchOptions::default());
+        watch.follows_read = true;
         loop {
             let response = tokio::select! {
                 biased;
@@ -184,8 +219,10 @@ impl Shared {
                 return Err(Error::from_cancel_reason(&response.cancel_reason));
             }
             let Some(content) = &mut *self.content.write() else { break };
+            content.received = Some(Instant::now());
+            self.updated.notify_waiters();
             if response.events.is_empty() {
-                content.revision = content.revision.max(revision(response.header));
+                content.revision = content.revision.max(response.revision());
             }
             for event in &mut response.events {
                 self.kv.strip(&mut event.kv);
@@ -202,9 +239,9 @@ impl Shared {
 impl Content {
     fn apply(&mut self, event: &Event) {
         let Some(pair) = &event.kv else { return };
-        self.revision = pair.mod_revision;
+        (self.revision, self.changed) = (pair.mod_revision, pair.mod_revision);
         self.bytes -= self.pairs.remove(&pair.key).as_ref().map_or(0, size);
-        if event.r#type() == EventType::Put {
+        if event.is_put() {
             self.insert(pair);
         }
     }

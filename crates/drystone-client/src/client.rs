@@ -1,4 +1,6 @@
-//! The unary calls, and the rules for retrying them.
+//! The client, its token, and the rules for retrying calls.
+
+mod unary;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,17 +10,13 @@ use std::time::Duration;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::auth_client::AuthClient;
-use drystone_api::etcdserverpb::cluster_client::ClusterClient;
-use drystone_api::etcdserverpb::kv_client::KvClient;
-use drystone_api::etcdserverpb::lease_client::LeaseClient;
-use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Code, Status};
 use tracing::Instrument as _;
 
-use crate::dial::SecureDialer;
+use crate::config::DURATION_MAX;
 use crate::kv::OwnWrites;
 use crate::lease::Renewals;
 use crate::watch::SharedWatches;
@@ -30,6 +28,7 @@ pub struct Client {
     inner: Arc<Inner>,
     /// Set for the typed API: calls and streams move on from a member that has no leader.
     pub(crate) follows_leader: bool,
+    pub(crate) timeout: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -60,106 +59,6 @@ const TEXT_USER_EMPTY: &str = "etcdserver: user name is empty";
 const TEXT_TOKEN_INVALID: &str = "etcdserver: invalid auth token";
 const TEXT_AUTH_OLD: &str = "etcdserver: revision of auth store is old";
 
-macro_rules! unary {
-    ($($(#[$doc:meta])* $repeat:ident $service:ident
-        fn $name:ident($request:ident) -> $response:ident;)*) => {
-        impl Client {
-            $(
-                $(#[$doc])*
-                pub async fn $name(&self, request: pb::$request) -> Result<pb::$response, Error> {
-                    let bytes_max = self.inner.config.response_bytes_max;
-                    let (method, repeat) = (stringify!($name), Repeat::$repeat);
-                    self.call(method, repeat, request, move |transport, request| async move {
-                        $service::new(transport)
-                            .max_decoding_message_size(bytes_max)
-                            .max_encoding_message_size(usize::MAX)
-                            .$name(request)
-                            .await
-                    })
-                    .await
-                }
-            )*
-        }
-    };
-}
-
-unary! {
-    /// Reads keys.
-    Read KvClient fn range(RangeRequest) -> RangeResponse;
-    /// Writes one key.
-    Unsent KvClient fn put(PutRequest) -> PutResponse;
-    /// Deletes keys.
-    Unsent KvClient fn delete_range(DeleteRangeRequest) -> DeleteRangeResponse;
-    /// Compares, then executes one of two lists of operations, at one revision.
-    Unsent KvClient fn txn(TxnRequest) -> TxnResponse;
-    /// Compacts the history before a revision.
-    Unsent KvClient fn compact(CompactionRequest) -> CompactionResponse;
-    /// Grants a lease. It is repeated after a lost response, which may leave an unused lease to expire.
-    Read LeaseClient fn lease_grant(LeaseGrantRequest) -> LeaseGrantResponse;
-    /// Revokes a lease and deletes its keys. It is repeated after a lost response, and may then report
-    /// that the lease is not found.
-    Read LeaseClient fn lease_revoke(LeaseRevokeRequest) -> LeaseRevokeResponse;
-    /// The remaining time of a lease.
-    Read LeaseClient fn lease_time_to_live(LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse;
-    /// All leases.
-    Read LeaseClient fn lease_leases(LeaseLeasesRequest) -> LeaseLeasesResponse;
-    /// The members of the cluster.
-    Read ClusterClient fn member_list(MemberListRequest) -> MemberListResponse;
-    /// Adds a member.
-    Unsent ClusterClient fn member_add(MemberAddRequest) -> MemberAddResponse;
-    /// Removes a member.
-    Unsent ClusterClient fn member_remove(MemberRemoveRequest) -> MemberRemoveResponse;
-    /// Changes a member's peer URLs.
-    Unsent ClusterClient fn member_update(MemberUpdateRequest) -> MemberUpdateResponse;
-    /// Promotes a learner to a voter.
-    Unsent ClusterClient fn member_promote(MemberPromoteRequest) -> MemberPromoteResponse;
-    /// The status of the member that answers; [`Client::member`] chooses it.
-    Read MaintenanceClient fn status(StatusRequest) -> StatusResponse;
-    /// The hash of the answering member's key-value pairs at a revision.
-    Read MaintenanceClient fn hash_kv(HashKvRequest) -> HashKvResponse;
-    /// Lists, sets or clears alarms.
-    Read MaintenanceClient fn alarm(AlarmRequest) -> AlarmResponse;
-    /// Enables auth.
-    Unsent AuthClient fn auth_enable(AuthEnableRequest) -> AuthEnableResponse;
-    /// Disables auth.
-    Unsent AuthClient fn auth_disable(AuthDisableRequest) -> AuthDisableResponse;
-    /// Whether auth is enabled.
-    Read AuthClient fn auth_status(AuthStatusRequest) -> AuthStatusResponse;
-    /// Adds a user.
-    Unsent AuthClient fn user_add(AuthUserAddRequest) -> AuthUserAddResponse;
-    /// The roles of a user.
-    Read AuthClient fn user_get(AuthUserGetRequest) -> AuthUserGetResponse;
-    /// All users.
-    Read AuthClient fn user_list(AuthUserListRequest) -> AuthUserListResponse;
-    /// Removes a user.
-    Unsent AuthClient fn user_delete(AuthUserDeleteRequest) -> AuthUserDeleteResponse;
-    /// Changes a user's password.
-    Unsent AuthClient fn user_change_password(AuthUserChangePasswordRequest)
-        -> AuthUserChangePasswordResponse;
-    /// Grants a role to a user.
-    Unsent AuthClient fn user_grant_role(AuthUserGrantRoleRequest) -> AuthUserGrantRoleResponse;
-    /// Revokes a role from a user.
-    Unsent AuthClient fn user_revoke_role(AuthUserRevokeRoleRequest) -> AuthUserRevokeRoleResponse;
-    /// Adds a role.
-    Unsent AuthClient fn role_add(AuthRoleAddRequest) -> AuthRoleAddResponse;
-    /// The permissions of a role.
-    Read AuthClient fn role_get(AuthRoleGetRequest) -> AuthRoleGetResponse;
-    /// All roles.
-    Read AuthClient fn role_list(AuthRoleListRequest) -> AuthRoleListResponse;
-    /// Removes a role.
-    Unsent AuthClient fn role_delete(AuthRoleDeleteRequest) -> AuthRoleDeleteResponse;
-    /// Grants a permission to a role.
-    Unsent AuthClient fn role_grant_permission(AuthRoleGrantPermissionRequest)
-        -> AuthRoleGrantPermissionResponse;
-    /// Revokes a permission from a role.
-    Unsent AuthClient fn role_revoke_permission(AuthRoleRevokePermissionRequest)
-        -> AuthRoleRevokePermissionResponse;
-    /// Makes the answering member release free space.
-    Unsent MaintenanceClient fn defragment(DefragmentRequest) -> DefragmentResponse;
-    /// Transfers leadership from the answering member, which must lead, to another.
-    Read MaintenanceClient fn move_leader(MoveLeaderRequest) -> MoveLeaderResponse;
-}
-
 impl Client {
     /// Creates a client; it connects on the first call.
     ///
@@ -167,7 +66,7 @@ impl Client {
     /// [`Error::NoEndpoints`]; invalid files of [`Config::tls`]; a token that is invalid in
     /// metadata.
     pub fn new(config: Config) -> Result<Client, Error> {
-        let dial = Arc::new(SecureDialer::new(&config)?);
+        let dial = crate::dial::of(&config)?;
         Client::over(config, dial)
     }
 
@@ -176,12 +75,19 @@ impl Client {
     /// # Errors
     /// Those of [`Client::new`].
     pub fn over(config: Config, dial: Arc<dyn Dial>) -> Result<Client, Error> {
-        let config = config.clamped();
+        Client::from_transport(Transport::over(&config, dial)?)
+    }
+
+    /// A client with the connections, endpoints and settings of `transport`.
+    ///
+    /// # Errors
+    /// A token that is invalid in metadata.
+    pub fn from_transport(transport: Transport) -> Result<Client, Error> {
+        let config = transport.config().clone();
         let token = match &config.credentials {
             Credentials::Token(token) => Some(metadata(token)?),
             Credentials::None | Credentials::Password { .. } => None,
         };
-        let transport = Transport::over(&config, dial)?;
         let inner = Inner {
             config,
             transport,
@@ -193,7 +99,11 @@ impl Client {
             renewals: Default::default(),
             serial: AtomicU64::new(0),
         };
-        Ok(Client { inner: Arc::new(inner), follows_leader: false })
+        Ok(Client {
+            timeout: inner.config.timeouts.call,
+            inner: Arc::new(inner),
+            follows_leader: false,
+        })
     }
 
     /// [`Client::new`], then opens a connection and, with a password, fetches a token. It is no
@@ -214,7 +124,7 @@ impl Client {
     }
 
     /// A client of one member, with these settings and a connection of its own: for `status`,
-    /// `hash_kv`, `defragment` and `move_leader`, which concern the member that answers.
+    /// `hash_kv`, `snapshot`, `defragment` and `move_leader`, which concern the member that answers.
     ///
     /// # Errors
     /// If `endpoint` is invalid.
@@ -225,7 +135,25 @@ impl Client {
         // A learner refuses logins.
         let token = self.inner.token.read().unwrap_or_else(PoisonError::into_inner).clone();
         *member.inner.token.write().unwrap_or_else(PoisonError::into_inner) = token;
-        Ok(member)
+        Ok(member.with_timeout(self.timeout))
+    }
+
+    /// A clone whose calls have this timeout in place of [`Timeouts::call`](crate::Timeouts::call).
+    /// `None` is no limit.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: impl Into<Option<Duration>>) -> Client {
+        Client { timeout: timeout.into().map(|it| it.min(DURATION_MAX)), ..self.clone() }
+    }
+
+    /// For work in the background, or for others, which one caller's timeout must not fail or hold up.
+    pub(crate) fn with_default_timeout(&self) -> Client {
+        self.with_timeout(self.config().timeouts.call)
+    }
+
+    /// The auth token that calls carry now.
+    pub fn token(&self) -> Option<String> {
+        let token = self.inner.token.read().unwrap_or_else(PoisonError::into_inner);
+        Some(token.as_ref()?.to_str().ok()?.to_owned())
     }
 
     /// The settings of this client.
@@ -257,6 +185,23 @@ impl Client {
         self.call(method, Repeat::Read, request, attempt).await
     }
 
+    /// [`Client::read_with`] for a write: it is sent again only if it had no effect.
+    ///
+    /// # Errors
+    /// Those of [`Client::put`].
+    pub async fn write_with<Q, R, A>(
+        &self,
+        method: &'static str,
+        request: Q,
+        attempt: impl Fn(Transport, tonic::Request<Q>) -> A,
+    ) -> Result<R, Error>
+    where
+        Q: prost::Message + Clone,
+        A: Future<Output = Result<tonic::Response<R>, Status>>,
+    {
+        self.call(method, Repeat::Unsent, request, attempt).await
+    }
+
     pub(crate) fn own_writes(&self) -> &OwnWrites {
         &self.inner.own_writes
     }
@@ -279,9 +224,9 @@ impl Client {
     }
 
     /// Returns this client for as long as another handle of it exists.
-    pub(crate) fn downgrade(&self) -> impl Fn() -> Option<Client> + use<> {
-        let (inner, follows_leader) = (Arc::downgrade(&self.inner), self.follows_leader);
-        move || Some(Client { inner: inner.upgrade()?, follows_leader })
+    pub(crate) fn weak(&self) -> impl Fn() -> Option<Client> + use<> {
+        let (inner, &Client { follows_leader, timeout, .. }) = (Arc::downgrade(&self.inner), self);
+        move || Some(Client { inner: inner.upgrade()?, follows_leader, timeout })
     }
 
     /// Fetches a token with the configured password; does nothing without one. Callers that saw the
@@ -292,7 +237,7 @@ impl Client {
         }
         let mut last = self.inner.last_login.lock().await;
         if self.logins() == logins {
-            *last = self.fetch_token().await;
+            *last = self.with_default_timeout().fetch_token().await;
             self.inner.logins.fetch_add(1, Ordering::AcqRel);
         }
         last.clone()
@@ -380,12 +325,15 @@ impl Client {
         result
     }
 
-    /// Limits a call to [`Timeouts::call`](crate::Timeouts::call).
-    pub(crate) async fn with_deadline<T>(
+    /// Limits any work, such as several calls together, to this client's timeout.
+    ///
+    /// # Errors
+    /// Those of `call`, or [`Error::Deadline`].
+    pub async fn with_deadline<T>(
         &self,
         call: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
-        match self.inner.config.timeouts.call {
+        match self.timeout {
             Some(limit) => tokio::time::timeout(limit, call).await.unwrap_or(Err(Error::Deadline)),
             None => call.await,
         }
@@ -417,7 +365,7 @@ impl Client {
         F: Fn(Transport, tonic::Request<Q>) -> A,
         A: Future<Output = Result<tonic::Response<R>, Status>>,
     {
-        let limit = self.inner.config.timeouts.call.map(|limit| Instant::now() + limit);
+        let limit = self.timeout.map(|limit| Instant::now() + limit);
         let mut backoff = Backoff::new(&self.inner.config);
         let mut corrupt = 0;
         loop {
@@ -523,7 +471,7 @@ impl Backoff {
     }
 
     /// How long [`Backoff::wait`] would wait.
-    fn pause_after(&self, error: &Error) -> Duration {
+    pub(crate) fn pause_after(&self, error: &Error) -> Duration {
         if self.ends_round(error) { self.pause } else { Duration::ZERO }
     }
 

@@ -11,7 +11,7 @@ mod session;
 mod stm;
 
 pub use barrier::{Barrier, DoubleBarrier};
-pub use election::Leadership;
+pub use election::{Leader, Leadership};
 pub use lock::LockGuard;
 pub use queue::Queue;
 pub use session::Session;
@@ -21,7 +21,7 @@ use crate::Kv;
 
 impl Kv {
     /// The namespace `name/`.
-    fn below(&self, name: impl AsRef<[u8]>) -> Kv {
+    pub(crate) fn below(&self, name: impl AsRef<[u8]>) -> Kv {
         self.namespace(name).namespace("/")
     }
 }

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+#[cfg(feature = "tls")]
+use crate::TlsSettings;
 use crate::{Endpoint, Error};
 
 /// Settings of a [`Client`](crate::Client).
@@ -28,8 +30,13 @@ pub struct Config {
     pub credentials: Credentials,
     /// TLS settings. With them, endpoints without a scheme use TLS; without them, `https` and
     /// `unixs` endpoints trust the system's authorities.
-    pub tls: Option<drystone_tls::Settings>,
+    pub tls: Option<TlsSettings>,
 }
+
+/// Has no values without the feature `tls`.
+#[cfg(not(feature = "tls"))]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum TlsSettings {}
 
 /// Timeouts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +107,7 @@ impl std::fmt::Debug for Credentials {
 const KEEPALIVE_INTERVAL_MIN: Duration = Duration::from_secs(10);
 
 /// Longer times would overflow the clock. This is 30 years.
-const DURATION_MAX: Duration = Duration::from_secs(30 * 365 * 86_400);
+pub(crate) const DURATION_MAX: Duration = Duration::from_secs(30 * 365 * 86_400);
 /// HTTP/2's largest window, and the one that a connection begins with.
 pub(crate) const WINDOW_BYTES_MAX: u32 = (1 << 31) - 1;
 const CONNECTION_BYTES_MIN: u32 = 65_535;
@@ -154,6 +161,41 @@ impl Config {
             credentials: Credentials::None,
             tls: None,
         }
+    }
+
+    /// Sets [`Timeouts::call`].
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: impl Into<Option<Duration>>) -> Config {
+        self.timeouts.call = timeout.into();
+        self
+    }
+
+    /// Sets [`Timeouts::connect`].
+    #[must_use]
+    pub fn with_connect_timeout(mut self, timeout: Duration) -> Config {
+        self.timeouts.connect = timeout;
+        self
+    }
+
+    /// Sets [`Retries::attempts_max`].
+    #[must_use]
+    pub fn with_attempts(mut self, attempts: u32) -> Config {
+        self.retries.attempts_max = attempts;
+        self
+    }
+
+    /// Logs in as this user.
+    #[must_use]
+    pub fn with_password(mut self, user: impl Into<String>, password: impl Into<String>) -> Config {
+        self.credentials = Credentials::Password { user: user.into(), password: password.into() };
+        self
+    }
+
+    /// Sends this token.
+    #[must_use]
+    pub fn with_token(mut self, token: impl Into<String>) -> Config {
+        self.credentials = Credentials::Token(token.into());
+        self
     }
 
     /// Limits times and windows to what the clock and HTTP/2 can hold.

@@ -1,15 +1,18 @@
 //! Opens connections: with the system's sockets or another implementation, and with TLS where an
 //! endpoint requires it.
 
+#[cfg(feature = "tls")]
+pub(crate) mod secure;
+
 use std::fmt;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpStream, UnixStream};
+use tokio::net::TcpStream;
 
-use drystone_tls::Connector;
 use drystone_types::address::Address;
 
 use crate::endpoint::Target;
@@ -47,7 +50,7 @@ impl Dial for SystemDialer {
     }
 }
 
-async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
+pub(crate) async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
     let stream: Box<dyn Stream> = match target {
         Target::Tcp(address) => {
             let address = Address::parse(&address).map_err(io::Error::other)?;
@@ -55,46 +58,28 @@ async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
             stream.set_nodelay(true)?;
             Box::new(stream)
         }
-        Target::Unix(path) => Box::new(UnixStream::connect(path).await?),
+        #[cfg(unix)]
+        Target::Unix(path) => Box::new(tokio::net::UnixStream::connect(path).await?),
+        #[cfg(not(unix))]
+        Target::Unix(_) => {
+            return Err(io::Error::other("this system has no Unix sockets; use host:port"));
+        }
     };
     Ok(stream)
 }
 
-/// Connections of the system, with a TLS handshake where the endpoint or the configuration requires
-/// one.
-#[derive(Debug)]
-pub(crate) struct SecureDialer {
-    connector: Connector,
-    /// Whether endpoints without a scheme use TLS too.
-    by_default: bool,
+/// The system's sockets, with the files of [`Config::tls`].
+#[cfg(feature = "tls")]
+pub(crate) fn of(config: &Config) -> Result<Arc<dyn Dial>, Error> {
+    Ok(Arc::new(secure::SecureDialer::new(config)?))
 }
 
-impl SecureDialer {
-    /// Reads the files in the configuration.
-    pub(crate) fn new(config: &Config) -> Result<SecureDialer, Error> {
-        let settings = config.tls.clone().unwrap_or_default();
-        let connector = Connector::new(&settings, &["h2"])
-            .map_err(|error| Error::Tls { message: drystone_types::text::with_sources(&error) })?;
-        Ok(SecureDialer::with(config, connector))
-    }
-
-    pub(crate) fn with(config: &Config, connector: Connector) -> SecureDialer {
-        SecureDialer { connector, by_default: config.tls.is_some() }
-    }
-}
-
-impl Dial for SecureDialer {
-    fn dial(&self, endpoint: &Endpoint) -> Dialing {
-        let connecting = connect(endpoint.target().clone());
-        if !endpoint.is_secure(self.by_default) {
-            return Box::pin(connecting);
-        }
-        let (connector, authority) = (self.connector.clone(), endpoint.authority().clone());
-        Box::pin(async move {
-            let host = Address::parse(authority.as_str()).map_or(authority.host(), Address::host);
-            let stream: Box<dyn Stream> =
-                Box::new(connector.connect(connecting.await?, host).await?);
-            Ok(stream)
-        })
+#[cfg(not(feature = "tls"))]
+pub(crate) fn of(config: &Config) -> Result<Arc<dyn Dial>, Error> {
+    match config.endpoints.iter().find(|endpoint| endpoint.is_secure(false)) {
+        Some(endpoint) => Err(Error::Tls {
+            message: format!("{endpoint} needs the feature `tls` of drystone-client"),
+        }),
+        None => Ok(Arc::new(SystemDialer)),
     }
 }

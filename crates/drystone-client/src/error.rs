@@ -83,6 +83,20 @@ pub enum Error {
     /// A condition of [`Stm::require`](crate::Stm::require) does not hold. Nothing was written.
     #[error("a required condition of the transaction does not hold")]
     ConditionFailed,
+    /// A downloaded snapshot is incomplete or damaged.
+    #[error("{message}")]
+    Snapshot {
+        /// What is wrong with it.
+        message: String,
+    },
+    /// A value could not be converted to or from JSON.
+    #[error("cannot convert the value of {key:?} to or from JSON: {message}")]
+    Json {
+        /// The key, with U+FFFD for bytes that are no text.
+        key: String,
+        /// The error of serde.
+        message: String,
+    },
 }
 
 /// What to do about an [`Error`].
@@ -131,7 +145,10 @@ impl Error {
             Error::NoEndpoints | Error::Unreachable { .. } | Error::Lost { .. } => {
                 Code::Unavailable
             }
-            Error::Endpoint(_) | Error::Tls { .. } | Error::Token => Code::InvalidArgument,
+            Error::Endpoint(_) | Error::Tls { .. } | Error::Token | Error::Json { .. } => {
+                Code::InvalidArgument
+            }
+            Error::Snapshot { .. } => Code::DataLoss,
         }
     }
 
@@ -160,6 +177,8 @@ impl Error {
             | Error::Tls { .. }
             | Error::RequestTooLarge { .. }
             | Error::ConditionFailed
+            | Error::Json { .. }
+            | Error::Snapshot { .. }
             | Error::BarrierFull => ErrorKind::Rejected,
         }
     }

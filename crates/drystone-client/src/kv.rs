@@ -1,19 +1,26 @@
 //! The typed API for keys, and its namespaces.
 
 mod compare;
+#[cfg(feature = "serde")]
+mod json;
 mod keys;
+mod list_watch;
 mod own_writes;
 mod read;
 mod watch;
 mod write;
 
 pub use compare::{Compare, Field};
+#[cfg(feature = "serde")]
+pub use json::JsonValue;
 pub use keys::Keys;
+pub use list_watch::ListUpdate;
 pub(crate) use own_writes::{LastWrite, OwnWrites};
 pub use watch::{Update, Watcher};
 
+use std::time::Duration;
+
 use bytes::{Buf as _, Bytes};
-use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::mvccpb::KeyValue;
 
 use crate::client::Backoff;
@@ -38,6 +45,12 @@ pub struct Call<R> {
 }
 
 impl<R> Call<R> {
+    /// Limits this call with its retries; `None` is no limit. Of a watch it limits the creation, and of
+    /// pages each one. The operations of a transaction have the transaction's.
+    pub fn timeout(self, timeout: impl Into<Option<Duration>>) -> Self {
+        Call { kv: self.kv.with_timeout(timeout), ..self }
+    }
+
     /// Changes etcd's message, for options that have no method. Its keys include the namespace.
     pub fn with(mut self, change: impl FnOnce(&mut R)) -> Self {
         change(&mut self.request);
@@ -60,6 +73,13 @@ impl Kv {
     #[must_use]
     pub fn namespace(&self, prefix: impl AsRef<[u8]>) -> Kv {
         Kv { client: self.client.clone(), prefix: self.full_key(prefix.as_ref()) }
+    }
+
+    /// A clone whose calls have this timeout, as [`Call::timeout`] sets it for one. Locks, queues and
+    /// streams repeat their calls: limit those waits with `tokio::time::timeout`.
+    #[must_use]
+    pub fn with_timeout(&self, timeout: impl Into<Option<Duration>>) -> Kv {
+        Kv { client: self.client.with_timeout(timeout), prefix: self.prefix.clone() }
     }
 
     fn call<R>(&self, request: R) -> Call<R> {
@@ -95,9 +115,4 @@ impl Kv {
             }
         }
     }
-}
-
-/// The store's revision in a response.
-pub(crate) fn revision(header: Option<ResponseHeader>) -> i64 {
-    header.map_or(0, |header| header.revision)
 }

@@ -72,6 +72,6 @@ impl Client {
                 Ok(response.map(|responses| (responses, slot)))
             })
             .await?;
-        Ok(RangeStream { responses, _slot, chunk_max: config.timeouts.call })
+        Ok(RangeStream { responses, _slot, chunk_max: self.timeout })
     }
 }

@@ -24,7 +24,7 @@ impl Client {
     /// Runs [`Client::sync_endpoints`] in the background, now and after each `interval`, until all
     /// clones of this client are dropped. Failures are logged.
     pub fn sync_endpoints_every(&self, interval: Duration) {
-        let upgrade = self.downgrade();
+        let upgrade = self.weak();
         tokio::spawn(async move {
             while let Some(client) = upgrade() {
                 if let Err(error) = client.sync_endpoints().await {

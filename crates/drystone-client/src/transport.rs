@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use drystone_tls::Connector;
 use futures::stream::{FuturesUnordered, StreamExt as _};
 use http::{Request, Response};
 use hyper::body::Incoming;
@@ -24,9 +23,10 @@ use parking_lot::RwLock;
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::dial::SecureDialer;
 use crate::error::NotSent;
 use crate::{Config, Dial, Endpoint, Error};
+#[cfg(feature = "tls")]
+use crate::{Connector, dial::secure::SecureDialer};
 use node::{Attempt, Sender};
 
 /// How long an endpoint may be silent before the next one is tried too (RFC 8305, section 5).
@@ -66,10 +66,11 @@ struct Shared {
 impl Transport {
     /// Creates the service; opens no connection yet. Reads the files of [`Config::tls`].
     pub fn new(config: &Config) -> Result<Transport, Error> {
-        Transport::over(config, Arc::new(SecureDialer::new(config)?))
+        Transport::over(config, crate::dial::of(config)?)
     }
 
     /// [`Transport::new`] with handshakes by `connector`, which must offer the protocol `h2`.
+    #[cfg(feature = "tls")]
     pub fn with_connector(config: &Config, connector: Connector) -> Result<Transport, Error> {
         Transport::over(config, Arc::new(SecureDialer::with(config, connector)))
     }
@@ -162,6 +163,10 @@ impl Transport {
 
     pub(crate) fn recording(self, sent: Arc<AtomicBool>) -> Transport {
         Transport { sent: Some(sent), ..self }
+    }
+
+    pub(crate) fn config(&self) -> &Config {
+        &self.shared.config
     }
 
     pub(crate) fn dial(&self) -> Arc<dyn Dial> {

@@ -16,7 +16,7 @@ use tonic::{Code, Streaming};
 
 use crate::client::Backoff;
 use crate::transport::{Node, Slot};
-use crate::{Client, Error, Transport};
+use crate::{Client, Error, EtcdError, Transport};
 use shared::Subscription;
 
 /// Options of a watch in addition to its [`pb::WatchCreateRequest`].
@@ -56,6 +56,10 @@ pub struct Watch {
     ended: bool,
     /// The token was refused, so a new one is fetched before the watch is created again.
     needs_token: bool,
+    /// Whether the cluster has had the revision before `next_revision`.
+    pub(crate) follows_read: bool,
+    /// The member does not have that revision: it lags, or the cluster was restored.
+    is_ahead: bool,
 }
 
 #[derive(Debug)]
@@ -117,7 +121,7 @@ impl Client {
     /// Watches keys. Nothing is sent before the first [`Watch::next`].
     pub fn watch(&self, request: pb::WatchCreateRequest, options: WatchOptions) -> Watch {
         Watch {
-            client: self.clone(),
+            client: self.with_default_timeout(),
             next_revision: request.start_revision,
             request,
             options,
@@ -130,6 +134,8 @@ impl Client {
             progress_wanted: false,
             ended: false,
             needs_token: false,
+            follows_read: false,
+            is_ahead: false,
         }
     }
 }
@@ -149,6 +155,9 @@ impl Watch {
     /// Errors that a new connection cannot fix; the watch has then ended.
     pub async fn next(&mut self) -> Result<Option<pb::WatchResponse>, Error> {
         while !self.ended {
+            if self.is_ahead {
+                self.check_position().await?;
+            }
             let received = match &mut self.source {
                 Some(Source::Own(_, stream)) => Some(stream.receive().await),
                 Some(Source::Shared(subscription)) => subscription.receive().await,
@@ -218,6 +227,20 @@ impl Watch {
         }
     }
 
+    /// Ends the watch if the cluster has gone back. It would be silent until the same revision comes again.
+    async fn check_position(&mut self) -> Result<(), Error> {
+        let (key, revision) = (self.request.key.clone(), self.next_revision - 1);
+        let read = pb::RangeRequest { key, revision, count_only: true, ..Default::default() };
+        let found = self.client.range(read).await;
+        self.is_ahead = false;
+        match found {
+            Err(error) if error.is_transient() || error.is(EtcdError::FutureRev) => {
+                self.mend(error).await
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Waits until the watch may be opened again, or ends it with `error`.
     async fn mend(&mut self, error: Error) -> Result<(), Error> {
         self.source = None;
@@ -238,7 +261,7 @@ impl Watch {
     /// Updates the position of the watch; returns the response if it is for the caller.
     fn take_in(&mut self, response: pb::WatchResponse) -> Option<pb::WatchResponse> {
         self.backoff = Backoff::new(self.client.config());
-        let revision = response.header.as_ref().map_or(0, |header| header.revision);
+        let revision = response.revision();
         if response.canceled {
             self.source = None;
             let reason = Error::from_cancel_reason(&response.cancel_reason);
@@ -251,6 +274,7 @@ impl Watch {
         }
         if response.created {
             self.needs_token = false;
+            self.is_ahead = self.follows_read && revision + 1 < self.next_revision;
             if self.next_revision <= 0 {
                 self.next_revision = revision + 1;
             }

@@ -9,7 +9,6 @@ use rand::seq::SliceRandom as _;
 
 use crate::cli::Values;
 use crate::connections::Connections;
-use crate::direct;
 use crate::discovery::Discovery;
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
@@ -362,7 +361,7 @@ impl Settings {
             client.transport().skip_silent_endpoints().await;
         }
         if matches!(self.config.credentials, Credentials::Password { .. }) {
-            let logged_in = direct::limited(&client, client.log_in()).await;
+            let logged_in = client.with_deadline(client.log_in()).await;
             logged_in.map_err(|error| bad(call_message(&error)))?;
         }
         Ok(client)

@@ -103,9 +103,11 @@ pub(crate) fn call_message(error: &Error) -> String {
         Error::Server { code: Code::DeadlineExceeded, .. } => Error::Deadline.to_string(),
         Error::Unreachable { .. } if error.is_deadline() => Error::Deadline.to_string(),
         Error::Server { code, message } => grpc_text(*code, message),
-        Error::Deadline | Error::NoEndpoints | Error::Endpoint(_) | Error::Tls { .. } => {
-            error.to_string()
-        }
+        Error::Deadline
+        | Error::NoEndpoints
+        | Error::Endpoint(_)
+        | Error::Tls { .. }
+        | Error::Snapshot { .. } => error.to_string(),
         other => grpc_text(other.code(), &other.to_string()),
     }
 }

@@ -37,7 +37,6 @@ mod completion;
 mod connections;
 mod context;
 mod describe;
-mod direct;
 mod discovery;
 mod exit;
 pub mod format;

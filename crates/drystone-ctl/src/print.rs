@@ -241,8 +241,8 @@ fn rows(answer: Answer<'_>) -> (Vec<&'static str>, Vec<Vec<String>>) {
                     format!("{:x}", member.id),
                     member_started(member).to_owned(),
                     member.name.clone(),
-                    member.peer_ur_ls.join(","),
-                    member.client_ur_ls.join(","),
+                    member.peer_urls().join(","),
+                    member.client_urls().join(","),
                     member.is_learner.to_string(),
                 ]
             };

@@ -67,7 +67,7 @@ impl Cluster {
         let mut members = Vec::new();
         for member in list.members {
             let error =
-                member.client_ur_ls.iter().find_map(|url| answer_of(&answers, url)?.clone().err());
+                member.client_urls().iter().find_map(|url| answer_of(&answers, url)?.clone().err());
             let message = "no endpoint or client URL leads to it".to_owned();
             let name = if member.name.is_empty() {
                 format!("{:x}", member.id)

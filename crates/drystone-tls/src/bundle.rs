@@ -15,7 +15,7 @@ pub(crate) struct Bundle {
 }
 
 impl Bundle {
-    fn of(path: &Path, pem: &[u8]) -> Result<Self, Error> {
+    pub(crate) fn of(path: &Path, pem: &[u8]) -> Result<Self, Error> {
         let (mut certs, mut faults) = (Vec::new(), Vec::new());
         for (number, der) in (1..).zip(certificates(path, pem)?) {
             match Certificate::parse(&der) {

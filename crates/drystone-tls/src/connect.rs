@@ -1,10 +1,11 @@
 //! The client side.
 
+use crate::bundle::Bundle;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
-use crate::pair::FixedCertificate;
+use crate::pair::{self, FixedCertificate};
 use crate::refusal::explain;
 use crate::verify::ServerVerifier;
-use crate::{Error, Expiry, HANDSHAKE_MAX, Settings};
+use crate::{Error, Expiry, HANDSHAKE_MAX, Pair, Settings};
 use drystone_types::text::with_sources;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
@@ -23,6 +24,8 @@ use tokio_rustls::client::TlsStream;
 pub struct Connector {
     shared: Arc<Shared>,
     own_check: Option<Arc<OwnCheck>>,
+    /// Replaces the files.
+    fixed: Option<Arc<ClientConfig>>,
 }
 
 /// Says why a certificate, in DER, must not be presented.
@@ -44,7 +47,44 @@ impl Connector {
         let materials = TlsFiles::open(settings, Side::Dials)?;
         let protocols = protocols.iter().map(|protocol| protocol.as_bytes().to_vec()).collect();
         let shared = Arc::new(Shared { materials, protocols, built: Mutex::new(None) });
-        Ok(Self { shared, own_check: None })
+        Ok(Self { shared, own_check: None, fixed: None })
+    }
+
+    /// [`Connector::new`] with PEM texts in place of files: the trusted CAs, and the own certificate with
+    /// its key. What is `None` comes from `settings`, whose files are read only now.
+    ///
+    /// # Errors
+    /// When a setting, a text or a file is invalid.
+    pub fn from_pem(
+        settings: &Settings,
+        protocols: &[&str],
+        trusted: Option<&[u8]>,
+        own: Option<(&[u8], &[u8])>,
+    ) -> Result<Self, Error> {
+        let connector = Self::new(settings, protocols)?;
+        let mut found = connector.shared.materials.load(trusted.is_none())?;
+        if let Some(pem) = trusted {
+            found.trusted = Some(Arc::new(Bundle::of("the CA's PEM".as_ref(), pem)?));
+        }
+        if let Some((cert, key)) = own {
+            let names = Pair { cert: "the certificate's PEM".into(), key: "the key's PEM".into() };
+            found.pair = Some(Arc::new(pair::shown(&names, cert, key)?));
+        }
+        Ok(Self { fixed: Some(Arc::new(config(&connector.shared, &found)?)), ..connector })
+    }
+
+    /// Handshakes as `config` says. Of `settings` only the server's name counts.
+    ///
+    /// # Errors
+    /// Those of [`Connector::new`].
+    pub fn from_rustls(
+        settings: &Settings,
+        protocols: &[&str],
+        mut config: ClientConfig,
+    ) -> Result<Self, Error> {
+        let connector = Self::new(settings, protocols)?;
+        config.alpn_protocols.clone_from(&connector.shared.protocols);
+        Ok(Self { fixed: Some(Arc::new(config)), ..connector })
     }
 
     /// Has `check` look at the own certificate, in DER: now, and before each handshake, since the
@@ -101,6 +141,9 @@ impl Connector {
 
     /// The configuration for the current files.
     async fn config(&self) -> Result<Arc<ClientConfig>, Error> {
+        if let Some(fixed) = &self.fixed {
+            return Ok(fixed.clone());
+        }
         let mut built = self.shared.built.lock().await;
         let shared = self.shared.clone();
         let looked = tokio::task::spawn_blocking(move || {

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use ring::digest::{Digest, SHA256, digest};
 use std::fs::{File, Metadata};
 use std::io::Read;
+#[cfg(unix)]
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,6 +30,16 @@ struct Stamp {
 }
 
 impl Stamp {
+    #[cfg(not(unix))]
+    fn of(data: &Metadata) -> Self {
+        let time =
+            data.modified().ok().and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
+        let modified =
+            time.map_or((0, 0), |it| (it.as_secs().cast_signed(), it.subsec_nanos().into()));
+        Self { device: 0, inode: 0, bytes: data.len(), modified, changed: modified }
+    }
+
+    #[cfg(unix)]
     fn of(data: &Metadata) -> Self {
         Self {
             device: data.dev(),

@@ -36,6 +36,7 @@
 //! * No key, and no part of one, is in any `Debug` output or error.
 
 mod accept;
+#[cfg(unix)]
 mod auto;
 mod bundle;
 mod certificate;
@@ -63,10 +64,13 @@ mod version;
 pub mod testing;
 
 pub use accept::{Accepted, Acceptor, HandshakeInfo};
+#[cfg(unix)]
 pub use auto::{SelfSigned, self_signed};
 pub use connect::Connector;
 pub use error::{Error, HANDSHAKE_MAX, Rejected};
 pub use materials::Expiry;
+/// The version that [`Connector::from_rustls`] takes.
+pub use rustls;
 pub use san::{Resolver, SystemResolver};
 pub use settings::{Pair, Settings};
 pub use version::Version;

@@ -29,7 +29,7 @@ pub(crate) fn watch(pair: &Pair) -> Watched<CertifiedPair> {
     Watched::new("certificate and key", WhileInvalid::UseLastValid, &pair.files(), make)
 }
 
-fn shown(pair: &Pair, cert: &[u8], key: &[u8]) -> Result<CertifiedPair, Error> {
+pub(crate) fn shown(pair: &Pair, cert: &[u8], key: &[u8]) -> Result<CertifiedPair, Error> {
     let refused =
         |path: &Path, what, reason: String| Error::Content { path: path.to_owned(), what, reason };
     let chain = certificates(&pair.cert, cert)?;

@@ -3,7 +3,6 @@
 use drystone_api::etcdserverpb::RangeRequest;
 
 use super::claim::Claim;
-use crate::kv::revision;
 use crate::{Call, Error, Keys, Kv, Session};
 
 /// The key, below a double barrier's name, that is written when all participants have entered.
@@ -28,7 +27,7 @@ impl Kv {
         loop {
             let found = self.retry(|| range.clone()).await?;
             let Some(pair) = found.kvs.first() else { return Ok(()) };
-            let revision = revision(found.header);
+            let revision = found.revision();
             self.wait_for_change(&pair.key, revision).await?;
             range = range.with(|it| {
                 if it.max_create_revision == 0 {
@@ -95,7 +94,7 @@ impl Session {
                     Some(ready) if ready.mod_revision > claim.revision => {
                         return Ok(ready.mod_revision);
                     }
-                    _ => kv.wait_for_change(READY, revision(found.header)).await?,
+                    _ => kv.wait_for_change(READY, found.revision()).await?,
                 }
             }
         };

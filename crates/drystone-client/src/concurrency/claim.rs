@@ -15,7 +15,6 @@ use tokio::task::JoinHandle;
 
 use super::session::Lease;
 use crate::client::Backoff;
-use crate::kv::revision;
 use crate::{Error, ErrorKind, Keys, Kv, Session};
 
 /// A request that timed out may still create the key after its release, which would block all others
@@ -29,6 +28,8 @@ const LATE_KEY_CHECKS: u32 = 150;
 pub(super) struct Claim {
     pub(super) key: OwnKey,
     pub(super) revision: i64,
+    /// The keys of the line that it waits for.
+    rivals: Keys,
     release: oneshot::Sender<()>,
     task: JoinHandle<Result<(), Error>>,
 }
@@ -54,8 +55,30 @@ impl Claim {
         value: &[u8],
         turn: OwnedMutexGuard<()>,
     ) -> Result<Claim, Error> {
+        Claim::create_key(session, name, format!("{:x}", session.lease.id), value, turn).await
+    }
+
+    /// Joins with a new key below `NAME/KIND/`, so that a session can have several places.
+    pub(super) async fn join_as(
+        session: &Session,
+        name: &[u8],
+        kind: &str,
+        rivals: Keys,
+    ) -> Result<Claim, Error> {
+        let key = format!("{kind}/{:x}-{}", session.lease.id, session.lease.kv.client.serial());
+        let turn = tokio::sync::Mutex::lock_owned(Arc::default()).await;
+        Ok(Claim { rivals, ..Claim::create_key(session, name, key, b"", turn).await? })
+    }
+
+    async fn create_key(
+        session: &Session,
+        name: &[u8],
+        key: String,
+        value: &[u8],
+        turn: OwnedMutexGuard<()>,
+    ) -> Result<Claim, Error> {
         let lease = session.lease.clone();
-        let key = OwnKey { line: lease.kv.below(name), name: format!("{:x}", lease.id), lease };
+        let key = OwnKey { line: lease.kv.below(name), name: key, lease };
         let ((report, created), (release, released)) = (oneshot::channel(), oneshot::channel());
         let (session, own, first_value) = (session.clone(), key.clone(), value.to_vec());
         let task = tokio::spawn(async move {
@@ -71,7 +94,8 @@ impl Claim {
             deleted
         });
         let pair = created.await.map_err(|_| Error::SessionLost)??;
-        let claim = Claim { key, revision: pair.create_revision, release, task };
+        let claim =
+            Claim { key, revision: pair.create_revision, rivals: Keys::all(), release, task };
         if pair.value != value {
             // The key came late from an earlier claim.
             claim.set_value(value).await?;
@@ -93,11 +117,12 @@ impl Claim {
     /// Up to `limit` keys in front of this one, the nearest first, and the revision of that read.
     pub(super) async fn in_front(&self, limit: u32) -> Result<(Vec<KeyValue>, i64), Error> {
         let OwnKey { lease, line, .. } = &self.key;
-        let older = line.range(Keys::all()).with(|it| it.max_create_revision = self.revision - 1);
+        let older =
+            line.range(self.rivals.clone()).with(|it| it.max_create_revision = self.revision - 1);
         let older = older.sort(SortTarget::Create, SortOrder::Descend).limit(limit).keys_only();
         let read = line.txn().when(self.exists()).then(older);
         let response = lease.while_alive(line.retry(|| read.clone())).await?;
-        let revision = revision(response.header);
+        let revision = response.revision();
         Ok((last_range(response).ok_or(Error::LockLost)?.kvs, revision))
     }
 
@@ -122,7 +147,7 @@ impl Claim {
                 if found.kvs.first().is_none_or(|pair| pair.create_revision != self.revision) {
                     return Ok(());
                 }
-                line.wait_for_change(name, revision(found.header)).await?;
+                line.wait_for_change(name, found.revision()).await?;
             }
         };
         let _ = lease.while_alive(deleted).await;

@@ -3,17 +3,37 @@
 use bytes::Bytes;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 use drystone_api::etcdserverpb::{Compare, RangeRequest};
+use futures::TryStreamExt as _;
 use futures::stream::BoxStream;
 
 use super::claim::Claim;
-use crate::kv::revision;
-use crate::{Call, Error, Keys, Kv, Session};
+use crate::{Call, Error, KeyValue, Keys, Kv, Session};
 
 /// A won election. Dropping it resigns in the background. It can be lost at any time, as a
 /// [`LockGuard`](crate::LockGuard) can.
 #[derive(Debug)]
 #[must_use = "the leader resigns when this is dropped"]
 pub struct Leadership(Claim);
+
+/// The leader of an election, as observers see it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Leader {
+    /// What it has proclaimed last.
+    pub value: Bytes,
+    /// Its [`Leadership::fencing_token`], which tells two terms with one value apart.
+    pub fencing_token: i64,
+    /// The revision at which the value was written.
+    pub revision: i64,
+    /// The lease of its session.
+    pub lease: i64,
+}
+
+impl Leader {
+    fn of(KeyValue { value, create_revision, mod_revision, lease, .. }: KeyValue) -> Leader {
+        Leader { value, fencing_token: create_revision, revision: mod_revision, lease }
+    }
+}
 
 impl Session {
     /// Waits until this session leads. Observers then see `value`. Order, names and cancellation are
@@ -59,7 +79,12 @@ impl Leadership {
 impl Kv {
     /// The value of an election's leader.
     pub async fn leader(&self, name: impl AsRef<[u8]>) -> Result<Option<Bytes>, Error> {
-        Ok(oldest(&self.below(name)).await?.kvs.pop().map(|leader| leader.value))
+        Ok(self.current_leader(name).await?.map(|leader| leader.value))
+    }
+
+    /// [`Kv::leader`] with its revisions.
+    pub async fn current_leader(&self, name: impl AsRef<[u8]>) -> Result<Option<Leader>, Error> {
+        Ok(oldest(&self.below(name)).await?.kvs.pop().map(Leader::of))
     }
 
     /// The value of an election's leader, now and after each change. Of changes in quick succession
@@ -68,6 +93,14 @@ impl Kv {
         &self,
         name: impl AsRef<[u8]>,
     ) -> BoxStream<'static, Result<Option<Bytes>, Error>> {
+        Box::pin(self.observe_leader(name).map_ok(|leader| leader.map(|leader| leader.value)))
+    }
+
+    /// [`Kv::observe`] with the leader's revisions.
+    pub fn observe_leader(
+        &self,
+        name: impl AsRef<[u8]>,
+    ) -> BoxStream<'static, Result<Option<Leader>, Error>> {
         let line = self.below(name);
         Box::pin(async_stream::try_stream! {
             let mut reported = None;
@@ -76,9 +109,9 @@ impl Kv {
                 let leader = found.kvs.pop();
                 let keys = leader.as_ref().map_or_else(Keys::all, |leader| Keys::from(&leader.key));
                 if reported.replace(leader.clone()).as_ref() != Some(&leader) {
-                    yield leader.map(|leader| leader.value);
+                    yield leader.map(Leader::of);
                 }
-                line.wait_for_change(keys, revision(found.header)).await?;
+                line.wait_for_change(keys, found.revision()).await?;
             }
         })
     }

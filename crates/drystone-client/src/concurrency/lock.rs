@@ -3,7 +3,7 @@
 use drystone_api::etcdserverpb::Compare;
 
 use super::claim::Claim;
-use crate::{Error, Session};
+use crate::{Error, Keys, Session};
 
 /// A lock that is held. Dropping it unlocks in the background: a [`Session::try_lock`] right after
 /// that may still find it held, and a program that exits then keeps it until the session's TTL is over.
@@ -34,6 +34,22 @@ impl Session {
             return Ok(Some(LockGuard(claim)));
         }
         claim.release().await.map(|()| None)
+    }
+
+    /// Waits for a read-write lock as one of its readers, until all writers that came before are done. It has
+    /// the keys of Go's `recipes.RWMutex`. Do not use its name for [`Session::lock`].
+    pub async fn read_lock(&self, name: impl AsRef<[u8]>) -> Result<LockGuard, Error> {
+        let claim = Claim::join_as(self, name.as_ref(), "read", Keys::prefix("write")).await?;
+        claim.reach_front().await?;
+        Ok(LockGuard(claim))
+    }
+
+    /// Waits for a read-write lock as its only holder, until all that came before are done: also readers
+    /// of this session.
+    pub async fn write_lock(&self, name: impl AsRef<[u8]>) -> Result<LockGuard, Error> {
+        let claim = Claim::join_as(self, name.as_ref(), "write", Keys::all()).await?;
+        claim.reach_front().await?;
+        Ok(LockGuard(claim))
     }
 }
 

@@ -5,7 +5,6 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 
-use crate::kv::revision;
 use crate::{Error, Keys, Kv};
 
 /// First in, first out, for many producers and consumers. An item is taken at most once: it is lost if
@@ -38,7 +37,7 @@ impl Queue {
             if response.succeeded {
                 return Ok(());
             }
-            seen = revision(response.header);
+            seen = response.revision();
         }
     }
 
@@ -63,7 +62,7 @@ impl Queue {
         loop {
             let mut found =
                 kv.range(Keys::all()).sort(SortTarget::Mod, SortOrder::Ascend).limit(1).await?;
-            let revision = revision(found.header);
+            let revision = found.revision();
             let Some(item) = found.kvs.pop() else { return Ok((None, revision)) };
             let is_there = kv.compare(&item.key).mod_revision().eq(item.mod_revision);
             if kv.txn().when(is_there).then(kv.delete(&item.key)).await?.succeeded {

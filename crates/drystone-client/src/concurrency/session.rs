@@ -9,7 +9,6 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, sleep_until};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::kv::revision;
 use crate::{Error, ErrorKind, Kv};
 
 /// The pause after a renewal has failed.
@@ -141,7 +140,7 @@ impl Lease {
         let client = &self.kv.client;
         let revoke = async || {
             match client.lease_revoke(LeaseRevokeRequest { id: self.id }).await {
-                Ok(revoked) => client.own_writes().record_anywhere(revision(revoked.header)),
+                Ok(revoked) => client.own_writes().record_anywhere(revoked.revision()),
                 Err(error) if error.kind() == ErrorKind::Expired => {}
                 Err(error) => return Err(error),
             }

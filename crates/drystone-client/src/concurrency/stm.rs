@@ -8,7 +8,6 @@ use drystone_api::etcdserverpb::Compare;
 use drystone_api::etcdserverpb::response_op::Response;
 use drystone_api::mvccpb::KeyValue;
 
-use crate::kv::revision;
 use crate::{Error, ErrorKind, Kv};
 
 /// What a transaction of [`Kv::stm`] sees, and which changes by others make it run again.
@@ -101,7 +100,7 @@ impl Stm {
             let mut found = found
                 .inspect_err(|error| reads.is_compacted |= error.kind() == ErrorKind::Compacted)?;
             if matches!(isolation, Isolation::SerializableSnapshot | Isolation::Serializable) {
-                reads.revision.get_or_insert(revision(found.header));
+                reads.revision.get_or_insert(found.revision());
             }
             reads.pairs.insert(key.to_vec(), found.kvs.pop());
         }

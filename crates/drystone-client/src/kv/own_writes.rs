@@ -17,6 +17,10 @@ impl LastWrite {
     pub(crate) fn revision(&self) -> i64 {
         self.revision.load(Ordering::Acquire)
     }
+
+    pub(crate) fn forget(&self) {
+        self.revision.store(0, Ordering::Release);
+    }
 }
 
 #[derive(Debug, Default)]

@@ -6,7 +6,6 @@ use drystone_api::mvccpb::KeyValue;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-use super::revision;
 use crate::{Call, Error, Keys, Kv};
 
 impl Kv {
@@ -62,7 +61,7 @@ impl Call<RangeRequest> {
             loop {
                 let mut page = call.clone().await?;
                 if call.request.revision <= 0 {
-                    call.request.revision = revision(page.header);
+                    call.request.revision = page.revision();
                 }
                 page.header.get_or_insert_default().revision = call.request.revision;
                 let last = page.kvs.last().filter(|_| page.more);

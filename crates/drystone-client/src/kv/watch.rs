@@ -9,7 +9,7 @@ use futures::TryStreamExt as _;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 
-use crate::{Call, Error, Keys, Kv, WatchOptions};
+use crate::{Call, Error, EtcdError, Keys, Kv, WatchOptions};
 
 /// How long [`Kv::wait_for_change`] relies on its watch. etcd before 3.5.16 does not report a delete
 /// whose revision was just compacted.
@@ -49,15 +49,27 @@ impl Kv {
         })
     }
 
+    /// The changes after a read at `revision`. It ends with `FutureRev` if the cluster has gone back.
+    pub(crate) async fn watch_after(
+        &self,
+        keys: impl Into<Keys>,
+        revision: i64,
+    ) -> Result<Watcher, Error> {
+        let watch = self.watch(keys).start_revision(revision + 1);
+        self.retry(|| watch.clone().open(true)).await
+    }
+
     /// Returns when one of `keys` may have changed after `revision`.
     pub(crate) async fn wait_for_change(
         &self,
         keys: impl Into<Keys>,
         revision: i64,
     ) -> Result<(), Error> {
-        let watch = self.watch(keys).start_revision(revision + 1);
-        let changed = async { self.retry(|| watch.clone()).await?.try_next().await.map(drop) };
-        tokio::time::timeout(WAIT_MAX, changed).await.unwrap_or(Ok(()))
+        let changed = async { self.watch_after(keys, revision).await?.try_next().await };
+        match tokio::time::timeout(WAIT_MAX, changed).await {
+            Ok(Err(error)) if !error.is(EtcdError::FutureRev) => Err(error),
+            _ => Ok(()),
+        }
     }
 }
 
@@ -72,10 +84,11 @@ impl Call<WatchCreateRequest> {
         self.with(|it| it.prev_kv = true)
     }
 
-    async fn open(self) -> Result<Watcher, Error> {
+    async fn open(self, follows_read: bool) -> Result<Watcher, Error> {
         let Call { kv, mut request } = self;
         let options = WatchOptions { created_notify: true, ..Default::default() };
         let mut watch = kv.client.watch(request.clone(), options).shared();
+        watch.follows_read = follows_read;
         let mut next = kv.client.with_deadline(watch.next()).await?;
         if let Some(refusal) = next.as_ref().filter(|it| it.canceled && it.compact_revision <= 0) {
             return Err(Error::from_cancel_reason(&refusal.cancel_reason));
@@ -107,6 +120,6 @@ impl IntoFuture for Call<WatchCreateRequest> {
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        Box::pin(self.open())
+        Box::pin(self.open(false))
     }
 }

@@ -10,7 +10,6 @@ use drystone_api::etcdserverpb::{
 use drystone_types::KeyRange;
 use futures::future::BoxFuture;
 
-use super::revision;
 use crate::{Call, Error, Keys, Kv};
 
 impl Kv {
@@ -136,7 +135,7 @@ macro_rules! awaitable {
             fn into_future(self) -> Self::IntoFuture {
                 Box::pin(async move {
                     let mut response = self.kv.client.$send(self.request.clone()).await?;
-                    let revision = revision(response.header);
+                    let revision = response.revision();
                     self.kv.$finish(self.request, &mut response, revision);
                     Ok(response)
                 })

@@ -66,7 +66,7 @@ fn summary(health: &Health) -> Markup {
             Some(false) => "none".to_owned(),
             None => if is_etcd { "not begun" } else { "unknown" }.to_owned(),
         };
-    let revision = health.statuses().filter_map(|(_, it)| Some(it.header?.revision)).max();
+    let revision = health.statuses().map(|(_, it)| it.revision()).max();
     facts(&[
         ("Leader", health.leader().map_or("–", |it| &it.name).to_owned()),
         ("Revision", revision.map_or("–".to_owned(), |it| it.to_string())),

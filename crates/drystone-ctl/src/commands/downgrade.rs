@@ -2,10 +2,8 @@
 
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::downgrade_request::DowngradeAction;
-use drystone_client::Error;
 
 use crate::context::{Context, Limit};
-use crate::direct;
 use crate::exit::{Exit, Failure};
 use crate::print::{Answer, CHANGES};
 
@@ -39,14 +37,7 @@ async fn call(
     version: String,
 ) -> Result<Exit, Failure> {
     let session = context.session(CHANGES, Limit::Command).await?;
-    let client = &session.client;
     let request = pb::DowngradeRequest { action: action.into(), version };
-    let answer = direct::limited(client, async {
-        // The timeout of the whole call ends the attempts to connect.
-        let mut maintenance = direct::maintenance(client, std::time::Duration::MAX).await?;
-        let answer = maintenance.downgrade(request).await;
-        answer.map_err(|status| direct::refused(status.code(), status.message()))
-    });
-    let response = answer.await.map_err(|error: Error| Failure::call(&error))?.into_inner();
+    let response = session.client.downgrade(request).await?;
     context.finish(&session, Answer::Downgrade(&response, action))
 }

@@ -5,14 +5,14 @@ mod survey;
 
 use std::time::Duration;
 
+use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{FinishRequest, MigrationStatus, ReopenRequest};
 use serde_json::json;
 
 use crate::context::Context;
-use crate::direct;
 use crate::exit::{Exit, Failure};
 use crate::print::Format;
-use survey::{Member, Survey, service};
+use survey::{Member, Survey};
 
 const TITLES: [&str; 7] = ["ID", "NAME", "KIND", "VERSION", "ROLE", "LAG", "LAST EQUAL HASH"];
 /// Pause before a member is asked again whether it has applied a change.
@@ -121,17 +121,15 @@ async fn switch(
         let text = "no voter that runs Drystone responds: see `drystone ctl migrate status`";
         return Err(Failure::new(Exit::ERROR, text));
     };
-    let switched = direct::limited(&voter.client, async {
-        let mut service = service(&voter.client).await?;
-        let answer = match reopen {
-            Some(request) => service.reopen(request).await,
-            None => service.finish(FinishRequest {}).await,
-        };
-        answer.map_err(|status| direct::refused(status.code(), status.message()))
-    });
-    let status = switched.await?.into_inner();
+    let status = if let Some(request) = reopen {
+        let attempt = |to, request| async { MigrationClient::new(to).reopen(request).await };
+        voter.client.write_with("reopen", request, attempt).await?
+    } else {
+        let attempt = |to, request| async { MigrationClient::new(to).finish(request).await };
+        voter.client.write_with("finish", FinishRequest {}, attempt).await?
+    };
     for (member, reached) in drystones() {
-        let known = direct::limited(&reached.client, async {
+        let known = reached.client.with_deadline(async {
             while survey::migration(&reached.client)
                 .await?
                 .is_some_and(|its| state(&its) != state(&status))

@@ -141,7 +141,7 @@ async fn first_put(client: &Client, queue: &Queue, from: i64) -> Result<Option<K
     let watch = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
     let mut watch = client.watch(watch, WatchOptions::default());
     while let Some(response) = watch.next().await? {
-        let put = response.events.into_iter().find(|event| event.r#type() == EventType::Put);
+        let put = response.events.into_iter().find(|event| event.is_put());
         if let Some(kv) = put.and_then(|event| event.kv) {
             return Ok(Some(kv));
         }
@@ -358,7 +358,7 @@ async fn wait_for_delete(client: &Client, key: Bytes, from: i64) -> Result<(), E
     let watch = pb::WatchCreateRequest { key, start_revision: from, ..Default::default() };
     let mut watch = client.watch(watch, WatchOptions::default());
     while let Some(response) = watch.next().await? {
-        if response.events.iter().any(|event| event.r#type() == EventType::Delete) {
+        if response.events.iter().any(|event| event.is_delete()) {
             return Ok(());
         }
         if response.canceled && response.compact_revision == 0 {

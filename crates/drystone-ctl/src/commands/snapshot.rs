@@ -11,14 +11,10 @@ use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Error};
 
 use crate::context::{Context, Limit, Settings};
-use crate::direct;
 use crate::exit::{Exit, Failure};
 use crate::print::ANY;
 use crate::signals::Signals;
 use part::PartFile;
-
-/// The largest accepted piece in bytes. Servers send much smaller ones.
-const PIECE_BYTES_MAX: usize = 16 << 20;
 
 /// Time between two lines of progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(3);
@@ -77,25 +73,12 @@ async fn receive(
     client: &Client,
     path: &Path,
 ) -> Result<String, Failure> {
-    let failed = |error: Error| Failure::call(&error);
     let mut part = PartFile::create(path)?;
-    let patience = client.config().timeouts.connect;
-    let mut stream = direct::maintenance(client, patience)
-        .await
-        .map_err(failed)?
-        .max_decoding_message_size(PIECE_BYTES_MAX)
-        .snapshot(pb::SnapshotRequest {})
-        .await
-        .map_err(|status| failed(direct::refused(status.code(), status.message())))?
-        .into_inner();
+    let mut stream = client.with_timeout(client.config().timeouts.connect).snapshot().await?;
     let shown = context.shows_progress || context.flags.bool("debug");
     let mut progress = Progress { due: Instant::now() + PROGRESS_INTERVAL };
     let mut version = String::new();
-    while let Some(piece) = stream
-        .message()
-        .await
-        .map_err(|status| failed(direct::refused(status.code(), status.message())))?
-    {
+    while let Some(piece) = stream.message().await? {
         if part.bytes() == 0 {
             part.check_space(&piece)?;
         }

@@ -270,7 +270,7 @@ fn print(
     if response.canceled {
         context.err(format!("watch was canceled ({})", cancel_reason(&response)));
     } else if response.events.is_empty() {
-        let revision = response.header.map_or(0, |header| header.revision);
+        let revision = response.revision();
         context.out(format!("progress notify: {revision}\n"))?;
     }
     context.show(session, Answer::Watch(&response))?;
@@ -307,7 +307,7 @@ fn execute(
     let args: Vec<&std::ffi::OsStr> =
         command.iter().map(|arg| std::ffi::OsStr::from_bytes(arg)).collect();
     let [program, args @ ..] = args.as_slice() else { return Ok(()) };
-    let revision = response.header.map_or(0, |header| header.revision);
+    let revision = response.revision();
     for event in &response.events {
         let kv = event.kv.clone().unwrap_or_default();
         context.io.stdout.flush()?;

@@ -184,7 +184,7 @@ impl Simple {
         for (variable, value) in [
             ("ETCD_NAME", name),
             ("ETCD_INITIAL_CLUSTER", initial.join(",").as_str()),
-            ("ETCD_INITIAL_ADVERTISE_PEER_URLS", member.peer_ur_ls.join(",").as_str()),
+            ("ETCD_INITIAL_ADVERTISE_PEER_URLS", member.peer_urls().join(",").as_str()),
             ("ETCD_INITIAL_CLUSTER_STATE", "existing"),
         ] {
             self.line(format!("{variable}={}", go::quote(value.as_bytes())));

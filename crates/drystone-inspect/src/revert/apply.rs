@@ -109,7 +109,7 @@ impl Plan {
             let failure = match self.send(&part).await {
                 Ok(response) if response.succeeded || is_done(&part[0], &response) => {
                     report.reverted += part.len() as u64;
-                    report.revision_after = response.header.unwrap_or_default().revision;
+                    report.revision_after = response.revision();
                     self.target.progress.set("keys reverted", report.reverted);
                     success.into_iter().for_each(|outcome| unplanned(&part[0], outcome));
                     continue;

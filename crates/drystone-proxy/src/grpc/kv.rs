@@ -83,7 +83,7 @@ impl KvService {
     /// Whether an answer is as new as all before it.
     fn is_in_order(&self, answer: &RangeResponse) -> bool {
         let Some(newest) = &self.newest else { return true };
-        let revision = answer.header.as_ref().map_or(0, |header| header.revision);
+        let revision = answer.revision();
         newest.fetch_max(revision, Ordering::Relaxed) <= revision
     }
 }

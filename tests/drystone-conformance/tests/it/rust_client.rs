@@ -6,6 +6,7 @@ mod concurrency;
 mod connection;
 mod go;
 mod keys;
+mod naming;
 
 use drystone_client::{Keys, Kv, Session};
 use drystone_cluster::{Cluster, Launch, Program};
@@ -68,6 +69,16 @@ cases! {
     connection::unread_streams_hold_up_nothing_and_lose_nothing,
     concurrency::a_transaction_takes_leases_and_conditions,
     keys::a_cache_catches_up_with_writes_that_cause_no_event,
+    naming::go_and_rust_find_each_other_and_share_a_read_write_lock,
+    naming::a_channel_takes_turns_and_leaves_instances_that_die,
+    naming::an_instance_is_registered_again_after_its_lease_is_lost,
+    keys::copies_follow_a_cluster_that_has_gone_back,
+    naming::calls_avoid_an_instance_that_shuts_down,
+    keys::a_list_begins_again_after_a_compaction,
+    keys::values_are_read_as_json_wherever_they_appear,
+    concurrency::readers_share_a_lock_and_do_not_pass_a_writer,
+    concurrency::two_terms_with_one_value_differ,
+    connection::tls_comes_from_memory,
     go::go_and_rust_take_turns,
     keys::a_namespace_has_only_its_own_keys,
     keys::conditions_compare_their_fields,

@@ -12,7 +12,6 @@ use drystone_types::etcd::HASHED_BYTES_MAX;
 use tokio::task::JoinSet;
 
 use crate::context::{Context, Limit, Settings};
-use crate::direct::{self, WithToken};
 use crate::exit::{Failure, call_message};
 use crate::print::Format;
 use drystone_inspect::http_get;
@@ -80,20 +79,15 @@ impl Reached {
     }
 }
 
-pub(super) async fn service(client: &Client) -> Result<MigrationClient<WithToken>, Error> {
-    direct::with_token(client, Duration::ZERO).await.map(MigrationClient::new)
-}
-
 /// `None` from an etcd.
 pub(super) async fn migration(client: &Client) -> Result<Option<MigrationStatus>, Error> {
-    direct::limited(client, async {
-        match service(client).await?.status(MigrationStatusRequest {}).await {
-            Ok(status) => Ok(Some(status.into_inner())),
-            Err(status) if status.code() == Code::Unimplemented => Ok(None),
-            Err(status) => Err(direct::refused(status.code(), status.message())),
-        }
-    })
-    .await
+    // A call would try to connect until its deadline.
+    client.transport().connect().await?;
+    let attempt = |to, request| async { MigrationClient::new(to).status(request).await };
+    match client.read_with("migration", MigrationStatusRequest {}, attempt).await {
+        Err(error) if error.code() == Code::Unimplemented => Ok(None),
+        status => status.map(Some),
+    }
 }
 
 impl Member {
@@ -246,9 +240,9 @@ impl Survey {
         for (member, reached) in
             self.reached().filter(|(_, it)| it.etcd().is_some_and(|it| it[1] < 6))
         {
-            let asked = direct::limited(&reached.client, async {
-                Ok(http_get(&reached.client, "/v2/stats/store").await)
-            });
+            let asked = reached
+                .client
+                .with_deadline(async { Ok(http_get(&reached.client, "/v2/stats/store").await) });
             if matches!(asked.await, Ok(Ok(_))) {
                 obstacles.push(format!(
                     "{member} serves the v2 API, which Drystone does not have: move its keys to v3, \
@@ -272,11 +266,7 @@ impl Survey {
                 // After this it has the revision of the first member.
                 client.member_list(pb::MemberListRequest { linearizable: true }).await?;
                 let newest = client.hash_kv(pb::HashKvRequest { revision }).await?;
-                Ok((
-                    newest.header.map_or(0, |it| it.revision),
-                    newest.hash,
-                    newest.compact_revision,
-                ))
+                Ok((newest.revision(), newest.hash, newest.compact_revision))
             };
             let failed = |error: Error| {
                 let error = call_message(&error);
@@ -330,8 +320,7 @@ async fn list(
         listed = async {
             let client = settings.client(std::slice::from_ref(endpoint)).await?;
             let list = client.member_list(pb::MemberListRequest { linearizable: false }).await?;
-            let token = direct::limited(&client, direct::token(&client)).await?;
-            Ok((settings.clone().with_token(token), list.members))
+            Ok((settings.clone().with_token(client.token()), list.members))
         }
         .await;
         if listed.is_ok() {

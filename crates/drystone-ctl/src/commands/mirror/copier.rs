@@ -124,7 +124,7 @@ impl Copier {
         };
         let page = self.clients.source.range(page).await?;
         if self.revision == 0 {
-            self.revision = page.header.unwrap_or_default().revision;
+            self.revision = page.revision();
         }
         self.page_pairs = match page.encoded_len() {
             ..=PAGE_BYTES => (self.page_pairs * 2).min(PAGE_PAIRS_MAX),
@@ -181,7 +181,7 @@ impl Copier {
             return Err(lost(&response.cancel_reason));
         }
         if response.events.is_empty() {
-            let revision = response.header.unwrap_or_default().revision;
+            let revision = response.revision();
             self.revision = self.revision.max(revision);
             self.history.record(revision, &[]);
         }
@@ -228,7 +228,7 @@ impl Copier {
 
     /// The change as an operation at the destination.
     async fn operation(&mut self, change: Event) -> Result<Option<pb::RequestOp>, Error> {
-        let is_put = change.r#type() == EventType::Put;
+        let is_put = change.is_put();
         let kv = change.kv.unwrap_or_default();
         let Some(key) = self.names.at_destination(&kv.key) else {
             let key = String::from_utf8_lossy(&kv.key).into_owned();

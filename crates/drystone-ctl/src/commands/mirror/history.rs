@@ -5,7 +5,6 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::Event;
-use drystone_api::mvccpb::event::EventType;
 use drystone_client::{Client, Error};
 
 /// What a mirror has seen of the source's history.
@@ -55,7 +54,7 @@ impl History {
         if let Some(change) = &self.newest {
             let kv = change.kv.clone().unwrap_or_default();
             let request = pb::RangeRequest { key: kv.key.clone(), revision, ..Default::default() };
-            let expected = (change.r#type() == EventType::Put).then_some(kv);
+            let expected = change.is_put().then_some(kv);
             if source.range(request).await?.kvs.pop() != expected {
                 return Ok(false);
             }

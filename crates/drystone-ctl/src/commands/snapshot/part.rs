@@ -7,7 +7,6 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use drystone_api::etcdserverpb as pb;
-use sha2::{Digest as _, Sha256};
 
 use crate::exit::{Exit, Failure};
 use crate::go;
@@ -17,9 +16,6 @@ const MODE: u32 = 0o600;
 
 /// The checksum after the database, in bytes.
 const CHECKSUM_BYTES: usize = 32;
-
-/// The database is a multiple of this size in bytes, which shows whether a checksum follows.
-const BLOCK_BYTES: u64 = 512;
 
 /// Bytes after which writing to the disk is started.
 const WRITEBACK_BYTES: u64 = 256 << 10;
@@ -38,7 +34,6 @@ pub(super) struct PartFile {
     path: PathBuf,
     file: File,
     bytes: u64,
-    checksum: Checksum,
 }
 
 impl PartFile {
@@ -60,8 +55,7 @@ impl PartFile {
                 return Err(failed(format!("could not open {shown} (open {shown}: {reason})")));
             }
         };
-        let (target, checksum) = (target.to_owned(), Checksum::default());
-        Ok(PartFile { target, path, file, bytes: 0, checksum })
+        Ok(PartFile { target: target.to_owned(), path, file, bytes: 0 })
     }
 
     /// How many bytes were written.
@@ -98,7 +92,6 @@ impl PartFile {
         if before / WRITEBACK_BYTES != self.bytes / WRITEBACK_BYTES {
             self.start_writeback();
         }
-        self.checksum.update(piece);
         Ok(())
     }
 
@@ -117,12 +110,8 @@ impl PartFile {
         );
     }
 
-    /// Checks the content and gives the file its name; both survive a power failure afterwards.
-    pub(super) fn finish(mut self) -> Result<(), Failure> {
-        if self.bytes % BLOCK_BYTES != CHECKSUM_BYTES as u64 {
-            return Err(failed(format!("sha256 checksum not found [bytes: {}]", self.bytes)));
-        }
-        std::mem::take(&mut self.checksum).check()?;
+    /// Syncs the content and gives the file its name; both survive a power failure afterwards.
+    pub(super) fn finish(self) -> Result<(), Failure> {
         self.file.sync_all().map_err(step("sync", &self.path))?;
         // Without locks, another save may have put its incomplete file there.
         if !self.is_in_place() {
@@ -222,64 +211,4 @@ impl Drop for PartFile {
 
 fn failed(message: String) -> Failure {
     Failure::new(Exit::INTERRUPTED, message)
-}
-
-/// The SHA-256 of everything except the last 32 bytes, which should be equal to it.
-#[derive(Debug, Default)]
-struct Checksum {
-    hasher: Sha256,
-    /// The last bytes, which are hashed once others follow.
-    tail: Vec<u8>,
-}
-
-impl Checksum {
-    fn update(&mut self, piece: &[u8]) {
-        self.tail.extend_from_slice(piece);
-        let followed = self.tail.len().saturating_sub(CHECKSUM_BYTES);
-        self.hasher.update(&self.tail[..followed]);
-        self.tail.drain(..followed);
-    }
-
-    fn check(self) -> Result<(), Failure> {
-        let actual = self.hasher.finalize();
-        if actual.as_slice() == self.tail {
-            return Ok(());
-        }
-        let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
-        let (expected, actual) = (hex(&self.tail), hex(&actual));
-        Err(failed(format!("the snapshot is damaged: expected sha256 {expected}, got {actual}")))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    proptest! {
-        #[test]
-        fn the_checksum_does_not_depend_on_the_pieces(
-            content in prop::collection::vec(any::<u8>(), 0..600),
-            sizes in prop::collection::vec(1_usize..100, 1..20),
-            damaged in any::<Option<prop::sample::Index>>(),
-        ) {
-            let mut whole = content.clone();
-            whole.extend_from_slice(&Sha256::digest(&content));
-            if let Some(place) = damaged {
-                let place = place.index(whole.len());
-                whole[place] ^= 1;
-            }
-            let mut checksum = Checksum::default();
-            let mut rest = whole.as_slice();
-            for size in sizes.iter().cycle() {
-                let (piece, later) = rest.split_at((*size).min(rest.len()));
-                checksum.update(piece);
-                rest = later;
-                if rest.is_empty() {
-                    break;
-                }
-            }
-            prop_assert_eq!(checksum.check().is_ok(), damaged.is_none());
-        }
-    }
 }

@@ -43,7 +43,7 @@ impl Encoded {
     pub(crate) fn new(mut event: mvccpb::Event, namespace: &Namespace) -> Self {
         namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
         let revision = event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
-        let is_delete = event.r#type() == mvccpb::event::EventType::Delete;
+        let is_delete = event.is_delete();
         let with_previous = Bytes::from(event.encode_to_vec());
         let plain = match event.prev_kv.take() {
             Some(_) => Bytes::from(event.encode_to_vec()),
@@ -121,11 +121,6 @@ pub(crate) fn is_transient(status: &Status) -> bool {
     let no_leader = drystone_api::errors::EtcdError::NoLeader.message();
     matches!(status.code(), Cancelled | Internal | Unavailable | Unknown)
         && status.message() != no_leader
-}
-
-/// The revision of a response's header.
-pub(crate) fn revision(response: &WatchResponse) -> i64 {
-    response.header.as_ref().map_or(0, |header| header.revision)
 }
 
 /// A response without events for one watcher.

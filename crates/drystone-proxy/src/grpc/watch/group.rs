@@ -1,7 +1,7 @@
 //! A watch of the cluster that several watchers share.
 
 use super::broadcast::Broadcast;
-use super::feed::{Encoded, Feed, Subject, is_progress, is_transient, revision};
+use super::feed::{Encoded, Feed, Subject, is_progress, is_transient};
 use super::queue::{Queue, Room};
 use super::subscriber::{Options, Subscriber};
 use crate::grpc::namespace::Namespace;
@@ -261,7 +261,7 @@ impl Run {
     fn notify_progress(&self, response: &WatchResponse) {
         let mut state = self.shared.state();
         for (at, subscriber) in state.broadcast.members() {
-            if subscriber.options.progress_notify && at <= revision(response) {
+            if subscriber.options.progress_notify && at <= response.revision() {
                 let watch_id = subscriber.options.watch_id;
                 let header = response.header;
                 let answer =

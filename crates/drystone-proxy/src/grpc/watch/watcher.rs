@@ -1,6 +1,6 @@
 //! One watcher: how it starts, and how it moves between the shared watch and one of its own.
 
-use super::feed::{Encoded, Feed, is_progress, is_transient, plain, revision};
+use super::feed::{Encoded, Feed, is_progress, is_transient, plain};
 use super::group::{Group, Membership};
 use super::queue::{Queue, Room};
 use super::slots::SlotUse;
@@ -243,7 +243,7 @@ impl Watcher {
                     return Ok(EventSource::Own(
                         Box::new(feed),
                         at,
-                        permit.filter(|_| at < revision(&answer)),
+                        permit.filter(|_| at < answer.revision()),
                     ));
                 }
                 Err(status) if is_transient(&status) => tokio::time::sleep(REOPEN_PAUSE).await,
@@ -282,7 +282,7 @@ impl Watcher {
                 self.queue.send(vec![plain(response, self.options.watch_id)]).await;
                 return Ok(None);
             }
-            let now = revision(&response);
+            let now = response.revision();
             if is_progress(&response) {
                 permit = None;
                 at = at.max(now);

@@ -187,3 +187,40 @@ pub(super) async fn a_transaction_takes_leases_and_conditions(program: &Program)
     let pair = kv.get("a").await.unwrap().unwrap();
     assert_eq!((pair.version, pair.lease), (1, session.lease()));
 }
+
+pub(super) async fn readers_share_a_lock_and_do_not_pass_a_writer(program: &Program) {
+    let (_cluster, kv) = start(program).await;
+    let session = session(&kv).await;
+    let readers = [session.read_lock("l").await.unwrap(), session.read_lock("l").await.unwrap()];
+    let writer = async {
+        let _lock = session.write_lock("l").await.unwrap();
+        kv.put("turn", "").await.unwrap().revision()
+    };
+    let late_reader = async {
+        until_count(&kv, "l/", 3).await;
+        let _lock = session.read_lock("l").await.unwrap();
+        kv.put("turn", "").await.unwrap().revision()
+    };
+    let first_readers = async {
+        until_count(&kv, "l/", 4).await;
+        let [_older, newer] = readers;
+        newer.unlock().await.unwrap();
+        kv.put("turn", "").await.unwrap().revision()
+    };
+    let (first, second, third) = tokio::join!(first_readers, writer, late_reader);
+    assert!(first < second && second < third);
+}
+
+pub(super) async fn two_terms_with_one_value_differ(program: &Program) {
+    let (_cluster, kv) = start(program).await;
+    let (session, mut leaders) = (session(&kv).await, kv.observe_leader("e"));
+    for _ in 0..2 {
+        let leadership = session.campaign("e", "same").await.unwrap();
+        let leader = leaders.try_next().await.unwrap().flatten().unwrap();
+        assert_eq!(
+            (leader.fencing_token, leader.lease),
+            (leadership.fencing_token(), session.lease())
+        );
+        leadership.resign().await.unwrap();
+    }
+}

@@ -4,7 +4,8 @@ use super::keys::next_key;
 use super::{session, start};
 use drystone_client::etcdserverpb as pb;
 use drystone_client::{
-    Client, Config, Credentials, ErrorKind, Keys, TryStreamExt as _, Update, WatchOptions,
+    Client, Config, Credentials, ErrorKind, Keys, Tls, TryStreamExt as _, Update, WatchOptions,
+    rustls,
 };
 use drystone_cluster::{Cluster, Launch, Program, SecureCluster, Stop};
 use drystone_tls::testing::{Authority, Order};
@@ -54,6 +55,12 @@ pub(super) async fn calls_and_streams_renew_their_token(program: &Program) {
     assert_eq!(next_key(&mut watcher).await, "a");
     end_tokens().await;
     assert!(client.keep_alive_once(session.lease()).await.unwrap().ttl > 0);
+    end_tokens().await;
+    let mut file = Vec::new();
+    let bytes = client.snapshot().await.unwrap().write_to(&mut file).await.unwrap();
+    assert!(bytes == file.len() as u64 && file.windows(4).any(|it| it == b"root"));
+    assert_eq!(admin.snapshot().await.unwrap_err().kind(), ErrorKind::Denied);
+    assert_ne!(client.hash(pb::HashRequest {}).await.unwrap().hash, 0);
 }
 
 pub(super) async fn a_new_certificate_is_used_without_a_new_client(program: &Program) {
@@ -107,4 +114,40 @@ pub(super) async fn unread_streams_hold_up_nothing_and_lose_nothing(program: &Pr
         }
         assert!(versions.into_iter().eq(1..=10));
     }
+}
+
+pub(super) async fn tls_comes_from_memory(program: &Program) {
+    use rustls::pki_types::pem::PemObject;
+    fn der<T: PemObject>(pem: &str) -> T {
+        T::from_pem_slice(pem.as_bytes()).unwrap()
+    }
+    let authority = Authority::new("trusted");
+    let cluster =
+        SecureCluster::start(program, 1, &authority, &["--client-cert-auth"]).await.unwrap();
+    let config = Config::new(cluster.client(0, "app").unwrap().endpoints).with_attempts(1);
+    let get = async |tls| Client::connect_with_tls(config.clone(), tls).await?.kv().get("a").await;
+    let own = authority.issue(&Order::default());
+    let pem = Tls::default().ca_pem(&authority.pem).identity_pem(&own.cert, &own.key);
+    get(pem.clone()).await.unwrap();
+    for (tls, text) in [
+        (pem.clone().ca_pem(Authority::new("other").pem), "certificate"),
+        (pem.clone().server_name("other"), "other"),
+        (pem.clone().ca_pem("ca.pem"), "the CA's PEM"),
+        (pem.identity_pem(&own.cert, authority.issue(&Order::default()).key), "the key's PEM"),
+    ] {
+        let error = get(tls).await.unwrap_err().to_string();
+        assert!(error.contains(text), "{error}");
+    }
+    let mut roots = rustls::RootCertStore::empty();
+    roots.add(der(&authority.pem)).unwrap();
+    #[allow(deprecated, reason = "drystone-tls uses ring too")]
+    let provider = rustls::crypto::ring::default_provider().into();
+    let builder = rustls::ClientConfig::builder_with_provider(provider);
+    let builder =
+        builder.with_safe_default_protocol_versions().unwrap().with_root_certificates(roots);
+    get(Tls::from_rustls(
+        builder.with_client_auth_cert(vec![der(&own.cert)], der(&own.key)).unwrap(),
+    ))
+    .await
+    .unwrap();
 }

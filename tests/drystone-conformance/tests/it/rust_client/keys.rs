@@ -4,6 +4,7 @@ use super::{start, until};
 use drystone_client::etcdserverpb::CompactionRequest;
 use drystone_client::etcdserverpb::response_op::Response;
 use drystone_client::{ErrorKind, Keys, TryStreamExt as _, Update, Watcher};
+use drystone_client::{JsonValue as _, ListUpdate};
 use drystone_cluster::{Program, Stop};
 
 pub(super) async fn next_key(watcher: &mut Watcher) -> bytes::Bytes {
@@ -117,4 +118,72 @@ pub(super) async fn a_cache_catches_up_with_writes_that_cause_no_event(program: 
     kv.delete("p/absent").await.unwrap();
     // Only a read from memory is ready at once.
     until(async || futures::FutureExt::now_or_never(cache.list()).is_some()).await;
+}
+
+pub(super) async fn a_list_begins_again_after_a_compaction(program: &Program) {
+    let (cluster, kv) = start(program).await;
+    futures::future::try_join_all((0..300).map(|n| kv.put(n.to_string(), "").into_future()))
+        .await
+        .unwrap();
+    let compact = async || {
+        kv.put("0", "").await.unwrap();
+        let revision = kv.put("0", "").await.unwrap().revision();
+        cluster.client().compact(CompactionRequest { revision, physical: true }).await.unwrap();
+    };
+    let mut updates = kv.list_watch(Keys::all());
+    let mut expect = async |texts: &[&str]| {
+        for text in texts {
+            let found = match updates.try_next().await.unwrap().unwrap() {
+                ListUpdate::Page(pairs) => pairs.len().to_string(),
+                ListUpdate::Events(events) => {
+                    format!("{:?} {:?}", events[0].key(), events[0].pair())
+                }
+                other => format!("{other:?}"),
+            };
+            assert_eq!(found, *text);
+        }
+    };
+    expect(&["Begin", "256"]).await;
+    compact().await;
+    expect(&["Begin", "256", "44", "Listed(303)"]).await;
+    compact().await;
+    expect(&["Begin", "256", "44", "Listed(305)"]).await;
+    kv.delete("7").await.unwrap();
+    expect(&["b\"7\" None"]).await;
+}
+
+pub(super) async fn values_are_read_as_json_wherever_they_appear(program: &Program) {
+    let (_cluster, kv) = start(program).await;
+    let cache = kv.cache("a", 1 << 20).await.unwrap();
+    let loaded = cache.changed(0).await;
+    let txn = kv.txn().then(kv.put_json("a", &[1, 2]).unwrap()).then(kv.range("a"));
+    let (changed, done) = tokio::join!(cache.changed(loaded), async { txn.await.unwrap() });
+    assert_eq!((changed, cache.revision()), (done.revision(), Some(done.revision())));
+    assert!(done.put(0).is_some() && done.range(0).is_none() && done.range(2).is_none());
+    assert_eq!(done.range(1).unwrap().kvs[0].json::<[u8; 2]>().unwrap(), [1, 2]);
+    assert!(kv.get_json::<bool>("a").await.unwrap_err().to_string().contains("\"a\""));
+    assert_eq!(kv.get_json::<bool>("b").await.unwrap(), None);
+    kv.put("b", "\u{feff}true\r\n").await.unwrap();
+    assert_eq!(kv.get_json("b").await.unwrap(), Some(true));
+}
+
+pub(super) async fn copies_follow_a_cluster_that_has_gone_back(program: &Program) {
+    let (mut cluster, kv) = start(program).await;
+    let cache = kv.cache("e/", 1 << 20).await.unwrap();
+    for _ in 0..5 {
+        kv.put("e/a", "lost").await.unwrap();
+    }
+    until(async || cache.revision() == Some(6)).await;
+    let (mut updates, mut leaders) = (kv.list_watch("e/a"), kv.observe("e"));
+    while updates.try_next().await.unwrap().unwrap() != ListUpdate::Listed(6) {}
+    assert_eq!(leaders.try_next().await.unwrap().flatten().unwrap(), "lost");
+    let member = cluster.member_mut(0);
+    member.stop(Stop::Kill).await.unwrap();
+    std::fs::remove_dir_all(member.data_dir()).unwrap();
+    member.restart(Stop::Kill).await.unwrap();
+    assert_eq!(updates.try_next().await.unwrap().unwrap(), ListUpdate::Begin);
+    assert_eq!(leaders.try_next().await.unwrap(), Some(None));
+    assert_eq!(cache.changed(6).await, 1);
+    kv.put("e/a", "new").await.unwrap();
+    assert_eq!(cache.get("e/a").await.unwrap().unwrap().value, "new");
 }

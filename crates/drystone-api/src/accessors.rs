@@ -1,0 +1,97 @@
+//! Reads the optional fields and oneofs of responses. A missing field reads as empty, as in Go.
+
+use crate::etcdserverpb::response_op::Response;
+use crate::etcdserverpb::{self as pb, Member, TxnResponse};
+use crate::mvccpb::event::EventType;
+use crate::mvccpb::{Event, KeyValue};
+use bytes::Bytes;
+use std::str::Utf8Error;
+
+macro_rules! revision {
+    ($($response:ident)*) => {$(
+        impl pb::$response {
+            /// The store's revision when it answered.
+            pub fn revision(&self) -> i64 {
+                self.header.map_or(0, |header| header.revision)
+            }
+        }
+    )*};
+}
+
+revision! {
+    RangeResponse PutResponse DeleteRangeResponse TxnResponse CompactionResponse WatchResponse
+    LeaseGrantResponse LeaseRevokeResponse LeaseKeepAliveResponse LeaseTimeToLiveResponse
+    LeaseLeasesResponse StatusResponse HashResponse HashKvResponse
+}
+
+macro_rules! operation {
+    ($name:ident, $variant:ident, $response:ident) => {
+        /// The response to operation `number` of the branch that ran, counted from 0; `None` if there is
+        /// none or it is of another kind.
+        pub fn $name(&self, number: usize) -> Option<&pb::$response> {
+            match self.responses.get(number)?.response.as_ref()? {
+                Response::$variant(response) => Some(response),
+                _ => None,
+            }
+        }
+    };
+}
+
+impl TxnResponse {
+    operation!(range, ResponseRange, RangeResponse);
+    operation!(put, ResponsePut, PutResponse);
+    operation!(delete, ResponseDeleteRange, DeleteRangeResponse);
+    operation!(txn, ResponseTxn, TxnResponse);
+}
+
+impl KeyValue {
+    /// The key as text.
+    pub fn key_str(&self) -> Result<&str, Utf8Error> {
+        str::from_utf8(&self.key)
+    }
+
+    /// The value as text.
+    pub fn value_str(&self) -> Result<&str, Utf8Error> {
+        str::from_utf8(&self.value)
+    }
+}
+
+impl Event {
+    /// Whether the key was written.
+    pub fn is_put(&self) -> bool {
+        self.r#type() == EventType::Put
+    }
+
+    /// Whether the key was deleted, also by the end of its lease.
+    pub fn is_delete(&self) -> bool {
+        self.r#type() == EventType::Delete
+    }
+
+    /// The key that changed.
+    pub fn key(&self) -> &Bytes {
+        static EMPTY: Bytes = Bytes::new();
+        self.kv.as_ref().map_or(&EMPTY, |pair| &pair.key)
+    }
+
+    /// The new pair; `None` for a deletion.
+    pub fn pair(&self) -> Option<&KeyValue> {
+        self.kv.as_ref().filter(|_| self.is_put())
+    }
+
+    /// The revision of the change.
+    pub fn revision(&self) -> i64 {
+        self.kv.as_ref().map_or(0, |pair| pair.mod_revision)
+    }
+}
+
+impl Member {
+    /// Where clients reach it; empty until it has started.
+    pub fn client_urls(&self) -> &[String] {
+        &self.client_ur_ls
+    }
+
+    /// Where other members reach it.
+    pub fn peer_urls(&self) -> &[String] {
+        &self.peer_ur_ls
+    }
+}

@@ -1,0 +1,49 @@
+//! Connections with TLS.
+
+use drystone_tls::Connector;
+use drystone_types::address::Address;
+
+use super::{Dial, Dialing, Stream, connect};
+use crate::{Config, Endpoint, Error};
+
+pub(crate) fn invalid(error: &drystone_tls::Error) -> Error {
+    Error::Tls { message: drystone_types::text::with_sources(error) }
+}
+
+/// Connections of the system, with a TLS handshake where the endpoint or the configuration requires
+/// one.
+#[derive(Debug)]
+pub(crate) struct SecureDialer {
+    connector: Connector,
+    /// Whether endpoints without a scheme use TLS too.
+    by_default: bool,
+}
+
+impl SecureDialer {
+    /// Reads the files in the configuration.
+    pub(crate) fn new(config: &Config) -> Result<SecureDialer, Error> {
+        let settings = config.tls.clone().unwrap_or_default();
+        let connector = Connector::new(&settings, &["h2"]).map_err(|error| invalid(&error))?;
+        Ok(SecureDialer::with(config, connector))
+    }
+
+    pub(crate) fn with(config: &Config, connector: Connector) -> SecureDialer {
+        SecureDialer { connector, by_default: config.tls.is_some() }
+    }
+}
+
+impl Dial for SecureDialer {
+    fn dial(&self, endpoint: &Endpoint) -> Dialing {
+        let connecting = connect(endpoint.target().clone());
+        if !endpoint.is_secure(self.by_default) {
+            return Box::pin(connecting);
+        }
+        let (connector, authority) = (self.connector.clone(), endpoint.authority().clone());
+        Box::pin(async move {
+            let host = Address::parse(authority.as_str()).map_or(authority.host(), Address::host);
+            let stream: Box<dyn Stream> =
+                Box::new(connector.connect(connecting.await?, host).await?);
+            Ok(stream)
+        })
+    }
+}

@@ -1,0 +1,76 @@
+//! TLS settings that are in memory.
+
+use std::fmt;
+
+use crate::dial::secure::invalid;
+use crate::{Client, Config, Connector, Error, TlsSettings, Transport, rustls};
+
+/// A client's TLS from PEM texts or from rustls, for [`Client::connect_with_tls`]. By default it trusts the
+/// system's CAs and presents no certificate. For files that are replaced, use [`Config::tls`].
+#[derive(Clone, Default)]
+#[must_use]
+pub struct Tls {
+    ca: Option<Vec<u8>>,
+    identity: Option<[Vec<u8>; 2]>,
+    rustls: Option<rustls::ClientConfig>,
+    server_name: Option<String>,
+}
+
+impl Tls {
+    /// Handshakes as `config` says. Its ALPN protocols are replaced by `h2`.
+    pub fn from_rustls(config: rustls::ClientConfig) -> Tls {
+        Tls { rustls: Some(config), ..Tls::default() }
+    }
+
+    /// Trusts only the CAs of this bundle.
+    pub fn ca_pem(self, bundle: impl AsRef<[u8]>) -> Tls {
+        Tls { ca: Some(bundle.as_ref().to_vec()), ..self }
+    }
+
+    /// Presents this certificate, which intermediate ones may follow.
+    pub fn identity_pem(self, certificate: impl AsRef<[u8]>, key: impl AsRef<[u8]>) -> Tls {
+        Tls { identity: Some([certificate.as_ref().to_vec(), key.as_ref().to_vec()]), ..self }
+    }
+
+    /// Expects this name in the servers' certificates, in place of the endpoint's host.
+    pub fn server_name(self, name: impl Into<String>) -> Tls {
+        Tls { server_name: Some(name.into()), ..self }
+    }
+
+    fn connector(self, mut settings: TlsSettings) -> Result<Connector, Error> {
+        settings.server_name = self.server_name.or(settings.server_name);
+        let own = self.identity.as_ref().map(|[certificate, key]| (&certificate[..], &key[..]));
+        match self.rustls {
+            Some(_) if self.ca.is_some() || own.is_some() => {
+                let message =
+                    "PEM texts cannot be added to a rustls configuration; use one of them";
+                return Err(Error::Tls { message: message.into() });
+            }
+            Some(config) => Connector::from_rustls(&settings, &["h2"], config),
+            None => Connector::from_pem(&settings, &["h2"], self.ca.as_deref(), own),
+        }
+        .map_err(|error| invalid(&error))
+    }
+}
+
+/// Shows no key.
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls").field("server_name", &self.server_name).finish_non_exhaustive()
+    }
+}
+
+impl Client {
+    /// [`Client::new`] with TLS for all endpoints but those with `http` or `unix`.
+    pub fn new_with_tls(mut config: Config, tls: Tls) -> Result<Client, Error> {
+        let connector = tls.connector(config.tls.get_or_insert_default().clone())?;
+        Client::from_transport(Transport::with_connector(&config, connector)?)
+    }
+
+    /// [`Client::new_with_tls`], then [`Client::log_in`].
+    pub async fn connect_with_tls(config: Config, tls: Tls) -> Result<Client, Error> {
+        let client = Client::new_with_tls(config, tls)?;
+        client.log_in().await?;
+        Ok(client)
+    }
+}
