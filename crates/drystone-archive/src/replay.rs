@@ -4,13 +4,10 @@ use crate::batch::{Batch, LoggedEntry, Settings, State};
 use crate::chain::{Chain, Link};
 use crate::plan::Target;
 use crate::{Error, ImageHeader, Invalid};
-use drystone_api::leasepb::Lease;
-use drystone_backend::{Backend, Read, Table};
+use drystone_backend::{Backend, Read};
 use drystone_machine::{EntrySettings, Machine, MachineConfig};
 use drystone_mvcc::DigestMark;
 use drystone_types::{Entry, EntryKind, LogIndex, Term};
-use prost::Message;
-use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -240,18 +237,5 @@ fn writes(entry: &Entry) -> bool {
 /// # Errors
 /// When the store cannot be read.
 pub fn checksum(store: &dyn Read) -> Result<u32, Error> {
-    let mut sum = 0;
-    for table in Table::ALL.into_iter().filter(|table| !matches!(table, Table::Key | Table::Meta)) {
-        store.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-            let lease = (table == Table::Lease).then(|| Lease::decode(value).ok()).flatten();
-            let lease = lease.map(|lease| Lease { remaining_ttl: 0, ..lease }.encode_to_vec());
-            let value = lease.as_deref().unwrap_or(value);
-            for part in [&[u8::try_from(table.position()).unwrap_or(u8::MAX)], key, value] {
-                sum = crc32c::crc32c_append(sum, &(part.len() as u64).to_le_bytes());
-                sum = crc32c::crc32c_append(sum, part);
-            }
-            ControlFlow::Continue(())
-        })?;
-    }
-    Ok(sum)
+    Ok(drystone_machine::checksum_of_tables(store)?)
 }

@@ -60,7 +60,7 @@ impl NewDataDir {
 fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
     let config = drystone_mvcc::Config::default().with_value_cache_bytes(0);
     let keys = drystone_mvcc::Store::open(store.clone(), config)?.reader().snapshot().hash_kv(0)?;
-    let others = drystone_archive::checksum(&*store)?;
+    let others = drystone_machine::checksum_of_tables(&*store)?;
     let others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
     let mut batch = Batch::new();
     batch.put(Table::Meta, RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));

@@ -35,6 +35,7 @@
 //!   read their events from the store.
 
 mod auth;
+#[cfg_attr(not(feature = "backup"), path = "no_backup.rs")]
 mod backup;
 mod bootstrap;
 mod check_files;
@@ -70,8 +71,10 @@ pub use drystone_datadir::{
     DataDir, NewDataDir, Storage, check_unused, import, restore, storage_version,
 };
 pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
+/// A connection between members.
+pub use drystone_peer::Stream as PeerStream;
 pub use limits::connection::{Accept, Connection, PeerIdentity};
 pub use member::shrink::set_allocator_release;
 pub use observe::{Load, Observer};
 pub use process::run;
-pub use serve::Server;
+pub use serve::{Server, WrapStream};

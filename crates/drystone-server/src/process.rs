@@ -175,7 +175,9 @@ async fn run_until_stopped(
 }
 
 async fn start(config: &Config, repairs: RepairConfig, peers: &Handle) -> anyhow::Result<Server> {
-    let start = || Server::bind_and_start(config.clone(), None, peers.clone());
+    let start = || {
+        Server::bind_and_start(config.clone(), None, peers.clone(), std::sync::Arc::new(|it| it))
+    };
     repair::before_start(config, repairs).await?;
     match start().await {
         Ok(server) => return Ok(server),

@@ -2,6 +2,9 @@
 
 mod launch;
 mod publish;
+mod wrap;
+
+pub use wrap::WrapStream;
 
 use crate::auth::access::Authority;
 use crate::auth::tokens::follow_keys;
@@ -29,12 +32,14 @@ use drystone_datadir::Storage;
 use drystone_peer::{Listen, Transport};
 use launch::{Threads, launch};
 use publish::publish_and_serve;
+use std::convert::identity;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
+use wrap::Wrapped;
 
 /// How long a stopping leader waits until another member leads.
 const HAND_OVER_MAX: Duration = Duration::from_secs(2);
@@ -83,7 +88,7 @@ impl Server {
     /// # Errors
     /// What could not be opened or bound, and why.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Self::bind_and_start(config, None, Handle::current()).await
+        Self::bind_and_start(config, None, Handle::current(), Arc::new(identity)).await
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -91,7 +96,20 @@ impl Server {
     /// # Errors
     /// Those of [`Server::start`].
     pub async fn start_with(config: Config, storage: Arc<dyn Storage>) -> anyhow::Result<Self> {
-        Self::bind_and_start(config, Some(storage), Handle::current()).await
+        Self::start_wrapped(config, Some(storage), Arc::new(identity)).await
+    }
+
+    /// [`Server::start`] or [`Server::start_with`], for tests that inject faults. Once the member has opened
+    /// its data, each connection to or from a peer passes through `wrap`.
+    ///
+    /// # Errors
+    /// Those of [`Server::start`].
+    pub async fn start_wrapped(
+        config: Config,
+        storage: Option<Arc<dyn Storage>>,
+        wrap: WrapStream,
+    ) -> anyhow::Result<Self> {
+        Self::bind_and_start(config, storage, Handle::current(), wrap).await
     }
 
     /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
@@ -99,6 +117,7 @@ impl Server {
         mut config: Config,
         storage: Option<Arc<dyn Storage>>,
         peer_runtime: Handle,
+        wrap: WrapStream,
     ) -> anyhow::Result<Self> {
         tls::prepare(&mut config)?;
         let listeners = drystone_config::Listeners::open(&config)?;
@@ -118,7 +137,7 @@ impl Server {
             probes: addresses(&probes)?,
         };
         let peers = peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref()));
-        let peers = (peers.collect(), peer_runtime);
+        let peers = (peers.collect(), peer_runtime, wrap);
         // If HTTP has ports of its own, the client ports serve gRPC alone.
         let shared_port = if http.is_empty() { Traffic::All } else { Traffic::Grpc };
         let client = |traffic, bound: BoundSocket| Listener {
@@ -154,14 +173,21 @@ impl Server {
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
         let metrics = Metrics::new(config.metrics_extensive);
-        Self::start_at(config, None, metrics, (peers, Handle::current()), clients).await
+        Self::start_at(
+            config,
+            None,
+            metrics,
+            (peers, Handle::current(), Arc::new(identity)),
+            clients,
+        )
+        .await
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
         mut config: Config,
         storage: Option<Arc<dyn Storage>>,
         metrics: Arc<Metrics>,
-        (mut peers, peer_runtime): (Vec<Box<dyn Listen>>, Handle),
+        (mut peers, peer_runtime, wrap): (Vec<Box<dyn Listen>>, Handle, WrapStream),
         clients: Vec<Listener<A>>,
     ) -> anyhow::Result<Self> {
         let admission = Admission::open(&config)?;
@@ -172,8 +198,9 @@ impl Server {
             open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
         let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
+        let dialer = Arc::new(Wrapped(tls::dialer(&config)?, wrap.clone()));
         let (services, backup, threads) =
-            launch(config, layout, metrics, parts, seed, &peer_runtime)?;
+            launch(config, layout, metrics, parts, seed, &peer_runtime, dialer)?;
         let mut server = Self::new(services.clone(), backup, threads);
         milestones::started(
             &Started {
@@ -191,7 +218,7 @@ impl Server {
         for (id, urls) in others {
             transport.add_remote(id, urls);
         }
-        for listener in peers {
+        for listener in peers.into_iter().map(|it| Wrapped(it, wrap.clone())) {
             let (services, transport) = (services.clone(), transport.clone());
             server.peer_tasks.push(peer_runtime.spawn(async move {
                 if is_alone {

@@ -130,7 +130,7 @@ impl Cluster {
         Config::parse(self.endpoints()).and_then(Client::new).expect("the URLs are valid")
     }
 
-    /// The member that leads; `None` during an election.
+    /// The member that leads and is neither paused nor cut off; `None` during an election.
     pub fn leader(&self) -> Option<usize> {
         self.members.iter().position(|member| member.server().is_some_and(Server::is_leader))
     }
@@ -140,8 +140,24 @@ impl Cluster {
         off_runtime(|| self.members[member].kill());
     }
 
+    /// Makes a member silent for clients and peers, until it is resumed or restarted. Its connections stay
+    /// open, as after `SIGSTOP`, but its raft timers go on.
+    pub fn pause(&mut self, member: usize) {
+        self.members[member].pause();
+    }
+
+    /// Cuts a member off from its peers, until it is resumed or restarted. Clients still reach it.
+    pub fn cut_off(&mut self, member: usize) {
+        self.members[member].link.cut();
+    }
+
+    /// Ends [`Cluster::pause`] and [`Cluster::cut_off`]. It does not wait for the member to catch up.
+    pub fn resume(&mut self, member: usize) {
+        self.members[member].resume();
+    }
+
     /// Starts a member again with its data, and kills it first if it runs. If a majority runs then,
-    /// waits until they all serve.
+    /// waits until they all serve. Otherwise the start may wait 10 s for a member that is paused or cut off.
     ///
     /// # Errors
     /// Why the member does not start or serve.

@@ -1,6 +1,7 @@
 #![doc = include_str!("../README.md")]
 
 mod cluster;
+mod link;
 mod member;
 mod memory;
 #[cfg(feature = "simulation")]

@@ -1,8 +1,9 @@
 //! One member with a runtime of its own. Nothing here may be called on another runtime's thread.
 
+use crate::link::Link;
 use drystone_server::{Config, Server, Storage};
 use std::net::Ipv4Addr;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use tokio::net::TcpSocket;
 use tokio::runtime::Runtime;
 
@@ -28,35 +29,62 @@ pub(crate) struct Member {
     config: Config,
     /// `None` for the disk.
     storage: Option<Arc<dyn Storage>>,
+    pub(crate) link: Link,
+    /// The runtime's only worker waits until this is dropped.
+    pause: Option<mpsc::Sender<()>>,
     running: Option<(Runtime, Server)>,
 }
 
 impl Member {
     pub(crate) fn new(config: Config, storage: Option<Arc<dyn Storage>>) -> Member {
-        Member { config, storage, running: None }
+        Member { config, storage, link: Link::default(), pause: None, running: None }
     }
 
+    /// The server, if it runs and its peers can reach it.
     pub(crate) fn server(&self) -> Option<&Server> {
-        self.running.as_ref().map(|(_, server)| server)
+        self.running.as_ref().map(|(_, server)| server).filter(|_| !self.link.is_cut())
     }
 
     pub(crate) fn start(&mut self) -> anyhow::Result<()> {
         self.kill();
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
-        let config = self.config.clone();
-        let server = match self.storage.clone() {
-            Some(storage) => runtime.block_on(Server::start_with(config, storage))?,
-            None => runtime.block_on(Server::start(config))?,
-        };
+        let start =
+            Server::start_wrapped(self.config.clone(), self.storage.clone(), self.link.wrap());
+        let server = runtime.block_on(start)?;
         self.running = Some((runtime, server));
         Ok(())
     }
 
+    pub(crate) fn pause(&mut self) {
+        let (Some((runtime, _)), None) = (&self.running, &self.pause) else { return };
+        // Its other threads write to the sockets of peers too.
+        self.link.cut();
+        let ((pause, resumed), (stops, stopped)) = (mpsc::channel(), mpsc::channel::<()>());
+        runtime.spawn(async move {
+            drop(stops);
+            resumed.recv()
+        });
+        let _ = stopped.recv();
+        self.pause = Some(pause);
+    }
+
+    pub(crate) fn resume(&mut self) {
+        self.link.restore();
+        self.pause = None;
+    }
+
     pub(crate) fn kill(&mut self) {
         if let Some((runtime, server)) = self.running.take() {
-            drop(runtime);
-            server.abort();
+            if let Some(pause) = self.pause.take() {
+                // Its threads end first, or it would execute the requests that wait.
+                server.abort();
+                drop((pause, runtime));
+            } else {
+                drop(runtime);
+                server.abort();
+            }
         }
+        self.link.restore();
     }
 }

@@ -6,7 +6,7 @@ mod services;
 pub use host::Host;
 
 use drystone_sim::LiveCluster;
-use drystone_sim::plan::Fault;
+use drystone_sim::plan::{Crash, Fault, Moment};
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -35,6 +35,8 @@ struct Shared {
     rng: Mutex<StdRng>,
     /// Until when each host is cut off.
     hosts: Mutex<Vec<Instant>>,
+    /// Until when each member is paused or cut off.
+    silent: Mutex<[Instant; MEMBERS as usize]>,
     began: Instant,
     /// The cluster has a new input.
     input: Notify,
@@ -57,6 +59,7 @@ impl Simulation {
                 cluster: Mutex::new(LiveCluster::new(seed, MEMBERS)),
                 rng: Mutex::new(StdRng::seed_from_u64(seed)),
                 hosts: Mutex::default(),
+                silent: Mutex::new([Instant::now(); _]),
                 began: Instant::now(),
                 input: Notify::new(),
                 advanced: Notify::new(),
@@ -83,7 +86,31 @@ impl Simulation {
         Host { sim: self.clone(), number: hosts.len() - 1 }
     }
 
-    /// The member that leads.
+    /// The member that leads and is not in a [`pause`](Self::pause) or [`cut_off`](Self::cut_off), like
+    /// [`Cluster::leader`](crate::Cluster::leader).
+    pub fn leader_index(&self) -> Option<usize> {
+        self.leader().map(usize::from).filter(|it| self.0.silent.lock()[*it] <= Instant::now())
+    }
+
+    /// Kills a member if it runs, and starts it again after `time`. A pause or a cut goes on.
+    pub fn kill(&self, member: usize, time: Duration) {
+        let (member, ms) = fault_fields(member, time);
+        self.inject(Fault::Crash { member, crash: Crash::Kill, moment: Moment::Now, ms });
+    }
+
+    /// Stops a member's process for so long, as `SIGSTOP` does.
+    pub fn pause(&self, member: usize, time: Duration) {
+        let (member, ms) = self.silence(member, time);
+        self.inject(Fault::Pause { member, ms });
+    }
+
+    /// Cuts a member off from its peers for so long. Clients still reach it.
+    pub fn cut_off(&self, member: usize, time: Duration) {
+        let (member, ms) = self.silence(member, time);
+        self.inject(Fault::Isolate { member, inward: true, outward: true, ms });
+    }
+
+    /// The member that leads, as a [`Fault`] takes it.
     pub fn leader(&self) -> Option<u8> {
         self.with(|cluster| cluster.leader()?.try_into().ok())
     }
@@ -111,6 +138,13 @@ impl Simulation {
     /// seed have the same.
     pub fn trace_hash(&self) -> u64 {
         self.with(|cluster| cluster.trace_hash())
+    }
+
+    fn silence(&self, member: usize, time: Duration) -> (u8, u64) {
+        let fields = fault_fields(member, time);
+        let until = &mut self.0.silent.lock()[member];
+        *until = (Instant::now() + time.min(RUN_MAX)).max(*until);
+        fields
     }
 
     fn inject_random_fault(&self) {
@@ -158,6 +192,12 @@ impl Simulation {
     async fn until(&self, holds: impl Fn(&LiveCluster) -> bool) {
         self.wait_for(|cluster| holds(cluster).then_some(())).await;
     }
+}
+
+fn fault_fields(member: usize, time: Duration) -> (u8, u64) {
+    let member = u8::try_from(member).ok().filter(|it| *it < MEMBERS);
+    let ms = time.min(RUN_MAX).as_millis().try_into().unwrap_or(u64::MAX);
+    (member.expect("a simulation has the members 0, 1 and 2"), ms)
 }
 
 /// Prints the seed if it is dropped by a panic.

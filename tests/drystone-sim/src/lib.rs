@@ -2,6 +2,7 @@
 //! network, and checkers of everything they do.
 
 mod attempt;
+#[cfg(feature = "full")]
 mod backup;
 mod checkers;
 mod clock;

@@ -248,8 +248,10 @@ impl World {
                 break;
             }
         }
-        let (now, trace) = (self.now, &mut self.trace);
-        if let Err((rule, text)) = crate::backup::run(self.seed, |line| trace.record(now, line)) {
+        #[cfg(feature = "full")]
+        if let Err((rule, text)) =
+            crate::backup::run(self.seed, |line| self.trace.record(self.now, line))
+        {
             self.checkers.add_violation("backup", rule, text);
         }
         self.report()

@@ -4,6 +4,7 @@
 //! works. What only Go's runtime has (goroutines, its traces) is missing. A profile contains names
 //! of functions and threads, but no keys or values.
 
+#[cfg(feature = "profiler")]
 mod cpu;
 mod heap;
 mod page;
@@ -11,14 +12,13 @@ mod page;
 pub use heap::set_allocator_report;
 
 use super::answers;
-use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName};
+use http::header::HeaderName;
 use http::request::Parts;
 use http::{HeaderValue, Response, StatusCode};
 use tonic::body::Body;
 
 /// Prefix of its paths.
 pub(crate) const PREFIX: &str = "/debug/pprof/";
-const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 /// With this header `go tool pprof` shows the server's error text.
 const OF_PPROF: (HeaderName, HeaderValue) =
     (HeaderName::from_static("x-go-pprof"), HeaderValue::from_static("1"));
@@ -29,17 +29,12 @@ pub(crate) async fn answer(head: &Parts) -> Response<Body> {
         "" => page::index(),
         "cmdline" => answers::text(StatusCode::OK, super::vars::command_line().join("\0")),
         "heap" => heap::answer().await,
+        #[cfg(not(feature = "profiler"))]
+        "profile" => refusal(StatusCode::NOT_FOUND, "needs a build with the feature `profiler`"),
+        #[cfg(feature = "profiler")]
         "profile" => cpu::answer(head.uri.query().unwrap_or_default()).await,
         _ => refusal(StatusCode::NOT_FOUND, "Unknown profile"),
     }
-}
-
-/// A response that is saved as a file.
-fn download(disposition: HeaderValue, bytes: Vec<u8>) -> Response<Body> {
-    let mut answer = answers::text(StatusCode::OK, bytes);
-    answer.headers_mut().insert(CONTENT_TYPE, BINARY);
-    answer.headers_mut().insert(CONTENT_DISPOSITION, disposition);
-    answer
 }
 
 fn refusal(status: StatusCode, text: &str) -> Response<Body> {

@@ -17,7 +17,6 @@ use crate::observability::metrics::Metrics;
 use crate::peers::PeerHandler;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use crate::tls;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
 use drystone_config::{Config, scaled};
@@ -49,9 +48,9 @@ pub(super) fn launch(
     parts: Parts,
     seed: u64,
     peer_runtime: &Handle,
+    dialer: Arc<dyn Dial>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
     let Parts { cluster, member, node, log, applier, membership, expected, applied } = parts;
-    let dialer = tls::dialer(&config)?;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
     let state = (machine, applied, &membership);

@@ -151,3 +151,19 @@ fn sessions_leave_a_silent_connection_to_their_only_endpoint() {
         });
     }
 }
+
+#[test]
+fn each_call_has_its_own_timeout() {
+    Simulation::run(1, async |sim| {
+        let kv = connected(&sim).await;
+        (0..3).for_each(|member| sim.pause(member, 9 * SECOND));
+        assert_eq!(sim.leader_index(), None);
+        let begun = Instant::now();
+        let read = async |kv: &Kv| (kv.get("a").await.is_ok(), begun.elapsed().as_secs().min(9));
+        let [short, long] = [SECOND, Duration::MAX].map(|timeout| kv.with_timeout(timeout));
+        assert_eq!(
+            tokio::join!(read(&short), read(&kv), read(&long)),
+            ((false, 1), (false, 5), (true, 9))
+        );
+    });
+}

@@ -5,7 +5,8 @@
 
 mod format;
 
-use super::{download, refusal};
+use super::{answers, refusal};
+use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
 use pprof::{ProfilerGuard, ProfilerGuardBuilder};
 use std::time::Duration;
@@ -19,6 +20,7 @@ const SECONDS_DEFAULT: u64 = 30;
 const SECONDS_MAX: u64 = 300;
 /// Libraries in which no stack is recorded.
 const LEFT_OUT: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
+const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const FILE: HeaderValue = HeaderValue::from_static("attachment; filename=\"profile\"");
 
 /// Records a profile for the requested time and returns it in pprof's format. One profile at a
@@ -35,6 +37,14 @@ pub(super) async fn answer(query: &str) -> Response<Body> {
         Ok(bytes) => download(FILE, bytes),
         Err(text) => refusal(StatusCode::INTERNAL_SERVER_ERROR, &text),
     }
+}
+
+/// A response that is saved as a file.
+fn download(disposition: HeaderValue, bytes: Vec<u8>) -> Response<Body> {
+    let mut answer = answers::text(StatusCode::OK, bytes);
+    answer.headers_mut().insert(CONTENT_TYPE, BINARY);
+    answer.headers_mut().insert(CONTENT_DISPOSITION, disposition);
+    answer
 }
 
 async fn profile(length: Duration) -> Result<Vec<u8>, String> {
