@@ -1,7 +1,7 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::Step;
-use crate::{codegen, console, etcd, layers, prerequisites, public_items, sim, tools};
+use crate::{codegen, console, etcd, features, layers, prerequisites, public_items, sim, tools};
 use std::path::Path;
 use std::process::Command;
 
@@ -63,7 +63,7 @@ fn share(root: &Path) -> u32 {
     first.unwrap_or_default() % SHARES + 1
 }
 
-/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, fuzz targets, docs,
+/// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs,
 /// public items and tests. Changes no file of the repository.
 pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
@@ -78,6 +78,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
     Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
     Step::cargo(root).args("test --quiet --package xtask -- --ignored").run()?;
+    features::check(root)?;
     public_items::check(root)?;
     if args.without_tests { Ok(()) } else { test(&TestArgs::default(), root) }
 }

@@ -6,6 +6,7 @@ mod checks;
 mod codegen;
 mod console;
 mod etcd;
+mod features;
 mod image;
 mod layers;
 mod libraries;
@@ -69,6 +70,8 @@ enum Verb {
     Fix,
     /// Check the crates' dependencies against the table of layers.
     Layers,
+    /// Check that each crate compiles alone, without features and with all, and the client for macOS and Windows.
+    Features,
 }
 
 fn main() -> anyhow::Result<()> {
@@ -88,6 +91,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Semver(args) => libraries::semver(&args, &root),
         Verb::Test(args) => checks::test(&args, &root),
         Verb::Ci(args) => checks::ci(&args, &root),
+        Verb::Features => features::check(&root),
         Verb::Fix => checks::fix(&root),
         Verb::Layers => layers::run(&root),
     }

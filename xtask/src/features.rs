@@ -1,0 +1,68 @@
+//! Checks what users of single crates build. In the workspace, a feature that one crate forgets is
+//! turned on by another.
+
+use crate::prerequisites;
+use crate::process::Step;
+use anyhow::ensure;
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::process::Command;
+
+/// The crates that `etcd-client` needs without TLS.
+const CLIENT_CRATES_MAX: usize = 93;
+const NOT_IN_TESTING: [&str; 4] = ["object_store", "opentelemetry", "pprof", "rocksdb"];
+const CLIENT_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-gnu"];
+
+pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
+    prerequisites::build(root)?;
+    let client = dependencies(root, &["drystone-client", "--no-default-features"])?.len();
+    ensure!(
+        client <= CLIENT_CRATES_MAX,
+        "drystone-client needs {client} crates without features; at most {CLIENT_CRATES_MAX} are allowed"
+    );
+    for package in dependencies(root, &["drystone-testing"])? {
+        ensure!(
+            !NOT_IN_TESTING.iter().any(|it| package.starts_with(it)),
+            "drystone-testing builds {package}; put that behind a feature"
+        );
+    }
+    let check = |name: &str, features| {
+        Step::cargo(root).args("check --quiet --package").arg(name).arg(features)
+    };
+    let metadata = cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?;
+    for package in
+        metadata.packages.iter().filter(|it| it.manifest_path.starts_with(root.join("crates")))
+    {
+        check(&package.name, "--no-default-features").run()?;
+        if !package.features.is_empty() {
+            check(&package.name, "--all-features").run()?;
+        }
+    }
+    for target in CLIENT_TARGETS {
+        if Step::new(root, "rustup").args("target add").arg(target).run().is_err() {
+            eprintln!("skipped the client for {target}: rustup cannot install it");
+            continue;
+        }
+        // Nothing is linked, so ring's C needs no cross compiler.
+        let step = check("drystone-client", "--all-features")
+            .env("TARGET_CC", "true")
+            .env("TARGET_AR", "true");
+        step.arg("--target").arg(target).run()?;
+    }
+    Ok(())
+}
+
+/// A package and all that is built for it, with their versions.
+fn dependencies(root: &Path, package: &[&str]) -> anyhow::Result<BTreeSet<String>> {
+    let tree = "tree --edges normal,build --prefix none --color never --package".split(' ');
+    let output = Command::new(env!("CARGO")).current_dir(root).args(tree).args(package).output()?;
+    ensure!(
+        output.status.success(),
+        "cargo tree failed: {}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(String::from_utf8(output.stdout)?
+        .lines()
+        .map(|line| line.trim_end_matches(" (*)").to_owned())
+        .collect())
+}
