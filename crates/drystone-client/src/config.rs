@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-#[cfg(feature = "tls")]
-use crate::TlsSettings;
 use crate::{Endpoint, Error};
+#[cfg(feature = "tls")]
+use drystone_tls::Settings as TlsSettings;
 
 /// Settings of a [`Client`](crate::Client).
 #[derive(Clone, Debug)]
