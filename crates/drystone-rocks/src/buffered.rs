@@ -3,6 +3,7 @@
 //! A write to RocksDB has a high fixed cost and copies each value twice. Nothing needs to wait for it:
 //! only a flush makes a batch durable anyway.
 
+use crate::pace::CHECK_INTERVAL;
 use bytes::Bytes;
 use drystone_backend::{
     Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Size, Table, Visit,
@@ -12,6 +13,7 @@ use std::path::Path;
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
+use std::time::Instant;
 
 /// The thread is woken at the first size. At the second the writer waits for the engine.
 const BATCH_BYTES: usize = 256 << 10;
@@ -39,6 +41,8 @@ struct Buffers {
     /// The earlier batches, until the engine has them.
     writing: Option<Arc<Batch>>,
     applied: Applied,
+    /// When the thread was last woken.
+    woken: Option<Instant>,
     /// What the next write returns.
     failure: Option<BackendError>,
 }
@@ -183,11 +187,15 @@ impl Backend for BufferedBackend {
         let before = buffers.waiting.bytes();
         buffers.waiting.append(batch);
         buffers.applied = batch.applied().unwrap_or(buffers.applied);
+        // The engine paces its compactions only while it sees writes.
+        let now = Instant::now();
+        let wakes = now - *buffers.woken.get_or_insert(now) >= CHECK_INTERVAL * 5 / 4
+            || (before < BATCH_BYTES && before + batch.bytes() >= BATCH_BYTES);
+        if wakes {
+            buffers.woken = Some(now);
+        }
         drop(buffers);
-        if before < BATCH_BYTES
-            && before + batch.bytes() >= BATCH_BYTES
-            && let Some((wake, _)) = &self.thread
-        {
+        if wakes && let Some((wake, _)) = &self.thread {
             let _ = wake.try_send(());
         }
         Ok(())

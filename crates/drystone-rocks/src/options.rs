@@ -103,7 +103,9 @@ pub(crate) fn column_families(
     cache: &Cache,
     pace: &CompactionThrottle,
 ) -> Vec<ColumnFamilyDescriptor> {
-    let summaries = ColumnFamilyDescriptor::new(SUMMARIES, column_family(config, cache));
+    let mut summaries = column_family(config, cache);
+    summaries.set_compaction_filter_factory(pace.keeping_all());
+    let summaries = ColumnFamilyDescriptor::new(SUMMARIES, summaries);
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
             Table::Key => key_column_family(config, cache, pace),

@@ -19,7 +19,7 @@ const PAUSE: Duration = Duration::from_millis(2);
 /// So many dropped bytes count as one that is kept: they are neither compressed nor written.
 const DROPPED_PER_KEPT: usize = 8;
 /// How often the writer looks at the backlog. Pauses end when it has not looked for twice as long.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+pub(crate) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// With this backlog there are no pauses. RocksDB slows writers down from 20 flushed files on.
 const FLUSHED_FILES_MAX: u64 = 8;
 const BACKLOG_BYTES_MAX: u64 = 1 << 30;
@@ -41,9 +41,15 @@ struct Check {
 pub(crate) struct CompactionThrottle {
     check: Arc<Mutex<Option<Check>>>,
     pub(crate) gate: Gate,
+    keeps_all: bool,
 }
 
 impl CompactionThrottle {
+    /// The same pauses for the summaries. Their keys are revisions too, but never garbage.
+    pub(crate) fn keeping_all(&self) -> Self {
+        Self { keeps_all: true, ..self.clone() }
+    }
+
     /// Records a write.
     pub(crate) fn wrote(&self, now: Instant, backlog: impl FnOnce() -> Backlog) {
         if self.last_check().is_none_or(|check| now >= check.at + CHECK_INTERVAL) {
@@ -69,7 +75,8 @@ impl CompactionFilterFactory for CompactionThrottle {
     type Filter = PacedCompaction;
 
     fn create(&mut self, context: CompactionFilterContext) -> PacedCompaction {
-        let garbage = if context.is_manual_compaction { self.gate.garbage() } else { None };
+        let purges = context.is_manual_compaction && !self.keeps_all;
+        let garbage = if purges { self.gate.garbage() } else { None };
         // Somebody waits for any other manual compaction.
         let is_awaited = context.is_manual_compaction && garbage.is_none();
         let pace = if is_awaited { CompactionThrottle::default() } else { self.clone() };

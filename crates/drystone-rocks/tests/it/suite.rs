@@ -123,3 +123,17 @@ fn a_failed_write_of_the_buffer_is_reported_with_its_cause() {
     assert!(matches!(store.flush(), Err(BackendError::Poisoned)));
     assert!(store.get(Table::Key, &1_u64.to_be_bytes()).unwrap().is_some());
 }
+
+#[test]
+fn the_engine_sees_writes_that_do_not_fill_the_buffer() {
+    let engine = Arc::new(MemBackend::new());
+    let store = BufferedBackend::new(engine.clone()).unwrap();
+    assert!((1..3_000_u64).any(|number| {
+        let mut batch = Batch::new();
+        batch.put(Table::Key, number.to_be_bytes().to_vec(), "");
+        batch.set_applied(Applied { index: LogIndex(number), term: Term(1) });
+        store.write(&batch).unwrap();
+        std::thread::sleep(std::time::Duration::from_millis(10));
+        engine.applied() != Applied::default()
+    }));
+}
