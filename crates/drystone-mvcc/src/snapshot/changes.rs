@@ -85,6 +85,9 @@ fn in_index<'a>(
 ) -> Option<Found> {
     let from = mains.start + i64::from(mutant!("mvcc.history_misses_its_first_key"));
     let (mut found, mut left) = (Vec::new(), revisions_max.saturating_mul(INDEXED_PER_REVISION));
+    if is_busy(snapshot, range, &mains, left) {
+        return None;
+    }
     let mut visit = |key: Key<'a>, entry: &Entry| {
         let (before, mut last) = (found.len(), 0);
         for version in entry.versions_from(mains.start) {
@@ -117,6 +120,23 @@ fn in_index<'a>(
         versions: inside.map(|(version, key)| (version, key.to_vec())).collect(),
         end: mains.end,
     })
+}
+
+/// Whether the range plainly has `versions` or more. It reads no key's older versions, which is what makes
+/// the search in the index slow.
+fn is_busy(snapshot: &Snapshot, range: &KeyRange, mains: &Range<i64>, versions: usize) -> bool {
+    if range.is_single() || (mains.end - mains.start).cast_unsigned() < versions as u64 {
+        return false;
+    }
+    if *range == KeyRange::all() {
+        return true;
+    }
+    let mut keys = 0;
+    snapshot.state.tree.visit_changed(Span::of(range), mains.start, &mut |_, _| {
+        keys += 1;
+        if keys < versions { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    });
+    keys == versions
 }
 
 fn in_summaries(
