@@ -103,8 +103,7 @@ pub(crate) fn column_families(
     cache: &Cache,
     pace: &CompactionThrottle,
 ) -> Vec<ColumnFamilyDescriptor> {
-    let mut summaries = column_family(config, cache);
-    summaries.set_compaction_filter_factory(pace.keeping_all());
+    let summaries = by_revision(config, cache, pace.keeping_all());
     let summaries = ColumnFamilyDescriptor::new(SUMMARIES, summaries);
     let tables = Table::ALL.into_iter().map(|table| {
         let options = match table {
@@ -132,8 +131,20 @@ fn column_family(config: &Config, cache: &Cache) -> Options {
 /// Revisions are written in ascending order and read by exact key, or in order from some revision
 /// on. Files hardly overlap, so compaction mostly moves them to lower levels without reading them,
 /// until the sweep after a compaction of revisions leaves deletes.
-fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) -> Options {
+fn by_revision(config: &Config, cache: &Cache, pace: CompactionThrottle) -> Options {
     let mut options = column_family(config, cache);
+    // While a sweep deletes, each flushed file has deletes of the oldest revisions and puts of the
+    // newest, so it overlaps the whole first level. That level is small, and its files are cut where
+    // they would overlap much of the next. Otherwise each flush would rewrite up to 256 MiB.
+    options.set_max_bytes_for_level_base(16 << 20);
+    options.set_target_file_size_base(16 << 20);
+    options.set_max_compaction_bytes(48 << 20);
+    options.set_compaction_filter_factory(pace);
+    options
+}
+
+fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) -> Options {
+    let mut options = by_revision(config, cache, pace.clone());
     // Reads by key do not fill the cache, so indexes and filters stay with the open files. They
     // take about 20 bytes a block and 10 bits a revision, which is little beside the key index.
     let mut format = table_format(cache);
@@ -142,16 +153,9 @@ fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) 
     // Reads only request keys that exist according to the key index: filters are useful above the
     // last level only, and those of the last level would be nine tenths of their memory.
     options.set_optimize_filters_for_hits(true);
-    // While a sweep deletes, each flushed file has deletes of the oldest revisions and puts of the
-    // newest, so it overlaps the whole first level. That level is small, and its files are cut where
-    // they would overlap much of the next. Otherwise each flush would rewrite up to 256 MiB.
-    options.set_max_bytes_for_level_base(16 << 20);
-    options.set_target_file_size_base(16 << 20);
-    options.set_max_compaction_bytes(48 << 20);
     // A file in which half of some range are deletes is compacted early, so that the space of swept
     // revisions is freed and scans do not have to skip them.
     options.add_compact_on_deletion_collector_factory(8192, 4096, 0.5);
-    options.set_compaction_filter_factory(pace.clone());
     options
 }
 

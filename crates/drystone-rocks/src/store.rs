@@ -74,8 +74,10 @@ impl RocksBackend {
         let families = options::column_families(&config, &cache, &pace);
         let db = DB::open_cf_descriptors(&database, dir, families)
             .map_err(|error| from_opening(dir, &error))?;
-        db.set_options_cf(read::column_family(&db, Table::Key), &[options::REWRITE_DELAY])
-            .map_err(|error| from_opening(dir, &error))?;
+        for family in [read::column_family(&db, Table::Key), read::summaries(&db)] {
+            db.set_options_cf(family, &[options::REWRITE_DELAY])
+                .map_err(|error| from_opening(dir, &error))?;
+        }
         let [mut write_options, mut at_once] = [(); 2].map(|()| WriteOptions::default());
         write_options.disable_wal(true);
         at_once.disable_wal(true);

@@ -12,5 +12,6 @@ mod promises;
 mod purge;
 #[cfg(test)]
 mod suite;
+mod summaries;
 #[cfg(test)]
 mod syncs;
