@@ -6,6 +6,7 @@ mod docs;
 mod flags;
 mod inspect;
 mod lifecycle;
+mod memory;
 mod mixed;
 mod packaging;
 mod repair;
