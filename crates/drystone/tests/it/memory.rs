@@ -1,25 +1,28 @@
 //! The memory of a real member.
 
-use drystone_cluster::{Cluster, Launch, Program, process};
+use drystone_cluster::{Cluster, Launch, Program};
 use std::time::Duration;
+
+/// Without the mapped binary, which the kernel may drop at any time.
+fn anonymous_mib(pid: i32) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let kib = status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1);
+    kib.unwrap().parse::<u64>().unwrap() >> 10
+}
 
 #[tokio::test]
 async fn an_idle_member_returns_its_caches_to_the_system() {
     let program = Program::at("drystone", env!("CARGO_BIN_EXE_drystone")).unwrap();
     let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
     let (kv, value) = (cluster.client().kv(), vec![7_u8; 64 << 10]);
-    let resident = || process::memory(cluster.members()[0].pid().unwrap()).now;
-    kv.put("first", "").await.unwrap();
-    let empty = resident();
     for key in 0..2_000 {
         kv.put(key.to_string(), value.clone()).await.unwrap();
     }
-    let grown = resident() - empty;
-    assert!(grown > 100 << 20, "{grown}");
-    // Values leave the cache after two to four minutes.
-    let mut tries = 0..600;
-    while resident() > empty + grown / 3 {
-        assert!(tries.next().is_some(), "holds {} of {grown} bytes", resident() - empty);
+    let pid = cluster.members()[0].pid().unwrap();
+    let (full, mut tries) = (anonymous_mib(pid), 0..800);
+    // The 125 MiB of values leave the cache after two to four minutes. The newest entries of the log stay.
+    while anonymous_mib(pid) + 100 > full {
+        assert!(tries.next().is_some(), "holds {} of {full} MiB", anonymous_mib(pid));
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     assert_eq!(kv.get("0").await.unwrap().unwrap().value, value);
