@@ -18,14 +18,39 @@ static POWERS: [[u32; 256]; 8] = {
     powers
 };
 
-const fn multiply(mut left: u32, mut right: u32) -> u32 {
-    let mut product = 0;
-    while left != 0 {
-        product ^= right & (left >> 31).wrapping_neg();
-        right = right >> 1 ^ POLYNOMIAL & (right & 1).wrapping_neg();
-        left <<= 1;
+/// The remainder of each byte times x^32: the usual table of a CRC.
+static REMAINDERS: [u32; 256] = {
+    let (mut remainders, mut byte) = ([0; 256], 0_u32);
+    while byte < 256 {
+        let (mut rest, mut bit) = (byte, 0);
+        while bit < 8 {
+            rest = rest >> 1 ^ POLYNOMIAL & (rest & 1).wrapping_neg();
+            bit += 1;
+        }
+        remainders[byte as usize] = rest;
+        byte += 1;
     }
-    product
+    remainders
+};
+
+/// A start calls this for each record, so it does not go bit by bit. Integers multiply like polynomials
+/// if only every fourth bit is used: the carries fall into the gaps.
+const fn multiply(left: u32, right: u32) -> u32 {
+    const FOURTH_BITS: u64 = 0x1111_1111_1111_1111;
+    let (mut product, mut pair) = (0, 0);
+    while pair < 16 {
+        let (i, j) = (pair / 4, pair % 4);
+        let part = (left as u64 & FOURTH_BITS << i) * (right as u64 & FOURTH_BITS << j);
+        product ^= part & FOURTH_BITS << ((i + j) % 4);
+        pair += 1;
+    }
+    // The product has 63 bits. After the shift, its four low bytes are the powers from x^32 on.
+    let (mut product, mut byte) = (product << 1, 0);
+    while byte < 4 {
+        product = product >> 8 ^ REMAINDERS[(product & 0xff) as usize] as u64;
+        byte += 1;
+    }
+    (product & 0xffff_ffff) as u32
 }
 
 /// The checksum and the length of some bytes.

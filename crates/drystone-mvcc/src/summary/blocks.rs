@@ -23,7 +23,7 @@ pub(crate) struct Block {
     pub(crate) first: Revision,
     pub(crate) last: Revision,
     pub(crate) records: usize,
-    /// Of all its records, once a compaction has computed it.
+    /// Of all its records, once a start or a compaction has computed it.
     pub(crate) checksum: Option<Checksum>,
 }
 
@@ -93,10 +93,14 @@ impl Blocks {
         }
         scan_blocks(backend, Revision::default(), |summaries| {
             mark!("mvcc.opened_from_summaries");
-            summaries.iter().for_each(&mut visit);
+            let mut checksum = Checksum::default();
+            for summary in summaries {
+                checksum.append(summary.checksum);
+                visit(summary);
+            }
             let records = summaries.len();
             let (first, last) = (summaries[0].revision(), summaries[records - 1].revision());
-            blocks.insert(Block { first, last, records, checksum: None });
+            blocks.insert(Block { first, last, records, checksum: Some(checksum) });
             ControlFlow::Continue(())
         })?;
         Ok(blocks)

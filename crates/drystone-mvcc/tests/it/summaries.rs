@@ -129,9 +129,12 @@ fn starts_hashes_watches_and_compactions_read_only_the_values_that_they_need() {
     let deletions = rig.snapshot().changes_of(&KeyRange::all(), false, 1, i64::MAX, 1_000, 1 << 20);
     assert_eq!((deletions.unwrap().revisions.len(), counted.reads().0), (0, 0));
 
+    let hash = rig.snapshot().hash_kv(0).unwrap();
+    counted.reads();
     rig.compact(rig.store.revision()).unwrap();
     rig.sweep(100);
-    assert_eq!(counted.reads().0, 0);
+    assert!(counted.reads() <= (0, 2));
+    assert_eq!(rig.store.reader().compaction_hashes()[0], hash);
     let revision = rig.put_with(&Put::new("0/2500", "new")).unwrap().revision;
     let hash = rig.snapshot().hash_kv(0).unwrap();
     rig.compact(revision).unwrap();
