@@ -68,6 +68,7 @@ mod buffered;
 mod config;
 mod error;
 mod flush;
+mod merge;
 mod metrics;
 mod options;
 mod pace;

@@ -6,6 +6,7 @@
 //! A compaction filter ignores snapshots, but a view must not change. So files are rewritten a few at
 //! a time, and only while there is no view. A new view waits until those few are done.
 
+use crate::merge::Merge;
 use crate::{flush, read};
 use drystone_backend::{Garbage, Table};
 use rocksdb::{CompactOptions, DB};
@@ -92,7 +93,7 @@ impl Gate {
     }
 }
 
-/// Runs one purge at a time. Dropping it ends the purge after the current part.
+/// Runs one purge or merge at a time. Dropping it ends that after the current part.
 pub(crate) struct Purger {
     pub(crate) gate: Gate,
     thread: Mutex<Option<JoinHandle<()>>>,
@@ -108,14 +109,28 @@ impl Purger {
     }
 
     pub(crate) fn start(&self, db: &Arc<DB>, garbage: Garbage) {
-        let mut thread = self.thread();
-        if garbage.bytes() < GARBAGE_BYTES_MIN || is_running(thread.as_ref()) {
-            return;
+        if garbage.bytes() >= GARBAGE_BYTES_MIN {
+            let (db, gate) = (db.clone(), self.gate.clone());
+            self.spawn(move || purge(&db, &gate, &Arc::new(garbage)));
         }
-        let (db, gate) = (db.clone(), self.gate.clone());
-        let builder = std::thread::Builder::new().name("purge".to_owned());
-        // Without a thread nothing is purged, which is allowed.
-        *thread = builder.spawn(move || purge(&db, &gate, &Arc::new(garbage))).ok();
+    }
+
+    /// Merges take turns with purges, because the filter cannot tell their compactions apart.
+    pub(crate) fn merge_small_files(&self, db: &Arc<DB>) {
+        let merges = Merge::find(db);
+        if !merges.is_empty() {
+            let (db, gate) = (db.clone(), self.gate.clone());
+            let merges = merges.into_iter().take_while(move |_| !gate.lock().is_closing);
+            self.spawn(move || merges.for_each(|merge| merge.run(&db)));
+        }
+    }
+
+    /// Does nothing while earlier work runs, or without a thread. That loses no data.
+    fn spawn(&self, work: impl FnOnce() + Send + 'static) {
+        let mut thread = self.thread();
+        if !is_running(thread.as_ref()) {
+            *thread = std::thread::Builder::new().name("purge".to_owned()).spawn(work).ok();
+        }
     }
 
     pub(crate) fn is_running(&self) -> bool {

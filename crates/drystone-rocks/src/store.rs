@@ -5,7 +5,7 @@ use crate::flush::flush;
 use crate::pace::{Backlog, CompactionThrottle};
 use crate::purge::Purger;
 use crate::view::View;
-use crate::{Config, Metrics, options, read};
+use crate::{Config, Metrics, merge, options, read};
 use bytes::Bytes;
 use drystone_backend::{
     APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
@@ -20,7 +20,7 @@ use rocksdb::{
 use std::fmt;
 use std::fs::{self, File};
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -47,6 +47,7 @@ pub struct RocksBackend {
     damage: Damage,
     pace: CompactionThrottle,
     purger: Purger,
+    flushes: AtomicUsize,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -97,6 +98,7 @@ impl RocksBackend {
             damage: Damage::default(),
             purger: Purger::new(pace.gate.clone()),
             pace,
+            flushes: AtomicUsize::new(0),
         };
         let found = applied_of(&store)?;
         store.marks = Mutex::new(Marks { applied: found, durable: found });
@@ -338,6 +340,9 @@ impl Backend for RocksBackend {
         self.check_sound()?;
         flush(&self.db).map_err(|error| self.poison("flush", &error))?;
         self.check_sound()?;
+        if self.flushes.fetch_add(1, Ordering::Relaxed).is_multiple_of(merge::FILES_MIN) {
+            self.purger.merge_small_files(&self.db);
+        }
         Ok(self.durable())
     }
 

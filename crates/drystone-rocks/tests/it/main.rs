@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod damage;
 #[cfg(test)]
+mod files;
+#[cfg(test)]
 mod full;
 #[cfg(test)]
 mod kill;
@@ -12,6 +14,5 @@ mod promises;
 mod purge;
 #[cfg(test)]
 mod suite;
-mod summaries;
 #[cfg(test)]
 mod syncs;
