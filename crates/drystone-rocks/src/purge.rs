@@ -32,6 +32,7 @@ struct State {
     is_dropping: bool,
     /// The number of [`Hold`]s.
     holds: usize,
+    is_merging: bool,
     is_closing: bool,
 }
 
@@ -93,49 +94,64 @@ impl Gate {
     }
 }
 
-/// Runs one purge or merge at a time. Dropping it ends that after the current part.
+/// Runs one purge or merge at a time, because the filter cannot tell their compactions apart. Dropping
+/// it ends them after the current part.
 pub(crate) struct Purger {
     pub(crate) gate: Gate,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    threads: Mutex<Threads>,
+}
+
+#[derive(Default)]
+struct Threads {
+    purge: Option<JoinHandle<()>>,
+    merge: Option<JoinHandle<()>>,
 }
 
 impl Purger {
     pub(crate) fn new(gate: Gate) -> Self {
-        Self { gate, thread: Mutex::default() }
+        Self { gate, threads: Mutex::default() }
     }
 
-    fn thread(&self) -> MutexGuard<'_, Option<JoinHandle<()>>> {
-        self.thread.lock().unwrap_or_else(PoisonError::into_inner)
+    fn threads(&self) -> MutexGuard<'_, Threads> {
+        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn start(&self, db: &Arc<DB>, garbage: Garbage) {
-        if garbage.bytes() >= GARBAGE_BYTES_MIN {
-            let (db, gate) = (db.clone(), self.gate.clone());
-            self.spawn(move || purge(&db, &gate, &Arc::new(garbage)));
+        let mut threads = self.threads();
+        if garbage.bytes() < GARBAGE_BYTES_MIN || is_running(threads.purge.as_ref()) {
+            return;
         }
+        let (db, gate) = (db.clone(), self.gate.clone());
+        threads.purge = spawn("purge", move || {
+            drop(gate.0.1.wait_while(gate.lock(), |state| state.is_merging));
+            purge(&db, &gate, &Arc::new(garbage));
+        });
     }
 
-    /// Merges take turns with purges, because the filter cannot tell their compactions apart.
     pub(crate) fn merge_small_files(&self, db: &Arc<DB>) {
-        let merges = Merge::find(db);
-        if !merges.is_empty() {
-            let (db, gate) = (db.clone(), self.gate.clone());
-            let merges = merges.into_iter().take_while(move |_| !gate.lock().is_closing);
-            self.spawn(move || merges.for_each(|merge| merge.run(&db)));
+        let mut threads = self.threads();
+        if is_running(threads.purge.as_ref()) || is_running(threads.merge.as_ref()) {
+            return;
         }
-    }
-
-    /// Does nothing while earlier work runs, or without a thread. That loses no data.
-    fn spawn(&self, work: impl FnOnce() + Send + 'static) {
-        let mut thread = self.thread();
-        if !is_running(thread.as_ref()) {
-            *thread = std::thread::Builder::new().name("purge".to_owned()).spawn(work).ok();
-        }
+        let (db, gate) = (db.clone(), self.gate.clone());
+        // Held until the flag is set, so that the thread cannot clear it before.
+        let mut state = self.gate.lock();
+        threads.merge = spawn("merge", move || {
+            let merges = Merge::find(&db).into_iter();
+            merges.take_while(|_| !gate.lock().is_closing).for_each(|merge| merge.run(&db));
+            gate.change(|state| state.is_merging = false);
+        });
+        state.is_merging = threads.merge.is_some();
     }
 
     pub(crate) fn is_running(&self) -> bool {
-        is_running(self.thread().as_ref())
+        is_running(self.threads().purge.as_ref())
     }
+}
+
+/// Without a thread nothing is purged or merged, which is allowed.
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Option<JoinHandle<()>> {
+    std::thread::Builder::new().name(name.to_owned()).spawn(work).ok()
 }
 
 fn is_running(thread: Option<&JoinHandle<()>>) -> bool {
@@ -145,7 +161,8 @@ fn is_running(thread: Option<&JoinHandle<()>>) -> bool {
 impl Drop for Purger {
     fn drop(&mut self) {
         self.gate.change(|state| state.is_closing = true);
-        if let Some(thread) = self.thread().take() {
+        let Threads { purge, merge } = std::mem::take(&mut *self.threads());
+        for thread in purge.into_iter().chain(merge) {
             let _ = thread.join();
         }
     }

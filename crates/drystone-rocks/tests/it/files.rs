@@ -20,10 +20,11 @@ fn incompressible(bytes: usize) -> Vec<u8> {
 fn flush_and_settle(store: &RocksBackend, batch: &Batch) {
     store.write(batch).unwrap();
     store.flush().unwrap();
+    assert!(!store.is_purging(), "a sweep would wait");
     let has_settled = (0..12_000).any(|_| {
         std::thread::sleep(Duration::from_millis(10));
         let metrics = store.metrics();
-        metrics.compactions_running + metrics.compaction_backlog_bytes == 0 && !store.is_purging()
+        metrics.compactions_running + metrics.compaction_backlog_bytes == 0
     });
     assert!(has_settled, "{:?}", store.metrics());
 }
@@ -53,7 +54,15 @@ fn changes_at_both_ends_leave_most_files_alone() {
 fn small_files_are_merged_in_every_table_and_large_ones_stay() {
     let dir = tempfile::tempdir().unwrap();
     let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
-    let value = |n| incompressible(if n % 100 == 0 { 1 << 20 } else { 8 });
+    let value = |n| {
+        incompressible(if n % 100 == 0 {
+            1 << 20
+        } else if n % 12 == 0 {
+            270_000
+        } else {
+            8
+        })
+    };
     let (mut large, mut view) = (Vec::new(), None);
     for n in 0..300_u32 {
         let (mut batch, key) = (Batch::new(), n.to_be_bytes().to_vec());
@@ -82,4 +91,29 @@ fn small_files_are_merged_in_every_table_and_large_ones_stay() {
     };
     store.scan_summaries(&[], &mut count).unwrap();
     assert_eq!(blocks, 300);
+}
+
+#[test]
+fn a_file_of_old_deletes_draws_no_large_file_into_a_merge() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let mut large = Vec::new();
+    // The last flush is followed by a merge, and is not the fourth file of RocksDB's first level.
+    for n in 0..=32_u8 {
+        let mut batch = Batch::new();
+        batch.put(Table::Key, vec![n], incompressible(if n < 4 { 1 << 20 } else { 8 }));
+        if n == 32 {
+            batch.delete(Table::Key, vec![0]);
+            batch.delete(Table::Key, vec![10]);
+            // RocksDB itself compacts a file of which half are deletes.
+            (33..40).for_each(|key| batch.put(Table::Key, vec![key], "new"));
+        }
+        flush_and_settle(&store, &batch);
+        if n == 3 {
+            large = files(dir.path());
+        }
+    }
+    flush_and_settle(&store, &Batch::new());
+    drop(store);
+    assert_eq!(large.iter().filter(|path| path.exists()).count(), 4);
 }
