@@ -98,7 +98,7 @@ fn a_file_of_old_deletes_draws_no_large_file_into_a_merge() {
     let dir = tempfile::tempdir().unwrap();
     let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
     let mut large = Vec::new();
-    // The last flush is followed by a merge, and is not the fourth file of RocksDB's first level.
+    // Flush 32 starts a merge. Its file is alone in level 0, so RocksDB does not compact it.
     for n in 0..=32_u8 {
         let mut batch = Batch::new();
         batch.put(Table::Key, vec![n], incompressible(if n < 4 { 1 << 20 } else { 8 }));
