@@ -5,6 +5,44 @@ use drystone_mvcc::HashKv;
 
 /// What a member found when it asked another one for a hash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HashVerdict {
+    /// They cannot be compared now.
+    Unknown,
+    /// They have the same keys and history.
+    Equal,
+    /// They differ, and no lag explains it.
+    Differs(Difference),
+}
+
+/// What differs between two members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Difference {
+    /// The hash of their keys.
+    Hash,
+    /// Their newest revision.
+    Revision,
+    /// The revision of their last compaction.
+    CompactedRevision,
+    /// The members that they know.
+    MemberList,
+}
+
+impl Difference {
+    /// Its name in logs and in `migrate status`.
+    #[must_use]
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Hash => "hash",
+            Self::Revision => "revision",
+            Self::CompactedRevision => "compacted revision",
+            Self::MemberList => "member list",
+        }
+    }
+}
+
+/// A [`HashVerdict`] with its difference as a text. Decide by the verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Agreement {
     /// They cannot be compared now.
@@ -25,7 +63,7 @@ pub enum NoSuchRevision {
     Future,
 }
 
-impl Agreement {
+impl HashVerdict {
     /// The steps are these: this member hashed `own`; the other applied all that was committed, and
     /// answered for that revision; this member applied all that was committed, and is now at
     /// `revision` and `compacted`.
@@ -37,17 +75,17 @@ impl Agreement {
     ) -> Self {
         let (other_revision, other) = match answer {
             Ok(answer) => (answer.revision, answer.hash),
-            Err(NoSuchRevision::Future) => return Self::Differs("revision"),
+            Err(NoSuchRevision::Future) => return Self::Differs(Difference::Revision),
             Err(NoSuchRevision::Compacted) if compacted >= own.revision => return Self::Unknown,
-            Err(NoSuchRevision::Compacted) => return Self::Differs("compacted revision"),
+            Err(NoSuchRevision::Compacted) => return Self::Differs(Difference::CompactedRevision),
         };
         // For the revision of a compaction, members answer with the hash from before it.
         let is_behind = other.compact_revision < own.compact_revision && compacted < own.revision;
         if other_revision > revision {
-            Self::Differs("revision")
+            Self::Differs(Difference::Revision)
         } else if other.compact_revision > compacted.max(0) || is_behind && own.compact_revision > 0
         {
-            Self::Differs("compacted revision")
+            Self::Differs(Difference::CompactedRevision)
         } else {
             Self::of_hashes(own, other)
         }
@@ -61,7 +99,33 @@ impl Agreement {
         } else if other.hash == own.hash {
             Self::Equal
         } else {
-            Self::Differs("hash")
+            Self::Differs(Difference::Hash)
+        }
+    }
+}
+
+impl Agreement {
+    /// See [`HashVerdict::of`].
+    #[must_use]
+    pub fn of(
+        own: HashKv,
+        answer: Result<PeriodicAnswer, NoSuchRevision>,
+        now: (i64, i64),
+    ) -> Self {
+        Self::of_verdict(HashVerdict::of(own, answer, now))
+    }
+
+    /// See [`HashVerdict::of_hashes`].
+    #[must_use]
+    pub fn of_hashes(own: HashKv, other: HashKv) -> Self {
+        Self::of_verdict(HashVerdict::of_hashes(own, other))
+    }
+
+    fn of_verdict(verdict: HashVerdict) -> Self {
+        match verdict {
+            HashVerdict::Unknown => Self::Unknown,
+            HashVerdict::Equal => Self::Equal,
+            HashVerdict::Differs(difference) => Self::Differs(difference.text()),
         }
     }
 

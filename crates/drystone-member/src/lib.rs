@@ -74,7 +74,7 @@ pub mod start;
 mod term_limit;
 mod watch;
 
-pub use agreement::{Agreement, NoSuchRevision};
+pub use agreement::{Agreement, Difference, HashVerdict, NoSuchRevision};
 pub use applier::{Applier, ApplierConfig, Done};
 pub use bootstrap::{Founding, FoundingError};
 pub use compactor::{Compactor, Retention};

@@ -2,6 +2,7 @@
 
 pub(crate) mod agreement;
 pub(crate) mod convert;
+mod decision;
 pub(crate) mod programs;
 mod progress;
 pub(crate) mod snapshots;

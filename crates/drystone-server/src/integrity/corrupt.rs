@@ -123,8 +123,8 @@ async fn hash_with(
     hashed.transpose().ok_or(EtcdError::Stopped)
 }
 
-/// Whether this member compares hashes for the cluster. In one that is open to etcd it must not raise
-/// CORRUPT, since it may be the one that differs: see `migration/agreement.rs`.
+/// Whether this member compares hashes for the cluster. In one that is open to etcd it may be the one that
+/// differs, so `migration/agreement.rs` compares instead, and raises CORRUPT only with a majority.
 fn is_checking(cluster: &Cluster) -> bool {
     cluster.status.is_leader() && !cluster.is_open_to_etcd()
 }
@@ -239,7 +239,7 @@ pub(crate) fn frozen(cluster: &Cluster) -> Snapshot {
 }
 
 /// Raises the CORRUPT alarm, which stops writes. Only an operator clears it.
-pub(super) async fn raise(proposer: &Proposer, member: MemberId) {
+pub(crate) async fn raise(proposer: &Proposer, member: MemberId) {
     if proposer.cluster.view().alarms.raised_by(member, Alarm::Corrupt).is_some() {
         return;
     }

@@ -1,17 +1,20 @@
 //! A member of an open cluster compares its data with the others all the time: etcd has no digests.
 //!
 //! etcd applies nothing while it hashes its store. So one member is asked at a time, and seldom; and for
-//! a large store only for a hash that it took during a compaction.
+//! a large store only for a hash that it took during a compaction, unless `--corrupt-check-time` asks for
+//! more. What follows from a difference is decided in `decision.rs`.
 
+use super::decision::{Compared, Decision, decide};
 use super::programs::program;
 use crate::auth::access::Authority;
-use crate::integrity::corrupt::{as_kv, frozen, own_hash};
+use crate::integrity::corrupt::{as_kv, frozen, own_hash, raise};
+use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
 use drystone_api::drystonepb::Comparison;
-use drystone_machine::Member;
-use drystone_member::{Agreement, NoSuchRevision, PeriodicAnswer};
+use drystone_machine::{Member, Membership};
+use drystone_member::{Difference, HashVerdict, NoSuchRevision, PeriodicAnswer};
 use drystone_metrics::metric;
 use drystone_mvcc::Snapshot;
 use drystone_peer::{FetchError, HashKvRefused, PeerUrl, Program};
@@ -31,6 +34,8 @@ const LARGE_PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
 /// etcd sends nothing while it hashes.
 const HASH_MAX: Duration = Duration::from_secs(60);
+/// Rounds without a result after which a member that starts serves all the same.
+const START_ROUNDS_MAX: u32 = 3;
 /// How often a member logs that nothing is archived.
 const BACKUP_LOG_PAUSE: Duration = Duration::from_secs(60);
 
@@ -38,40 +43,59 @@ const BACKUP_LOG_PAUSE: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(crate) struct Comparer {
     reader: Arc<Reader>,
+    proposer: Arc<Proposer>,
     state: Mutex<State>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     found: BTreeMap<MemberId, Found>,
-    /// The store that was compared last, and when it is due again.
-    due: Option<(LogIndex, Instant)>,
+    /// The store of this member that `found` is about.
+    store: LogIndex,
+    /// When the next round is due; `None` for at once.
+    due: Option<Instant>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Found {
     asked: Option<Instant>,
     equal: Option<(i64, Instant)>,
-    difference: Option<&'static str>,
+    /// What differs, and at which revision.
+    difference: Option<(Difference, i64)>,
 }
 
-/// One comparison with one member.
-struct Compared {
-    agreement: Agreement,
+impl Found {
+    /// Whether equal hashes at `revision` leave the difference standing, because it came later.
+    fn differs_after(&self, revision: i64) -> bool {
+        self.difference.is_some_and(|(what, at)| what == Difference::Hash && at > revision)
+    }
+}
+
+/// How much a round compares.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Scope {
+    /// The voter that was not asked for longest, and all others if one differs.
+    InTurn,
+    /// The newest keys of all members, however large the store is.
+    Everything,
+}
+
+/// What the hashes of two members showed.
+struct Hashed {
+    verdict: HashVerdict,
     revision: i64,
-    /// `None` for hashes that were taken during a compaction.
-    hashing: Option<Duration>,
 }
 
 impl Comparer {
-    pub(crate) fn new(reader: Arc<Reader>) -> Self {
+    pub(crate) fn new(proposer: Arc<Proposer>) -> Self {
+        let reader = proposer.reader.clone();
         for name in [
             metric!("drystone_migration_differing_members"),
             metric!("drystone_migration_equal_hash_seconds"),
         ] {
             reader.cluster.metrics.registry.gauge(name, &[]).set(0.0);
         }
-        Self { reader, state: Mutex::default() }
+        Self { reader, proposer, state: Mutex::default() }
     }
 
     pub(crate) fn comparisons(&self) -> Vec<Comparison> {
@@ -79,7 +103,7 @@ impl Comparer {
             member_id: member.0,
             equal_revision: found.equal.map_or(0, |(revision, _)| revision),
             equal_seconds_ago: found.equal.map_or(0, |(_, at)| at.elapsed().as_secs()),
-            difference: found.difference.unwrap_or_default().to_owned(),
+            difference: found.difference.map_or("", |(what, _)| what.text()).to_owned(),
         };
         self.state.lock().found.iter().map(comparison).collect()
     }
@@ -88,18 +112,47 @@ impl Comparer {
     /// agrees, and no majority has decided.
     pub(crate) async fn before_serving(&self) {
         let cluster = &self.reader.cluster;
+        let mut rounds = 0;
         loop {
-            self.compare_if_due().await;
-            let (voters, mut found) =
-                (cluster.membership().conf_state().voters, self.comparisons());
-            found.retain(|it| voters.contains(&MemberId(it.member_id)));
-            let is_alone = found.iter().any(|it| !it.difference.is_empty())
-                && found.iter().all(|it| it.equal_revision == 0);
-            if !is_alone || cluster.quarantine.get().is_some() {
+            self.compare_if_due(Scope::InTurn).await;
+            let voters = cluster.membership().conf_state().voters;
+            let is_alone = voters == [cluster.member];
+            if is_alone || !cluster.is_open_to_etcd() || cluster.quarantine.get().is_some() {
                 return;
+            }
+            match self.verdict_of(&voters) {
+                HashVerdict::Equal => return,
+                HashVerdict::Differs(_) => {}
+                HashVerdict::Unknown => {
+                    rounds += 1;
+                    // A large store would have to wait for two compactions.
+                    if rounds == START_ROUNDS_MAX || self.is_large() {
+                        tracing::warn!(
+                            "this member could not compare its data with a voter yet, and serves all \
+                             the same: replace no further member before `drystone ctl migrate status` \
+                             shows an equal hash"
+                        );
+                        return;
+                    }
+                    self.state.lock().due = None;
+                }
             }
             sleep(PAUSE_MIN).await;
         }
+    }
+
+    /// Equal if one of the `voters` is equal, else what one of them differs in.
+    fn verdict_of(&self, voters: &[MemberId]) -> HashVerdict {
+        let state = self.state.lock();
+        let mut verdict = HashVerdict::Unknown;
+        for found in voters.iter().filter_map(|id| state.found.get(id)) {
+            match found.difference {
+                Some((what, _)) => verdict = HashVerdict::Differs(what),
+                None if found.equal.is_some() => return HashVerdict::Equal,
+                None => {}
+            }
+        }
+        verdict
     }
 
     /// Compares while the member serves, until `stop` is set.
@@ -107,9 +160,16 @@ impl Comparer {
         let cluster = &self.reader.cluster;
         let compare = async {
             let _ = cluster.ready.subscribe().wait_for(|ready| *ready).await;
+            self.warn_of_missing_alarm();
             let mut next_log = Instant::now();
+            let mut last_check = Instant::now();
             loop {
-                self.compare_if_due().await;
+                if self.is_corrupt_check_due(last_check) {
+                    self.compare_if_due(Scope::Everything).await;
+                    last_check = Instant::now();
+                } else {
+                    self.compare_if_due(Scope::InTurn).await;
+                }
                 if Instant::now() >= next_log && self.is_backup_paused().await {
                     next_log = Instant::now() + BACKUP_LOG_PAUSE;
                     tracing::warn!(
@@ -124,6 +184,30 @@ impl Comparer {
             () = compare => {}
             _ = stop.changed() => {}
         }
+    }
+
+    /// Whether the operator has asked for CORRUPT alarms. `CompactHashCheck` does not show that: unlike in
+    /// etcd it is on by default, and an alarm stops all writes.
+    fn raises_alarms(&self) -> bool {
+        !self.reader.cluster.config.corrupt_check_interval.is_zero()
+    }
+
+    fn warn_of_missing_alarm(&self) {
+        let cluster = &self.reader.cluster;
+        if cluster.is_open_to_etcd() && cluster.config.compact_hash_check && !self.raises_alarms() {
+            tracing::warn!(
+                "while the cluster is open to etcd, CompactHashCheck raises no CORRUPT alarm here: an etcd \
+                 whose data differs is only logged. For the alarm, give --corrupt-check-time"
+            );
+        }
+    }
+
+    /// As in etcd, `--corrupt-check-time` is the task of the leader.
+    fn is_corrupt_check_due(&self, last_check: Instant) -> bool {
+        let cluster = &self.reader.cluster;
+        self.raises_alarms()
+            && cluster.status.is_leader()
+            && last_check.elapsed() >= cluster.config.corrupt_check_interval
     }
 
     async fn is_backup_paused(&self) -> bool {
@@ -145,85 +229,107 @@ impl Comparer {
         )
     }
 
-    /// Asks the member that was not asked for longest, and all others if it differs. A new store is due
-    /// at once.
-    async fn compare_if_due(&self) {
+    /// Runs one round, and acts on its result. A new store is due at once.
+    async fn compare_if_due(&self, scope: Scope) {
         let cluster = &self.reader.cluster;
         if !cluster.status.has_migrated() {
             return;
         }
-        let (membership, store) = (cluster.membership(), cluster.quarantine.store());
-        let mut others: Vec<&Member> = membership.members().collect();
-        // Right after a start the leader is heard from before it counts as connected.
-        let is_up =
-            |id| cluster.connected_since(id).is_some() || cluster.status.leader() == Some(id);
-        others.retain(|member| member.member_id() != cluster.member && is_up(member.member_id()));
-        {
-            let mut state = self.state.lock();
-            state
-                .found
-                .retain(|id, _| membership.is_open_to_etcd() && membership.member(*id).is_some());
-            let differing = state.found.values().filter(|found| found.difference.is_some()).count();
-            let name = metric!("drystone_migration_differing_members");
-            cluster.metrics.registry.gauge(name, &[]).set(differing as f64);
-            state.due = state.due.filter(|_| membership.is_open_to_etcd());
-            let is_early = state.due.is_some_and(|(of, at)| of == store && Instant::now() < at);
-            if is_early || !membership.is_open_to_etcd() || cluster.quarantine.get().is_some() {
-                return;
-            }
-            others.sort_by_key(|it| {
-                (state.found.get(&it.member_id()).map(|it| it.asked), it.is_learner)
-            });
+        let membership = cluster.membership();
+        let store = cluster.quarantine.store();
+        self.forget_outdated(&membership, store);
+        let due = self.state.lock().due;
+        let is_early = scope == Scope::InTurn && due.is_some_and(|at| Instant::now() < at);
+        if is_early || !membership.is_open_to_etcd() || cluster.quarantine.get().is_some() {
+            return;
         }
-        let (mut differing, mut revision, mut hashing) = (0, 0, Duration::ZERO);
-        let (mut etcd_differs, mut etcd_agrees) = (false, false);
-        for member in others {
-            let Some(compared) = self.compare_and_record(member).await else { continue };
+        let mut round: Vec<Compared> = Vec::new();
+        let mut hashing = Duration::ZERO;
+        for member in self.in_order(&membership, scope) {
+            let Some(compared) = self.compare_and_record(member, scope).await else {
+                continue;
+            };
             hashing += compared.hashing.unwrap_or_default();
-            match compared.agreement {
-                Agreement::Equal if differing == 0 => break,
-                _ if member.is_learner => {}
-                Agreement::Equal => etcd_agrees |= self.is_etcd(member).await,
-                Agreement::Differs(_) => {
-                    (differing, revision) = (differing + 1, compared.revision);
-                    etcd_differs |= self.is_etcd(member).await;
-                }
-                _ => {}
+            round.push(compared);
+            let is_settled = compared.is_equal_voter() && !round.iter().any(Compared::differs);
+            if is_settled && scope == Scope::InTurn {
+                break;
             }
         }
-        let voters = membership.conf_state().voters.len();
-        if Agreement::is_outvoted(differing, etcd_differs && !etcd_agrees, voters) {
-            return cluster.quarantine.begin(store, revision);
+        match decide(cluster.member, &membership.conf_state().voters, &round) {
+            Decision::Quarantine { revision } => return cluster.quarantine.begin(store, revision),
+            Decision::Corrupt(members) if self.raises_alarms() => {
+                for member in members {
+                    raise(&self.proposer, member).await;
+                }
+            }
+            Decision::Corrupt(_) | Decision::Nothing => {}
         }
         // One stall of either member must not leave a small store unchecked for minutes.
         let by_size = Duration::from_secs(2 + (cluster.status.live_bytes() >> 20));
         let pause = (hashing * PAUSE_TIMES).min(by_size).min(PAUSE_MAX);
         let pause = match self.is_large() {
             // A difference is decided as soon as etcd has a hash.
-            true if differing > 0 => LARGE_PAUSE_MIN,
+            true if round.iter().any(Compared::differs) => LARGE_PAUSE_MIN,
             true => pause.max(LARGE_PAUSE_MIN),
             false => pause,
         };
-        self.state.lock().due = Some((store, Instant::now() + pause));
+        self.state.lock().due = Some(Instant::now() + pause);
     }
 
-    async fn compare_and_record(&self, member: &Member) -> Option<Compared> {
+    /// Drops what was found about removed members, about a store that was replaced, or before the cluster
+    /// was closed.
+    fn forget_outdated(&self, membership: &Membership, store: LogIndex) {
+        let mut state = self.state.lock();
+        if state.store != store || !membership.is_open_to_etcd() {
+            *state = State { store, ..State::default() };
+        }
+        state.found.retain(|id, _| membership.member(*id).is_some());
+        let differing = state.found.values().filter(|found| found.difference.is_some()).count();
+        let name = metric!("drystone_migration_differing_members");
+        self.reader.cluster.metrics.registry.gauge(name, &[]).set(differing as f64);
+    }
+
+    /// The other members that are up, in the order in which they are asked.
+    fn in_order<'a>(&self, membership: &'a Membership, scope: Scope) -> Vec<&'a Member> {
+        let cluster = &self.reader.cluster;
+        // Right after a start the leader is heard from before it counts as connected.
+        let is_up =
+            |id| cluster.connected_since(id).is_some() || cluster.status.leader() == Some(id);
+        let mut others: Vec<&Member> = membership.members().collect();
+        others.retain(|member| member.member_id() != cluster.member && is_up(member.member_id()));
+        let state = self.state.lock();
+        others.sort_by_key(|member| {
+            let found = state.found.get(&member.member_id()).copied().unwrap_or_default();
+            // Only those that are asked after a member that differs can testify against it.
+            let is_first = scope == Scope::Everything && found.difference.is_some();
+            (!is_first, found.asked, member.is_learner)
+        });
+        others
+    }
+
+    async fn compare_and_record(&self, member: &Member, scope: Scope) -> Option<Compared> {
         let id = member.member_id();
         self.state.lock().found.entry(id).or_default().asked = Some(Instant::now());
-        let mut compared = self.compare(member).await?;
+        let mut compared = self.compare(member, scope).await?;
         // A member that restarts or installs a snapshot meanwhile can seem to differ once.
-        if let Agreement::Differs(_) = compared.agreement {
+        if compared.differs() {
             sleep(PAUSE_MIN).await;
-            compared = self.compare(member).await?;
+            compared = self.compare(member, scope).await?;
         }
-        let (mut state, revision) = (self.state.lock(), compared.revision);
+        let Compared { revision, hashing, .. } = compared;
+        let mut state = self.state.lock();
         let found = state.found.entry(id).or_default();
         let is_repeated =
-            compared.hashing.is_none() && found.equal.is_some_and(|(last, _)| last == revision);
-        match compared.agreement {
-            // The hash of the same compaction says nothing about the time since.
-            Agreement::Equal if is_repeated => found.difference = None,
-            Agreement::Equal => {
+            hashing.is_none() && found.equal.is_some_and(|(last, _)| last >= revision);
+        match compared.verdict {
+            HashVerdict::Unknown => {}
+            HashVerdict::Equal if hashing.is_none() && found.differs_after(revision) => {
+                compared.verdict = HashVerdict::Unknown;
+            }
+            // The hash of an old compaction says nothing about the time since.
+            HashVerdict::Equal if is_repeated => found.difference = None,
+            HashVerdict::Equal => {
                 if found.equal.is_none() || found.difference.is_some() {
                     tracing::info!(member = %id, revision, "the data of this member and another one is equal");
                 }
@@ -232,21 +338,22 @@ impl Comparer {
                 let name = metric!("drystone_migration_equal_hash_seconds");
                 self.reader.cluster.metrics.registry.gauge(name, &[]).set(now);
             }
-            Agreement::Differs(what) if found.difference.replace(what).is_none() => {
-                tracing::error!(
-                    member = %id, revision, what,
-                    "the data of this member and another one differs: replace no further members, and run \
-                     `drystone ctl migrate status`"
-                )
+            HashVerdict::Differs(what) => {
+                if found.difference.replace((what, revision)).is_none() {
+                    tracing::error!(
+                        member = %id, revision, what = what.text(),
+                        "the data of this member and another one differs: replace no further members, and \
+                         run `drystone ctl migrate status`"
+                    );
+                }
             }
-            _ => {}
         }
         Some(compared)
     }
 
-    async fn compare(&self, member: &Member) -> Option<Compared> {
+    async fn compare(&self, member: &Member, scope: Scope) -> Option<Compared> {
         for url in parse_urls(&member.peer_urls) {
-            match self.compare_at(member, &url).await {
+            match self.compare_at(member, &url, scope).await {
                 Ok(compared) => return Some(compared),
                 Err(error) => tracing::debug!(%url, %error, "cannot compare with a member"),
             }
@@ -258,19 +365,25 @@ impl Comparer {
         self.reader.cluster.status.live_bytes() > HASHED_BYTES_MAX
     }
 
-    async fn compare_at(&self, member: &Member, url: &PeerUrl) -> anyhow::Result<Compared> {
+    async fn compare_at(
+        &self,
+        member: &Member,
+        url: &PeerUrl,
+        scope: Scope,
+    ) -> anyhow::Result<Compared> {
         let cluster = &self.reader.cluster;
+        let is_etcd = matches!(cluster.fetch.program(url).await?, Program::Etcd(_));
         let (store, members) = (cluster.quarantine.store(), in_raft(cluster.members()));
-        let (snapshot, is_large) = (frozen(cluster), self.is_large());
+        let snapshot = frozen(cluster);
         // It answers this after a linearizable read, and so has all that the snapshot has.
         cluster.fetch.downgrade_enabled(url).await?;
         let its_members = cluster.fetch.members(url).await?.members.into_iter().map(member_of);
-        let mut compared =
-            if is_large && matches!(cluster.fetch.program(url).await?, Program::Etcd(_)) {
-                self.compare_compaction(url, snapshot).await?
-            } else {
-                self.compare_newest(member.member_id(), url, snapshot).await?
-            };
+        let (hashed, hashing) = if is_etcd && self.is_large() && scope == Scope::InTurn {
+            (self.compare_compaction(url, snapshot).await?, None)
+        } else {
+            let began = Instant::now();
+            (self.compare_newest(member.member_id(), url, snapshot).await?, Some(began.elapsed()))
+        };
         self.reader.confirm_read().await?;
         anyhow::ensure!(
             cluster.view().has_keys()
@@ -278,10 +391,12 @@ impl Comparer {
                 && members == in_raft(cluster.members()),
             "the store or the members changed meanwhile"
         );
+        let Hashed { mut verdict, revision } = hashed;
         if members != in_raft(its_members) {
-            compared.agreement = Agreement::Differs("member list");
+            verdict = HashVerdict::Differs(Difference::MemberList);
         }
-        Ok(compared)
+        let is_voter = !member.is_learner;
+        Ok(Compared { member: member.member_id(), is_voter, is_etcd, verdict, revision, hashing })
     }
 
     /// Compares the hashes of a compaction before the last. etcd has that hash or refuses; for the last
@@ -290,22 +405,24 @@ impl Comparer {
         &self,
         url: &PeerUrl,
         snapshot: Snapshot,
-    ) -> anyhow::Result<Compared> {
+    ) -> anyhow::Result<Hashed> {
         let cluster = &self.reader.cluster;
         let hashes = cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
-        let (mut agreement, mut revision) = (Agreement::Unknown, snapshot.revision());
+        let (mut verdict, mut revision) = (HashVerdict::Unknown, snapshot.revision());
         if let Some(own) =
             hashes.into_iter().find(|it| (1..snapshot.compacted()).contains(&it.revision))
         {
             revision = own.revision;
-            agreement = match cluster.fetch.hash_kv(url, cluster.id, revision).await {
-                Ok(hash) => Agreement::of_hashes(own, as_kv(&hash)),
-                Err(FetchError::Refused(HashKvRefused::Compacted)) => Agreement::Unknown,
-                Err(FetchError::Refused(HashKvRefused::Future)) => Agreement::Differs("revision"),
+            verdict = match cluster.fetch.hash_kv(url, cluster.id, revision).await {
+                Ok(hash) => HashVerdict::of_hashes(own, as_kv(&hash)),
+                Err(FetchError::Refused(HashKvRefused::Compacted)) => HashVerdict::Unknown,
+                Err(FetchError::Refused(HashKvRefused::Future)) => {
+                    HashVerdict::Differs(Difference::Revision)
+                }
                 Err(error) => return Err(error.into()),
             };
         }
-        Ok(Compared { agreement, revision, hashing: None })
+        Ok(Hashed { verdict, revision })
     }
 
     async fn compare_newest(
@@ -313,10 +430,10 @@ impl Comparer {
         member: MemberId,
         url: &PeerUrl,
         snapshot: Snapshot,
-    ) -> anyhow::Result<Compared> {
+    ) -> anyhow::Result<Hashed> {
         let cluster = &self.reader.cluster;
         let (revision, has_keys) = (snapshot.revision(), snapshot.keys() > 0);
-        let (began, patient) = (Instant::now(), cluster.fetch.with_timeout(HASH_MAX));
+        let patient = cluster.fetch.with_timeout(HASH_MAX);
         // An idle cluster stays at the revision of its last compaction. Asked for that, a member
         // answers with the hash that it took before it compacted. 0 asks for the newest.
         let asked = if snapshot.compacted() == revision { 0 } else { revision };
@@ -331,17 +448,16 @@ impl Comparer {
             Err(error) => return Err(error.into()),
         };
         let own = own_hash(&self.reader, snapshot).await?;
-        let hashing = Some(began.elapsed());
         self.reader.confirm_read().await?;
         let now = frozen(cluster);
-        let agreement = match Agreement::of(own, answer, (now.revision(), now.compacted())) {
+        let verdict = match HashVerdict::of(own, answer, (now.revision(), now.compacted())) {
             // Without a key, etcd's hash includes the compacted records that it has not removed yet.
-            Agreement::Differs("hash") if !has_keys && own.compact_revision > 0 => {
-                Agreement::Unknown
+            HashVerdict::Differs(Difference::Hash) if !has_keys && own.compact_revision > 0 => {
+                HashVerdict::Unknown
             }
-            agreement => agreement,
+            verdict => verdict,
         };
-        Ok(Compared { agreement, revision, hashing })
+        Ok(Hashed { verdict, revision })
     }
 }
 

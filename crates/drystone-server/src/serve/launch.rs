@@ -96,7 +96,7 @@ fn make_services(proposer: Arc<Proposer>, hub: HubHandle) -> anyhow::Result<Serv
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
         observers: Observers::open(&cluster.config, cluster.metrics.calls.clone())?,
         reconfigurer: Arc::new(Reconfigurer::new(proposer.clone())),
-        comparer: Arc::new(Comparer::new(reader.clone())),
+        comparer: Arc::new(Comparer::new(proposer.clone())),
         cluster,
         reader,
         proposer,

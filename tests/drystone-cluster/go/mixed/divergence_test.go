@@ -32,6 +32,13 @@ func isSetAside(d, e, other *member) {
 	e.migrate("check", false, "is quarantined")
 }
 
+// isBlamed waits until the only alarm that the other member knows is CORRUPT for this one.
+func isBlamed(wrong, other *member) {
+	eventually(func() { same(len(other.alarms()), 1) })
+	same(other.alarms()[0].Alarm, pb.AlarmType_CORRUPT)
+	same(other.alarms()[0].MemberID, wrong.id)
+}
+
 func TestDivergence(t *testing.T) {
 	t.Parallel()
 	alone := func(sentence string, body func(t *testing.T)) {
@@ -72,13 +79,26 @@ func TestDivergence(t *testing.T) {
 		})
 		isSetAside(d, e, other)
 	})
+	for _, leader := range []string{"Drystone", "etcd"} {
+		alone("with --corrupt-check-time an etcd that differs gets an alarm while "+leader+" leads", func(t *testing.T) {
+			c := newCluster(t)
+			e, wrong, d := c.threeEtcds()
+			d.restart(drystone, corruptChecks...)
+			wrong.tamper("key", "original", "tampered")
+			map[string]*member{"Drystone": d, "etcd": e}[leader].lead()
+			wrong.launch(etcd)
+			isBlamed(wrong, d)
+			same(d.isQuarantined(), false)
+		})
+	}
 	alone("an etcd that differs is reported, and the CORRUPT that etcd raises needs no user", func(t *testing.T) {
 		c := newCluster(t).secure("simple")
 		e, wrong, d := c.threeEtcds()
 		if since(30, 11, 0) {
 			e.enableAuth()
 		}
-		d.restart(drystone, corruptChecks...)
+		d.restart(drystone)
+		d.logs("For the alarm, give --corrupt-check-time")
 		wrong.tamper("key", "original", "tampered")
 		wrong.start(etcd)
 		d.lead()
@@ -119,8 +139,18 @@ func TestLargeStore(t *testing.T) {
 		}
 		d.migrate("check --hash --command-timeout=2m", true, "No obstacle")
 	})
-	row(t, "those hashes show a Drystone that differs", func() {
+	row(t, "with --corrupt-check-time a leader compares the whole store, without a compaction", func() {
 		other.tamper("key", "original", "tampered")
+		other.start(etcd)
+		d.restart(drystone, "--corrupt-check-time=2s")
+		d.lead()
+		isBlamed(other, d)
+		d.restart(drystone)
+		e.alarm(pb.AlarmRequest_DEACTIVATE, other.id, pb.AlarmType_CORRUPT)
+		catchUp(c.running())
+	})
+	row(t, "the hashes of compactions show a Drystone that differs", func() {
+		other.stop()
 		other.launch(drystone)
 		compactUntil(other, "is quarantined")
 	})
