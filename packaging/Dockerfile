@@ -37,6 +37,8 @@ ENTRYPOINT ["/usr/local/bin/drystone-entrypoint"]
 
 # `--target etcd` replaces etcd's image. It runs as root, who owns kubeadm's keys and data.
 FROM base AS etcd
+# As in etcd's image. A default or relative --data-dir is below it.
+WORKDIR /var/lib/etcd
 
 FROM base AS drystone
 USER 65532:65532

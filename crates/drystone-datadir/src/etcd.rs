@@ -5,7 +5,12 @@ mod import;
 mod in_place;
 mod members;
 mod overlay;
+mod stray;
 
 pub use export::{Database, write_data_dir};
 pub use import::{Import, of_snapshot};
 pub use in_place::InPlace;
+pub use stray::is_unused_database;
+
+/// More than either log adds to the data of an entry.
+const ENTRY_OVERHEAD_BYTES: u64 = 64;

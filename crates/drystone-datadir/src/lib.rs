@@ -14,6 +14,7 @@ mod log;
 mod new_data_dir;
 mod offline;
 mod restore;
+pub mod space;
 mod storage;
 pub mod version;
 

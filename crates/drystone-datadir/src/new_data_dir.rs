@@ -22,6 +22,8 @@ pub struct NewDataDir {
     is_finished: bool,
     /// Whether the directory of the log was there before, for example as a mount point.
     had_log_dir: bool,
+    /// The same for the data directory.
+    had_data_dir: bool,
     _lock: File,
 }
 
@@ -40,6 +42,7 @@ impl NewDataDir {
         // Locking creates the data directory, which may be the log's directory too.
         check_unused(data_dir, wal_dir)?;
         let had_log_dir = layout.wal().exists();
+        let had_data_dir = data_dir.exists();
         let is_written = || format!("another restore or import is writing {}", data_dir.display());
         let lock = layout.lock()?.with_context(is_written)?;
         // Another process may have finished it meanwhile.
@@ -52,7 +55,8 @@ impl NewDataDir {
         } else {
             clear(&layout)?;
         }
-        let dir = Self { layout, is_resumed, is_finished: false, had_log_dir, _lock: lock };
+        let dir =
+            Self { layout, is_resumed, is_finished: false, had_log_dir, had_data_dir, _lock: lock };
         dir.layout.create()?;
         dir.layout.set_unfinished(source.unwrap_or_default())?;
         Ok(dir)
@@ -99,6 +103,9 @@ impl Drop for NewDataDir {
             let _ = clear(&self.layout);
             if !self.had_log_dir {
                 let _ = fs::remove_dir(self.layout.wal());
+            }
+            if !self.had_data_dir {
+                let _ = fs::remove_dir(self.layout.data_dir());
             }
         }
     }

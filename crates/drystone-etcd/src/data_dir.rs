@@ -7,7 +7,7 @@ use drystone_snapshot::SnapshotFile;
 use drystone_types::etcd::MINOR_MAX;
 use drystone_types::{Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, Term};
 use prost::Message as _;
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, fcntl_lock, flock};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io;
@@ -39,6 +39,7 @@ impl DataDir {
         let mut path = member.join("snap").join("db");
         let lock = lock(&path)?;
         let log = Log::open(&wal_dir.map_or_else(|| member.join("wal"), Path::to_path_buf))?;
+        refuse_log_in_use(log.last_segment())?;
         let owner = log.owner().ok_or_else(|| Error::Missing { path: member.join("wal") })?;
         let mut database = SnapshotFile::open(&path)?;
         // A crash interrupted the installation of a received snapshot.
@@ -101,6 +102,25 @@ impl DataDir {
     pub fn snapshot_members(&self) -> Result<SnapshotMembers, Error> {
         let dir = self.path.parent().unwrap_or(&self.path);
         snap::members(dir, self.log.snapshot(), self.log.conf_state())
+    }
+
+    /// Checks that clients have no keys of the v2 API, in the last snapshot or in the log after it.
+    ///
+    /// # Errors
+    /// [`Error::V2Keys`], and when those files cannot be read.
+    pub fn refuse_v2_keys(&self) -> Result<(), Error> {
+        let snapshot = self.snapshot_members()?;
+        snapshot.refuse_v2_keys()?;
+        if self.minor_version.is_some_and(|minor| minor >= 6) {
+            return Ok(());
+        }
+        self.log.entries(snapshot.index, |entry| {
+            if entry.kind == EntryKind::Normal && drystone_machine::writes_v2_key(&entry.data) {
+                let found = format!("entry {} of the log writes one", entry.index);
+                return Err(Error::V2Keys { found });
+            }
+            Ok(())
+        })
     }
 
     /// The log.
@@ -183,7 +203,7 @@ impl DataDir {
     }
 }
 
-/// Locks the database as etcd does.
+/// Locks a file as etcd locks its database.
 fn lock(path: &Path) -> Result<File, Error> {
     let file = match File::open(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -195,6 +215,17 @@ fn lock(path: &Path) -> Result<File, Error> {
         Ok(()) => Ok(file),
         Err(Errno::WOULDBLOCK) => Err(Error::Running { path: path.to_owned() }),
         Err(error) => Err(Error::io(path)(error.into())),
+    }
+}
+
+/// Fails if an etcd writes the log. The lock of the database does not show that if `--wal-dir` names the log
+/// of another member.
+fn refuse_log_in_use(segment: &Path) -> Result<(), Error> {
+    // etcd takes this kind of lock where the system lacks the other one.
+    let file = lock(segment)?;
+    match fcntl_lock(&file, FlockOperation::NonBlockingLockShared) {
+        Err(Errno::WOULDBLOCK | Errno::ACCESS) => Err(Error::Running { path: segment.to_owned() }),
+        locked => locked.map_err(|error| Error::io(segment)(error.into())),
     }
 }
 

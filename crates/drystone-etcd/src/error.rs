@@ -103,6 +103,16 @@ pub enum Error {
         /// What is wrong.
         reason: String,
     },
+    /// Clients have written keys with the v2 API.
+    #[error(
+        "etcd has keys of the v2 API, which Drystone does not keep: {found}. Start etcd with \
+         --enable-v2, move them to v3, delete them, and let each member make a snapshot (restart it \
+         once with --snapshot-count=1)"
+    )]
+    V2Keys {
+        /// Some of them, or where they are.
+        found: String,
+    },
     /// A newer etcd wrote the data.
     #[error("the data is in the format of etcd {found}; the newest supported one is 3.7")]
     Newer {

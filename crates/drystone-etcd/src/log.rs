@@ -91,6 +91,11 @@ impl Log {
         Ok(log)
     }
 
+    /// The file that etcd appends to.
+    pub(crate) fn last_segment(&self) -> &Path {
+        &self.segments.last().expect("a log without segments is not opened").path
+    }
+
     /// A deposed leader may have had entries that were never committed when it received a snapshot.
     fn drop_replaced_by_snapshots(&mut self) {
         let conflicts = |at: &&Applied| {

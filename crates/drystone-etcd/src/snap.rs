@@ -11,6 +11,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+/// The most keys of the v2 API that an error names.
+const V2_KEYS_MAX: usize = 5;
+
 /// The members at a snapshot of raft.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -26,8 +29,10 @@ pub struct SnapshotMembers {
     pub removed: Vec<MemberId>,
     /// The cluster's version in the v2 store.
     pub version: Option<String>,
-    /// Whether clients have keys in the v2 store.
+    /// Whether clients have keys in the v2 store. Empty folders do not count.
     pub has_v2_keys: bool,
+    /// The first of those keys.
+    v2_keys: Vec<String>,
 }
 
 impl SnapshotMembers {
@@ -53,8 +58,23 @@ impl SnapshotMembers {
         members.removed =
             root.by_member("removed_members")?.into_iter().map(|(id, _)| id).collect();
         members.version = root.at(&["0", "version"]).map(|node| node.value.clone());
-        members.has_v2_keys = root.at(&["1"]).is_some_and(|keys| keys.children().next().is_some());
+        if let Some(of_clients) = root.at(&["1"]) {
+            of_clients.find_keys("", &mut members.v2_keys);
+        }
+        members.has_v2_keys = !members.v2_keys.is_empty();
         Ok(members)
+    }
+
+    /// Checks that clients have no keys in the v2 store.
+    ///
+    /// # Errors
+    /// [`Error::V2Keys`], which names some.
+    pub fn refuse_v2_keys(&self) -> Result<(), Error> {
+        if !self.has_v2_keys {
+            return Ok(());
+        }
+        let more = if self.v2_keys.len() == V2_KEYS_MAX { " and perhaps more" } else { "" };
+        Err(Error::V2Keys { found: self.v2_keys.join(", ") + more })
     }
 }
 
@@ -78,6 +98,21 @@ impl Node {
 
     fn at(&self, path: &[&str]) -> Option<&Self> {
         path.iter().try_fold(self, |node, name| node.children.as_ref()?.get(*name))
+    }
+
+    /// Adds the quoted paths of the first keys below this folder. The parser of JSON limits the depth.
+    fn find_keys(&self, path: &str, found: &mut Vec<String>) {
+        for (name, child) in self.children() {
+            if found.len() == V2_KEYS_MAX {
+                return;
+            }
+            let path = format!("{path}/{name}");
+            if child.children.is_some() {
+                child.find_keys(&path, found);
+            } else {
+                found.push(format!("{path:?}"));
+            }
+        }
     }
 
     fn folder(&mut self, path: &[&str]) -> &mut BTreeMap<String, Self> {
@@ -196,4 +231,31 @@ pub fn snap_file(at: Applied, membership: &Membership) -> (String, Vec<u8>) {
         Some(raftpb::SnapshotMetadata { conf_state, index: at.index.0, term: at.term.0 });
     let data = raftpb::Snapshot { data: v2_store(membership).into(), metadata }.encode_to_vec();
     (name(at), snappb::Snapshot { crc: crc32c::crc32c(&data), data: data.into() }.encode_to_vec())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(root: &Node) -> SnapshotMembers {
+        let data = json!({"Root": root.to_json("/")}).to_string();
+        SnapshotMembers::read(LogIndex(1), ConfState::default(), data.as_bytes()).unwrap()
+    }
+
+    #[test]
+    fn keys_of_the_v2_api_are_named_and_empty_folders_are_none() {
+        let mut root = Node::default();
+        root.set(&["0"], "version", &"3.5.0");
+        root.folder(&["1", "network", "subnets"]);
+        assert!(!read(&root).has_v2_keys);
+        read(&root).refuse_v2_keys().unwrap();
+
+        root.set(&["1", "network", "subnets"], "a", &"");
+        let error = read(&root).refuse_v2_keys().unwrap_err().to_string();
+        assert!(error.contains(r#"keep: "/network/subnets/a". Start"#), "{error}");
+
+        (0..100).for_each(|number| root.set(&["1"], &number.to_string(), &"value"));
+        let error = read(&root).refuse_v2_keys().unwrap_err().to_string();
+        assert!(error.contains(r#""/0", "/1", "/10", "/11", "/12" and perhaps more"#), "{error}");
+    }
 }

@@ -3,6 +3,7 @@
 
 use crate::cancel::{advise_if_cancelled, remove_if_cancelled};
 use crate::failure::Failure;
+use crate::offline::flags_for;
 use crate::print::{progress, reading};
 use crate::snapshot::Snapshot;
 use crate::space::check_space;
@@ -37,6 +38,9 @@ pub(crate) struct Export {
     /// Separate directory for etcd's log.
     #[arg(long, value_name = "DIR", requires = "to_data_dir")]
     to_wal_dir: Option<PathBuf>,
+    /// The minor version of that etcd, such as 3.6. The export fails if the cluster has another one.
+    #[arg(long, value_name = "X.Y", requires = "to_data_dir")]
+    target_version: Option<String>,
 }
 
 pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
@@ -80,19 +84,26 @@ fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
     let store = reading("loading the store", bytes, || dir.copy_state(&workspace.path("store")))?;
     let view = store.view()?;
     let database = reading("computing the size", bytes, || Database::plan(view))?;
-    check_space(to, database.bytes())?;
+    let version = database.membership().version().unwrap_or_default().trim_end_matches(".0");
+    if let Some(target) = &args.target_version
+        && !target.trim_start_matches('v').split('.').take(2).eq(version.split('.'))
+    {
+        bail!(
+            "the cluster is open to etcd {version}, not {target}: start this member again, and run \
+             `drystone ctl migrate reopen --to {target}`"
+        );
+    }
     advise_if_cancelled(format!("{} is incomplete: empty it, and export again", to.display()))?;
     let bar = progress("writing the database", database.bytes())?;
     write_data_dir(&dir, &database, (to, to_wal), |out| database.write(bar.wrap_write(out)))?;
     bar.finish_and_clear();
     eprintln!(
         "exported member {} of cluster {}; its database has {} bytes, which --quota-backend-bytes must \
-         exceed. Start etcd {} with --data-dir={}. Once either directory has run, never start the other",
+         exceed. Start etcd {version} with {}. Once either directory has run, never start the other",
         dir.member(),
         dir.cluster(),
         database.bytes(),
-        database.membership().version().unwrap_or_default().trim_end_matches(".0"),
-        to.display()
+        flags_for(to, to_wal, args.wal_dir.is_some())
     );
     Ok(())
 }

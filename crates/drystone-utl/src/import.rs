@@ -1,14 +1,14 @@
 //! `import`: a data directory of etcd becomes one of Drystone.
 
+use crate::offline::flags_for;
 use crate::print::{copying, progress};
-use crate::resume::{announce, check_remaining_space, identify};
-use anyhow::Context;
+use crate::resume::{announce, identify};
+use anyhow::{Context, anyhow};
 use clap::Args;
-use drystone_datadir::NewDataDir;
-use drystone_etcd::DataDir;
+use drystone_datadir::{Layout, NewDataDir};
+use drystone_etcd::{DataDir, Error};
 use indicatif::ProgressBar;
 use std::cell::LazyCell;
-use std::fs;
 use std::path::PathBuf;
 
 #[derive(Debug, Args)]
@@ -25,6 +25,9 @@ pub(crate) struct Import {
     /// Separate directory for the new log.
     #[arg(long, value_name = "DIR")]
     wal_dir: Option<PathBuf>,
+    /// Import although etcd has keys of the v2 API, and leave those out.
+    #[arg(long)]
+    without_v2_keys: bool,
 }
 
 pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
@@ -32,8 +35,14 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     let found = DataDir::open(&args.from_data_dir, args.from_wal_dir.as_deref())?;
     let database = found.database();
     let path = found.database_path();
-    let bytes = fs::metadata(path).with_context(|| format!("open {}", path.display()))?.len();
-    check_remaining_space(&args.data_dir, bytes)?;
+    let import = drystone_datadir::etcd::Import::new(&found)?;
+    if !args.without_v2_keys {
+        found.refuse_v2_keys().map_err(|error| match error {
+            Error::V2Keys { .. } => anyhow!("{error}. Or give --without-v2-keys to leave them out"),
+            error => error.into(),
+        })?;
+    }
+    import.check_room(&Layout::new(&args.data_dir, args.wal_dir.as_deref()))?;
     if let Some(torn) = found.log().torn() {
         eprintln!(
             "note: the last write to {} was interrupted by a crash; what it wrote from byte {} on was \
@@ -49,7 +58,6 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     });
     checked.with_context(|| format!("{} is damaged", path.display()))?;
     checking.finish_and_clear();
-    let import = drystone_datadir::etcd::Import::new(&found)?;
 
     let source = format!("import of {}, entry {}", identify(path)?, found.applied().index);
     let dir = NewDataDir::begin(&args.data_dir, args.wal_dir.as_deref(), Some(&source))?;
@@ -71,12 +79,12 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     }
     eprintln!(
         "imported member {} of cluster {}: the database up to entry {}, the log up to entry {}. Start \
-         it with etcd's flags and --data-dir={}",
+         it with etcd's flags and {}",
         found.member(),
         found.cluster(),
         found.applied().index,
         found.last(),
-        args.data_dir.display()
+        flags_for(&args.data_dir, args.wal_dir.as_deref(), args.from_wal_dir.is_some())
     );
     Ok(())
 }

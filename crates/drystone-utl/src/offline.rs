@@ -1,8 +1,9 @@
 //! Arguments of the commands that read the data directory of a stopped member.
 
 use crate::workspace::Workspace;
+use anyhow::bail;
 use clap::Args;
-use drystone_datadir::DataDir;
+use drystone_datadir::{DataDir, Layout};
 use drystone_wal::{Disk as _, FsDisk};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -31,14 +32,22 @@ impl Stopped {
     }
 }
 
-/// Opens a data directory. While a server uses it, this waits for `timeout`; for ever if that is zero.
+/// Opens a data directory for a command that etcdutl has too. While a server uses it, this waits for
+/// `timeout`; for ever if that is zero.
 pub(crate) fn open_within(
     timeout: Option<Duration>,
     data_dir: &Path,
     wal_dir: Option<&Path>,
 ) -> anyhow::Result<DataDir> {
-    let log = wal_dir.map_or_else(|| data_dir.join("member").join("wal"), Path::to_owned);
-    let is_used = || FsDisk.lock(&log).is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+    let layout = Layout::new(data_dir, wal_dir);
+    if layout.etcd_database().exists() && layout.identity()?.is_none() {
+        bail!(
+            "{} is a data directory of etcd: run this command with etcd's own etcdutl",
+            data_dir.display()
+        );
+    }
+    let is_used =
+        || FsDisk.lock(layout.wal()).is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
     let begun = Instant::now();
     while timeout.is_some_and(|max| max.is_zero() || begun.elapsed() < max) && is_used() {
         std::thread::sleep(LOCK_PAUSE);
@@ -50,4 +59,17 @@ pub(crate) fn open_within(
 /// space. The next start of the member removes it if this process is killed.
 pub(crate) fn workspace(data_dir: &Path) -> anyhow::Result<Workspace> {
     Workspace::create(&data_dir.join("member").join("snapshots"))
+}
+
+/// The flags with which a server finds a new data directory. `had_wal_dir` is whether the old one needed
+/// `--wal-dir`: with that flag unchanged, the server would look for its log in the old place.
+pub(crate) fn flags_for(data_dir: &Path, wal_dir: Option<&Path>, had_wal_dir: bool) -> String {
+    let log = match wal_dir {
+        Some(wal_dir) => format!(" --wal-dir={}", wal_dir.display()),
+        None if had_wal_dir => {
+            " and without --wal-dir, since that directory has the log".to_owned()
+        }
+        None => String::new(),
+    };
+    format!("--data-dir={}{log}", data_dir.display())
 }

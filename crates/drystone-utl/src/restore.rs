@@ -3,7 +3,7 @@
 use crate::args::Restore;
 use crate::failure::Failure;
 use crate::print::{copying, log};
-use crate::resume::{announce, check_remaining_space, identify};
+use crate::resume::{announce, check_room, identify};
 use crate::snapshot::Snapshot;
 use drystone_backend::{Backend, Read, Table};
 use drystone_config::Config;
@@ -23,7 +23,7 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<()> {
     let snapshot = Snapshot::at(path)?;
     drystone_datadir::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
     let copies = if snapshot.is_native { 2 } else { 1 };
-    check_remaining_space(&config.data_dir, copies * snapshot.bytes)?;
+    check_room(&config, copies * snapshot.bytes)?;
     if !args.skip_hash_check {
         snapshot.check_hash()?;
     }

@@ -3,7 +3,8 @@
 use crate::cancel::advise_if_cancelled;
 use crate::space::{bytes_below, check_space};
 use anyhow::Context;
-use drystone_datadir::NewDataDir;
+use drystone_config::Config;
+use drystone_datadir::{Layout, NewDataDir, SEGMENT_BYTES};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
@@ -22,6 +23,12 @@ pub(crate) fn identify(file: &Path) -> anyhow::Result<String> {
 /// freed, so it counts as free.
 pub(crate) fn check_remaining_space(data_dir: &Path, needed: u64) -> anyhow::Result<()> {
     check_space(data_dir, needed.saturating_sub(bytes_below(data_dir)))
+}
+
+/// Checks that a restore of `store_bytes` can be written, with its log.
+pub(crate) fn check_room(config: &Config, store_bytes: u64) -> anyhow::Result<()> {
+    let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
+    drystone_datadir::space::check_room(&layout, store_bytes, SEGMENT_BYTES.into())
 }
 
 /// Tells the user that an attempt is continued, and after Ctrl-C how to continue this one.

@@ -5,6 +5,7 @@ use crate::space::check_space;
 use crate::workspace::Workspace;
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
+use drystone_datadir::etcd::is_unused_database;
 use drystone_rocks::RocksBackend;
 use drystone_snapshot::{SnapshotFile, Trailer, checkpoint};
 use std::fs::{self, File};
@@ -116,7 +117,8 @@ impl<'a> Snapshot<'a> {
 
 /// Fails for a data directory of Drystone, and for the place in it where etcd has its database.
 fn refuse_data_dir(path: &Path) -> anyhow::Result<()> {
-    let is_database = path.ends_with("member/snap/db") && !path.exists();
+    let is_database =
+        path.ends_with("member/snap/db") && (!path.exists() || is_unused_database(path));
     let dir = if is_database { path.ancestors().nth(3).unwrap_or(path) } else { path };
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     if dir.join("member/identity.json").exists() {

@@ -1,8 +1,13 @@
 //! A member's data for an etcd of the same cluster.
+//!
+//! The member's own directory is only read. The target must be unused and have room, and gets its folder
+//! `member` last, so etcd never starts from a part of the data.
 
+use super::ENTRY_OVERHEAD_BYTES;
 use super::overlay::{CONF_STATE, Overlay};
 use crate::layout::{Layout, make_room};
 use crate::offline::DataDir;
+use crate::space::check_room;
 use anyhow::{Context as _, ensure};
 use drystone_backend::{Backend as _, Batch, MemBackend, Read, Table, applied_of};
 use drystone_etcd::{LogWriter, snap_file};
@@ -19,6 +24,9 @@ use std::sync::Arc;
 
 /// Bytes between two syncs of a file. One large sync would hold up the logs of members on that disk.
 const SYNC_BYTES: usize = 8 << 20;
+
+/// What etcd allocates for the next segment of its log when it starts.
+const ETCD_SEGMENT_BYTES: u64 = 64_000_000;
 
 /// A store as the database of a member of etcd.
 #[derive(Debug)]
@@ -37,8 +45,8 @@ impl Database {
         let membership = Membership::load(&*view)?;
         ensure!(
             membership.is_open_to_etcd(),
-            "the cluster is closed to etcd: run `drystone ctl migrate reopen` while all members run. \
-             For a new cluster of etcd, export a snapshot instead"
+            "the cluster is closed to etcd: run `drystone ctl migrate reopen` with --to and etcd's \
+             minor version while all members run. For a new cluster of etcd, export a snapshot instead"
         );
         let (small, mut batch) = (MemBackend::new(), Batch::new());
         let conf = membership.conf_state();
@@ -76,7 +84,7 @@ impl Database {
 /// the entries after `database`. `write` calls [`Database::write`].
 ///
 /// # Errors
-/// When the target has data, or a disk fails. What was created is removed then.
+/// When the target has data or too little room, or a disk fails. What was created is removed then.
 pub fn write_data_dir(
     from: &DataDir,
     database: &Database,
@@ -97,6 +105,12 @@ pub fn write_data_dir(
     crate::check_unused(data_dir, wal_dir)?;
     let layout = Layout::new(data_dir, wal_dir);
     layout.refuse_unfinished()?;
+    let entry_bytes: u64 =
+        log.entries.iter().map(|entry| entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES).sum();
+    check_room(&layout, database.bytes(), entry_bytes + ETCD_SEGMENT_BYTES)?;
+    // The log's folder comes first, since it may be in the other.
+    let new_dirs: Vec<&Path> =
+        wal_dir.into_iter().chain([data_dir]).filter(|dir| !dir.exists()).collect();
     let _lock = layout.lock()?.context("another process is writing there")?;
     // The folder gets its name when all is written.
     let part = data_dir.join("member.part");
@@ -123,6 +137,9 @@ pub fn write_data_dir(
     if written.is_err() {
         // The first error is the one to report.
         let _ = (fs::remove_file(segment), make_room(&part));
+        for dir in new_dirs {
+            let _ = fs::remove_dir(dir);
+        }
     }
     written
 }

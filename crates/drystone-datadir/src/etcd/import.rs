@@ -1,8 +1,12 @@
 //! etcd's data as that of a member whose cluster is open to etcd.
 
+use super::ENTRY_OVERHEAD_BYTES;
 use super::members::Members;
 use super::overlay::Overlay;
+use crate::layout::Layout;
+use crate::log::SEGMENT_BYTES;
 use crate::new_data_dir::NewDataDir;
+use crate::space::check_room;
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_etcd::{DataDir, SnapshotMembers};
 use drystone_machine::{Membership, Migration};
@@ -53,6 +57,21 @@ impl<'a> Import<'a> {
     #[must_use]
     pub fn records(&self) -> &dyn Read {
         &self.records
+    }
+
+    /// Checks that the store and the log can be written to the new directories of `layout`.
+    ///
+    /// # Errors
+    /// Those of [`check_room`], and when etcd's log cannot be read.
+    pub fn check_room(&self, layout: &Layout) -> anyhow::Result<()> {
+        let mut entry_bytes = 0;
+        self.found.log().entries(self.found.start().index, |entry| {
+            entry_bytes += entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES;
+            anyhow::Ok(())
+        })?;
+        // A segment has its whole size from the start, and one batch fills at least half of it.
+        let log_bytes = u64::from(SEGMENT_BYTES) + 2 * entry_bytes;
+        check_room(layout, self.found.database().size().allocated_bytes, log_bytes)
     }
 
     /// A line for each member, and for each one that only etcd's database has.

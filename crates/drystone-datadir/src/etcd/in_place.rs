@@ -1,11 +1,15 @@
 //! Turns etcd's data directory into Drystone's (`docs/internals/formats/data-directory.md`).
 //!
-//! The import is written to a folder of its own, and etcd can go on until that is complete. Then a guard
-//! in the log's folder keeps etcd from starting, and the files change places. After a crash in that part
-//! the next start repeats it. Only files move, since each folder may be a mount point.
+//! The import is written to folders of its own, the store on the disk of the data and the log on that of
+//! the log. etcd can go on until both are complete. Then a guard in the log's folder keeps etcd from
+//! starting, and the files change places. That part needs no room but for one small file, and only folders
+//! that were found writable before. After a crash in it the next start repeats it. Only files move, since
+//! each folder may be a mount point.
 
+use super::Import;
 use crate::layout::{Layout, make_room, move_folder};
 use crate::new_data_dir::NewDataDir;
+use crate::space::{bytes_below, check_writable};
 use anyhow::{Context as _, ensure};
 use drystone_wal::{Disk as _, FsDisk, Wal};
 use std::fs::{self, File};
@@ -14,6 +18,8 @@ use std::path::{Path, PathBuf};
 
 /// The data directory of the import, in `member`.
 const STAGE: &str = "conversion";
+/// The log of the import, in the log's folder. etcd ignores names there that do not end in `wal`.
+const STAGED_LOG: &str = "conversion-log";
 /// The folder for etcd's files, in each of the two that had them.
 const KEPT: &str = "etcd";
 /// A folder that etcd fails to open as a segment. It would append to a file, or repair it, and without
@@ -34,11 +40,12 @@ impl<'a> InPlace<'a> {
     /// # Errors
     /// Those of the disk.
     pub fn find(layout: &'a Layout) -> anyhow::Result<Option<Self>> {
-        let found = Self { layout, stage: Layout::new(&layout.member().join(STAGE), None) };
+        let stage = Layout::new(&layout.member().join(STAGE), Some(&layout.wal().join(STAGED_LOG)));
+        let found = Self { layout, stage };
         if layout.wal().join(GUARD).exists() {
             found.switch()?;
         } else if layout.identity()?.is_some() {
-            make_room(found.stage.data_dir())?;
+            found.remove_stage()?;
         } else if layout.etcd_database().exists() && Wal::exists(&FsDisk, layout.wal())? {
             return Ok(Some(found));
         }
@@ -51,23 +58,48 @@ impl<'a> InPlace<'a> {
         [self.layout.wal().join(KEPT), self.layout.member().join("snap").join(KEPT)]
     }
 
-    /// The directory for the import. An interrupted one of the same `source` is continued.
+    /// Checks all that could stop the conversion to `import` on this machine. Changes nothing.
     ///
     /// # Errors
-    /// When files of an earlier conversion are in the way, and those of the disk.
-    pub fn begin(&self, source: &str) -> anyhow::Result<NewDataDir> {
+    /// When files are in the way, a folder is not writable, or a disk has too little room.
+    pub fn check(&self, import: &Import<'_>) -> anyhow::Result<()> {
+        self.check_places()?;
+        import.check_room(&self.stage)
+    }
+
+    /// Checks the folders in which files will change places.
+    fn check_places(&self) -> anyhow::Result<()> {
         for kept in self.kept() {
             ensure!(
                 !kept.exists(),
                 "{} is from an earlier conversion: move it away",
                 kept.display()
             );
+            check_writable(&kept)?;
         }
+        // The new store would replace it.
+        let stores = self.layout.stores();
+        ensure!(
+            bytes_below(&stores) == 0,
+            "{} has a store of Drystone: move it away",
+            stores.display()
+        );
+        check_writable(self.layout.member())
+    }
+
+    /// The directory for the import. An interrupted one of the same `source` is continued.
+    ///
+    /// # Errors
+    /// When files of an earlier conversion are in the way, and those of the disk.
+    pub fn begin(&self, source: &str) -> anyhow::Result<NewDataDir> {
+        self.check_places()?;
         // etcd may have run since an import was finished.
         if self.stage.unfinished()?.is_none() {
             make_room(self.stage.data_dir())?;
         }
-        NewDataDir::begin(self.stage.data_dir(), None, Some(source))
+        // The log is always written anew.
+        make_room(self.stage.wal())?;
+        NewDataDir::begin(self.stage.data_dir(), Some(self.stage.wal()), Some(source))
     }
 
     /// Puts the finished import in the place of etcd's files.
@@ -85,7 +117,7 @@ impl<'a> InPlace<'a> {
         Self::set_guard,
         Self::move_etcd_aside,
         Self::copy_identity,
-        Self::copy_log,
+        Self::move_log,
         Self::move_stores,
         Self::remove_guard,
     ];
@@ -104,7 +136,7 @@ impl<'a> InPlace<'a> {
             let folder = kept.parent().unwrap_or(&kept);
             FsDisk.create_dir_all(&kept)?;
             // An etcd that was refused meanwhile has created an empty database.
-            for name in files(folder)?.iter().filter(|name| !kept.join(name).exists()) {
+            for name in FsDisk.list(folder)?.iter().filter(|name| !kept.join(name).exists()) {
                 fs::rename(folder.join(name), kept.join(name))?;
             }
             FsDisk.sync_dir(&kept)?;
@@ -118,11 +150,15 @@ impl<'a> InPlace<'a> {
         self.layout.set_identity(identity.owner, identity.origin).map(drop)
     }
 
-    /// The log may be on another disk.
-    fn copy_log(&self) -> anyhow::Result<()> {
-        for name in files(self.stage.wal())?.iter().filter(|name| name.ends_with(".wal")) {
-            let to = self.layout.wal().join(name);
-            fs::copy(self.stage.wal().join(name), &to)?;
+    fn move_log(&self) -> anyhow::Result<()> {
+        for name in segments(self.stage.wal())? {
+            fs::rename(self.stage.wal().join(&name), self.layout.wal().join(name))?;
+        }
+        // An earlier release wrote the log beside the store, and may have begun this switch.
+        let beside_store = self.stage.member().join("wal");
+        for name in segments(&beside_store)? {
+            let to = self.layout.wal().join(&name);
+            fs::copy(beside_store.join(name), &to)?;
             File::open(to)?.sync_all()?;
         }
         Ok(FsDisk.sync_dir(self.layout.wal())?)
@@ -138,13 +174,19 @@ impl<'a> InPlace<'a> {
     fn remove_guard(&self) -> anyhow::Result<()> {
         fs::remove_dir(self.layout.wal().join(GUARD))?;
         FsDisk.sync_dir(self.layout.wal())?;
-        Ok(make_room(self.stage.data_dir())?)
+        Ok(self.remove_stage()?)
+    }
+
+    fn remove_stage(&self) -> io::Result<()> {
+        make_room(self.stage.wal())?;
+        make_room(self.stage.data_dir())
     }
 }
 
-fn files(folder: &Path) -> io::Result<Vec<String>> {
-    let mut names = FsDisk.list(folder)?;
-    names.retain(|name| folder.join(name).is_file());
+/// The names of the segments in a folder, which need not exist.
+fn segments(folder: &Path) -> io::Result<Vec<String>> {
+    let mut names = if folder.exists() { FsDisk.list(folder)? } else { Vec::new() };
+    names.retain(|name| name.ends_with(".wal"));
     Ok(names)
 }
 
@@ -164,14 +206,19 @@ mod tests {
         };
         let read = |path: PathBuf| fs::read_to_string(path).unwrap();
         let owner = Identity { cluster: ClusterId(1), member: MemberId(2) };
-        for steps in 1..=InPlace::STEPS.len() {
+        let cases = (1..=InPlace::STEPS.len()).flat_map(|steps| [(steps, false), (steps, true)]);
+        for (steps, is_of_earlier_release) in cases {
             let folder = tempfile::tempdir().unwrap();
             let wal = (steps % 2 == 0).then(|| folder.path().join("log"));
             let layout = Layout::new(&folder.path().join("data"), wal.as_deref());
             write(layout.etcd_database(), "database");
             write(layout.wal().join(SEGMENT), "old log");
             let conversion = InPlace::find(&layout).unwrap().unwrap();
-            write(conversion.stage.wal().join(SEGMENT), "new log");
+            let staged = match is_of_earlier_release {
+                true => conversion.stage.member().join("wal"),
+                false => conversion.stage.wal().to_owned(),
+            };
+            write(staged.join(SEGMENT), "new log");
             write(conversion.stage.stores().join("file"), "store");
             conversion.stage.set_identity(owner, Origin::Unknown).unwrap();
             InPlace::STEPS[..steps].iter().for_each(|step| step(&conversion).unwrap());
@@ -186,6 +233,7 @@ mod tests {
             assert_eq!(read(layout.stores().join("file")), "store");
             assert_eq!(layout.identity().unwrap().unwrap().owner, owner);
             assert!(!layout.wal().join(GUARD).exists() && !conversion.stage.data_dir().exists());
+            assert!(!staged.exists());
         }
     }
 }

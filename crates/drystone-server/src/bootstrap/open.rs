@@ -45,13 +45,7 @@ pub(crate) async fn open(
     let _lock = layout.lock()?.with_context(is_used)?;
     crate::migration::convert::in_place(config, layout, metrics).await?;
     layout.refuse_etcd()?;
-    if layout.etcd_database().exists() {
-        tracing::warn!(
-            file = %layout.etcd_database().display(),
-            "ignoring a database of etcd beside this member's own data; to use it, restore it with \
-             `drystone utl snapshot restore` into a new data directory"
-        );
-    }
+    crate::migration::convert::warn_of_etcd_database(layout);
     let initialized = Wal::exists(&*layout.log_disk(), layout.wal())?;
     if initialized {
         milestones::starting(config, true);

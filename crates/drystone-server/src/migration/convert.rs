@@ -1,21 +1,23 @@
 //! A start on etcd's data directory.
+//!
+//! Flags, files, the other members, permissions and room are checked before anything is written. The copy
+//! is compared with etcd's database before etcd's files are moved aside, and those are kept.
 
 use super::programs::supported;
 use super::progress::{self, Stoppable};
-use super::snapshots::{V2_KEYS, check_members};
+use super::snapshots::check_members;
 use crate::auth::tokens::Tokens;
-use crate::member::snapshots::room;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use anyhow::{Context as _, bail, ensure};
 use drystone_backend::{Backend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_datadir::etcd::{Import, InPlace};
+use drystone_datadir::etcd::{Import, InPlace, is_unused_database};
 use drystone_etcd::DataDir;
-use drystone_machine::{Alarms, Auth, Membership, writes_v2_key};
+use drystone_machine::{Alarms, Auth, Membership};
 use drystone_peer::Fetch;
-use drystone_types::EntryKind;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -39,11 +41,13 @@ pub(crate) async fn in_place(
     let (config, layout, metrics) = (config.clone(), layout.clone(), metrics.clone());
     let (_waiting, stop) = watch::channel(false);
     let convert = move || {
-        let Some(conversion) = InPlace::find(&layout)? else { return Ok(()) };
+        let Some(conversion) = InPlace::find(&layout)? else {
+            return refuse_moved_data_dir(&config.data_dir);
+        };
         let dir = config.data_dir.display();
         tracing::info!("data-dir" = %dir, "converting a data directory of etcd");
         // Its lock keeps etcd out until the files have changed places.
-        let _found = import(&config, &layout, &metrics, &conversion, stop).with_context(|| {
+        let _found = import(&config, &metrics, &conversion, stop).with_context(|| {
             format!("{dir} is a data directory of etcd, and its import failed; etcd's files are unchanged")
         })?;
         conversion.switch()?;
@@ -58,9 +62,50 @@ pub(crate) async fn in_place(
     tokio::task::spawn_blocking(convert).await?
 }
 
+/// The working directory of etcd's container image, and of Drystone's image `etcd`.
+const IMAGE_DIR: &str = "/var/lib/etcd";
+
+/// Earlier releases of the image `etcd` worked in `/`. A single member whose data is there would found a
+/// new cluster.
+fn refuse_moved_data_dir(data_dir: &Path) -> anyhow::Result<()> {
+    if std::env::current_dir().is_ok_and(|dir| dir == Path::new(IMAGE_DIR)) {
+        return refuse_data_elsewhere(data_dir, &Path::new("/").join(data_dir));
+    }
+    Ok(())
+}
+
+fn refuse_data_elsewhere(data_dir: &Path, other: &Path) -> anyhow::Result<()> {
+    let has_data = |dir: &Path| dir.join("member").exists();
+    ensure!(
+        has_data(data_dir) || !has_data(other),
+        "{} in the working directory has no data, but {} has: give that as --data-dir, or give the \
+         absolute path of an empty directory",
+        data_dir.display(),
+        other.display()
+    );
+    Ok(())
+}
+
+/// Logs what to do with a database of etcd beside this member's own data, if there is one.
+pub(crate) fn warn_of_etcd_database(layout: &Layout) {
+    let file = layout.etcd_database();
+    if is_unused_database(&file) {
+        tracing::warn!(
+            file = %file.display(),
+            "ignoring an empty database, which etcd created when it failed to start on this \
+             directory; delete it. The way back to etcd is `drystone utl export --to-data-dir`"
+        );
+    } else if file.exists() {
+        tracing::warn!(
+            file = %file.display(),
+            "ignoring a database of etcd beside this member's own data; to use it, restore it with \
+             `drystone utl snapshot restore` into a new data directory"
+        );
+    }
+}
+
 fn import(
     config: &Config,
-    layout: &Layout,
     metrics: &Arc<Metrics>,
     conversion: &InPlace<'_>,
     stop: watch::Receiver<bool>,
@@ -73,14 +118,10 @@ fn import(
     let found = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
     let import = Import::new(&found)?;
     preflight(config, &fetch, &found, import.records())?;
+    conversion.check(&import)?;
+    progress::check(metrics, found.database())?;
     let file = found.database_path().metadata()?;
     let dir = conversion.begin(&format!("{:?}, {:?}", found.applied(), file.modified()?))?;
-    let (needed, free) = (found.database().size().allocated_bytes, room(layout)?);
-    ensure!(
-        dir.is_resumed() || needed <= free,
-        "a second copy needs up to {needed} bytes, and {free} are available: free some space"
-    );
-    progress::check(metrics, found.database())?;
     let records = Stoppable { records: import.records(), stop };
     let copy = |store: &dyn Backend| progress::copy(metrics, &records, found.applied(), store);
     import.write(dir, copy, || {})?;
@@ -112,18 +153,28 @@ fn preflight(
         bail!("member {member} has the alarm {alarm}: start etcd, remove the cause, and disarm it");
     }
     check_members(found.database(), records)?;
-    let snapshot = found.snapshot_members()?;
-    ensure!(!snapshot.has_v2_keys, V2_KEYS);
-    if found.minor_version().is_none_or(|minor| minor < 6) {
-        found.log().entries(snapshot.index, |entry| {
-            ensure!(entry.kind != EntryKind::Normal || !writes_v2_key(&entry.data), V2_KEYS);
-            Ok(())
-        })?;
-    }
+    found.refuse_v2_keys()?;
     if !config.force_new_cluster {
         let members = membership.members().map(|it| (it.member_id(), it.peer_urls.as_slice()));
         let others = members.filter(|(id, _)| *id != found.member());
         Handle::current().block_on(supported(fetch, others, Auth::open(records)?.is_enabled()))?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_cluster_is_founded_while_the_data_is_below_the_former_working_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let [now, before] = ["now", "before"].map(|name| folder.path().join(name));
+        refuse_data_elsewhere(&now, &before).unwrap();
+        std::fs::create_dir_all(before.join("member")).unwrap();
+        let error = refuse_data_elsewhere(&now, &before).unwrap_err().to_string();
+        assert!(error.contains("before has: give that as --data-dir"), "{error}");
+        std::fs::create_dir_all(now.join("member")).unwrap();
+        refuse_data_elsewhere(&now, &before).unwrap();
+    }
 }

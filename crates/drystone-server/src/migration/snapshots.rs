@@ -23,9 +23,6 @@ use std::sync::Arc;
 /// would hold up the log.
 const PIECE_BYTES: u64 = 8 << 20;
 
-pub(super) const V2_KEYS: &str = "etcd has keys of the v2 API, which Drystone does not keep: move them \
-    to v3, delete them, and let each member make a snapshot (restart it once with --snapshot-count=1)";
-
 /// Converts one snapshot.
 pub(crate) struct Converter {
     cluster: Arc<Cluster>,
@@ -66,7 +63,8 @@ impl Converter {
         loop {
             ensure!(
                 room(&self.cluster.layout)? > received + PIECE_BYTES,
-                "not enough disk space after {received} bytes: twice etcd's database must fit"
+                "not enough disk space after {received} bytes: twice etcd's database must fit, and \
+                 a reserve for the log"
             );
             let bytes = io::copy(&mut database.take(PIECE_BYTES), &mut file)?;
             file.flush()?;
@@ -84,7 +82,7 @@ impl Converter {
         let meta = message.snapshot.as_ref().context("the message has no snapshot")?;
         let members = SnapshotMembers::read(meta.index, meta.conf_state.clone(), &meta.data)
             .map_err(|reason| anyhow!("its members cannot be read: {reason}"))?;
-        ensure!(!members.has_v2_keys, V2_KEYS);
+        members.refuse_v2_keys()?;
         let path = to.with_file_name("etcd.db");
         self.spool(database, &path)?;
         let database = SnapshotFile::open(&path)?;

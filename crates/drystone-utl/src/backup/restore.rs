@@ -4,7 +4,7 @@ use super::moment::Moment;
 use super::replay::{needed_bytes, replay};
 use super::{Source, hex};
 use crate::new_member::NewMember;
-use crate::resume::check_remaining_space;
+use crate::resume::check_room;
 use clap::Args;
 use drystone_archive::{Target, format_time};
 
@@ -27,7 +27,7 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
     let all = opened.listings()?;
     let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
     let plan = args.moment.first_plan(&choice)?;
-    check_remaining_space(&config.data_dir, needed_bytes(&plan))?;
+    check_room(&config, needed_bytes(&plan))?;
 
     let highest = all.iter().map(|listing| listing.last().revision).max().unwrap_or_default();
     let (cluster, timeline, target) = (opened.cluster, hex(plan.timeline), choice.target);

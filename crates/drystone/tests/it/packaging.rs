@@ -79,6 +79,14 @@ fn the_service_is_started_again_for_as_long_as_it_fails() {
     assert!(section("Service").contains(&"Restart=on-failure".to_owned()), "{unit}");
 }
 
+/// A default or relative `--data-dir` must be the same directory as in etcd's image.
+#[test]
+fn the_image_etcd_has_the_working_directory_of_etcds_image() {
+    let file = std::fs::read_to_string(folder("Dockerfile")).unwrap();
+    let stage = file.split("\nFROM ").find(|stage| stage.starts_with("base AS etcd\n")).unwrap();
+    assert!(stage.lines().any(|line| line == "WORKDIR /var/lib/etcd"), "{stage}");
+}
+
 /// The arguments of etcd's image, and those of Drystone's.
 #[test]
 fn the_image_starts_what_is_named_first() {

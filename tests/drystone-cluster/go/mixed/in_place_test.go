@@ -44,6 +44,14 @@ func TestInPlace(t *testing.T) {
 		same(os.Remove(guard), nil)
 		goesOn(x, etcd)
 	})
+	row(t, "etcd starts beside the log of an interrupted import, and a running etcd keeps its log", func() {
+		x.stop()
+		contains(x.failsToStart(drystone, y.flags[0]), "etcd is using "+y.dir+".wal")
+		staged := x.dir + "/member/wal/conversion-log"
+		ok(os.Mkdir(staged, 0o700))
+		ok(os.WriteFile(staged+"/0000000000000000-0000000000000000.wal", []byte("left over"), 0o600))
+		goesOn(x, etcd)
+	})
 	row(t, "Drystone converts the directory of a killed etcd and keeps its files", func() {
 		z.lead()
 		c.equal()
@@ -65,7 +73,9 @@ func TestInPlace(t *testing.T) {
 		for _, m := range []*member{x, y} {
 			m.stop()
 			m.failsToStart(etcd, "--initial-cluster-state=new")
+			refused(errOf(run(drystone, "utl", "snapshot", "status", m.dir+"/member/snap/db")), "is not a snapshot")
 			goesOn(m, drystone)
+			m.logs("ignoring an empty database")
 		}
 	})
 	row(t, "an etcd that was away too long gets a snapshot of Drystone", func() { returns(z, x, snapshotInEtcd) })
