@@ -318,7 +318,7 @@ const MIGRATE: &[Command] = &[
         &[Flag::text(
             "to",
             "",
-            "minor version of that etcd, such as 3.6; by default the cluster's",
+            "minor version of that etcd, such as 3.6; by default the cluster's, which is 3.7 once it is closed",
         )],
         Action::MigrateReopen,
     ),

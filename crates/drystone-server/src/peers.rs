@@ -5,7 +5,8 @@ use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::Input;
 use crate::member::snapshots::{outgoing, remove_outgoing, room};
 use crate::membership::convert::member_info;
-use crate::migration::programs::{CLOSED, obstacle};
+use crate::membership::version::reported;
+use crate::migration::programs::refusal;
 use crate::migration::snapshots::Converter;
 use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
@@ -81,8 +82,10 @@ impl Inbox for PeerHandler {
     }
 
     fn refuses_etcd(&self, version: ApiVersion) -> Option<String> {
-        // Auth does not count here: enabling it must not split the cluster.
-        if self.is_open_to_etcd() { obstacle(version, false) } else { Some(CLOSED.to_owned()) }
+        match self.services() {
+            Ok(services) => refusal(&services.cluster.membership(), version),
+            Err(stopped) => Some(stopped.to_string()),
+        }
     }
 
     fn removed_from_cluster(&self) {
@@ -160,8 +163,8 @@ impl Answers for PeerHandler {
     fn version(&self) -> VersionInfo {
         let membership = self.services().ok().map(|services| services.cluster.membership());
         let mut info = drystone_datadir::version::info(membership.as_deref());
-        if let Some(membership) = membership {
-            info.server = drystone_datadir::version::for_peers(&membership).to_string();
+        if let (Some(membership), Ok(services)) = (membership, self.services()) {
+            info.server = reported(&membership, services.cluster.member).to_string();
         }
         info
     }

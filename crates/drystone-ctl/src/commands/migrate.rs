@@ -1,6 +1,7 @@
 //! `migrate …`: replaces etcd by Drystone while it runs, and goes back (`docs/migration.md`).
 
 mod advice;
+mod state;
 mod survey;
 
 use std::time::Duration;
@@ -105,7 +106,15 @@ pub(crate) async fn finish(context: &mut Context<'_>) -> Result<Exit, Failure> {
 pub(crate) async fn reopen(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let version = context.flags.text("to").to_owned();
     let survey = Survey::take(context).await?;
-    switch(context, &survey, Some(ReopenRequest { version })).await
+    let is_guess = version.is_empty() && !survey.is_open();
+    let exit = switch(context, &survey, Some(ReopenRequest { version })).await?;
+    if is_guess {
+        context.err(
+            "Warning: a closed cluster does not remember which etcd it had, and an older one cannot \
+             start on its data. If yours is older, run this command again with --to and its version.",
+        );
+    }
+    Ok(exit)
 }
 
 /// Opens or closes the cluster, and waits until the members know: one may be stopped next.
@@ -115,18 +124,22 @@ async fn switch(
     reopen: Option<ReopenRequest>,
 ) -> Result<Exit, Failure> {
     let drystones = || survey.reached().filter(|(_, reached)| reached.migration.is_some());
-    let voter =
-        drystones().find(|(member, _)| !member.listed.is_learner && !member.is_quarantined());
-    let Some((_, voter)) = voter else {
-        let text = "no voter that runs Drystone responds: see `drystone ctl migrate status`";
+    // In a trial the only Drystone is a learner.
+    let able = drystones().filter(|(member, _)| {
+        !member.is_quarantined() && (reopen.is_some() || !member.listed.is_learner)
+    });
+    let Some((_, asked)) = able.min_by_key(|(member, _)| member.listed.is_learner) else {
+        let kind = if reopen.is_some() { "member" } else { "voter" };
+        let text =
+            format!("no {kind} that runs Drystone responds: see `drystone ctl migrate status`");
         return Err(Failure::new(Exit::ERROR, text));
     };
     let status = if let Some(request) = reopen {
         let attempt = |to, request| async { MigrationClient::new(to).reopen(request).await };
-        voter.client.write_with("reopen", request, attempt).await?
+        asked.client.write_with("reopen", request, attempt).await?
     } else {
         let attempt = |to, request| async { MigrationClient::new(to).finish(request).await };
-        voter.client.write_with("finish", FinishRequest {}, attempt).await?
+        asked.client.write_with("finish", FinishRequest {}, attempt).await?
     };
     for (member, reached) in drystones() {
         let known = reached.client.with_deadline(async {

@@ -9,8 +9,10 @@ use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
-use drystone_datadir::version::{cluster, downgrade, for_peers, may_lower, release};
+use drystone_datadir::version::{OWN, cluster, downgrade, for_peers, may_lower, release};
+use drystone_machine::Membership;
 use drystone_peer::{ApiVersion, Fetch, PeerUrl};
+use drystone_types::MemberId;
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +52,14 @@ fn decide(
         }
         None => (lowest > cluster).then_some(lowest),
     }
+}
+
+/// The version that `member` reports to the others. The voters hold the version of an open cluster. A
+/// learner does not, or a trial would keep the cluster from following an upgrade of etcd. A downgrade
+/// ends only when all members report its version.
+pub(crate) fn reported(membership: &Membership, member: MemberId) -> ApiVersion {
+    let is_learner = membership.member(member).is_some_and(|member| member.is_learner);
+    if is_learner && downgrade(membership).is_none() { OWN } else { for_peers(membership) }
 }
 
 /// The server versions of all members; `None` for each that does not respond.

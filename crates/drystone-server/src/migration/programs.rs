@@ -2,12 +2,37 @@
 
 use crate::member::transport::parse_urls;
 use anyhow::{bail, ensure};
+use drystone_machine::{FeatureLevel, Membership};
 use drystone_peer::{ApiVersion, Fetch, Program};
 use drystone_types::MemberId;
 use futures::future::join_all;
 
-pub(crate) const CLOSED: &str =
-    "the cluster is closed to etcd: run `drystone ctl migrate reopen` before etcd is added";
+const CLOSED: &str = "the cluster is closed to etcd: run `drystone ctl migrate reopen` with --to and \
+    etcd's minor version before etcd is added";
+/// For a member that has never had a leader.
+const FOUNDED_WITHOUT_QUORUM: &str = "etcd and Drystone cannot found a cluster together. If the members \
+    of etcd serve clients, move the data directory of this Drystone away, and start it with \
+    --initial-cluster-state=existing. Otherwise found the cluster with one of the two programs";
+/// Only a cluster with a feature level can be opened, and no level rises while a member runs etcd.
+pub(crate) const FOUNDED_WITH_ETCD: &str = "etcd and Drystone cannot found a cluster together: remove \
+    the members that run etcd, run `drystone ctl migrate reopen` with --to and their minor version, and \
+    add them again with empty data directories";
+
+/// Why this member takes no raft messages from an etcd of that version, and what to do.
+pub(crate) fn refusal(membership: &Membership, version: ApiVersion) -> Option<String> {
+    if membership.is_open_to_etcd() {
+        // Auth does not count here: enabling it must not split the cluster.
+        return obstacle(version, false);
+    }
+    let reason = if membership.feature_level() >= FeatureLevel::ETCD_RULES {
+        CLOSED
+    } else if membership.version().is_some() {
+        FOUNDED_WITH_ETCD
+    } else {
+        FOUNDED_WITHOUT_QUORUM
+    };
+    Some(reason.to_owned())
+}
 
 /// What runs at a member's peer URLs; `None` if it does not respond.
 pub(crate) async fn program(fetch: &Fetch, urls: &[String]) -> Option<Program> {
@@ -20,7 +45,7 @@ pub(crate) async fn program(fetch: &Fetch, urls: &[String]) -> Option<Program> {
 }
 
 /// Why this etcd cannot be a member.
-pub(crate) fn obstacle(version: ApiVersion, has_auth: bool) -> Option<String> {
+fn obstacle(version: ApiVersion, has_auth: bool) -> Option<String> {
     drystone_types::etcd::obstacle([version.major, version.minor, version.patch], has_auth)
 }
 

@@ -14,7 +14,10 @@ use tonic::body::Body;
 use tower::Service;
 
 /// Methods that a learner serves besides serializable reads.
-const FOR_LEARNERS: [&str; 3] = ["/etcdserverpb.Maintenance/Status", SNAPSHOT, MIGRATION_STATUS];
+const FOR_LEARNERS: [&str; 4] =
+    ["/etcdserverpb.Maintenance/Status", SNAPSHOT, MIGRATION_STATUS, MIGRATION_REOPEN];
+/// The only Drystone of a cluster may be a learner.
+const MIGRATION_REOPEN: &str = "/drystonepb.Migration/Reopen";
 const MIGRATION_STATUS: &str = "/drystonepb.Migration/Status";
 const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
 /// A learner serves serializable reads only. The KV service checks that, since it depends on the

@@ -4,9 +4,9 @@ use crate::auth::access::{Authority, split};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::settings::settings;
-use crate::membership::version::set_version;
+use crate::membership::version::{set_downgrade, set_version};
 use crate::migration::agreement::Comparer;
-use crate::migration::programs::program;
+use crate::migration::programs::{FOUNDED_WITH_ETCD, program};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use drystone_api::drystonepb::{
@@ -128,31 +128,42 @@ impl migration_server::Migration for MigrationService {
         self.proposer.reader.confirm_read().await?;
         let (request, authority) = self.authorize(request).await?;
         let membership = self.cluster.membership();
+        let downgrade = version::downgrade(&membership);
         let to = match request.version.trim_start_matches('v') {
-            "" => version::cluster(&membership),
+            "" => downgrade.or(version::cluster(&membership)),
             text => super::downgrade::target(text),
         };
         let Some(to @ ApiVersion { major: 3, minor: MINOR_MIN..=MINOR_MAX, .. }) = to else {
             let text = format!("the version must be one of 3.{MINOR_MIN} to 3.{MINOR_MAX}");
             return Err(Status::invalid_argument(text));
         };
-        if membership.downgrade().enabled {
-            return refuse("a downgrade is in progress: run `etcdctl downgrade cancel`");
+        if let Some(target) = downgrade.filter(|target| target.release() != to.release()) {
+            return refuse(format!(
+                "a downgrade to {target} is in progress: give that version, or run `etcdctl downgrade \
+                 cancel`"
+            ));
         }
         let etcds = self.etcds(&membership).await?;
+        if membership.feature_level() < FeatureLevel::ETCD_RULES {
+            if !etcds.is_empty() {
+                return refuse(FOUNDED_WITH_ETCD);
+            }
+            return refuse("the feature level is not raised yet: try again in a few seconds");
+        }
         if let Some((id, version)) = etcds.iter().find(|(_, it)| it.release() != to.release()) {
             return refuse(format!(
                 "member {id} runs etcd {version}: give that version, or remove it"
             ));
-        }
-        if membership.feature_level() < FeatureLevel::ETCD_RULES {
-            return refuse("the feature level is not raised yet: try again in a few seconds");
         }
         if !membership.is_open_to_etcd() {
             let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);
             self.switch(&authority, Migration::reopen(fallback), true).await?;
         }
         self.proposer.propose(&authority, set_version(to)).await?;
+        // Each member now runs that version of etcd, or holds it: the downgrade is complete.
+        if downgrade.is_some() {
+            self.proposer.propose(&authority, set_downgrade(None)).await?;
+        }
         self.answer()
     }
 }

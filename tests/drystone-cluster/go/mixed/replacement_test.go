@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -55,6 +57,7 @@ func TestReplacement(t *testing.T) {
 	row(t, "finish is refused while a member runs etcd", func() {
 		d.promote(e.client, e)
 		d.migrate("finish", false, "runs etcd")
+		d.migrate("status", true, "Next step: replace member "+e.name)
 	})
 	row(t, "the version is held after the last etcd has left", func() {
 		d.remove(e)
@@ -67,6 +70,9 @@ func TestReplacement(t *testing.T) {
 		d.migrate("finish", true, "closed to etcd")
 		c.hasVersion(7)
 		d.put("closed", "written")
+	})
+	row(t, "reopen without a version warns that an older etcd cannot start", func() {
+		d.migrate("reopen", true, "run this command again with --to")
 	})
 	row(t, "after reopen etcd joins from a snapshot of Drystone", func() {
 		d.reopen()
@@ -120,6 +126,85 @@ func TestFoundedByDrystone(t *testing.T) {
 	})
 }
 
+func TestUpgradeDuringTrial(t *testing.T) {
+	t.Parallel()
+	defer report(t)
+	next := filepath.Dir(etcd) + "/" + map[int]string{5: "etcd-3.6", 6: "etcd"}[minor]
+	if _, err := os.Stat(next); err != nil || minor == 7 || next == etcd {
+		t.Skip("needs the next minor version beside this etcd")
+	}
+	c := newCluster(t)
+	e := c.one(etcd)
+	d := e.addLearner()
+	d.start(drystone)
+
+	row(t, "a learner does not hold the cluster's version", func() {
+		e.restart(next)
+		c.hasVersion(minor + 1)
+		e.migrate("check", true, "No obstacle")
+	})
+	row(t, "a learner serves reopen", func() {
+		e.migrate(fmt.Sprint("reopen --to 3.", minor+1), true, fmt.Sprint("open to etcd 3.", minor+1))
+		c.holds("first", "original")
+	})
+}
+
+func TestFoundedTogether(t *testing.T) {
+	t.Parallel()
+	defer report(t)
+	found := func(most, one string) (_, _ *member) {
+		c := newCluster(t)
+		x, y, z := c.newMember(), c.newMember(), c.newMember()
+		z.launch(one)
+		y.launch(most)
+		x.start(most)
+		y.ready()
+		c.flags = append(c.flags, "--initial-cluster-state=existing")
+		x.put("first", "original")
+		return x, z
+	}
+
+	row(t, "the remedy for a Drystone among members of etcd works", func() {
+		e, d := found(etcd, drystone)
+		d.logs("away, and start it with --initial-cluster-state=existing")
+		e.migrate("status", true, "has not started, or cannot join")
+		d.kill()
+		ok(os.RemoveAll(d.dir))
+		d.start(drystone)
+		d.cluster.holds("first", "original")
+	})
+	row(t, "the remedy for an etcd among members of Drystone works", func() {
+		d, e := found(drystone, etcd)
+		d.migrate(fmt.Sprint("reopen --to 3.", minor), false, "remove the members that run etcd")
+		e.kill()
+		e.id = d.listed(e).ID
+		d.remove(e)
+		d.reopen()
+		d.addLearner().start(etcd)
+		d.cluster.holds("first", "original")
+	})
+}
+
+func TestDowngradeOfClosedCluster(t *testing.T) {
+	t.Parallel()
+	defer report(t)
+	if minor != 6 {
+		t.Skip("a downgrade leads to etcd 3.6")
+	}
+	c := newCluster(t)
+	d := c.one(drystone)
+	c.hasVersion(7)
+	must(d.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"}))
+	d.migrate("reopen --to 3.7", false, "a downgrade to 3.6.0 is in progress")
+	d.reopen()
+	same(d.status().DowngradeInfo.GetEnabled(), false)
+	d.stop()
+	must(run(drystone, "utl", "export", "--data-dir", d.dir, "--to-data-dir", d.dir+".back", "--target-version=3.6"))
+	d.dir += ".back"
+	d.start(etcd)
+	c.holds("first", "original")
+}
+
 func TestRefusals(t *testing.T) {
 	t.Parallel()
 	defer report(t)
@@ -135,7 +220,31 @@ func TestRefusals(t *testing.T) {
 		e.alarm(pb.AlarmRequest_DEACTIVATE, e.id, pb.AlarmType_NOSPACE)
 		c.holds("first", "original")
 	})
-	if minor > 5 {
+	if minor == 5 {
+		row(t, "keys of the v2 API are named, and their empty folders do not count", func() {
+			const key = "/v2/keys/network/config"
+			imports := func(flags ...string) error {
+				return errOf(run(drystone, append([]string{"utl", "import", "--from-data-dir", e.dir, "--data-dir", e.dir + ".new"}, flags...)...))
+			}
+			snapshots := func() { e.start(etcd, "--snapshot-count=1"); e.putMany(5); e.logs("saved snapshot"); e.stop() }
+			e.restart(etcd, "--enable-v2")
+			eventually(func() { contains(e.fetch("PUT", key+"?value=x"), `"action":"set"`) })
+			e.restart(etcd)
+			e.migrate("check", true, "not checked: old keys of the v2 API")
+			e.stop()
+			contains(e.failsToStart(drystone), "of the log writes one")
+			snapshots()
+			contains(e.failsToStart(drystone), "/network/config")
+			refused(imports(), "/network/config")
+			ok(imports("--without-v2-keys"))
+			e.start(etcd, "--enable-v2")
+			eventually(func() { e.fetch("DELETE", key); contains(e.fetch("GET", key+"?quorum=true"), "Key not found") })
+			e.stop()
+			snapshots()
+			e.start(drystone)
+			c.holds("first", "original")
+		})
+	} else {
 		row(t, "a database whose members are not those of raft is refused", func() {
 			wrong := newCluster(t).one(etcd)
 			wrong.tamper("members", `"name"`, `"isLearner":true,"name"`)

@@ -7,16 +7,21 @@ use drystone_types::etcd;
 
 use super::survey::{Member, Survey};
 
+/// The first segment of Drystone's log, and the reserve that a conversion leaves free.
+const LOG_ROOM_BYTES: u64 = 48 << 20;
+
 /// What must be resolved before the next member is replaced, each with its remedy.
 pub(super) fn obstacles(survey: &Survey) -> Vec<String> {
     let mut all = differences(survey);
     for member in &survey.members {
         if let Err(reason) = &member.reached {
             all.push(format!(
-                "{member} {reason}: start it, or remove it. If it is copying data, its log shows how far it is"
+                "{member} {reason}: start it, or remove it. If it runs, its log shows how far it has \
+                 copied the data, or why it does not serve"
             ));
         }
     }
+    all.extend(survey.uncompared());
     let has_auth =
         survey.reached().any(|(_, it)| it.auth.as_ref().is_some_and(|auth| auth.enabled));
     let mut minors = BTreeSet::new();
@@ -51,10 +56,10 @@ pub(super) fn obstacles(survey: &Survey) -> Vec<String> {
     all
 }
 
-/// The obstacles that are differences of data.
+/// The obstacles that are differences of data, or may be.
 pub(super) fn differences(survey: &Survey) -> Vec<String> {
     const REMEDY: &str = "and add it again with an empty data directory";
-    let mut all = survey.unequal_state();
+    let mut all = survey.unequal_state.clone();
     for (member, status) in survey.drystones() {
         if member.is_quarantined() {
             all.push(format!(
@@ -93,14 +98,30 @@ pub(super) fn notes(survey: &Survey) -> Vec<String> {
 /// What no member can be asked about.
 pub(super) fn preparations(survey: &Survey) -> Vec<String> {
     let bytes = survey.reached().map(|(_, it)| it.status.db_size.unsigned_abs()).max().unwrap_or(0);
+    let log = format_bytes(LOG_ROOM_BYTES);
     let mut all = vec![
         "save a snapshot first: `etcdctl snapshot save FILE`".to_owned(),
         format!(
-            "each Drystone needs {} of free disk space, twice the database",
-            format_bytes(bytes.saturating_mul(2))
+            "each Drystone needs {} of free disk space: twice the database, and {log} for its log and a \
+             reserve. A --wal-dir on another disk needs {log} too. Large values need more, since \
+             the log keeps the last 5,000 writes",
+            format_bytes(bytes.saturating_mul(2).saturating_add(LOG_ROOM_BYTES))
         ),
         "give Drystone etcd's flags for timing, limits and auth".to_owned(),
+        "Drystone raises CORRUPT for an etcd that differs only with --corrupt-check-time; \
+         CompactHashCheck is not enough"
+            .to_owned(),
+        "not checked: etcd's files. Drystone refuses damaged ones before it changes anything"
+            .to_owned(),
     ];
+    if survey.reached().any(|(_, it)| it.etcd().is_some_and(|[_, minor, _]| minor < 6)) {
+        all.push(
+            "not checked: old keys of the v2 API, which etcd 3.5 keeps while that API is off. Drystone \
+             refuses data with such keys. To list them, restart a member with --enable-v2, and get \
+             /v2/keys?recursive=true"
+                .to_owned(),
+        );
+    }
     if survey.members.iter().filter(|member| !member.listed.is_learner).count() < 3 {
         all.push(
             "with fewer than three voters, writes pause while one is converted in place".to_owned(),
@@ -135,14 +156,11 @@ pub(super) fn next_step(survey: &Survey, has_obstacles: bool) -> String {
         Some(_) if drystones().next().is_none() => {
             "run `drystone ctl migrate check`, then add Drystone as a learner".to_owned()
         }
-        Some(member) if survey.members.len().is_multiple_of(2) => {
-            format!(
-                "remove {member} with `etcdctl member remove {}`, unless you are going back to etcd",
-                member.id()
-            )
-        }
+        // Nothing shows whether a Drystone was converted or added, not even the number of members.
         Some(member) => format!(
-            "replace {member}, in place or by a new learner, unless you are going back to etcd"
+            "replace {member}, in place or by a new learner, unless you are going back to etcd. Only if \
+             you have already promoted a new Drystone for it, run `etcdctl member remove {}`",
+            member.id()
         ),
         None => "run `drystone ctl migrate finish` when you no longer need the way back".to_owned(),
     }

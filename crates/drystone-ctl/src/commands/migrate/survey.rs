@@ -11,12 +11,13 @@ use drystone_client::{Client, Code, Error};
 use drystone_types::etcd::HASHED_BYTES_MAX;
 use tokio::task::JoinSet;
 
+use super::state::{self, MemberList, Sample};
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Failure, call_message};
 use crate::print::Format;
 use drystone_inspect::http_get;
 
-/// How often members are asked before a difference counts: a change may be on its way.
+/// How often hashes are compared before a difference counts.
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(300);
 
@@ -24,6 +25,8 @@ const PAUSE: Duration = Duration::from_millis(300);
 pub(super) struct Survey {
     pub(super) format: Format,
     pub(super) members: Vec<Member>,
+    /// The obstacles in what members hold besides their keys.
+    pub(super) unequal_state: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -41,7 +44,9 @@ pub(super) struct Reached {
     pub(super) migration: Option<MigrationStatus>,
     /// `None` for a member that does not serve these calls.
     pub(super) auth: Option<pb::AuthStatusResponse>,
-    members: Option<BTreeSet<(u64, bool, Vec<String>)>>,
+    members: Option<MemberList>,
+    /// Why a member that should serve them did not.
+    read_error: Option<String>,
 }
 
 impl Reached {
@@ -54,14 +59,22 @@ impl Reached {
         let migration = migration(&client)
             .await
             .map_err(|error| call_message(&error) + "; with auth, ask as root")?;
-        let (mut auth, mut members) = (None, None);
-        if !status.is_learner && status.leader != 0 {
-            auth = client.auth_status(pb::AuthStatusRequest {}).await.ok();
-            let list = client.member_list(pb::MemberListRequest { linearizable: true }).await.ok();
-            let in_raft = |it: pb::Member| (it.id, it.is_learner, it.peer_ur_ls);
-            members = list.map(|list| list.members.into_iter().map(in_raft).collect());
+        let is_readable = !status.is_learner && status.leader != 0;
+        let mut reached =
+            Self { client, status, migration, auth: None, members: None, read_error: None };
+        if is_readable {
+            reached.read_error = reached.read().await.err().map(|error| call_message(&error));
         }
-        Ok(Self { client, status, migration, auth, members })
+        Ok(reached)
+    }
+
+    /// Makes the linearizable reads.
+    async fn read(&mut self) -> Result<(), Error> {
+        let list = self.client.member_list(pb::MemberListRequest { linearizable: true }).await?;
+        let in_raft = |it: pb::Member| (it.id, it.is_learner, it.peer_ur_ls);
+        self.members = Some(list.members.into_iter().map(in_raft).collect());
+        self.auth = Some(self.client.auth_status(pb::AuthStatusRequest {}).await?);
+        Ok(())
     }
 
     /// The alarms as `memberID:1 alarm:NOSPACE`. etcd varies the spaces.
@@ -104,7 +117,10 @@ impl Member {
                 }
             };
         }
-        Self { listed, reached: Err(failure.unwrap_or_else(|| "has not started".to_owned())) }
+        Self {
+            listed,
+            reached: Err(failure.unwrap_or_else(|| "has not started, or cannot join".to_owned())),
+        }
     }
 
     pub(super) fn id(&self) -> String {
@@ -160,12 +176,16 @@ impl Survey {
         let settings = context.settings(&formats, Limit::Command, false)?;
         let given = context.endpoints(&settings).await?;
         let (settings, listed) = list(settings.without_retries(), &given).await?;
-        let mut survey = Self { format: settings.printer.format, members: Vec::new() };
-        for _ in 0..TRIES {
+        let format = settings.printer.format;
+        let mut survey = Self { format, members: Vec::new(), unequal_state: Vec::new() };
+        let mut rounds = Vec::new();
+        for _ in 0..state::ROUNDS {
             let ask = |it: &pb::Member| Member::ask(settings.clone(), it.clone(), given.clone());
             survey.members = listed.iter().map(ask).collect::<JoinSet<_>>().join_all().await;
             survey.members.sort_by_key(|member| (member.listed.name.clone(), member.listed.id));
-            if survey.unequal_state().is_empty() {
+            rounds.push(survey.samples());
+            survey.unequal_state = state::unequal_state(&rounds);
+            if survey.unequal_state.is_empty() {
                 break;
             }
             tokio::time::sleep(PAUSE).await;
@@ -203,21 +223,33 @@ impl Survey {
         with_it.filter(|it| it.equal_revision > 0).min_by_key(|it| it.equal_seconds_ago)
     }
 
-    /// What differs between members besides their keys.
-    pub(super) fn unequal_state(&self) -> Vec<String> {
-        let auth = |it: &Reached| {
-            let own = it.migration.as_ref().map(|status| status.auth_revision);
-            it.auth.as_ref().map(|auth| auth.auth_revision).or(own)
+    fn samples(&self) -> Vec<Sample> {
+        let sample = |(member, reached): (&Member, &Reached)| {
+            let local = reached.migration.as_ref().map(|status| status.auth_revision);
+            Sample {
+                id: member.listed.id,
+                name: member.to_string(),
+                committed: reached.status.raft_index,
+                applied: reached.status.raft_applied_index,
+                auth_revision: reached.auth.as_ref().map(|auth| auth.auth_revision).or(local),
+                alarms: reached.alarms(),
+                members: reached.members.clone(),
+            }
         };
-        let all = [
-            unequal("auth revision", self.reached().map(|(member, it)| (member, auth(it)))),
-            unequal("alarms", self.reached().map(|(member, it)| (member, Some(it.alarms())))),
-            unequal(
-                "member list",
-                self.reached().map(|(member, it)| (member, it.members.as_ref())),
-            ),
-        ];
-        all.into_iter().flatten().collect()
+        self.reached().map(sample).collect()
+    }
+
+    /// An obstacle for each voter that has a leader, but did not give what members are compared by.
+    pub(super) fn uncompared(&self) -> Vec<String> {
+        let unread = self.reached().filter(|(member, _)| !member.is_quarantined());
+        let obstacle = |(member, reached): (&Member, &Reached)| {
+            let error = reached.read_error.as_ref()?;
+            Some(format!(
+                "{member} cannot be compared ({error}): see that it reaches the leader, ask as root, and \
+                 check again"
+            ))
+        };
+        unread.filter_map(obstacle).collect()
     }
 
     /// Whether hashing would pause an etcd for too long.
@@ -287,14 +319,14 @@ impl Survey {
             } else if is_idle && answer.0 != revision {
                 answer = hash(revision).await.map_err(failed)?;
             }
-            hashes.push((member, Some((answer.1, answer.2))));
+            hashes.push((member.to_string(), (answer.1, answer.2)));
             last = Some(client);
         }
-        let compacted = hashes.iter().filter_map(|(_, hash)| hash.map(|(_, compacted)| compacted));
+        let compacted = hashes.iter().map(|(_, (_, compacted))| compacted);
         if compacted.collect::<BTreeSet<_>>().len() > 1 {
             return Err("the members hashed at different compacted revisions: check again between two compactions".to_owned());
         }
-        let Some((difference, client)) = unequal("hash", hashes.into_iter()).zip(last) else {
+        let Some((groups, client)) = state::unequal_groups(hashes.into_iter()).zip(last) else {
             return Ok(());
         };
         let (key, range_end) = ("\0".into(), "\0".into());
@@ -305,7 +337,7 @@ impl Survey {
                 "the hashes differ, as those of etcd do while it compacts a store without keys";
             return Err(format!("{text}: write a key, and check again"));
         }
-        Err(difference)
+        Err(state::difference("hash", &groups))
     }
 }
 
@@ -328,22 +360,4 @@ async fn list(
         }
     }
     listed
-}
-
-/// Names the groups of members with equal values, if there are several.
-fn unequal<'a, T: PartialEq>(
-    what: &str,
-    values: impl Iterator<Item = (&'a Member, Option<T>)>,
-) -> Option<String> {
-    let mut groups: Vec<(T, String)> = Vec::new();
-    for (member, value) in values.filter_map(|(member, value)| Some((member, value?))) {
-        match groups.iter_mut().find(|(known, _)| *known == value) {
-            Some((_, names)) => *names += &format!(", {member}"),
-            None => groups.push((value, member.to_string())),
-        }
-    }
-    let names: Vec<String> = groups.into_iter().map(|(_, names)| names).collect();
-    let remedy = "remove those in the minority, and add them again with empty data directories";
-    (names.len() > 1)
-        .then(|| format!("members differ in their {what} ({}): {remedy}", names.join(" against ")))
 }
