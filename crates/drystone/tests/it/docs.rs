@@ -114,7 +114,10 @@ fn run_pages(pages: &[&str]) {
     for page in pages {
         let page = fs::read_to_string(docs.join(page)).unwrap();
         assert!(!commands(&page).is_empty());
-        script += &(commands(&page).join("\n") + "\n");
+        for block in commands(&page) {
+            // `-e` ignores a failure before `&&`.
+            script += &format!("{block}\n[ $? = 0 ]\n");
+        }
     }
     let usual = ["2379", "2380", "12379", "12380", "22379", "22380", "32379", "32380"];
     for (usual, free) in usual.into_iter().zip(drystone_cluster::free_ports(usual.len()).unwrap()) {
@@ -154,4 +157,30 @@ fn the_commands_of_the_page_on_migration_work() {
 #[test]
 fn the_commands_of_the_page_on_tls_work() {
     run_pages(&["tls.md"]);
+}
+
+/// People paste a block into a shell without `set -e`.
+#[test]
+fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
+    const STEPS: [&str; 7] =
+        ["mv ", "rm ", "sed -i", "member remove", "utl export", "snapshot restore", "ctl revert"];
+    const LINKS: [&str; 4] = ["&&", "\\", "{", "}"];
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
+    let pages = ["migration", "operate/members", "operate/kubernetes", "operate/inspect"];
+    for page in pages {
+        let text = fs::read_to_string(docs.join(page).with_extension("md")).unwrap();
+        let blocks = text.split("```").filter_map(|it| it.split_once('\n'));
+        let blocks = blocks.filter(|(language, _)| ["sh", "bash"].contains(language));
+        let moving = blocks.filter(|(_, block)| STEPS.iter().any(|step| block.contains(step)));
+        let mut checked = 0;
+        for (_, block) in moving {
+            let lines: Vec<&str> = block.trim().lines().map(str::trim).collect();
+            for pair in lines.windows(2) {
+                let is_linked = LINKS.iter().any(|link| pair[0].ends_with(link)) || pair[1] == "}";
+                assert!(is_linked, "{page}.md goes on after a failure of: {}", pair[0]);
+            }
+            checked += 1;
+        }
+        assert!(checked > 0, "{page}.md has no such block");
+    }
 }
