@@ -143,7 +143,7 @@ func TestLargeStore(t *testing.T) {
 		other.tamper("key", "original", "tampered")
 		other.start(etcd)
 		d.restart(drystone, "--corrupt-check-time=2s")
-		d.lead()
+		eventually(func() { d.lead(); same(len(d.alarms()), 1) })
 		isBlamed(other, d)
 		d.restart(drystone)
 		e.alarm(pb.AlarmRequest_DEACTIVATE, other.id, pb.AlarmType_CORRUPT)
