@@ -2,6 +2,11 @@
 
 use drystone_backend::BackendError;
 use rocksdb::ErrorKind;
+use rustix::io::Errno;
+use std::fs::File;
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
@@ -58,7 +63,54 @@ pub(crate) fn from_engine(
         let place = damaged_file(error.as_ref()).unwrap_or_else(|| dir.display().to_string());
         return BackendError::corrupt(place, error);
     }
+    if let Some(file) = unreadable_file(error.as_ref()) {
+        return BackendError::corrupt(file, error);
+    }
     BackendError::io(action, format_args!("{error} (store {})", dir.display()))
+}
+
+/// The backend error for a failure on `path` while a store is opened.
+pub(crate) fn from_file(path: &Path, error: &io::Error) -> BackendError {
+    if is_eio(error) && has_bad_sector(path, 0..u64::MAX) {
+        return BackendError::corrupt(path.display(), error);
+    }
+    BackendError::io("open", format_args!("{}: {error}", path.display()))
+}
+
+/// The file of a read that has failed with EIO, if the same bytes fail again. That is how a disk reports
+/// a bad sector. The texts are those of RocksDB's `env/io_posix.cc`.
+fn unreadable_file(text: &str) -> Option<&str> {
+    let (bytes, rest) = match text.split_once("While pread offset ") {
+        Some((_, rest)) => {
+            let (offset, rest) = rest.split_once(" len ")?;
+            let (length, rest) = rest.split_once(": ")?;
+            let offset: u64 = offset.parse().ok()?;
+            (offset..offset.saturating_add(length.parse().ok()?), rest)
+        }
+        None => (0..u64::MAX, text.split_once("While reading file sequentially: ")?.1),
+    };
+    // The system's text for EIO, without the number that Rust adds.
+    let eio = io::Error::from(Errno::IO).to_string();
+    let (file, _) = rest.split_once(&format!(": {}", eio.split(" (").next()?))?;
+    has_bad_sector(Path::new(file), bytes).then_some(file)
+}
+
+/// Whether reading these bytes of a file fails with EIO.
+fn has_bad_sector(path: &Path, mut bytes: Range<u64>) -> bool {
+    let Ok(file) = File::open(path) else { return false };
+    let mut piece = [0; 4096];
+    while !bytes.is_empty() {
+        match file.read_at(&mut piece, bytes.start) {
+            Ok(0) => break,
+            Ok(read) => bytes.start += read as u64,
+            Err(error) => return is_eio(&error),
+        }
+    }
+    false
+}
+
+fn is_eio(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::IO)
 }
 
 /// Like [`from_engine`] for opening, where a locked directory has its own error.

@@ -3,7 +3,8 @@
 //! # What it is
 //! [`RocksBackend`], the [`drystone_backend::Backend`] that servers run on: a column family for
 //! each table, atomic batches, views that are RocksDB snapshots, checkpoints made of hard links.
-//! [`BufferedBackend`] takes its work off the writing thread.
+//! [`BufferedBackend`] takes its work off the writing thread. [`ReadOnlyStore`] checks and reads a
+//! directory without changing it.
 //!
 //! # What it is not
 //! It has no log: RocksDB's own write-ahead log is disabled, because the replicated log is the log.
@@ -61,6 +62,8 @@
 //! # Invariants
 //! * No RocksDB type is visible outside this crate.
 //! * The mark in table meta is part of the batch it describes, in memory and in the files.
+//! * A store is created only in an empty directory, and opened for writing only if it is whole.
+//! * An error about a checkpoint is damage only if the store's own files are damaged.
 //! * A directory can be open only once; a second opening fails with
 //!   [`BackendError::InUse`](drystone_backend::BackendError::InUse).
 
@@ -68,16 +71,19 @@ mod buffered;
 mod config;
 mod error;
 mod flush;
+mod flushed;
 mod merge;
 mod metrics;
 mod options;
 mod pace;
 mod purge;
 mod read;
+mod read_only;
 mod store;
 mod view;
 
 pub use buffered::BufferedBackend;
 pub use config::Config;
 pub use metrics::Metrics;
+pub use read_only::ReadOnlyStore;
 pub use store::RocksBackend;

@@ -74,8 +74,6 @@ pub(crate) fn database(
     cache: &Cache,
 ) -> Result<Options, BackendError> {
     let mut options = base(dir, cache)?;
-    options.create_if_missing(true);
-    options.create_missing_column_families(true);
     options.set_atomic_flush(true);
     options.set_paranoid_checks(true);
     options.set_db_write_buffer_size(write_buffer_bytes(config));

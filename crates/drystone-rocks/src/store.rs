@@ -2,10 +2,11 @@
 
 use crate::error::{Damage, from_background, from_engine, from_opening};
 use crate::flush::flush;
+use crate::flushed::FlushedFile;
 use crate::pace::{Backlog, CompactionThrottle};
 use crate::purge::Purger;
 use crate::view::View;
-use crate::{Config, Metrics, merge, options, read};
+use crate::{Config, Metrics, ReadOnlyStore, merge, options, read};
 use bytes::Bytes;
 use drystone_backend::{
     APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
@@ -14,8 +15,8 @@ use drystone_backend::{
 use drystone_types::Applied;
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BottommostLevelCompaction, Cache, ColumnFamily, CompactOptions, DB, ErrorKind, Options,
-    ReadOptions, ReadTier, WriteBatch, WriteOptions, properties,
+    BottommostLevelCompaction, Cache, ColumnFamily, CompactOptions, DB, ErrorKind, ReadOptions,
+    ReadTier, WriteBatch, WriteOptions, properties,
 };
 use std::fmt;
 use std::fs::{self, File};
@@ -26,6 +27,9 @@ use std::time::{Duration, Instant};
 
 /// Interval of checks whether the engine accepts writes again.
 const STOPPED_PAUSE: Duration = Duration::from_millis(1);
+
+/// The action in errors of a checkpoint.
+const CHECKPOINT: &str = "write a checkpoint";
 
 /// A [`Backend`] in a directory. See the crate's documentation.
 ///
@@ -43,6 +47,7 @@ pub struct RocksBackend {
     /// Held while a batch is written: one writer at a time.
     writer: Mutex<()>,
     marks: Mutex<Marks>,
+    flushed: FlushedFile,
     poisoned: AtomicBool,
     damage: Damage,
     pace: CompactionThrottle,
@@ -57,20 +62,24 @@ struct Marks {
 }
 
 impl RocksBackend {
-    /// Opens the store in `dir`, and creates it if necessary. All data found is durable.
+    /// Opens the store in `dir`, or creates one if the directory is missing or empty. All data found is
+    /// durable.
     ///
     /// Blocks on the disk, with many files up to seconds.
     ///
     /// # Errors
     /// [`BackendError::InUse`] when the directory is open already, here or in another process;
     /// [`BackendError::Corrupt`] when files are missing or damaged, as far as that shows without
-    /// reading all of them; [`BackendError::Io`] for everything else.
+    /// reading all of them, and then no byte has changed; [`BackendError::Io`] for everything else.
     pub fn open(dir: &Path, config: Config) -> Result<Self, BackendError> {
+        let is_new = ReadOnlyStore::open(dir)?.is_none();
         fs::create_dir_all(dir).map_err(|error| {
             BackendError::io("open", format_args!("{}: {error}", dir.display()))
         })?;
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
-        let database = options::database(dir, &config, &cache)?;
+        let mut database = options::database(dir, &config, &cache)?;
+        database.create_if_missing(is_new);
+        database.create_missing_column_families(is_new);
         let pace = CompactionThrottle::default();
         let families = options::column_families(&config, &cache, &pace);
         let db = DB::open_cf_descriptors(&database, dir, families)
@@ -94,6 +103,7 @@ impl RocksBackend {
             at_once,
             writer: Mutex::new(()),
             marks: Mutex::new(Marks { applied: Applied::default(), durable: Applied::default() }),
+            flushed: FlushedFile::open(dir)?,
             poisoned: AtomicBool::new(false),
             damage: Damage::default(),
             purger: Purger::new(pace.gate.clone()),
@@ -102,6 +112,7 @@ impl RocksBackend {
         };
         let found = applied_of(&store)?;
         store.marks = Mutex::new(Marks { applied: found, durable: found });
+        store.flushed.write(found.index);
         Ok(store)
     }
 
@@ -225,6 +236,53 @@ impl RocksBackend {
         applied_of(&InFiles(&self.db))
     }
 
+    /// Makes a checkpoint and reads all of it, so that damage is not passed on to another member or a
+    /// backup. Returns its own mark: batches that were written meanwhile may or may not be in it.
+    fn write_checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {
+        let failed = |error| from_engine(CHECKPOINT, dir, &error);
+        // Flushes first, all tables at one moment, so that the copy needs no log; then links the
+        // files and syncs the directory.
+        Checkpoint::new(&self.db).and_then(|copy| copy.create_checkpoint(dir)).map_err(failed)?;
+        let parent = match dir.parent() {
+            Some(parent) if !parent.as_os_str().is_empty() => parent,
+            _ => Path::new("."),
+        };
+        File::open(parent).and_then(|parent| parent.sync_all()).map_err(|error| {
+            BackendError::io(CHECKPOINT, format_args!("{}: {error}", dir.display()))
+        })?;
+        let Some(copy) = ReadOnlyStore::open(dir)? else {
+            return Err(BackendError::io(CHECKPOINT, format_args!("{} is gone", dir.display())));
+        };
+        copy.read_all()?;
+        Ok(copy.applied())
+    }
+
+    /// The error for a checkpoint that has failed. Its directory may have been removed meanwhile, or be
+    /// on a faulty disk. So only the store's own files can show that the store is damaged.
+    fn checkpoint_error(&self, error: BackendError) -> BackendError {
+        let is_copy_damaged = matches!(error, BackendError::Corrupt { .. });
+        match (self.check_files(is_copy_damaged), error) {
+            (Err(damage @ BackendError::Corrupt { .. }), _) => damage,
+            (_, BackendError::Corrupt { place, reason }) => {
+                BackendError::io(CHECKPOINT, format_args!("cannot read back {place}: {reason}"))
+            }
+            (_, error) => error,
+        }
+    }
+
+    /// Opens the store's files anew, since it has parts of them in memory.
+    fn check_files(&self, reads_all: bool) -> Result<(), BackendError> {
+        let failed = |error| from_engine("check its files", self.db.path(), &error);
+        // A file that a compaction has replaced must not look like a missing one.
+        self.db.disable_file_deletions().map_err(failed)?;
+        let checked = match ReadOnlyStore::open(self.db.path()) {
+            Ok(Some(files)) if reads_all => files.read_all(),
+            opened => opened.map(drop),
+        };
+        self.db.enable_file_deletions().map_err(failed)?;
+        checked
+    }
+
     fn encode(&self, batch: &Batch) -> WriteBatch {
         let families = Table::ALL.map(|table| read::column_family(&self.db, table));
         let family = |table: Table| -> &ColumnFamily { families[table.position()] };
@@ -333,7 +391,12 @@ impl Backend for RocksBackend {
         // A flush can finish before the thread whose write it covered has recorded the mark; and
         // another thread may have read the files later than this one.
         marks.durable = marks.durable.max(in_files.min(marks.applied));
-        marks.durable
+        let durable = marks.durable;
+        drop(marks);
+        if durable > known.durable {
+            self.flushed.write(durable.index);
+        }
+        durable
     }
 
     fn flush(&self) -> Result<Applied, BackendError> {
@@ -355,44 +418,10 @@ impl Backend for RocksBackend {
     }
 
     fn checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {
-        const ACTION: &str = "write a checkpoint";
         self.check_sound()?;
-        let failed = |error| from_engine(ACTION, dir, &error);
-        // Flushes first, all tables at one moment, so that the copy needs no log; then links the
-        // files and syncs the directory.
-        Checkpoint::new(&self.db).and_then(|copy| copy.create_checkpoint(dir)).map_err(failed)?;
-        let parent = match dir.parent() {
-            Some(parent) if !parent.as_os_str().is_empty() => parent,
-            _ => Path::new("."),
-        };
-        File::open(parent).and_then(|parent| parent.sync_all()).map_err(|error| {
-            BackendError::io(ACTION, format_args!("{}: {error}", dir.display()))
-        })?;
-        self.damage.note(read_back(dir))
+        let written = self.write_checkpoint(dir).map_err(|error| self.checkpoint_error(error));
+        self.damage.note(written)
     }
-}
-
-/// Reads all of a checkpoint, so that damage is not passed on to another member or a backup. Returns its
-/// own mark: batches that were written meanwhile may or may not be in it.
-fn read_back(dir: &Path) -> Result<Applied, BackendError> {
-    const OPEN_FILES_MAX: i32 = 32;
-    let families = Table::ALL.iter().map(|table| table.name()).chain([read::SUMMARIES]);
-    let mut quiet = Options::default();
-    quiet.set_log_level(rocksdb::LogLevel::Error);
-    quiet.set_max_open_files(OPEN_FILES_MAX);
-    let copy = DB::open_cf_for_read_only(&quiet, dir, families, false)
-        .map_err(|error| from_opening(dir, &error))?;
-    for family in read::column_families(&copy) {
-        let mut uncached = ReadOptions::default();
-        uncached.fill_cache(false);
-        let mut records = copy.raw_iterator_cf_opt(family, uncached);
-        records.seek_to_first();
-        while records.valid() {
-            records.next();
-        }
-        records.status().map_err(|error| from_engine("read back a checkpoint", dir, &error))?;
-    }
-    applied_of(&InFiles(&copy))
 }
 
 impl fmt::Debug for RocksBackend {
@@ -435,5 +464,30 @@ impl Read for InFiles<'_> {
 impl fmt::Debug for InFiles<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("InFiles").field(&self.0.path()).finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_that_loses_a_file_is_no_damage_of_the_store() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = RocksBackend::open(&dir.path().join("store"), Config::default()).unwrap();
+        let mut batch = Batch::new();
+        batch.put(Table::Key, "a", "1");
+        store.write(&batch).unwrap();
+        for (number, lost) in [".sst", "MANIFEST", "CURRENT"].into_iter().enumerate() {
+            let copy = dir.path().join(number.to_string());
+            store.checkpoint(&copy).unwrap();
+            let mut files = fs::read_dir(&copy).unwrap().map(|entry| entry.unwrap().path());
+            let file = files.find(|path| path.to_str().unwrap().contains(lost)).unwrap();
+            fs::remove_file(file).unwrap();
+            let of_copy = ReadOnlyStore::open(&copy).unwrap_err();
+            assert!(matches!(of_copy, BackendError::Corrupt { .. }), "{of_copy}");
+            let error = store.checkpoint_error(of_copy);
+            assert!(matches!(error, BackendError::Io { .. }), "{error}");
+        }
     }
 }

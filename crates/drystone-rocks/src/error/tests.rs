@@ -1,4 +1,4 @@
-use super::damaged_file;
+use super::{damaged_file, unreadable_file};
 
 #[test]
 fn the_damaged_file_is_named() {
@@ -17,4 +17,22 @@ fn the_damaged_file_is_named() {
     ] {
         assert_eq!(damaged_file(text).as_deref(), file, "{text}");
     }
+}
+
+/// Reading address 0 of the own process fails with EIO each time.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+#[test]
+fn only_an_eio_that_repeats_is_damage() {
+    let sound = tempfile::NamedTempFile::new().unwrap();
+    let (sound, bad) = (sound.path().to_str().unwrap(), "/proc/self/mem");
+    for call in ["While pread offset 0 len 4101", "While reading file sequentially"] {
+        let text = |file: &str, cause: &str| format!("IO error: {call}: {file}: {cause}");
+        assert_eq!(unreadable_file(&text(bad, "Input/output error")), Some(bad));
+        assert_eq!(unreadable_file(&text(sound, "Input/output error")), None);
+        for cause in ["Permission denied", "Too many open files", "No space left on device"] {
+            assert_eq!(unreadable_file(&text(bad, cause)), None);
+        }
+    }
+    let write = format!("IO error: While appending to file: {bad}: Input/output error");
+    assert_eq!(unreadable_file(&write), None);
 }
