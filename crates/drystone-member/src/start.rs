@@ -129,14 +129,40 @@ pub fn resume<R>(
     (wal, log): (&mut Wal, &mut Recovered),
     config: ApplierConfig,
 ) -> Result<Applier<R>, ResumeError> {
+    let mut applier = load(store, log, config)?;
+    prepare_log(origin, &mut applier, (wal, log))?;
+    Ok(applier)
+}
+
+/// The first half of [`resume`], which does not need the log to be open for writing. It writes to the
+/// store only what a new one, or one of an earlier release, lacks.
+///
+/// # Errors
+/// [`ResumeError`]; the member must not start.
+pub fn load<R>(
+    store: Arc<dyn Backend>,
+    log: &Recovered,
+    config: ApplierConfig,
+) -> Result<Applier<R>, ResumeError> {
     let machine = &config.machine;
     let configured = EntrySettings::new(machine.learners_max, machine.lease.ttl_seconds_min);
     ensure_fallback(&*store, log, configured)?;
-    let mut applier = Applier::open(store, config)?;
+    Ok(Applier::open(store, config)?)
+}
+
+/// The second half of [`resume`].
+///
+/// # Errors
+/// [`ResumeError`]; the member must not start.
+pub fn prepare_log<R>(
+    origin: Origin,
+    applier: &mut Applier<R>,
+    (wal, log): (&mut Wal, &mut Recovered),
+) -> Result<(), ResumeError> {
     if origin == Origin::Unknown && !mutant!("member.restored_log_begins_at_one") {
-        drop_first_entry(&mut applier, wal, log)?;
+        drop_first_entry(applier, wal, log)?;
     }
-    Ok(applier)
+    Ok(())
 }
 
 /// Makes member `own` the only one of its cluster (`--force-new-cluster`), after [`resume`],

@@ -42,6 +42,16 @@ pub struct Recovered {
     pub applied: LogIndex,
 }
 
+impl Recovered {
+    /// Checks the state as [`Replica::new`] does.
+    ///
+    /// # Errors
+    /// When it is inconsistent.
+    pub fn check(&self) -> Result<(), RecoverError> {
+        check_recovered(self).map(drop)
+    }
+}
+
 /// A `Ready` that is being made durable.
 #[derive(Clone, Copy, Debug)]
 struct InFlight {

@@ -80,7 +80,7 @@ pub use identity::Identity;
 pub use outcome::{Durable, Position, Recovered, SnapshotMark, TornTail};
 pub use reader::Reader;
 pub use state::Marker;
-pub use wal::Wal;
+pub use wal::{ReadLog, Wal};
 
 // The crates whose types are in the signatures.
 pub use bytes;

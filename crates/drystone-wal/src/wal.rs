@@ -180,6 +180,20 @@ impl Wal {
         identity: Identity,
         from: LogIndex,
     ) -> Result<(Self, Recovered), Error> {
+        Self::read(disk, dir, config, identity, from)?.open()
+    }
+
+    /// The first half of [`Wal::open`], which changes nothing: locks the log and reads it.
+    ///
+    /// # Errors
+    /// Those of [`Wal::open`].
+    pub fn read(
+        disk: Arc<dyn Disk>,
+        dir: &Path,
+        config: Config,
+        identity: Identity,
+        from: LogIndex,
+    ) -> Result<ReadLog, Error> {
         config.check()?;
         if !Self::exists(&*disk, dir)? {
             return Err(Error::Missing { dir: dir.to_owned() });
@@ -187,58 +201,14 @@ impl Wal {
         let lock = lock(&*disk, dir)?;
         // Names that a killed process created need not be durable.
         disk.sync_dir(dir).map_err(Error::io("sync the directory", dir))?;
-        let Listing { segments, leftovers, free } = Listing::read(&*disk, dir)?;
+        let listing = Listing::read(&*disk, dir)?;
         let retention = MemoryRetention { from, older_bytes_max: config.older_bytes_max };
-        let read = recover::read(&*disk, dir, &segments, identity, retention)?;
+        let read = recover::read(&*disk, dir, &listing.segments, identity, retention)?;
         let generation = read.end.generation.checked_add(1);
         let generation = generation.ok_or_else(|| {
             Error::corrupt(&read.path, 0, "the log has no generation left to be opened in")
         })?;
-
-        let mut active = Active {
-            bare: false,
-            named: read.last,
-            path: read.path,
-            file: read.file,
-            salt: read.header.salt,
-            end: read.end.at,
-            synced: read.end.synced,
-            attested: read.end.synced,
-            chain: read.end.chain,
-            index_max: read.last_index_max,
-        };
-        // Records whose sync no later record confirms may exist in the page cache only, even marked
-        // clean there after a failed sync. Writing them again makes the following sync effective.
-        if !read.end.unproven.is_empty() {
-            mark!("wal.unproven_written_again");
-        }
-        let rewritten = active.file.write_at(u64::from(active.synced), &read.end.unproven);
-        rewritten.map_err(Error::io("write", &active.path))?;
-        active.sync()?;
-
-        let mut wal = Self {
-            pool: Pool::new(disk, dir, free),
-            dir: dir.to_owned(),
-            config,
-            identity,
-            sealed: read.sealed,
-            active,
-            generation,
-            buffer: Buffer::default(),
-            durable: read.state.base.clone(),
-            state: read.state,
-            poisoned: false,
-            _lock: lock,
-        };
-        // Starts a new generation, so that leftovers of a truncated tail are never read as valid
-        // records.
-        wal.buffer.push(Kind::Open, 0, wal.durable.last, &[]);
-        wal.write_buffer()?;
-        wal.active.sync()?;
-        wal.pool.trim(wal.config.recycle_segments_max)?;
-        wal.pool.take_in(&leftovers, wal.config.recycle_segments_max)?;
-        wal.drop_segments()?;
-        Ok((wal, read.recovered))
+        Ok(ReadLog { disk, dir: dir.to_owned(), config, identity, listing, read, generation, lock })
     }
 
     /// Reads and checks a log without changing it. Otherwise this is [`Wal::open`]. Nobody may write to
@@ -651,6 +621,79 @@ impl Wal {
         let dropped: Vec<Named> =
             self.sealed.drain(..unneeded).map(|sealed| sealed.named).collect();
         self.pool.take_in(&dropped, self.config.recycle_segments_max)
+    }
+}
+
+/// A log that is locked and read, and not changed yet. Dropping it leaves the log as it was.
+#[derive(Debug)]
+pub struct ReadLog {
+    disk: Arc<dyn Disk>,
+    dir: PathBuf,
+    config: Config,
+    identity: Identity,
+    listing: Listing,
+    read: recover::Read,
+    generation: u32,
+    lock: Box<dyn DirLock>,
+}
+
+impl ReadLog {
+    /// What the log contains. Its end is durable only after [`ReadLog::open`].
+    #[must_use]
+    pub fn recovered(&self) -> &Recovered {
+        &self.read.recovered
+    }
+
+    /// The second half of [`Wal::open`]: truncates a torn write, and makes the rest durable.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn open(self) -> Result<(Wal, Recovered), Error> {
+        let Self { disk, dir, config, identity, listing, read, generation, lock } = self;
+        let mut active = Active {
+            bare: false,
+            named: read.last,
+            path: read.path,
+            file: read.file,
+            salt: read.header.salt,
+            end: read.end.at,
+            synced: read.end.synced,
+            attested: read.end.synced,
+            chain: read.end.chain,
+            index_max: read.last_index_max,
+        };
+        // Records whose sync no later record confirms may exist in the page cache only, even marked
+        // clean there after a failed sync. Writing them again makes the following sync effective.
+        if !read.end.unproven.is_empty() {
+            mark!("wal.unproven_written_again");
+        }
+        let rewritten = active.file.write_at(u64::from(active.synced), &read.end.unproven);
+        rewritten.map_err(Error::io("write", &active.path))?;
+        active.sync()?;
+
+        let mut wal = Wal {
+            pool: Pool::new(disk, &dir, listing.free),
+            dir,
+            config,
+            identity,
+            sealed: read.sealed,
+            active,
+            generation,
+            buffer: Buffer::default(),
+            durable: read.state.base.clone(),
+            state: read.state,
+            poisoned: false,
+            _lock: lock,
+        };
+        // Starts a new generation, so that leftovers of a truncated tail are never read as valid
+        // records.
+        wal.buffer.push(Kind::Open, 0, wal.durable.last, &[]);
+        wal.write_buffer()?;
+        wal.active.sync()?;
+        wal.pool.trim(wal.config.recycle_segments_max)?;
+        wal.pool.take_in(&listing.leftovers, wal.config.recycle_segments_max)?;
+        wal.drop_segments()?;
+        Ok((wal, read.recovered))
     }
 }
 

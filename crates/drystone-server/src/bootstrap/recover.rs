@@ -1,21 +1,36 @@
 //! Restores a member from its data directory.
+//!
+//! A start that is refused changes no byte. Opening the log for writing cuts off a torn write, opening
+//! the store deletes the files that its manifest does not name, and the sweep deletes all other stores.
+//! So both are read first, and the keys are loaded from the store while it is read-only. Only [`begin`]
+//! writes, when nothing is left that could refuse the start. The exception is a store that gets what an
+//! earlier release or a restore has not written: that happens while the keys are loaded, after all
+//! other checks.
+
+mod deferred;
+mod store;
+
+pub(crate) use store::open_store;
 
 use crate::bootstrap::lost::Lost;
 use crate::member::inputs::ReadToken;
-use crate::observability::metrics::{LogDisk, MeasuredStore, Metrics};
+use crate::observability::metrics::{LogDisk, Metrics};
 use anyhow::Context;
-use drystone_backend::Backend;
+use deferred::DeferredStore;
+use drystone_backend::Backend as _;
 use drystone_config::{Config, scaled};
 use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
-use drystone_machine::{FeatureLevel, MachineConfig, Membership};
-use drystone_member::start::{self, OnDisk, Start};
-use drystone_member::{Applier, ApplierConfig, LogWriter, Node, NodeConfig, TermLimit};
+use drystone_machine::{EntrySettings, FeatureLevel, MachineConfig, Membership};
+use drystone_member::start::{self, OnDisk, ResumeError, Start};
+use drystone_member::{
+    Applier, ApplierConfig, ForcedFrom, LogWriter, Node, NodeConfig, TermLimit, force_alone,
+};
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, ClusterId, LogIndex, MemberId};
-use drystone_wal::{Disk, Identity, Wal};
+use drystone_wal::{Disk, Identity, ReadLog, Wal};
 use rand::SeedableRng;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -47,6 +62,9 @@ const FLUSH_BYTES: usize = 32 << 20;
 const LOG_BYTES_MAX: usize = 64 << 20;
 const COUNT_LOG_BYTES: usize = 8 << 20;
 
+const MISMATCH: &str = "the log and the store in the data directory do not match: restore the whole \
+    directory, or remove the member and add a new one";
+
 /// The parts of a member, restored.
 pub(crate) struct Parts {
     pub(crate) cluster: ClusterId,
@@ -58,47 +76,6 @@ pub(crate) struct Parts {
     /// The membership after the whole log is applied: the members to connect to.
     pub(crate) expected: Membership,
     pub(crate) applied: Applied,
-}
-
-/// Opens the store in a directory.
-pub(crate) fn open_store(
-    config: &Config,
-    layout: &Layout,
-    metrics: &Metrics,
-    dir: &Path,
-) -> anyhow::Result<Arc<dyn Backend>> {
-    let open = || match &layout.storage {
-        Some(storage) => {
-            std::fs::create_dir_all(dir)?;
-            storage.open_store(dir)
-        }
-        None => open_rocksdb(config, metrics, dir),
-    };
-    let store = open().with_context(|| format!("cannot open the store in {}", dir.display()))?;
-    Ok(Arc::new(MeasuredStore::new(store, &metrics.store)))
-}
-
-#[cfg(not(feature = "rocksdb"))]
-fn open_rocksdb(_: &Config, _: &Metrics, _: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-    anyhow::bail!("a store on disk needs the feature `rocksdb` of drystone-server")
-}
-
-#[cfg(feature = "rocksdb")]
-fn open_rocksdb(
-    config: &Config,
-    metrics: &Metrics,
-    dir: &Path,
-) -> anyhow::Result<Arc<dyn Backend>> {
-    use crate::limits::admission::{descriptors, store_files};
-    let settings = drystone_rocks::Config {
-        block_cache_bytes: config.block_cache_bytes,
-        write_buffer_bytes: config.write_buffer_bytes,
-        open_files_max: store_files(descriptors()),
-        ..drystone_rocks::Config::default()
-    };
-    let store = Arc::new(drystone_rocks::RocksBackend::open(dir, settings)?);
-    *metrics.store.current.lock() = Arc::downgrade(&store);
-    Ok(Arc::new(drystone_rocks::BufferedBackend::new(store)?))
 }
 
 /// What the data directory holds.
@@ -140,35 +117,41 @@ pub(crate) fn recover(
     if has_log {
         refuse_a_second_process(disk.as_ref(), layout)?;
     }
-    if let Some(identity) = identity.clone().filter(|_| has_log) {
-        current = Store::open(config, layout, metrics, current.dir)?;
+    if let Some(identity) = identity.as_ref().filter(|_| has_log) {
+        current = Store::read(config, layout, metrics, current.dir)?;
         // Entries that the store contains are only needed for members that lag behind.
         let applied = current.applied().unwrap_or_default();
-        let (wal, recovered) =
-            Wal::open(disk, layout.wal(), wal_config, identity.owner, applied.next())?;
-        let snapshot = layout.store_at(recovered.start.index);
-        if applied < recovered.start.index && snapshot != current.dir {
-            received = Some(Store::open(config, layout, metrics, snapshot)?);
+        let read = Wal::read(disk, layout.wal(), wal_config, identity.owner, applied.next())?;
+        let start = read.recovered().start.index;
+        let snapshot = layout.store_at(start);
+        if applied < start && snapshot != current.dir {
+            received = Some(Store::read(config, layout, metrics, snapshot)?);
         }
-        log = Some(OpenLog { wal, recovered, identity });
+        log = Some(read);
     }
-    // A log without an identity, or a store without a log, is not opened: that it exists decides.
+    // A log without an identity, or a store without a log, is not read: that it exists decides.
     let unread = has_log.then(drystone_wal::Recovered::default);
+    let has_unread_store = log.is_none() && layout.has_store(&current.dir);
     let on_disk = OnDisk {
         origin: identity.as_ref().map(|identity| identity.origin),
         is_stale: layout.is_stale(),
-        log: log.as_ref().map(|log| &log.recovered).or(unread.as_ref()),
-        store: current.applied().or(layout.has_store(&current.dir).then_some(LogIndex(0))),
+        log: log.as_ref().map(ReadLog::recovered).or(unread.as_ref()),
+        store: current.applied().or(has_unread_store.then_some(LogIndex(0))),
         snapshot: received.as_ref().and_then(Store::applied),
     };
     let store = match on_disk.decide() {
         Start::New => return Ok(Found::Nothing),
         Start::Lost(loss) => return Lost::new(loss, identity, layout).map(Found::Lost),
         Start::Resume => current,
-        Start::ResumeFromSnapshot => received.context("the snapshot was opened")?,
+        Start::ResumeFromSnapshot => received.context("the snapshot was read")?,
     };
-    let log = log.context("the log was opened")?;
-    resume(config, layout, metrics, seed, log, store).map(|parts| Found::Member(Box::new(parts)))
+    let (log, identity) = log.zip(identity).context("the log was read")?;
+    let loaded = load(config, layout, metrics, identity.owner, log.recovered(), store)?;
+    // RocksDB may still find damage, so the log is changed after the store.
+    loaded.store.open()?;
+    let (wal, recovered) = log.open()?;
+    let parts = begin(config, layout, seed, OpenLog { wal, recovered, identity }, loaded)?;
+    Ok(Found::Member(Box::new(parts)))
 }
 
 /// Makes the parts of a member from its log and its store, which is created if there is none.
@@ -177,8 +160,84 @@ pub(super) fn resume(
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
-    OpenLog { mut wal, mut recovered, identity }: OpenLog,
+    log: OpenLog,
+    store: Store,
+) -> anyhow::Result<Parts> {
+    let store = match store.store {
+        Some(_) => store,
+        // A member that joins a cluster of etcd has been given one.
+        None => Store::read(config, layout, metrics, store.dir)?,
+    };
+    let loaded = load(config, layout, metrics, log.identity.owner, &log.recovered, store)?;
+    loaded.store.open()?;
+    begin(config, layout, seed, log, loaded)
+}
+
+/// A store that a member may start with, and its keys.
+struct Loaded {
+    dir: PathBuf,
+    store: Arc<DeferredStore>,
+    applier: Applier<ReadToken>,
+}
+
+/// Loads the state of a store, unless the member must not start with it.
+fn load(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    owner: Identity,
+    log: &drystone_wal::Recovered,
     Store { dir, store }: Store,
+) -> anyhow::Result<Loaded> {
+    let is_new = store.is_none();
+    let store = Arc::new(store.unwrap_or_else(|| store::to_create(config, layout, metrics, &dir)));
+    let membership = Membership::load(&*store)?;
+    drystone_datadir::version::refuse_newer(&membership)?;
+    // The member reads this file later, and ends if it is damaged.
+    layout.quarantine()?;
+    if config.force_new_cluster {
+        layout.refuse_quarantined("--force-new-cluster")?;
+        check_forced(config, owner, log, &store, &membership).context("--force-new-cluster")?;
+    } else {
+        for_raft(log.clone(), &membership, store.applied()).check().context(MISMATCH)?;
+    }
+    if is_new {
+        store.open()?;
+    }
+    let settings = applier_config(config, membership.feature_level());
+    let applier = start::load(store.clone(), log, settings)?;
+    Ok(Loaded { dir, store, applier })
+}
+
+/// Fails if the member cannot be made a cluster of its own.
+fn check_forced(
+    config: &Config,
+    owner: Identity,
+    log: &drystone_wal::Recovered,
+    store: &DeferredStore,
+    membership: &Membership,
+) -> anyhow::Result<()> {
+    let fallback = EntrySettings::fallback_of(store)?;
+    let from = ForcedFrom {
+        membership,
+        applied: store.applied().index,
+        hard_state: log.hard_state,
+        entries: &log.entries,
+        last: log.last.index,
+        learners_max: fallback.map_or(config.learners_max, |it| it.learners_max),
+    };
+    force_alone(owner.member, &config.initial_advertise_peer_urls, from)
+        .map_err(ResumeError::from)?;
+    Ok(())
+}
+
+/// Changes the data directory for a member that starts.
+fn begin(
+    config: &Config,
+    layout: &Layout,
+    seed: u64,
+    OpenLog { mut wal, mut recovered, identity }: OpenLog,
+    Loaded { dir, mut applier, .. }: Loaded,
 ) -> anyhow::Result<Parts> {
     if let Some(torn) = &recovered.torn {
         tracing::warn!(
@@ -187,19 +246,14 @@ pub(super) fn resume(
             "truncated an incomplete write at the end of the log"
         );
     }
-    layout.create()?;
     if identity.wal_dir != layout.separate_wal() {
         layout.set_identity(identity.owner, identity.origin)?;
     }
     layout.set_current_store(&dir)?;
     layout.sweep(&dir)?;
-    let store = store.map_or_else(|| open_store(config, layout, metrics, &dir), Ok)?;
     layout.sync_stores()?;
-    let log = (&mut wal, &mut recovered);
-    let settings = applier_config(config, FeatureLevel::of(&*store)?);
-    let applier = start::resume(identity.origin, store, log, settings)?;
+    start::prepare_log(identity.origin, &mut applier, (&mut wal, &mut recovered))?;
     if config.force_new_cluster {
-        layout.refuse_quarantined("--force-new-cluster")?;
         let (own, urls) = (identity.owner.member, &config.initial_advertise_peer_urls);
         let history = drystone_machine::HistoryId(rand::random());
         let forced =
@@ -224,14 +278,14 @@ pub(super) fn resume(
     )
 }
 
-/// Fails if another process uses the data directory. Opening the log checks that too, but the store
-/// is opened first.
+/// Fails if another process uses the data directory. Reading the log checks that too, but the store
+/// is read first.
 fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<()> {
     match disk.lock(layout.wal()) {
         Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
             Err(drystone_wal::Error::Locked { dir: layout.wal().to_owned() }.into())
         }
-        // Other errors are reported when the log is opened.
+        // Other errors are reported when the log is read.
         _ => Ok(()),
     }
 }
@@ -239,18 +293,17 @@ fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<(
 /// A store's directory, and the store if it exists.
 pub(super) struct Store {
     pub(super) dir: PathBuf,
-    pub(super) store: Option<Arc<dyn Backend>>,
+    pub(super) store: Option<DeferredStore>,
 }
 
 impl Store {
-    fn open(
+    fn read(
         config: &Config,
         layout: &Layout,
         metrics: &Metrics,
         dir: PathBuf,
     ) -> anyhow::Result<Self> {
-        let store = layout.has_store(&dir).then(|| open_store(config, layout, metrics, &dir));
-        Ok(Self { store: store.transpose()?, dir })
+        Ok(Self { store: store::read(config, layout, metrics, &dir)?, dir })
     }
 
     fn applied(&self) -> Option<LogIndex> {
@@ -268,7 +321,6 @@ fn assemble(
 ) -> anyhow::Result<Parts> {
     let membership = applier.machine().membership().clone();
     let applied = applier.machine().applied();
-    drystone_datadir::version::refuse_newer(&membership)?;
     tracing::info!(
         cluster = %identity.cluster,
         member = %identity.member,
@@ -293,19 +345,10 @@ fn assemble(
             inflight_messages_max: in_flight,
             ..drystone_raft::Config::new(identity.member)
         },
-        Recovered {
-            hard_state: recovered.hard_state,
-            conf_state: membership.conf_state(),
-            start: Applied { index: recovered.before.index, term: recovered.before.term },
-            entries: recovered.entries,
-            applied: applied.index,
-        },
+        for_raft(recovered, &membership, applied),
         Box::new(rand::rngs::StdRng::seed_from_u64(seed)),
     )
-    .context(
-        "the log and the store in the data directory do not match: restore the whole \
-         directory, or remove the member and add a new one",
-    )?;
+    .context(MISMATCH)?;
     let ticks = |time: Duration| {
         let ticks = time.as_millis() / config.heartbeat_interval.as_millis().max(1);
         usize::try_from(ticks).unwrap_or(usize::MAX).max(1)
@@ -329,6 +372,16 @@ fn assemble(
         expected,
         applied,
     })
+}
+
+fn for_raft(log: drystone_wal::Recovered, membership: &Membership, applied: Applied) -> Recovered {
+    Recovered {
+        hard_state: log.hard_state,
+        conf_state: membership.conf_state(),
+        start: Applied { index: log.before.index, term: log.before.term },
+        entries: log.entries,
+        applied: applied.index,
+    }
 }
 
 fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {

@@ -18,7 +18,7 @@ pub(crate) use apply::Batch;
 pub(crate) use grpc::{CANCELED, CODES, CallCounters, Calls, Series, UNKNOWN};
 pub(crate) use kinds::{Kind, kind_of};
 pub(crate) use log_disk::LogDisk;
-pub(crate) use store::MeasuredStore;
+pub(crate) use store::{MeasuredStore, StoreMetrics};
 pub(crate) use watches::{PendingResponses, Sent};
 
 use apply::ApplyMetrics;
@@ -29,7 +29,6 @@ use probes::ProbeMetrics;
 use requests::RequestMetrics;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use store::StoreMetrics;
 use watches::WatchMetrics;
 
 /// The metrics of one server.

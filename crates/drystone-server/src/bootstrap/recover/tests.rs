@@ -4,13 +4,21 @@ use super::*;
 use crate::bootstrap::create::create;
 use crate::bootstrap::founding::StartMode;
 use crate::{Parsed, parse};
-use drystone_member::Work;
+use drystone_backend::{Batch, Table};
+use drystone_member::{QuarantineRecord, Work};
 use drystone_wal::FsDisk;
+use std::collections::BTreeMap;
 use std::fs;
+use std::path::Path;
 
 fn start(folder: &Path) -> anyhow::Result<Parts> {
-    let flag = format!("--data-dir={}", folder.display());
-    let Parsed::Run { config, .. } = parse([flag], []).unwrap() else { panic!("it runs") };
+    start_with(folder, false)
+}
+
+fn start_with(folder: &Path, is_forced: bool) -> anyhow::Result<Parts> {
+    let flags =
+        [format!("--data-dir={}", folder.display()), format!("--force-new-cluster={is_forced}")];
+    let Parsed::Run { config, .. } = parse(flags, []).unwrap() else { panic!("it runs") };
     let (layout, metrics) = (Layout::new(&config.data_dir, None), Metrics::new(false));
     match recover(&config, &layout, &metrics, 1)? {
         Found::Member(parts) => Ok(*parts),
@@ -34,10 +42,149 @@ fn stopped_member() -> tempfile::TempDir {
 }
 
 fn refusal(folder: &Path) -> String {
-    match start(folder) {
-        Ok(_) => panic!("it starts"),
-        Err(error) => format!("{error:#}"),
+    refusal_with(folder, false)
+}
+
+/// Why two starts are refused. Neither may change a file.
+fn refusal_with(folder: &Path, is_forced: bool) -> String {
+    let before = contents(folder);
+    let [first, second] = [(); 2].map(|()| {
+        let Err(error) = start_with(folder, is_forced) else { panic!("it starts") };
+        let after = contents(folder);
+        let paths = before.keys().chain(after.keys());
+        let changed = Vec::from_iter(paths.filter(|path| before.get(*path) != after.get(*path)));
+        assert!(changed.is_empty(), "{error:#}: {changed:?}");
+        format!("{error:#}")
+    });
+    assert_eq!(first, second);
+    first
+}
+
+/// The length and the checksum of everything below `dir`.
+fn contents(dir: &Path) -> BTreeMap<PathBuf, (usize, u32)> {
+    let mut found = BTreeMap::new();
+    for path in fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
+        let mut bytes = Vec::new();
+        if path.is_dir() {
+            found.extend(contents(&path));
+        } else {
+            bytes = fs::read(&path).unwrap();
+        }
+        found.insert(path, (bytes.len(), crc32c::crc32c(&bytes)));
     }
+    found
+}
+
+/// A stopped member after `change` of its running parts. A start that goes on would remove one of its
+/// directories.
+fn member_after(change: impl FnOnce(&mut Parts)) -> (tempfile::TempDir, Layout) {
+    let folder = stopped_member();
+    let mut parts = start(folder.path()).unwrap();
+    change(&mut parts);
+    parts.applier.machine().backend().flush().unwrap();
+    parts.log.close().unwrap();
+    let layout = Layout::new(folder.path(), None);
+    fs::create_dir(layout.store_at(LogIndex(99))).unwrap();
+    (folder, layout)
+}
+
+fn write(parts: &Parts, change: impl FnOnce(&mut Batch)) {
+    let mut batch = Batch::new();
+    change(&mut batch);
+    parts.applier.machine().backend().write(&batch).unwrap();
+}
+
+/// The newest file in `dir` with `part` in its name.
+fn file_with(dir: &Path, part: &str) -> PathBuf {
+    let paths = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
+    paths.filter(|path| path.file_name().unwrap().to_str().unwrap().contains(part)).max().unwrap()
+}
+
+#[test]
+fn a_start_with_a_part_of_the_store_missing_changes_nothing() {
+    let (folder, layout) = member_after(|_| {});
+    let store = layout.current_store().unwrap();
+    for part in ["CURRENT", "MANIFEST-", ".sst"] {
+        let file = file_with(&store, part);
+        let bytes = fs::read(&file).unwrap();
+        fs::remove_file(&file).unwrap();
+        let text = refusal(folder.path());
+        assert!(text.contains("the store is damaged"), "{text}");
+        let error = start(folder.path()).err().unwrap();
+        assert!(error.chain().any(crate::bootstrap::lost::is_in_store), "it is repaired");
+        fs::write(file, bytes).unwrap();
+    }
+    assert_eq!(start(folder.path()).unwrap().applied.index, LogIndex(1));
+}
+
+#[test]
+fn a_start_with_a_store_that_it_cannot_use_changes_nothing() {
+    type Change = fn(&Membership, &mut Batch);
+    let cases: [(Change, &str); 5] = [
+        (|members, out| members.clone().set_version("3.9.0".into(), out), "invalid downgrade"),
+        (|_, out| out.put(Table::Meta, "drystoneFeatureLevel", "999"), "upgrade this member"),
+        (|_, out| out.put(Table::Key, vec![1; 17], "no record"), "damaged"),
+        (|_, out| out.put(Table::Lease, "1", "no lease"), "leases cannot be read"),
+        (
+            |_, out| out.set_applied(Applied { index: LogIndex(9), term: drystone_types::Term(1) }),
+            "the log ends before the store",
+        ),
+    ];
+    for (change, expected) in cases {
+        let (folder, _) = member_after(|parts| write(parts, |out| change(&parts.membership, out)));
+        let text = refusal(folder.path());
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[test]
+fn a_start_that_the_log_or_a_mark_refuses_changes_nothing() {
+    let (folder, layout) = member_after(|parts| {
+        let (term, commit) = (drystone_types::Term(1), LogIndex(7));
+        let append = drystone_member::Append {
+            number: 1,
+            snapshot: None,
+            entries: Vec::new(),
+            hard_state: Some(drystone_types::HardState { term, vote: MemberId(0), commit }),
+            must_sync: true,
+            then_send: Vec::new(),
+        };
+        parts.log.append(append).unwrap();
+    });
+    assert!(refusal(folder.path()).contains(MISMATCH));
+
+    layout.set_quarantine(Some(QuarantineRecord { store: LogIndex(0), revision: 3 })).unwrap();
+    assert!(refusal_with(folder.path(), true).contains("this member is quarantined"));
+
+    fs::write(layout.stores().join("quarantine.json"), "{").unwrap();
+    assert!(refusal(folder.path()).contains("quarantine.json"));
+
+    layout.set_stale(MemberId(5)).unwrap();
+    assert!(refusal(folder.path()).contains("this member ran alone"));
+
+    let segment = fs::File::options().write(true).open(file_with(layout.wal(), ".wal")).unwrap();
+    std::os::unix::fs::FileExt::write_all_at(&segment, b"XXXX", 20).unwrap();
+    assert!(refusal(folder.path()).contains("the log is damaged"));
+}
+
+#[test]
+fn a_removed_member_that_is_refused_a_cluster_of_its_own_changes_nothing() {
+    let (folder, _) = member_after(|parts| {
+        let removal = drystone_machine::Change::Remove(parts.member);
+        write(parts, |out| parts.membership.clone().apply(removal, out));
+    });
+    assert!(refusal_with(folder.path(), true).contains("was removed from the cluster"));
+}
+
+#[test]
+fn what_is_left_of_a_restored_store_is_not_taken_for_an_empty_one() {
+    let (folder, layout) = member_after(|_| {});
+    let owner = layout.identity().unwrap().unwrap().owner;
+    layout.set_identity(owner, start::Origin::Unknown).unwrap();
+    let store = layout.current_store().unwrap();
+    fs::remove_dir_all(&store).and_then(|()| fs::create_dir(&store)).unwrap();
+    fs::write(store.join("LOG"), "").unwrap();
+    assert!(refusal(folder.path()).contains("the log cannot rebuild it"));
 }
 
 #[test]
@@ -83,10 +230,8 @@ fn a_store_that_may_have_been_restored_is_not_rebuilt_from_the_log() {
         let owner = layout.identity().unwrap().unwrap().owner;
         layout.set_identity(owner, start::Origin::Unknown).unwrap();
         lose(&layout.current_store().unwrap()).unwrap();
-        for _ in 0..2 {
-            let text = refusal(folder.path());
-            assert!(text.contains("the log cannot rebuild it"), "{text}");
-        }
+        let text = refusal(folder.path());
+        assert!(text.contains("the log cannot rebuild it"), "{text}");
     }
 }
 

@@ -21,12 +21,12 @@ struct Handles {
 }
 
 /// Metrics of the store.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct StoreMetrics {
     handles: Handles,
     /// The current store. The reference is weak, so that metrics do not keep a replaced store open.
     #[cfg(feature = "rocksdb")]
-    pub(crate) current: parking_lot::Mutex<std::sync::Weak<drystone_rocks::RocksBackend>>,
+    pub(crate) current: Arc<parking_lot::Mutex<std::sync::Weak<drystone_rocks::RocksBackend>>>,
 }
 
 impl StoreMetrics {
@@ -43,7 +43,7 @@ impl StoreMetrics {
         Self {
             handles,
             #[cfg(feature = "rocksdb")]
-            current: parking_lot::Mutex::default(),
+            current: Arc::default(),
         }
     }
 

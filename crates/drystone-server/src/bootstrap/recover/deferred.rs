@@ -1,0 +1,142 @@
+//! A store that is read-only until something needs to change it.
+
+use bytes::Bytes;
+use drystone_backend::{
+    Backend, BackendError, Batch, Garbage, KeyBounds, Read, Size, Table, Visit,
+};
+use drystone_types::Applied;
+use parking_lot::Mutex;
+use std::fmt;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+/// Opens the store for writing.
+pub(super) type Open = Box<dyn Fn() -> anyhow::Result<Arc<dyn Backend>> + Send + Sync>;
+
+/// Lets a member load its keys from a read-only store, and go on with them once the same store is open
+/// for writing. Loading them twice would double the time of a restart.
+pub(crate) struct DeferredStore {
+    /// `None` once the store is open for writing.
+    read_only: Mutex<Option<Arc<dyn Read>>>,
+    /// The mark of the read-only store.
+    found: Applied,
+    keeps_summaries: bool,
+    open: Open,
+    opened: OnceLock<Arc<dyn Backend>>,
+}
+
+impl DeferredStore {
+    pub(super) fn new(
+        read_only: Arc<dyn Read>,
+        found: Applied,
+        keeps_summaries: bool,
+        open: Open,
+    ) -> Self {
+        let read_only = Mutex::new(Some(read_only));
+        Self { read_only, found, keeps_summaries, open, opened: OnceLock::new() }
+    }
+
+    /// Opens the store for writing, unless that is done.
+    pub(super) fn open(&self) -> anyhow::Result<&dyn Backend> {
+        if let Some(store) = self.opened.get() {
+            return Ok(&**store);
+        }
+        let store = (self.open)()?;
+        anyhow::ensure!(
+            store.applied() == self.found,
+            "another process has changed the store during this start"
+        );
+        let store = self.opened.get_or_init(|| store);
+        *self.read_only.lock() = None;
+        Ok(&**store)
+    }
+
+    fn writable(&self) -> Result<&dyn Backend, BackendError> {
+        self.open().map_err(|error| {
+            error.downcast().unwrap_or_else(|error| BackendError::io("open", format!("{error:#}")))
+        })
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&dyn Read) -> T) -> T {
+        if let Some(store) = self.opened.get() {
+            return read(&**store);
+        }
+        let store = self.read_only.lock().clone();
+        read(&*store.expect("only the thread of the start uses a store that is not open"))
+    }
+}
+
+impl Read for DeferredStore {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
+        self.read(|store| store.get(table, key))
+    }
+
+    fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
+        self.read(|store| store.get_many(table, keys))
+    }
+
+    fn scan(
+        &self,
+        table: Table,
+        bounds: KeyBounds<'_>,
+        visit: &mut Visit<'_>,
+    ) -> Result<(), BackendError> {
+        self.read(|store| store.scan(table, bounds, visit))
+    }
+
+    fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        self.read(|store| store.scan_summaries(from, visit))
+    }
+}
+
+impl Backend for DeferredStore {
+    fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
+        self.writable()?.view()
+    }
+
+    fn write(&self, batch: &Batch) -> Result<(), BackendError> {
+        self.writable()?.write(batch)
+    }
+
+    fn keeps_summaries(&self) -> bool {
+        self.opened.get().map_or(self.keeps_summaries, |store| store.keeps_summaries())
+    }
+
+    fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
+        self.writable()?.purge(garbage)
+    }
+
+    fn is_purging(&self) -> bool {
+        self.opened.get().is_some_and(|store| store.is_purging())
+    }
+
+    fn damage(&self) -> Option<BackendError> {
+        self.opened.get()?.damage()
+    }
+
+    fn applied(&self) -> Applied {
+        self.opened.get().map_or(self.found, |store| store.applied())
+    }
+
+    fn durable(&self) -> Applied {
+        self.opened.get().map_or(self.found, |store| store.durable())
+    }
+
+    fn flush(&self) -> Result<Applied, BackendError> {
+        self.writable()?.flush()
+    }
+
+    fn size(&self) -> Size {
+        self.opened.get().map(|store| store.size()).unwrap_or_default()
+    }
+
+    fn checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {
+        self.writable()?.checkpoint(dir)
+    }
+}
+
+impl fmt::Debug for DeferredStore {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DeferredStore").field("opened", &self.opened).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,123 @@
+//! Opens a member's store: RocksDB, or the one of the embedding program.
+
+use super::deferred::{DeferredStore, Open};
+use crate::observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
+use anyhow::Context as _;
+use drystone_backend::{Backend, MemBackend, Read};
+use drystone_config::Config;
+use drystone_datadir::Layout;
+use drystone_types::Applied;
+use std::path::Path;
+use std::sync::Arc;
+
+/// Opens the store in a directory for writing, or creates it.
+pub(crate) fn open_store(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    dir: &Path,
+) -> anyhow::Result<Arc<dyn Backend>> {
+    open(config, layout, &metrics.store, dir)
+}
+
+fn open(
+    config: &Config,
+    layout: &Layout,
+    metrics: &StoreMetrics,
+    dir: &Path,
+) -> anyhow::Result<Arc<dyn Backend>> {
+    let open = || match &layout.storage {
+        Some(storage) => {
+            std::fs::create_dir_all(dir)?;
+            storage.open_store(dir)
+        }
+        None => open_rocksdb(config, metrics, dir),
+    };
+    let store = open().with_context(|| cannot_open(dir))?;
+    Ok(Arc::new(MeasuredStore::new(store, metrics)))
+}
+
+fn cannot_open(dir: &Path) -> String {
+    format!("cannot open the store in {}", dir.display())
+}
+
+/// The store in a directory, read-only so far; `None` if there is none.
+pub(super) fn read(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    dir: &Path,
+) -> anyhow::Result<Option<DeferredStore>> {
+    if !layout.has_store(dir) {
+        return Ok(None);
+    }
+    if layout.storage.is_some() {
+        // The store of an embedding program has no read-only mode.
+        let store = open_store(config, layout, metrics, dir)?;
+        let (opened, layout) = (store.clone(), layout.clone());
+        let open = Box::new(move || layout.create().map(|()| opened.clone()));
+        let (applied, keeps_summaries) = (store.applied(), store.keeps_summaries());
+        return Ok(Some(DeferredStore::new(store, applied, keeps_summaries, open)));
+    }
+    let found = read_rocksdb(dir).with_context(|| cannot_open(dir))?;
+    let open = open_later(config, layout, metrics, dir);
+    Ok(found.map(|(store, applied)| DeferredStore::new(store, applied, true, open)))
+}
+
+/// An empty store, which is created when it is opened for writing.
+pub(super) fn to_create(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    dir: &Path,
+) -> DeferredStore {
+    let open = open_later(config, layout, metrics, dir);
+    DeferredStore::new(Arc::new(MemBackend::new()), Applied::default(), false, open)
+}
+
+fn open_later(config: &Config, layout: &Layout, metrics: &Metrics, dir: &Path) -> Open {
+    let (config, layout) = (config.clone(), layout.clone());
+    let (metrics, dir) = (metrics.store.clone(), dir.to_owned());
+    Box::new(move || {
+        layout.create()?;
+        open(&config, &layout, &metrics, &dir)
+    })
+}
+
+#[cfg(not(feature = "rocksdb"))]
+const NO_ROCKSDB: &str = "a store on disk needs the feature `rocksdb` of drystone-server";
+
+#[cfg(not(feature = "rocksdb"))]
+fn read_rocksdb(_: &Path) -> anyhow::Result<Option<(Arc<dyn Read>, Applied)>> {
+    anyhow::bail!(NO_ROCKSDB)
+}
+
+#[cfg(not(feature = "rocksdb"))]
+fn open_rocksdb(_: &Config, _: &StoreMetrics, _: &Path) -> anyhow::Result<Arc<dyn Backend>> {
+    anyhow::bail!(NO_ROCKSDB)
+}
+
+#[cfg(feature = "rocksdb")]
+fn read_rocksdb(dir: &Path) -> anyhow::Result<Option<(Arc<dyn Read>, Applied)>> {
+    let Some(store) = drystone_rocks::ReadOnlyStore::open(dir)? else { return Ok(None) };
+    let applied = store.applied();
+    Ok(Some((Arc::new(store), applied)))
+}
+
+#[cfg(feature = "rocksdb")]
+fn open_rocksdb(
+    config: &Config,
+    metrics: &StoreMetrics,
+    dir: &Path,
+) -> anyhow::Result<Arc<dyn Backend>> {
+    use crate::limits::admission::{descriptors, store_files};
+    let settings = drystone_rocks::Config {
+        block_cache_bytes: config.block_cache_bytes,
+        write_buffer_bytes: config.write_buffer_bytes,
+        open_files_max: store_files(descriptors()),
+        ..drystone_rocks::Config::default()
+    };
+    let store = Arc::new(drystone_rocks::RocksBackend::open(dir, settings)?);
+    *metrics.current.lock() = Arc::downgrade(&store);
+    Ok(Arc::new(drystone_rocks::BufferedBackend::new(store)?))
+}
