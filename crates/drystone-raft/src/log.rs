@@ -52,6 +52,8 @@ pub(crate) struct Log {
     initial: (HardState, ConfState),
     /// The snapshot for peers that need entries from before the log's start.
     snapshot: Option<SnapshotMeta>,
+    /// The peers that may get it; empty for all.
+    snapshot_for: Vec<MemberId>,
     /// Peers for which the core requested a snapshot while there was none. In a `RefCell`, because the
     /// core only has a shared reference.
     wanted: RefCell<BTreeSet<u64>>,
@@ -82,6 +84,7 @@ impl Log {
             unapplied_bytes: 0,
             initial,
             snapshot: None,
+            snapshot_for: Vec::new(),
             wanted: RefCell::default(),
             #[cfg(test)]
             loaded: <_>::default(),
@@ -243,9 +246,10 @@ impl Log {
         self.snapshot = None;
     }
 
-    /// Sets the snapshot for peers that have fallen behind.
-    pub(crate) fn offer(&mut self, snapshot: Option<SnapshotMeta>) {
+    /// Sets the snapshot for those of `peers` that have fallen behind, or for all if none is named.
+    pub(crate) fn offer(&mut self, snapshot: Option<SnapshotMeta>, peers: &[MemberId]) {
         self.snapshot = snapshot;
+        self.snapshot_for = peers.to_vec();
     }
 
     /// Peers for which a snapshot was requested since the last call, in ascending order.
@@ -424,6 +428,7 @@ impl raft::Storage for Log {
         let fits = |snapshot: &&SnapshotMeta| {
             let conf = &snapshot.conf_state;
             snapshot.index.0 >= request_index
+                && (self.snapshot_for.is_empty() || self.snapshot_for.contains(&MemberId(to)))
                 && (conf.voters.contains(&MemberId(to)) || conf.learners.contains(&MemberId(to)))
         };
         match self.snapshot.as_ref().filter(fits) {

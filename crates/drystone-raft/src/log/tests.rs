@@ -48,7 +48,7 @@ fn a_snapshot_is_requested_until_it_is_offered_and_lost_by_compaction() {
     assert_eq!(log.take_wanted(), []);
     let conf_state = ConfState { voters: vec![MemberId(9)], learners: Vec::new() };
     let (index, term) = (LogIndex(3), Term(1));
-    log.offer(Some(SnapshotMeta { index, term, conf_state, data: Bytes::new() }));
+    log.offer(Some(SnapshotMeta { index, term, conf_state, data: Bytes::new() }), &[]);
     assert!(log.snapshot(0, 3).is_err(), "a snapshot from before the peer joined");
     assert_eq!(log.take_wanted(), [3]);
     assert_eq!(log.snapshot(0, 9).unwrap().get_metadata().index, 3);

@@ -296,11 +296,11 @@ impl Replica {
         self.settle();
     }
 
-    /// Sets the snapshot for peers that need entries from before the log's start, and sends it to
-    /// those that requested one (see [`Ready::snapshots_wanted`](super::Ready::snapshots_wanted)).
+    /// Sets the snapshot for the peers in `to`, and sends it to those that need entries from before the
+    /// log's start (see [`Ready::snapshots_wanted`](super::Ready::snapshots_wanted)).
     /// It is offered until it is replaced, withdrawn, or outdated by compaction; the member keeps
-    /// its data until then. Peers that are not in its configuration do not get it, and are reported
-    /// again.
+    /// its data until then. Other peers, and those that are not in its configuration, do not get it,
+    /// and are reported again. With an empty `to`, any peer may get it.
     ///
     /// # Errors
     /// When the log cannot continue after this snapshot.
@@ -324,7 +324,7 @@ impl Replica {
             return Err(SnapshotError::Term { index, claimed, found });
         }
         mark!("raft.snapshot_offered");
-        self.raw.mut_store().offer(Some(snapshot));
+        self.raw.mut_store().offer(Some(snapshot), to);
         if self.leads() {
             for peer in to {
                 if *peer != self.id() && self.raw.raft.prs().get(peer.0).is_some() {
@@ -340,7 +340,7 @@ impl Replica {
 
     /// Withdraws the snapshot. Peers that need one are reported again.
     pub fn withdraw_snapshot(&mut self) {
-        self.raw.mut_store().offer(None);
+        self.raw.mut_store().offer(None, &[]);
     }
 
     /// Reports that the [`Ready`](super::Ready) of this number and all before it are durable. Its

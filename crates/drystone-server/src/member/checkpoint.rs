@@ -9,8 +9,7 @@ use crate::member::snapshots;
 use crossbeam_channel::Sender;
 use drystone_backend::Backend;
 use drystone_datadir::Layout;
-use drystone_types::{Applied, LogIndex, MemberId};
-use std::path::Path;
+use drystone_types::{Applied, MemberId};
 use std::sync::Arc;
 
 /// Starts a checkpoint for `to`; [`ApplyInput::SnapshotMade`] follows.
@@ -32,14 +31,42 @@ pub(crate) fn start(
 /// Makes a checkpoint where [`snapshots::outgoing`] expects it, and returns the last entry it
 /// contains: batches that were written meanwhile may be in it.
 fn make(backend: &dyn Backend, layout: &Layout, to: MemberId) -> Result<Applied, String> {
-    let unfinished = snapshots::outgoing(layout, LogIndex(0), to);
-    let rename = |from: &Path, to: &Path| {
-        drystone_datadir::make_room(to)
-            .and_then(|()| std::fs::rename(from, to))
-            .map_err(|e| e.to_string())
-    };
-    drystone_datadir::make_room(&unfinished).map_err(|error| error.to_string())?;
-    let copy = backend.checkpoint(&unfinished).map_err(|error| error.to_string())?;
-    rename(&unfinished, &snapshots::outgoing(layout, copy.index, to))?;
-    Ok(copy)
+    // Raft asks for one only when none is being sent to the member. Those that are left were never sent.
+    snapshots::remove_outgoing(layout, to);
+    let unfinished = snapshots::unfinished(layout, to);
+    let made =
+        backend.checkpoint(&unfinished).map_err(|error| error.to_string()).and_then(|copy| {
+            let finished = snapshots::outgoing(layout, copy.index, to);
+            std::fs::rename(&unfinished, finished).map_err(|error| error.to_string())?;
+            Ok(copy)
+        });
+    if let Err(error) = drystone_datadir::make_room(&unfinished) {
+        tracing::warn!(%error, "a checkpoint could not be removed");
+    }
+    made
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_backend::MemBackend;
+
+    #[test]
+    fn the_end_of_a_transfer_removes_no_checkpoint_that_is_being_made_or_is_for_another_member() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout::new(folder.path(), None);
+        layout.create().unwrap();
+        let (one, other) = (MemberId(0xa), MemberId(0xab));
+        let being_made = [(); 2].map(|()| snapshots::unfinished(&layout, one));
+        being_made.iter().for_each(|dir| std::fs::create_dir(dir).unwrap());
+        let [for_one, for_other] = [one, other].map(|to| {
+            // The second replaces the first.
+            let [_, copy] = [(); 2].map(|()| make(&MemBackend::new(), &layout, to).unwrap());
+            snapshots::outgoing(&layout, copy.index, to)
+        });
+        assert_eq!(std::fs::read_dir(layout.snapshots()).unwrap().count(), 4);
+        snapshots::remove_outgoing(&layout, one);
+        assert!(!for_one.exists());
+        assert!(for_other.exists() && being_made.iter().all(|dir| dir.exists()));
+    }
 }

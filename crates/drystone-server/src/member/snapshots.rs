@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 /// How often to check whether a replaced store still has readers.
@@ -29,7 +30,14 @@ pub(crate) fn outgoing(layout: &Layout, index: LogIndex, to: MemberId) -> PathBu
     layout.snapshots().join(format!("to-{to}-{:016x}", index.0))
 }
 
-/// Removes the checkpoints made for a member.
+/// A new path for a checkpoint that is being made, and has no index yet. Only its maker removes it.
+pub(crate) fn unfinished(layout: &Layout, to: MemberId) -> PathBuf {
+    static MADE: AtomicU64 = AtomicU64::new(0);
+    let number = MADE.fetch_add(1, Ordering::Relaxed);
+    layout.snapshots().join(format!("to-{to}.{number}-{:016x}", 0))
+}
+
+/// Removes the finished checkpoints for a member.
 pub(crate) fn remove_outgoing(layout: &Layout, to: MemberId) {
     let prefix = format!("to-{to}-");
     let Ok(entries) = std::fs::read_dir(layout.snapshots()) else { return };

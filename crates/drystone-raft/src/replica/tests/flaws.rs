@@ -141,6 +141,30 @@ fn a_snapshot_that_is_offered_is_not_requested_again() {
 }
 
 #[test]
+fn a_snapshot_goes_only_to_the_peer_that_it_was_offered_to() {
+    let mut replica = leader();
+    replica.propose("x".into()).unwrap();
+    settle(&mut replica);
+    replica.step(ack(THREE, 1, 2)).unwrap();
+    settle(&mut replica);
+    replica.compact_log(LogIndex(2));
+    replica.report_unreachable(TWO);
+    let snapshot = SnapshotMeta {
+        conf_state: conf(&[1, 2, 3], &[]),
+        index: LogIndex(2),
+        term: Term(1),
+        data: Bytes::new(),
+    };
+    replica.offer_snapshot(snapshot.clone(), &[THREE]).unwrap();
+    replica.step(from(TWO, MessageKind::HeartbeatResponse, 1)).unwrap();
+    assert_eq!(settle(&mut replica).wanted, [TWO]);
+    assert_eq!(peer(&replica, TWO).state, PeerState::Probe);
+    replica.offer_snapshot(snapshot, &[]).unwrap();
+    replica.step(from(TWO, MessageKind::HeartbeatResponse, 1)).unwrap();
+    assert_eq!(peer(&replica, TWO).state, PeerState::Snapshot { index: LogIndex(2) });
+}
+
+#[test]
 fn a_late_hint_leaves_next_above_matched() {
     let mut replica = leader();
     for _ in 0..9 {
