@@ -24,7 +24,8 @@ pub enum Error {
         #[source]
         source: io::Error,
     },
-    /// Bytes that had been synced are damaged, in two consecutive reads. Nothing was changed.
+    /// Bytes that had been synced are damaged or fail with EIO, in two consecutive reads. Nothing was
+    /// changed.
     #[error("the log is damaged in {} at byte {offset}: {reason}", file.display())]
     Corrupt {
         /// The damaged file.

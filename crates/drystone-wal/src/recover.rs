@@ -14,7 +14,9 @@ use crate::state::{Base, LogState, Marker};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use drystone_types::{Entry, EntryKind, LogIndex, MemberId, Term};
+use rustix::io::Errno;
 use std::collections::VecDeque;
+use std::io;
 use std::path::{Path, PathBuf};
 
 /// Smaller entries are copied out of the read buffer, so that they do not keep the whole buffer in
@@ -23,6 +25,9 @@ const SHARED_BYTES_MIN: usize = 256 << 10;
 
 /// How often a log is read before opening it fails.
 const READINGS_MAX: u32 = 4;
+
+/// The unit in which the system reads a file.
+const PAGE_BYTES: u32 = 4096;
 
 /// One segment by its name.
 #[derive(Clone, Debug)]
@@ -220,7 +225,8 @@ impl OpenSegment {
             file.drop_cached();
         }
         let mut head = [0; SEGMENT_HEADER];
-        let read = file.read_at(0, &mut head).map_err(Error::io("read", &path))?;
+        let read =
+            file.read_at(0, &mut head).map_err(|error| read_error(&*file, &path, 0, error))?;
         let header = SegmentHeader::decode(&head[..read]).map_err(|reason| {
             let known = "; a segment gets its name after its header was synced";
             Error::corrupt(&path, 0, format!("{reason}{known}"))
@@ -247,11 +253,12 @@ impl OpenSegment {
     /// a valid record that was replaced, which the next one then does not follow.
     fn confirm_end(&self, cursor: &mut Cursor<'_>) -> Result<(), Error> {
         let mut seen = cursor.unproven();
-        seen.extend_from_slice(&cursor.rejected().map_err(Error::io("read", &self.path))?);
+        seen.extend_from_slice(&cursor.rejected().map_err(|error| self.unread(cursor.at, error))?);
         let mut again = vec![0; seen.len()];
         self.file.drop_cached();
         let offset = u64::from(cursor.claimed);
-        let read = self.file.read_at(offset, &mut again).map_err(Error::io("read", &self.path))?;
+        let read = self.file.read_at(offset, &mut again);
+        let read = read.map_err(|error| self.unread(cursor.claimed, error))?;
         if again[..read] == *seen {
             return Ok(());
         }
@@ -262,13 +269,40 @@ impl OpenSegment {
     fn stopped(&self, offset: u32, stop: Stop, known: &str) -> Error {
         match stop {
             Stop::Invalid(reason) => self.corrupt(offset, format!("{reason}{known}")),
-            Stop::Io(error) => Error::io("read", &self.path)(error),
+            Stop::Io(error) => self.unread(offset, error),
         }
+    }
+
+    fn unread(&self, from: u32, error: io::Error) -> Error {
+        read_error(&*self.file, &self.path, from, error)
     }
 
     fn corrupt(&self, offset: u32, reason: impl Into<String>) -> Error {
         Error::corrupt(&self.path, offset, reason)
     }
+}
+
+/// The error for a failed read at `from` or later. An EIO that repeats is how a disk reports a bad sector,
+/// so it is damage. It is named by its page, which does not depend on where the read began.
+fn read_error(file: &dyn DiskFile, path: &Path, from: u32, error: io::Error) -> Error {
+    let is_eio = |error: &io::Error| Errno::from_io_error(error) == Some(Errno::IO);
+    if is_eio(&error) {
+        let mut page = [0; PAGE_BYTES as usize];
+        for offset in (from - from % PAGE_BYTES..u32::MAX).step_by(page.len()) {
+            match file.read_at(u64::from(offset), &mut page) {
+                Ok(1..) => {}
+                Err(again) if is_eio(&again) => {
+                    return Error::corrupt(
+                        path,
+                        offset,
+                        format!("the disk cannot read it: {again}"),
+                    );
+                }
+                Ok(0) | Err(_) => break,
+            }
+        }
+    }
+    Error::io("read", path)(error)
 }
 
 /// Applies records in the order in which they were written.
@@ -371,7 +405,7 @@ impl Replay {
         // byte 800 be invalid. If one behind it says "800 bytes were synced", both belong to a
         // batch that may never have been synced, and the log ends at 800. If it says "960", the
         // record was durable and may have been acknowledged, so cutting it off would lose data.
-        match cursor.behind().map_err(Error::io("read", &segment.path))? {
+        match cursor.behind().map_err(|error| segment.unread(at, error))? {
             TailKind::Nothing => Ok(None),
             TailKind::Torn => {
                 mark!("wal.torn_tail_cut");

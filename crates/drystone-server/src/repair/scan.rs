@@ -4,9 +4,11 @@ use crate::auth::access::Authority;
 use crate::integrity::corrupt::frozen;
 use crate::member::cluster::Cluster;
 use drystone_backend::{Backend, Table};
+use drystone_types::text::with_sources;
 use drystone_types::{LogIndex, Revision};
-use drystone_wal::{FsDisk, Identity, Wal};
+use drystone_wal::{Error, FsDisk, Identity, Wal};
 use std::convert::Infallible;
+use std::io::ErrorKind;
 use std::ops::{Bound, ControlFlow};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -75,11 +77,12 @@ fn read_piece(store: &dyn Backend, table: Table, from: &[u8]) -> Option<Vec<u8>>
 }
 
 async fn scan_log(cluster: &Cluster) {
-    let mut damage = log_damage(cluster).await;
+    let Some(mut damage) = log_damage(cluster).await else { return };
     // The log is written meanwhile. A record or a segment that has just changed reads differently later.
     if damage.is_some() {
         sleep(PAUSE).await;
-        damage = log_damage(cluster).await.filter(|again| Some(again) == damage.as_ref());
+        let Some(again) = log_damage(cluster).await else { return };
+        damage = damage.filter(|first| Some(first) == again.as_ref());
     }
     let was_damaged = cluster.status.is_log_damaged.swap(damage.is_some(), Ordering::AcqRel);
     if let Some(error) = damage.filter(|_| !was_damaged) {
@@ -90,10 +93,20 @@ async fn scan_log(cluster: &Cluster) {
     }
 }
 
-async fn log_damage(cluster: &Cluster) -> Option<String> {
+/// The damage in the log, if there is any. `None` if that is unknown, because it could not be read.
+async fn log_damage(cluster: &Cluster) -> Option<Option<String>> {
     let (dir, own) =
         (cluster.layout.wal().to_owned(), Identity { cluster: cluster.id, member: cluster.member });
     let read = spawn_blocking(move || Wal::inspect(&FsDisk, &dir, own, LogIndex(u64::MAX)));
-    let error = read.await.ok()?.err()?;
-    matches!(error, drystone_wal::Error::Corrupt { .. }).then(|| error.to_string())
+    match read.await.ok()? {
+        // Only the end reads differently each time, where the log is being written.
+        Ok(_) | Err(Error::Unsteady { .. }) => Some(None),
+        Err(error @ Error::Corrupt { .. }) => Some(Some(error.to_string())),
+        // A segment was dropped meanwhile.
+        Err(Error::Io { source, .. }) if source.kind() == ErrorKind::NotFound => None,
+        Err(error) => {
+            tracing::warn!(error = with_sources(&error), "the scan cannot read the log");
+            None
+        }
+    }
 }
