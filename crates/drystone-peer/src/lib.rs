@@ -43,7 +43,8 @@
 //! `examples/two_members.rs` connects two transports.
 //!
 //! # Invariants
-//! * Messages of one channel arrive in the order in which they were sent, or not at all.
+//! * Messages of one channel arrive in the order in which they were sent, or not at all. One that waits
+//!   for a POST may be merged into an earlier one of its kind.
 //! * Every queue has a bound in messages and one in bytes; [`Transport::send`] never waits.
 //! * No bytes from the network cause a panic, and memory is proportional to the received bytes, not
 //!   to an announced length.

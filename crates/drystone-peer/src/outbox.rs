@@ -100,6 +100,28 @@ impl<T: Weigh> Outbox<T> {
         Ok(())
     }
 
+    /// Lets `merge` add an item to the last queued one that `is_alike` accepts, if the two together stay
+    /// within `merged_bytes_max`. Returns the item if that is not done.
+    pub(crate) fn merge(
+        &self,
+        item: T,
+        merged_bytes_max: usize,
+        is_alike: impl Fn(&T) -> bool,
+        merge: impl FnOnce(&mut T, T) -> Option<T>,
+    ) -> Option<T> {
+        let inner = &mut *self.inner.lock();
+        let Some(queued) = inner.queue.iter_mut().rfind(|queued| is_alike(queued)) else {
+            return Some(item);
+        };
+        let (before, added) = (queued.weight(), item.weight());
+        if before + added > merged_bytes_max || inner.bytes + added > self.bounds.bytes_max {
+            return Some(item);
+        }
+        let rest = merge(queued, item);
+        inner.bytes = inner.bytes - before + queued.weight();
+        rest
+    }
+
     /// Makes the caller the only reader. The former one is ended, and its queued items are dropped:
     /// returns their number.
     pub(crate) fn attach(&self) -> (Ticket, usize) {

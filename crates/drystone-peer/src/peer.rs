@@ -1,6 +1,7 @@
 //! One peer: its URLs, its channels, and the choice of the channel for a message.
 
 pub(crate) mod deliver;
+mod merge;
 mod pipeline;
 pub(crate) mod prober;
 mod stream_in;
@@ -130,6 +131,7 @@ pub(crate) struct Peer {
     urls: Mutex<Urls>,
     streams: [Outbox<Message>; 2],
     lanes: [Outbox<Message>; 2],
+    is_posting: [AtomicBool; 2],
 }
 
 impl Weigh for Message {
@@ -164,6 +166,7 @@ impl Peer {
             urls: Mutex::new(Urls { list: urls, at: 0 }),
             streams: [Outbox::new(stream), Outbox::new(stream)],
             lanes: [Outbox::new(lane), Outbox::new(lane)],
+            is_posting: Default::default(),
         });
         for lane in 0..peer.lanes.len() {
             let (ticket, _) = peer.lanes[lane].attach();
@@ -203,15 +206,29 @@ impl Peer {
         let outcome = match self.stream(first).push(message) {
             Err(Refused::Detached(message)) if is_append => {
                 match self.stream(StreamKind::Message).push(message) {
-                    Err(Refused::Detached(message)) => self.lanes[lane].push(message),
+                    Err(Refused::Detached(message)) => self.post(lane, message),
                     outcome => outcome,
                 }
             }
-            Err(Refused::Detached(message)) => self.lanes[lane].push(message),
+            Err(Refused::Detached(message)) => self.post(lane, message),
             outcome => outcome,
         };
         if outcome.is_err() {
             self.lost(1);
+        }
+    }
+
+    /// Queues a message for a POST. While the lane waits for a response, it is merged with a queued one if
+    /// that is possible.
+    fn post(&self, lane: usize, message: Message) -> Result<(), Refused<Message>> {
+        let (outbox, kind) = (&self.lanes[lane], message.kind);
+        if !self.is_posting[lane].load(Ordering::Relaxed) {
+            return outbox.push(message);
+        }
+        let is_alike = |queued: &Message| queued.kind == kind;
+        match outbox.merge(message, merge::MERGED_BYTES_MAX, is_alike, merge::merge) {
+            Some(message) => outbox.push(message),
+            None => Ok(()),
         }
     }
 

@@ -86,6 +86,41 @@ struct State {
     round_trip: Option<Duration>,
     probes: u64,
     clock_difference_nanos: Option<i64>,
+    log: ActivityLog,
+}
+
+/// Decides which changes of a peer's activity are logged. A peer that takes some calls and refuses others,
+/// as one that is being repaired does, changes ten times a second.
+#[derive(Debug, Default)]
+struct ActivityLog {
+    /// What the last line has said.
+    says_active: bool,
+    last_failure: Option<Instant>,
+    last_warning: Option<Instant>,
+}
+
+impl ActivityLog {
+    /// A failure after so long without one is always logged.
+    const STEADY: Duration = Duration::from_secs(1);
+    /// Other failures are logged once in this time.
+    const PAUSE: Duration = Duration::from_secs(10);
+
+    fn logs_success(&mut self) -> bool {
+        !std::mem::replace(&mut self.says_active, true)
+    }
+
+    fn logs_failure(&mut self, now: Instant) -> bool {
+        let is_older = |time: Option<Instant>, age| time.is_none_or(|time| now - time >= age);
+        let is_due =
+            is_older(self.last_failure, Self::STEADY) || is_older(self.last_warning, Self::PAUSE);
+        self.last_failure = Some(now);
+        if !self.says_active || !is_due {
+            return false;
+        }
+        self.says_active = false;
+        self.last_warning = Some(now);
+        true
+    }
 }
 
 /// Activity of one peer, determined by every call to it.
@@ -107,8 +142,8 @@ impl Health {
         let now = Instant::now();
         state.last_contact = Some(now);
         state.last_failure = None;
-        if state.active_since.is_none() {
-            state.active_since = Some(now);
+        state.active_since.get_or_insert(now);
+        if state.log.logs_success() {
             drop(state);
             tracing::info!(peer = %self.id, "peer became active");
         }
@@ -120,9 +155,12 @@ impl Health {
         let mut state = self.state.lock();
         state.last_failure = Some(format!("{action}: {reason}"));
         let was_active = state.active_since.take().is_some();
+        let is_logged = state.log.logs_failure(Instant::now());
         drop(state);
         if was_active {
             self.counters.disconnects.add(1);
+        }
+        if is_logged {
             tracing::warn!(
                 peer = %self.id, action, error = reason,
                 "peer became inactive (message send to peer failed)"
@@ -175,5 +213,29 @@ impl Health {
             snapshots_failed: counters.snapshots_failed.get(),
             snapshots_in_flight: 0,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_peer_that_fails_every_other_call_is_logged_once_in_ten_seconds() {
+        let (mut log, began) = (ActivityLog::default(), Instant::now());
+        let at = |tenths: u64| began + Duration::from_millis(100 * tenths);
+        let mut warnings = Vec::new();
+        for tenths in 0..250 {
+            log.logs_success();
+            if log.logs_failure(at(tenths)) {
+                warnings.push(tenths);
+            }
+        }
+        assert_eq!(warnings, [0, 100, 200]);
+        // It works for a while, and then stops for good.
+        assert!(!log.logs_success(), "the last line says that it is active");
+        assert!(log.logs_failure(at(270)));
+        assert!(!log.logs_failure(at(400)));
+        assert!(log.logs_success());
     }
 }

@@ -12,6 +12,7 @@ use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Method, StatusCode};
 use std::future::poll_fn;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 /// Sends one lane's messages in order over one connection. Appends and other messages have separate
 /// lanes, as they have separate streams: a slow append delays no heartbeat.
@@ -24,7 +25,10 @@ pub(crate) async fn run(peer: Arc<Peer>, lane: usize, ticket: Ticket) {
             return;
         }
         for message in batch.drain(..) {
-            match post(&peer, &mut open, &message).await {
+            peer.is_posting[lane].store(true, Ordering::Relaxed);
+            let posted = post(&peer, &mut open, &message).await;
+            peer.is_posting[lane].store(false, Ordering::Relaxed);
+            match posted {
                 Ok(()) => peer.health.activate(),
                 Err(error) => {
                     if matches!(error, CallError::Removed) {

@@ -76,6 +76,39 @@ async fn posts_serve_where_there_is_no_stream() {
     b.stop().await;
 }
 
+/// Each post takes a round trip, so a queue of responses would delay a proposal by many.
+#[tokio::test]
+async fn a_proposal_does_not_wait_behind_responses_that_a_later_one_replaces() {
+    let a = Node::start(A).await;
+    let b = Node::start(B).await;
+    // The link to B holds everything back until it is opened.
+    let link = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", link.local_addr().unwrap());
+    a.transport.add_remote(B, vec![url.parse().unwrap()]);
+    let message = |kind, index| Message {
+        index: drystone_types::LogIndex(index),
+        ..Message::new(kind, A, B, Term(3))
+    };
+    a.transport.send(vec![message(MessageKind::HeartbeatResponse, 0)]);
+    let (mut from_a, _) = link.accept().await.unwrap();
+    for index in 1..=500 {
+        let heartbeat = message(MessageKind::HeartbeatResponse, 0);
+        a.transport.send(vec![message(MessageKind::AppendResponse, index), heartbeat]);
+    }
+    let entries = vec![drystone_types::Entry { data: "put".into(), ..Default::default() }];
+    let proposal = Message { entries, ..Message::new(MessageKind::Propose, A, B, Term(0)) };
+    a.transport.send(vec![proposal; 100]);
+    let mut to_b = tokio::net::TcpStream::connect(&b.address).await.unwrap();
+    tokio::spawn(async move { tokio::io::copy_bidirectional(&mut from_a, &mut to_b).await });
+    eventually("four posts", || b.messages().len() == 4).await;
+    let received = b.messages();
+    assert_eq!(received[1], message(MessageKind::AppendResponse, 500));
+    assert_eq!(received[3].entries.len(), 100);
+    assert_eq!(a.status(B).dropped_messages, 0);
+    a.stop().await;
+    b.stop().await;
+}
+
 #[tokio::test]
 async fn a_peer_that_comes_back_is_found_again() {
     let (a, b) = pair().await;
