@@ -132,4 +132,6 @@ pub(super) fn flush(cluster: &Cluster) {
     let durable =
         backend.flush().unwrap_or_else(|error| fatal("failed to flush the store", &error));
     cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
+    // A flush has the role of etcd's snapshot, and scripts wait for this line of etcd.
+    tracing::info!("snapshot-index" = durable.index.0, "saved snapshot to disk");
 }
