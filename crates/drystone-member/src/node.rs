@@ -3,6 +3,8 @@
 mod commit;
 mod decisions;
 mod effects;
+mod hand_over;
+mod quarantine;
 mod snapshots;
 mod stall;
 
@@ -22,6 +24,8 @@ use drystone_raft::{
     Replica, Role, Status, StepError,
 };
 use drystone_types::{ConfState, Entry, LogIndex, MemberId};
+use hand_over::{Connected, HandOver};
+use quarantine::QuarantineTicks;
 use snapshots::Transfer;
 use stall::Stall;
 use std::collections::{BTreeMap, VecDeque};
@@ -75,6 +79,8 @@ pub struct Node<R> {
     served: VecDeque<(LogIndex, Vec<R>)>,
     /// Members that a snapshot is made for or sent to, and how far it is.
     snapshots_under_way: BTreeMap<MemberId, Transfer>,
+    /// Snapshots that could not be made since the last one that could.
+    snapshots_failed: u64,
     /// Revokes of leases that are in the log and not applied yet; only while this member leads.
     revokes: PendingRevokes,
     /// Decisions that wait for a quorum.
@@ -85,8 +91,10 @@ pub struct Node<R> {
     stall: Stall,
     /// Work for the apply side that waits for a durable commit index.
     held: HeldWork,
-    /// Ticks since this member was quarantined; `None` while it is not.
-    quarantined_ticks: Option<usize>,
+    /// `None` while this member is not quarantined.
+    quarantine: Option<QuarantineTicks>,
+    connected: Connected,
+    hand_over: Option<HandOver>,
     /// The limit that this member's additions of learners carry.
     learners_max: Option<usize>,
 }
@@ -111,11 +119,14 @@ impl<R> Node<R> {
             pending: Effects::default(),
             served: VecDeque::new(),
             snapshots_under_way: BTreeMap::new(),
+            snapshots_failed: 0,
             revokes: PendingRevokes::default(),
             unconfirmed: 0,
             decided: Vec::new(),
             stall: Stall::new(applied),
-            quarantined_ticks: None,
+            quarantine: None,
+            connected: Connected::default(),
+            hand_over: None,
             learners_max: None,
         }
     }
@@ -134,6 +145,8 @@ impl<R> Node<R> {
     /// goes on. While either is stalled, this member does not campaign, and does not take over
     /// leadership.
     pub fn tick(&mut self) {
+        self.tick_quarantine();
+        self.tick_hand_over();
         self.check_for_stalls();
         self.replica.tick();
         self.age_snapshots();
@@ -149,7 +162,17 @@ impl<R> Node<R> {
     /// [`StepError`]; log a warning with the sender. After [`StepError::SecondProcess`] and
     /// [`StepError::UnknownLeader`] the member must end.
     pub fn receive(&mut self, message: Message) -> Result<(), StepError> {
-        self.replica.step(message)
+        use MessageKind::{AppendResponse, HeartbeatResponse, VoteResponse};
+        let (from, kind) = (message.from, message.kind);
+        self.replica.step(message)?;
+        // Raft takes responses only from members, so their number is bounded.
+        if matches!(kind, AppendResponse | HeartbeatResponse | VoteResponse) {
+            self.connected.responded(from);
+        }
+        if self.replica.leader() == Some(from) {
+            self.saw_leader();
+        }
+        Ok(())
     }
 
     /// Proposes a command. It is not durable, and may yet be lost: only its application
@@ -218,7 +241,9 @@ impl<R> Node<R> {
     /// # Errors
     /// [`LeadError`] when this member does not lead, or `to` does not vote.
     pub fn transfer_leader(&mut self, to: MemberId) -> Result<(), LeadError> {
-        self.replica.transfer_leader(to)
+        self.replica.transfer_leader(to)?;
+        self.hand_over = None;
+        Ok(())
     }
 
     /// Asks the leader to hand its leadership to this member. It has no effect when there is no
@@ -323,7 +348,14 @@ impl<R> Node<R> {
 
     /// Messages to `to` do not get through.
     pub fn unreachable(&mut self, to: MemberId) {
+        self.connected.lost(to);
         self.replica.report_unreachable(to);
+    }
+
+    /// The connections of `peer` have closed, and no new one can be opened.
+    pub(crate) fn disconnected(&mut self, peer: MemberId) {
+        self.connected.lost(peer);
+        self.replica.report_disconnected(peer);
     }
 
     /// Campaigns at once if this member is the only voter, instead of waiting for an election
@@ -345,23 +377,6 @@ impl<R> Node<R> {
         if self.replica.leader().is_none() {
             let _ = self.replica.campaign();
         }
-    }
-
-    /// Hands leadership to the follower with the most of the log, if this member leads and there is
-    /// one; returns its id.
-    pub fn hand_over(&mut self) -> Option<MemberId> {
-        if self.replica.role() != Role::Leader {
-            return None;
-        }
-        let status = self.replica.status();
-        let successor = status
-            .peers
-            .iter()
-            .filter(|peer| !peer.learner && peer.id != status.id && peer.recently_active)
-            .max_by_key(|peer| peer.matched)?
-            .id;
-        self.replica.transfer_leader(successor).ok()?;
-        Some(successor)
     }
 
     /// What raft knows at this moment. Costs a little for each peer.
@@ -515,6 +530,11 @@ impl<R> Node<R> {
         }
         let elected = !now.leader.is_none() && now.leader != self.leadership.leader;
         self.leadership = now;
+        if now.is_leader {
+            self.saw_leader();
+        } else {
+            self.hand_over = None;
+        }
         // Another leader may overrule the entries that were looked at.
         self.revokes = PendingRevokes::default();
         self.decided.clear();

@@ -204,6 +204,8 @@ pub(crate) struct Process {
     /// What its proposals carry; `None` while it runs the release that knew no feature levels.
     pub(crate) settings: Option<EntrySettings>,
     pub(crate) quarantine: Quarantine,
+    /// Its ticks in quarantine since it has led, or had a heartbeat of its leader.
+    pub(crate) leaderless_ticks: usize,
     /// The revision after which its digests differ from the others'.
     pub(crate) differs_after: Option<i64>,
     // The log's.

@@ -68,7 +68,7 @@ pub enum Input<C: Replies> {
     Transfer(MemberId, C::Reply<Result<(), EtcdError>>),
     /// Ask the leader to hand its leadership to this member, then answer.
     TakeOver(C::Reply<()>),
-    /// Hand leadership to the most advanced follower, then answer.
+    /// Hand leadership to the most advanced follower that is connected, then answer.
     HandOver(C::Reply<()>),
     /// Another loop made progress: look at [`Progress`].
     Wake,
@@ -106,7 +106,7 @@ pub struct Progress {
     pub applied: LogIndex,
     /// The newest entry that the store holds durably.
     pub flushed: LogIndex,
-    /// A quarantined member neither leads nor calls elections.
+    /// A quarantined member leads only to hand over.
     pub is_quarantined: bool,
 }
 
@@ -167,21 +167,23 @@ pub struct Round<C: Replies> {
     /// Whether this member leads and its heartbeats left later than by one whole tick.
     pub is_heartbeat_late: bool,
     committed: LogIndex,
+    is_quarantined: bool,
     answers: Vec<ConsensusAnswer<C>>,
 }
 
 impl<C: Replies> Round<C> {
     /// Carries out the effects of the round. The order of these steps matters.
     pub fn carry_out(self, driver: &mut impl ConsensusDriver<C>) {
-        let Self { effects, committed, answers, .. } = self;
+        let Self { effects, committed, is_quarantined, answers, .. } = self;
         for answer in answers {
             driver.answer(answer);
         }
         if let Some(leadership) = effects.leadership {
             driver.leadership_changed(leadership);
             // Before the entries of the new term: the apply loop starts the clocks of leases at the
-            // first entry of a term that this member leads.
-            driver.apply(ApplyInput::Lead(leadership));
+            // first entry of a term that this member leads. The leases of a quarantined one may be wrong.
+            let is_leader = leadership.is_leader && !is_quarantined;
+            driver.apply(ApplyInput::Lead(Leadership { is_leader, ..leadership }));
         }
         driver.committed(committed);
         // Before the log: followers write the entries while this member writes its own copy.
@@ -327,7 +329,7 @@ impl<C: Replies> ConsensusLoop<C> {
             }
             Input::Read(read) => self.read(read),
             Input::Peer(Message { kind: MessageKind::Unreachable, from, .. }) => {
-                self.node.replica().report_disconnected(from)
+                self.node.disconnected(from)
             }
             Input::Peer(message) => return self.receive(message),
             Input::Unreachable(id) => self.node.unreachable(id),
@@ -464,6 +466,7 @@ impl<C: Replies> ConsensusLoop<C> {
             has_ticked,
             is_heartbeat_late,
             committed: self.node.committed(),
+            is_quarantined: progress.is_quarantined,
             answers: std::mem::take(&mut self.answers),
         }
     }

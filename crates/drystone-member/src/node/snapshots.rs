@@ -54,6 +54,9 @@ const OFFER_TICKS_MAX: usize = 20;
 const INSTALL_TICKS_MAX: usize = 36_000;
 /// A member that needs more rounds is slower than the writers, and would never catch up.
 const ROUNDS_MAX: usize = 10;
+/// Failed snapshots before the first hand-over, and the most between two.
+const FAILURES_MIN: u64 = 4;
+const FAILURES_MAX: u64 = 256;
 
 impl<R> Node<R> {
     /// A snapshot is ready to be streamed to `to`.
@@ -70,8 +73,9 @@ impl<R> Node<R> {
             // takes; an offer would lapse before.
             return Ok(());
         }
-        if self.quarantined_ticks.is_some() {
-            self.snapshot_failed(to);
+        self.snapshots_failed = 0;
+        if self.quarantine.is_some() {
+            self.snapshots_under_way.remove(&to);
             return Ok(());
         }
         self.replica.offer_snapshot(meta, &[to]).inspect_err(|_| {
@@ -119,7 +123,7 @@ impl<R> Node<R> {
                 self.snapshots_under_way.get(peer),
                 Some(Transfer::Making | Transfer::Sent)
             );
-            if !is_under_way {
+            if !is_under_way && self.quarantine.is_none() {
                 mark!("member.snapshot_wanted");
                 self.snapshots_under_way.insert(*peer, Transfer::Making);
                 self.pending.snapshots_wanted.push(*peer);
@@ -133,9 +137,20 @@ impl<R> Node<R> {
         }
     }
 
-    /// No snapshot for `to` could be made; it is requested again while `to` needs one.
+    /// No snapshot for `to` could be made; it is requested again while `to` needs one. After several
+    /// failures in a row this member hands its leadership over, since another may be able to make one.
     pub fn snapshot_failed(&mut self, to: MemberId) {
         self.snapshots_under_way.remove(&to);
+        self.snapshots_failed += 1;
+        let failures = self.snapshots_failed;
+        // The intervals grow, because all members may have the same fault.
+        let interval = failures.next_power_of_two().clamp(FAILURES_MIN, FAILURES_MAX);
+        if failures.is_multiple_of(interval) && self.hand_over().is_some() {
+            tracing::warn!(
+                failures,
+                "this member cannot make snapshots, and gives up its leadership"
+            );
+        }
     }
 
     /// A snapshot's transfer to `to` ended.

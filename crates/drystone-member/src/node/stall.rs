@@ -85,18 +85,10 @@ impl Stall {
 }
 
 impl<R> Node<R> {
-    /// A quarantined member does not campaign, gives up leadership and sends no snapshots. It goes on
-    /// voting and storing entries, since its log is not affected.
-    pub fn set_quarantined(&mut self, is_quarantined: bool) {
-        self.quarantined_ticks = is_quarantined.then_some(self.quarantined_ticks.unwrap_or(0));
-        self.hold_back();
-    }
-
-    fn hold_back(&mut self) {
+    /// Tells raft whether this member may campaign.
+    pub(super) fn hold_back(&mut self) {
         let stalled = self.stall.reported.is_some() && !mutant!("member.campaigns_while_stalled");
-        let quarantined =
-            self.quarantined_ticks.is_some() && !mutant!("member.campaigns_in_quarantine");
-        self.replica.hold_back(stalled || quarantined);
+        self.replica.hold_back(stalled || self.is_held_back_by_quarantine());
     }
 
     /// Counts one tick for both sides. While one is stalled, this member does not campaign, and
@@ -116,9 +108,9 @@ impl<R> Node<R> {
             }
         }
         self.hold_back();
-        self.quarantined_ticks = self.quarantined_ticks.map(|ticks| ticks.saturating_add(1));
+        let quarantined = self.quarantine.as_ref().map(|ticks| ticks.leading);
         let stalled = stalled.filter(|_| !mutant!("member.stalled_leader_stays"));
-        let overdue = stalled.map(|(_, ticks)| ticks - election_ticks).max(self.quarantined_ticks);
+        let overdue = stalled.map(|(_, ticks)| ticks - election_ticks).max(quarantined);
         if let Some(overdue_ticks) = overdue
             && self.replica.role() == Role::Leader
         {
@@ -137,7 +129,7 @@ impl<R> Node<R> {
         if overdue_ticks > self.replica.election_ticks() / 2 {
             mark!("member.stalled_leader_stepped_down");
             self.replica.step_down();
-        } else if self.replica.status().transferee.is_none() && self.hand_over().is_some() {
+        } else if self.hand_over().is_some() {
             mark!("member.stalled_leader_handed_over");
         }
     }

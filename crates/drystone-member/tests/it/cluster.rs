@@ -50,6 +50,8 @@ pub(crate) struct Cluster {
     /// While it is set, snapshots are on their way and do not arrive.
     pub(crate) slow_snapshots: bool,
     on_their_way: Vec<Message>,
+    /// Members that cannot make snapshots.
+    pub(crate) failing_snapshots: Vec<MemberId>,
     /// Snapshots that members installed.
     pub(crate) installed: usize,
     catchup_entries: u64,
@@ -86,6 +88,7 @@ impl Cluster {
             loss: 0.0,
             slow_snapshots: false,
             on_their_way: Vec::new(),
+            failing_snapshots: Vec::new(),
             installed: 0,
             catchup_entries,
             log_bytes_max,
@@ -230,6 +233,11 @@ impl Cluster {
     pub(crate) fn members_of(&self, id: MemberId) -> Vec<MemberId> {
         let member = self.members[&id].as_ref().unwrap();
         member.applier.machine().membership().conf_state().voters
+    }
+
+    /// The node of a member that runs.
+    pub(crate) fn node(&mut self, id: MemberId) -> &mut Node<u64> {
+        &mut self.members.get_mut(&id).unwrap().as_mut().unwrap().node
     }
 
     pub(crate) fn is_up(&self, id: MemberId) -> bool {
@@ -427,6 +435,10 @@ impl Cluster {
         }
         for to in effects.snapshots_wanted {
             busy = true;
+            if self.failing_snapshots.contains(&id) {
+                member.node.snapshot_failed(to);
+                continue;
+            }
             let machine = member.applier.machine();
             let applied = machine.applied();
             let meta = drystone_raft::SnapshotMeta {

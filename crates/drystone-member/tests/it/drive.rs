@@ -12,7 +12,7 @@ use drystone_member::drive::{
 use drystone_member::{
     Append, Applier, ApplierConfig, Founding, Leadership, LogWriter, Node, NodeConfig, Work,
 };
-use drystone_raft::{ConfChange, Config, Message, Recovered, Replica};
+use drystone_raft::{ConfChange, Config, Message, MessageKind, Recovered, Replica};
 use drystone_types::{
     Applied, ClusterId, Entry, EntryKind, HardState, LogIndex, MemberId, RevisionEvents, Term,
 };
@@ -88,6 +88,8 @@ struct Recorder {
     proposed: Vec<bytes::Bytes>,
     hard_state: Option<HardState>,
     persisted: u64,
+    /// Whether the apply loop was told to time leases.
+    times_leases: bool,
 }
 
 impl ConsensusDriver<ByNumber> for Recorder {
@@ -110,7 +112,11 @@ impl ConsensusDriver<ByNumber> for Recorder {
             self.proposed.extend(data.filter(|data| !data.is_empty()));
         }
     }
-    fn apply(&mut self, _: ApplyInput<ByNumber>) {}
+    fn apply(&mut self, input: ApplyInput<ByNumber>) {
+        if let ApplyInput::Lead(leadership) = input {
+            self.times_leases = leadership.is_leader;
+        }
+    }
     fn release(&mut self, _: Vec<u64>) {}
 }
 
@@ -320,4 +326,31 @@ fn applied(apply: &mut ApplyLoop<ByNumber>, entries: Vec<Entry>) -> Recorder {
         batch.carry_out(&mut recorder);
     }
     recorder
+}
+
+#[test]
+fn a_quarantined_member_that_is_elected_times_no_leases() {
+    for is_quarantined in [false, true] {
+        let (mut consensus, mut recorder) = (consensus(&["a", "b", "c"]), Recorder::default());
+        let is_elected = (1..100).any(|ticks| {
+            let persisted = recorder.persisted;
+            let progress = Progress { persisted, is_quarantined, ..Progress::default() };
+            let round = consensus.finish_round(ticks * TICK, progress, |_| true);
+            let after_sync = round.effects.append.iter().flat_map(|append| &append.then_send);
+            for request in round.effects.send.iter().chain(after_sync) {
+                let kind = match request.kind {
+                    MessageKind::PreVote => MessageKind::PreVoteResponse,
+                    MessageKind::Vote => MessageKind::VoteResponse,
+                    _ => continue,
+                };
+                let granted = Message::new(kind, request.to, request.from, request.term);
+                consensus.take(Input::Peer(granted)).unwrap();
+            }
+            let leads = round.effects.leadership.is_some_and(|it| it.is_leader);
+            round.carry_out(&mut recorder);
+            leads
+        });
+        assert!(is_elected);
+        assert_eq!(recorder.times_leases, !is_quarantined);
+    }
 }

@@ -30,8 +30,9 @@ fn a_stalled_leader_without_a_successor_steps_down_within_two_election_timeouts(
             bench.leads()
         });
         assert!(led.count() < 2 * ELECTION, "{works:?}");
-        let took_over = bench.sent(MessageKind::TimeoutNow);
-        assert_eq!(took_over, usize::from(acknowledge), "{works:?}");
+        let asked = bench.sent.iter().filter(|it| it.kind == MessageKind::TimeoutNow);
+        let asked = Vec::from_iter(asked.map(|message| message.to));
+        assert_eq!(asked, if acknowledge { vec![THREE, TWO] } else { Vec::new() }, "{works:?}");
         // And it does not come back by itself.
         for _ in 0..10 * ELECTION {
             bench.tick();

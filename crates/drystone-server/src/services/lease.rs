@@ -58,6 +58,10 @@ pub(crate) async fn time_to_live_here(
     request: &LeaseTimeToLiveRequest,
 ) -> Result<LeaseTimeToLiveResponse, EtcdError> {
     proposer.reader.confirm_read().await?;
+    // Another member asks a quarantined leader too. It asks again after the hand-over.
+    if proposer.cluster.quarantine.get().is_some() {
+        return Err(EtcdError::Corrupt);
+    }
     let id = LeaseId(request.id);
     let own = Authority::of_this_member();
     let found =

@@ -291,6 +291,7 @@ impl World {
             own_change: None,
             settings: (!is_earlier_release).then_some(flags),
             quarantine,
+            leaderless_ticks: 0,
             differs_after: None,
             log_reader: log.reader(),
             log: LogLoop::new(log, self.log_config()),

@@ -9,7 +9,7 @@ use drystone_judge::Outcome;
 use drystone_machine::FeatureLevel;
 use drystone_member::drive::{ConsensusAnswer, ConsensusDriver, LogInput, Progress};
 use drystone_member::{Leadership, Work};
-use drystone_raft::{Message, StepError};
+use drystone_raft::{Message, MessageKind, StepError};
 use drystone_types::LogIndex;
 
 /// The read that a member waits for when it starts; requests of clients have other numbers.
@@ -108,15 +108,26 @@ impl World {
         let Some(process) = &mut self.hosts[m].process else { return };
         while !process.consensus.is_full() {
             let Some(input) = process.inbox.pop(clock) else { break };
+            let mut heartbeat_from = None;
             match &input {
                 Input::Lead(command) => self.checkers.expiry.decided(m, command),
-                Input::Peer(message) => self.checkers.expiry.received(m, message),
+                Input::Peer(message) => {
+                    self.checkers.expiry.received(m, message);
+                    if message.kind == MessageKind::Heartbeat {
+                        heartbeat_from = Some(message.from);
+                    }
+                }
                 Input::Propose { id, .. } | Input::Change { id, .. } => {
                     process.waiters.extend([*id])
                 }
                 _ => {}
             }
             match process.consensus.take(input) {
+                Ok(()) if heartbeat_from.is_some() => {
+                    if process.consensus.node().status().leader == heartbeat_from {
+                        process.leaderless_ticks = 0;
+                    }
+                }
                 Ok(()) => {}
                 Err(StepError::UnknownLeader { leader, .. })
                     if process.apply.machine().membership().is_removed(leader) => {}
@@ -129,8 +140,9 @@ impl World {
         }
         process.load.is_in_round = true;
         let is_quarantined = process.is_quarantined();
-        let must_not_win =
-            process.consensus.reported().is_quarantined && !process.leadership.is_leader;
+        let must_not_win = process.consensus.reported().is_quarantined
+            && !process.leadership.is_leader
+            && process.leaderless_ticks < 3 * self.knobs.election_ticks;
         if process.apply.machine().membership().migration() != drystone_machine::Migration::Never {
             process.consensus.withhold_first_entry();
         }
@@ -153,6 +165,11 @@ impl World {
         if !consensus.node().has_lost_entries() {
             self.checkers.raft.votes(self.now, m);
         }
+        if process.leadership.is_leader || !is_quarantined {
+            process.leaderless_ticks = 0;
+        } else if round.has_ticked {
+            process.leaderless_ticks += 1;
+        }
         let seen = (&*process, &self.checkers.raft.memberships);
         self.checkers.stall.round(self.now, m, seen, &round.effects, round.has_ticked);
         self.checkers.expiry.round(self.now, m, seen, &round.effects);
@@ -162,7 +179,8 @@ impl World {
         if must_not_win && is_quarantined && round.effects.leadership.is_some_and(|it| it.is_leader)
         {
             let text = format!("m{m} at {} us", self.now);
-            self.checkers.add_violation("quarantine", "a quarantined member is not elected", text);
+            let rule = "a quarantined member is elected only if no other is";
+            self.checkers.add_violation("quarantine", rule, text);
         }
         let has_ticked = round.has_ticked;
         round.carry_out(&mut Driver { world: self, m });

@@ -207,12 +207,7 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
             ConsensusAnswer::Learner(reply, checked) => send(reply, checked),
             ConsensusAnswer::Transfer(reply, begun) => send(reply, begun),
             ConsensusAnswer::TakeOver(reply) => send(reply, ()),
-            ConsensusAnswer::HandOver(reply, to) => {
-                if let Some(to) = to {
-                    tracing::info!(%to, "transferring leadership");
-                }
-                send(reply, ());
-            }
+            ConsensusAnswer::HandOver(reply, _) => send(reply, ()),
         }
     }
 
@@ -229,7 +224,10 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
             }
         }
         status.term.store(leadership.term.0, Ordering::Release);
-        status.is_leader.store(leadership.is_leader, Ordering::Release);
+        // A quarantined member is elected only to hand over. It must not compact, compare hashes or write
+        // a backup from its store meanwhile.
+        let is_quarantined = self.consensus.cluster.quarantine.get().is_some();
+        status.is_leader.store(leadership.is_leader && !is_quarantined, Ordering::Release);
         status.leader_changed.notify_waiters();
     }
 
