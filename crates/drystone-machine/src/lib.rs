@@ -48,7 +48,8 @@
 //! * While auth is enabled, no entry changes or shows keys, users or roles that the user in its header
 //!   may not change or read. Members' own proposals carry [`Identity::server`]. As in etcd, compactions,
 //!   alarms and grants of leases are checked only by the member that proposes them.
-//! * A refused request changes only the applied mark.
+//! * A refused request changes only the applied mark. Below [`FeatureLevel::ETCD_RULES`], a checkpoint of
+//!   leases is kept up to the lease at which it is refused.
 //! * Readers see new permissions before new keys, so that no snapshot shows a key to a user who has
 //!   lost the permission for it.
 //! * No setting of the member changes what an entry does ([`EntrySettings`]). New rules hold from a

@@ -240,6 +240,10 @@ impl Machine {
     /// # Errors
     /// After a [`MachineError`] the member must stop; the machine must not be used any more.
     pub fn apply(&mut self, entries: &[Entry], now: Duration) -> Result<Output, MachineError> {
+        assert!(
+            self.backend.applied().index <= self.applied.index,
+            "no entry is applied that the store contains already"
+        );
         let mut output = Output::default();
         output.outcomes.reserve(entries.len());
         for (at, entry) in entries.iter().enumerate() {
@@ -264,12 +268,24 @@ impl Machine {
             // Before the keys: see [`AuthReader`].
             self.auth_reader.publish(&self.auth);
         }
+        let published = self.auth_reader.latest();
+        assert_eq!(
+            (published.is_enabled(), published.revision()),
+            (self.auth.is_enabled(), self.auth.revision()),
+            "readers see new permissions before new keys"
+        );
         output.events = self.store.publish();
         Ok(output)
     }
 
     /// Writes the batch, with the mark of the last entry whose effects it holds.
     fn write(&mut self) -> Result<(), MachineError> {
+        let has_fallback = self.membership.feature_level() == FeatureLevel::INITIAL
+            || self.membership.is_open_to_etcd();
+        assert!(
+            has_fallback || self.fallback == EntrySettings::default(),
+            "no setting of this member changes what an entry does"
+        );
         if mutant!("machine.index_before_data") {
             let mut mark = Batch::new();
             mark.set_applied(self.applied);
@@ -281,6 +297,7 @@ impl Machine {
         }
         self.batch.set_applied(self.applied);
         self.backend.write(&self.batch)?;
+        assert_eq!(self.backend.applied(), self.applied, "the store has a batch with its mark");
         self.batch.clear();
         Ok(())
     }
@@ -292,6 +309,7 @@ impl Machine {
     /// # Errors
     /// After a [`MachineError`] the member must stop.
     pub fn sweep(&mut self, revisions_max: usize) -> Result<bool, MachineError> {
+        assert!(self.batch.is_empty(), "a sweep writes between batches, never inside of one");
         match self.store.sweep(revisions_max)? {
             Some(batch) => {
                 self.backend.write(&batch)?;
@@ -404,10 +422,17 @@ impl Machine {
             || request.downgrade_info_set.is_some()
             || request.cluster_member_attr_set.is_some();
         let is_txn = request.txn.is_some();
+        // By the first rules, a checkpoint is refused at the first lease that is gone.
+        let may_stop_midway = request.lease_checkpoint.is_some() && !self.has_etcd_rules();
+        let before = self.changes();
         let mut answer = match self.refused_by_clock(request, now) {
             Some(refused) => Err(refused),
             None => self.apply_permitted(entry.index, request, now, output)?,
         };
+        assert!(
+            answer.is_ok() || may_stop_midway || self.changes() == before,
+            "a refused request changes only the applied mark"
+        );
         if answer.is_err()
             && is_txn
             && self.skips_failing_reads()
@@ -421,6 +446,11 @@ impl Machine {
         }
         output.outcomes.push(Outcome { request: id, answer });
         Ok(())
+    }
+
+    /// Counters of which every change raises one.
+    fn changes(&self) -> (usize, i64, u64) {
+        (self.batch.changes().len(), self.store.revision(), self.auth.revision())
     }
 
     /// Checks permissions first, then alarms, then applies.

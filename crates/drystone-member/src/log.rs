@@ -6,8 +6,8 @@ use bytes::Bytes;
 use drystone_api::raftpb;
 use drystone_probe::{mark, mutant};
 use drystone_raft::{Message, SnapshotMeta};
-use drystone_types::{Applied, ConfState, Entry, LogIndex, MemberId};
-use drystone_wal::{Error, Marker, Reader, SnapshotMark, Wal};
+use drystone_types::{Applied, ConfState, Entry, LogIndex, MemberId, Term};
+use drystone_wal::{Durable, Error, Marker, Reader, SnapshotMark, Wal};
 use prost::Message as _;
 
 /// Bytes of entries that are read back at once: a few messages full.
@@ -31,6 +31,8 @@ pub struct LogWriter {
     wal: Wal,
     waiting: Persisted,
     must_sync: bool,
+    /// The term and the vote of the last hard state that was taken.
+    vote: Option<(Term, MemberId)>,
     term_limit: Option<TermLimit>,
 }
 
@@ -38,7 +40,7 @@ impl LogWriter {
     /// A writer over an opened log.
     #[must_use]
     pub fn new(wal: Wal) -> Self {
-        Self { wal, waiting: Persisted::default(), must_sync: false, term_limit: None }
+        Self { wal, waiting: Persisted::default(), must_sync: false, vote: None, term_limit: None }
     }
 
     /// Keeps this limit above the terms in the log.
@@ -81,6 +83,7 @@ impl LogWriter {
         }
         let forgets = append.entries.is_empty() && mutant!("member.vote_not_synced");
         self.must_sync |= (append.must_sync && !forgets) || append.snapshot.is_some();
+        self.vote = append.hard_state.map(|state| (state.term, state.vote)).or(self.vote);
         self.waiting.number = Some(append.number);
         self.waiting.send.extend(append.then_send);
         Ok(())
@@ -107,6 +110,14 @@ impl LogWriter {
         }
         if !self.waiting.send.is_empty() {
             mark!("member.messages_waited_for_sync");
+            let Durable { last, hard_state, .. } = self.wal.durable();
+            assert_eq!(last, self.wal.last(), "entries are durable before they are acknowledged");
+            // After a torn write, the term is that of the last entry.
+            let durable = [(hard_state.term, hard_state.vote), (last.term, MemberId(0))];
+            assert!(
+                self.vote.is_none_or(|vote| durable.contains(&vote)),
+                "a term and a vote are durable before a message tells of them"
+            );
         }
         Ok(std::mem::take(&mut self.waiting))
     }

@@ -270,7 +270,11 @@ impl<R> Node<R> {
     }
 
     /// Everything up to append `number` is durable.
+    ///
+    /// # Panics
+    /// If the log was given no such append.
     pub fn persisted(&mut self, number: u64) {
+        assert!(self.stall.log.was_given(number), "append {number} is durable before it was made");
         self.stall.log.done(number);
         self.replica.log_persisted(number);
         self.pending.apply.extend(self.held.release(number));
@@ -312,6 +316,10 @@ impl<R> Node<R> {
                 mark!("member.log_cut_when_crowded");
             }
             self.compacted = LogIndex(keep_from);
+            assert!(
+                self.compacted <= self.flushed,
+                "the log keeps all that the store has not flushed"
+            );
             self.replica.compact_log(self.compacted);
             self.pending.compact_log = Some(self.compacted);
         }
@@ -488,6 +496,7 @@ impl<R> Node<R> {
         // Heartbeats and reads do not wake the log.
         if needs_log || syncs_commit {
             self.stall.log.given(ready.number);
+            self.held.appended(ready.number, ready.hard_state);
             self.pending.append.push(Append {
                 number: ready.number,
                 snapshot: ready.snapshot,
@@ -497,7 +506,12 @@ impl<R> Node<R> {
                 then_send: ready.messages_after_persist,
             });
         }
-        if let Some(last) = ready.committed.last() {
+        if let (Some(first), Some(last)) = (ready.committed.first(), ready.committed.last()) {
+            assert_eq!(
+                first.index,
+                self.committed.next(),
+                "entries are applied in order, each once"
+            );
             self.committed = self.committed.max(last.index);
             let after = syncs_commit.then_some(ready.number);
             self.pending.apply.extend(self.held.pass(Work::Entries(ready.committed), after));

@@ -162,6 +162,12 @@ pub fn prepare_log<R>(
     if origin == Origin::Unknown && !mutant!("member.restored_log_begins_at_one") {
         drop_first_entry(applier, wal, log)?;
     }
+    assert!(
+        origin == Origin::Empty
+            || log.start.index.0 > 0
+            || applier.machine().applied().index.0 == 0,
+        "a log that begins at entry 1 follows an empty store"
+    );
     Ok(())
 }
 
@@ -251,8 +257,9 @@ fn drop_first_entry<R>(
         // Raft starts with the membership of the store, so it need not hear of this entry.
         applier.apply(&[first], Duration::ZERO)?;
     }
-    applier.machine().backend().flush().map_err(MachineError::from)?;
+    let flushed = applier.machine().backend().flush().map_err(MachineError::from)?;
     wal.compact(FIRST)?;
+    assert!(flushed.index >= FIRST, "the log keeps all that the store has not flushed");
     wal.sync()?;
     log.start = wal.start();
     Ok(())

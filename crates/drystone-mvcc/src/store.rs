@@ -243,6 +243,12 @@ impl Store {
 
     /// Publishes the working state.
     pub(crate) fn show(&self) {
+        let shown = self.shared.published.load();
+        assert!(
+            shown.revision <= self.revision && shown.compacted <= self.compacted,
+            "readers never see an older state than before"
+        );
+        drop(shown);
         let state = State {
             tree: self.tree.clone(),
             revision: self.revision,

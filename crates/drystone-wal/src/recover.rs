@@ -118,6 +118,8 @@ pub(crate) struct End {
     pub(crate) synced: u32,
     /// The accepted bytes after that.
     pub(crate) unproven: Vec<u8>,
+    /// Whether a second read has returned the same bytes.
+    pub(crate) is_confirmed: bool,
 }
 
 /// Reads the log in `segments` (not empty).
@@ -172,14 +174,15 @@ fn read_once(
         replay.read_base(&mut cursor, &segment)?;
         let Some(next) = files.peek() else {
             let torn = replay.read_to_end(&mut cursor, &segment)?;
-            segment.confirm_end(&mut cursor)?;
-            let end = End {
+            let mut end = End {
                 at: cursor.at,
                 chain: cursor.chain,
                 generation: cursor.generation,
                 synced: cursor.claimed,
                 unproven: cursor.unproven(),
+                is_confirmed: false,
             };
+            segment.confirm_end(&mut cursor, &mut end)?;
             replay.finish_segment(&mut sealed);
             replay.check_whole(&segment)?;
             let last_index_max = replay.index_max;
@@ -251,8 +254,8 @@ impl OpenSegment {
     /// Reads the end of the log once more. Everything after it is about to be truncated, and that
     /// must not depend on one read. This includes the last accepted records: a stale sector can show
     /// a valid record that was replaced, which the next one then does not follow.
-    fn confirm_end(&self, cursor: &mut Cursor<'_>) -> Result<(), Error> {
-        let mut seen = cursor.unproven();
+    fn confirm_end(&self, cursor: &mut Cursor<'_>, end: &mut End) -> Result<(), Error> {
+        let mut seen = end.unproven.clone();
         seen.extend_from_slice(&cursor.rejected().map_err(|error| self.unread(cursor.at, error))?);
         let mut again = vec![0; seen.len()];
         self.file.drop_cached();
@@ -260,6 +263,7 @@ impl OpenSegment {
         let read = self.file.read_at(offset, &mut again);
         let read = read.map_err(|error| self.unread(cursor.claimed, error))?;
         if again[..read] == *seen {
+            end.is_confirmed = true;
             return Ok(());
         }
         Err(Error::Unsteady { file: self.path.clone(), offset: u64::from(cursor.at) })

@@ -317,6 +317,10 @@ impl Wal {
             }
             // Advance the durable state only after the sync, because it determines which segments
             // are dropped.
+            assert!(
+                wal.buffer.is_empty() && wal.active.synced == wal.active.end,
+                "only synced records are reported as durable"
+            );
             wal.durable.clone_from(&wal.state.base);
             wal.drop_segments()
         })?;
@@ -561,6 +565,10 @@ impl Wal {
             mark!("wal.synced_before_rolling");
             self.active.sync()?;
         }
+        assert_eq!(
+            self.active.synced, self.active.end,
+            "a segment is synced before the next begins"
+        );
         let segment = self.active.named.segment + 1;
         let salt = self.config.salt(segment);
         let header = SegmentHeader {
@@ -574,6 +582,8 @@ impl Wal {
             previous_chain: self.active.chain,
         };
         let fresh = self.pool.make_segment(&self.config, header, &self.durable)?;
+        // Each record names its segment, so the old ones in a recycled file do not count.
+        assert!(fresh.named.segment > self.active.named.segment, "no segment number is used twice");
         let full = std::mem::replace(&mut self.active, Active::new(fresh, salt));
         self.sealed.push_back(Sealed { named: full.named, index_max: full.index_max });
         mark!("wal.segment_rolled");
@@ -582,7 +592,9 @@ impl Wal {
 
     /// Writes the buffer after the last record. Durable with the next sync of the segment.
     fn write_buffer(&mut self) -> Result<(), Error> {
+        assert!(!self.poisoned, "nothing is written after a failed write or sync");
         let active = &mut self.active;
+        assert!(active.synced <= active.end, "synced records are never overwritten");
         let chain = self.buffer.seal(Place {
             segment: active.named.segment,
             salt: active.salt,
@@ -618,6 +630,10 @@ impl Wal {
         } else {
             unneeded
         };
+        assert!(
+            self.sealed.iter().take(unneeded).all(|sealed| sealed.index_max <= start),
+            "no segment is dropped that has entries after the durable start"
+        );
         let dropped: Vec<Named> =
             self.sealed.drain(..unneeded).map(|sealed| sealed.named).collect();
         self.pool.take_in(&dropped, self.config.recycle_segments_max)
@@ -650,6 +666,12 @@ impl ReadLog {
     /// [`Error::Io`].
     pub fn open(self) -> Result<(Wal, Recovered), Error> {
         let Self { disk, dir, config, identity, listing, read, generation, lock } = self;
+        assert!(read.end.is_confirmed, "the log is truncated only after two reads of its end");
+        assert_eq!(
+            read.end.synced as usize + read.end.unproven.len(),
+            read.end.at as usize,
+            "the log is truncated after the records that were read, and after all that are synced"
+        );
         let mut active = Active {
             bare: false,
             named: read.last,

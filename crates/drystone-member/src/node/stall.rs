@@ -40,6 +40,10 @@ impl Progress {
         self.given = self.given.max(number);
     }
 
+    pub(super) fn was_given(&self, number: u64) -> bool {
+        number <= self.given
+    }
+
     /// Any part of the work that comes back is progress: a slow disk is not a hung one.
     pub(super) fn done(&mut self, number: u64) {
         if number > self.done {

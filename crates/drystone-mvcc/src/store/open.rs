@@ -77,7 +77,7 @@ impl Rebuild {
         self.live_bytes += summary.checksum.bytes;
         self.next = summary::after(version.revision());
         if !(version.tombstone && mutant!("mvcc.revision_falls_at_restart")) {
-            self.revision = version.main;
+            self.revision = self.revision.max(version.main);
         }
         self.tree.set(summary.key, |before| {
             if before.is_some() || version.tombstone {

@@ -156,6 +156,7 @@ impl Store {
         let Some(Running { mut compaction, part }) = self.sweeper.take() else {
             return Ok(None);
         };
+        assert!(compaction.revision <= self.compacted, "only compacted revisions are swept");
         let mut batch = Batch::new();
         let part = match part {
             Part::Index { next, mut dead, mut new_dead } => {
@@ -165,6 +166,7 @@ impl Store {
                 let Compaction { previous, revision, .. } = compaction;
                 let revisions = (self.sweeper.changed_from, revision);
                 let next = prune(&mut self.tree, revisions, &next, budget, |removed| {
+                    assert!(removed.main <= revision, "a compaction removes nothing above it");
                     dead.insert(removed);
                     new_dead += usize::from(removed.main > previous);
                 });
@@ -192,6 +194,7 @@ impl Store {
                 return Ok(None);
             }
             Part::Records(mut records) => {
+                assert!(compaction.before.is_empty(), "no record is removed that a snapshot sees");
                 let removed =
                     records.remove(&*self.shared.backend, &mut self.blocks, budget, &mut batch)?;
                 self.live_bytes = self.live_bytes.saturating_sub(removed.bytes);
@@ -208,6 +211,8 @@ impl Store {
     }
 
     fn finish(&mut self, compaction: &Compaction, hasher: &KvHasher, batch: &mut Batch) {
+        // A hash covers the records between two compactions.
+        assert_eq!(compaction.previous, self.sweeper.finished, "compactions are swept in order");
         // Written no earlier than the last deletes: after a crash, a missing mark only repeats the
         // sweep, while an early one would leave records behind.
         let mark = Revision::first(compaction.revision).to_key(false);

@@ -73,7 +73,13 @@ impl Store {
             decide(&self.view(), txn, Some(leases), revision_min)?
         };
         let mut change = Change::new(self, out);
-        let responses = execute(&mut change, path.branch(txn), &path.nested)?;
+        let responses =
+            execute(&mut change, path.branch(txn), &path.nested).inspect_err(|error| {
+                assert!(
+                    matches!(error, OpError::Store(_)) || change.is_empty(),
+                    "a transaction is refused only before its first change: {error}"
+                );
+            })?;
         let (revision, lease_changes) = change.finish();
         Ok(TxnOutcome { revision, succeeded: path.succeeded, responses, lease_changes })
     }

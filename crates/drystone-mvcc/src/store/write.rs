@@ -39,6 +39,10 @@ impl<'s> Change<'s> {
         self.store.revision + i64::from(!self.events.is_empty())
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.events.is_empty()
+    }
+
     pub(crate) fn view(&self) -> View<'_> {
         self.store.view_at(self.revision())
     }
@@ -75,6 +79,7 @@ impl<'s> Change<'s> {
         let next = self.next();
         let locked = self.store.tree.get(&put.key);
         let entry = locked.as_deref();
+        entry.inspect(|entry| assert_follows(entry, next));
         // An event has the pair before the whole transaction, not the one before this operation.
         let prev_event = entry.and_then(|entry| entry.live_at(before_change(next.main)));
         let before = entry.filter(|entry| entry.is_live());
@@ -159,6 +164,7 @@ impl<'s> Change<'s> {
         let Some(entry) = self.store.tree.get(key).filter(|entry| entry.is_live()) else {
             return false;
         };
+        assert_follows(&entry, next);
         let (newest, lease) = (entry.newest_pair(), entry.numbers().lease);
         let prev = entry.live_at(before_change(next.main)).map(Version::revision);
         drop(entry);
@@ -207,6 +213,11 @@ impl<'s> Change<'s> {
             self.lease_changes.push(LeaseChange { key, before, after });
         }
     }
+}
+
+/// A revision that is given out twice, as after a restart that has missed one, would overwrite a record.
+fn assert_follows(entry: &Entry, next: Version) {
+    assert!(entry.newest().revision() < next.revision(), "the revisions of a key only rise");
 }
 
 fn next_numbers(main: i64, put: &Put, before: Option<Numbers>) -> Numbers {

@@ -272,6 +272,13 @@ fn a_member_has_the_log_line_and_the_folder_that_start_scripts_look_for() {
 }
 
 #[test]
+fn a_member_logs_a_saved_snapshot_after_snapshot_count_entries() {
+    let site = founded(&["--snapshot-count=2"]);
+    let line = "saved snapshot to disk";
+    site.awaited(|| if site.log(0).contains(line) { Ok(()) } else { Err(line.to_owned()) });
+}
+
+#[test]
 fn a_start_on_files_of_etcd_that_it_cannot_convert_names_the_command_and_changes_nothing() {
     let mut site = Site::new();
     let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.4");
