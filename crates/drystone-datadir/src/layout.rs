@@ -5,6 +5,7 @@
 //! member/rejoining.json         progress of a member that rejoins automatically
 //! member/stale.json             mark of a member whose data is not its cluster's
 //! member/peers.json             URLs of the other members, for a repair
+//! member/history.json           the history id, for a repair
 //! member/repairs.json           times of recent repairs
 //! member/repairing.json         mark of a repair that is moving files
 //! member/incomplete.json        mark of a repaired member that has not caught up
@@ -22,7 +23,7 @@
 mod records;
 mod repair;
 
-pub use records::StoredIdentity;
+pub use records::{RecordError, StoredIdentity};
 
 use crate::storage::{Storage, open_offline};
 use anyhow::{Context, bail};
@@ -254,20 +255,20 @@ impl Layout {
 
     /// The path of the current store, or of the first one if there is none yet.
     pub fn current_store(&self) -> anyhow::Result<PathBuf> {
+        Ok(self.read_current_store()?)
+    }
+
+    fn read_current_store(&self) -> Result<PathBuf, RecordError> {
         let path = self.stores().join(CURRENT);
-        match fs::read_to_string(&path) {
-            Ok(name) => {
-                let name = name.trim();
-                if !name.starts_with(STORE_PREFIX) || name.contains(['/', '\\']) {
-                    bail!("{} names {name:?}, which is not a store", path.display());
-                }
-                Ok(self.stores().join(name))
-            }
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-                Ok(self.store_at(LogIndex(0)))
-            }
-            Err(error) => Err(error).context(format!("cannot read {}", path.display())),
+        let Some(bytes) = records::read_bytes(&path)? else {
+            return Ok(self.store_at(LogIndex(0)));
+        };
+        let name = str::from_utf8(&bytes).unwrap_or_default().trim();
+        if !name.starts_with(STORE_PREFIX) || name.contains(['/', '\\']) {
+            let reason = format!("it names {name:?}, which is not a store");
+            return Err(RecordError::Damaged { path, reason });
         }
+        Ok(self.stores().join(name))
     }
 
     /// The path of the store that is made from the snapshot at `index`.

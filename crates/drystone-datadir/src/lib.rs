@@ -19,6 +19,8 @@ mod storage;
 pub mod version;
 
 pub use import::import;
+#[doc(hidden)]
+pub use layout::RecordError;
 pub use layout::{Layout, StoredIdentity, make_room, move_folder};
 pub use log::{OpenLog, SEGMENT_BYTES, founding_log, wal_config};
 pub use new_data_dir::{NewDataDir, check_unused};

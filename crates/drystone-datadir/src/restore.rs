@@ -5,13 +5,11 @@ use crate::new_data_dir::NewDataDir;
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_config::Config;
 use drystone_discovery::find_members;
+use drystone_machine::ClusterOrigin;
 use drystone_member::start::Origin;
 use drystone_wal::FsDisk;
 use rand::Rng;
 use std::sync::Arc;
-
-/// Key of the hash of the restored data in [`Table::Meta`].
-const RESTORED_STATE: &[u8] = b"drystoneRestoredState";
 
 /// Creates the data directory of one member of the new cluster that `config` describes. `fill`
 /// writes the data into its store. All members of the cluster must be created from the same data,
@@ -63,7 +61,7 @@ fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
     let others = drystone_machine::checksum_of_tables(&*store)?;
     let others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
     let mut batch = Batch::new();
-    batch.put(Table::Meta, RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));
+    batch.put(Table::Meta, ClusterOrigin::RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));
     store.write(&batch)?;
     store.flush()?;
     Ok(())
@@ -71,6 +69,5 @@ fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
 
 /// The hash of the data that the cluster of a store was restored from.
 pub fn restored_state(store: &dyn Read) -> anyhow::Result<Option<u64>> {
-    let text = store.get(Table::Meta, RESTORED_STATE)?;
-    Ok(text.and_then(|text| u64::from_str_radix(str::from_utf8(&text).ok()?, 16).ok()))
+    Ok(ClusterOrigin::of(store)?.restored_state)
 }

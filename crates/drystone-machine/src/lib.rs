@@ -70,6 +70,7 @@ mod level;
 mod machine;
 mod membership;
 mod migration;
+mod origin;
 mod outcome;
 pub mod quota;
 mod settings;
@@ -89,5 +90,7 @@ pub use membership::{
     member_id,
 };
 pub use migration::Migration;
+#[doc(hidden)]
+pub use origin::ClusterOrigin;
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
 pub use settings::EntrySettings;

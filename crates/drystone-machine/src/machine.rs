@@ -97,6 +97,23 @@ pub enum MachineError {
     FeatureLevel(FeatureLevel),
 }
 
+impl MachineError {
+    /// Whether the store's content is damaged. An error of the disk or of an entry is not.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Backend(error) | Self::Store(drystone_mvcc::Error::Backend(error)) => {
+                matches!(error, BackendError::Corrupt { .. })
+            }
+            Self::Store(error) => matches!(error, drystone_mvcc::Error::Corrupt { .. }),
+            Self::Lease(_) | Self::Gap { .. } | Self::Unknown { .. } | Self::FeatureLevel(_) => {
+                false
+            }
+        }
+    }
+}
+
 /// This member is not the primary lessor: it does not lead, or its first entry is not applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a primary lessor")]
@@ -414,6 +431,7 @@ impl Machine {
             grant.ttl = grant.ttl.max(carried.unwrap_or(self.fallback.ttl_seconds_min));
         }
         if request.cluster_member_attr_set.is_some() {
+            self.membership.note_first_request(&entry.data, &mut self.batch);
             self.change_rules(&extension(entry)?)?;
         }
         let id = request_id(request);

@@ -8,6 +8,7 @@ use crate::corrupt::corrupt;
 use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::migration::Migration;
+use crate::origin::ClusterOrigin;
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
@@ -148,6 +149,7 @@ pub struct Membership {
     feature_level: FeatureLevel,
     history: HistoryId,
     migration: Migration,
+    origin: ClusterOrigin,
 }
 
 impl Membership {
@@ -156,9 +158,13 @@ impl Membership {
     /// # Errors
     /// [`BackendError::Corrupt`] when a record cannot be read.
     pub fn load(store: &dyn Read) -> Result<Self, BackendError> {
-        let (feature_level, history) = (FeatureLevel::of(store)?, HistoryId::of(store)?);
-        let mut loaded =
-            Self { feature_level, history, migration: Migration::of(store)?, ..Self::default() };
+        let mut loaded = Self {
+            feature_level: FeatureLevel::of(store)?,
+            history: HistoryId::of(store)?,
+            migration: Migration::of(store)?,
+            origin: ClusterOrigin::of(store)?,
+            ..Self::default()
+        };
         let mut broken = None;
         let everything = (Bound::Unbounded, Bound::Unbounded);
         store.scan(
@@ -246,6 +252,20 @@ impl Membership {
     #[must_use]
     pub fn history(&self) -> HistoryId {
         self.history
+    }
+
+    /// How the cluster began.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn origin(&self) -> ClusterOrigin {
+        self.origin
+    }
+
+    /// Whether any member has published its client URLs, which each does at its first start.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_published_member(&self) -> bool {
+        self.members().any(|member| !member.client_urls.is_empty())
     }
 
     /// Whether the cluster is or was open to etcd.
@@ -389,6 +409,17 @@ impl Membership {
     pub(crate) fn set_history(&mut self, history: HistoryId, out: &mut Batch) {
         history.store(out);
         self.history = history;
+    }
+
+    /// Records the entry in which a member publishes itself, if it is the first one in this cluster. A
+    /// store of an earlier release lacks the record, and must not take a later entry for the first.
+    pub(crate) fn note_first_request(&mut self, entry: &[u8], out: &mut Batch) {
+        let is_new = self.feature_level == FeatureLevel::INITIAL
+            && self.migration == Migration::Never
+            && !self.has_published_member();
+        if is_new && self.origin.first_request.is_none() {
+            self.origin.set_first_request(entry, out);
+        }
     }
 
     /// Starts a downgrade to `target`, or ends the current one.

@@ -1,7 +1,8 @@
 //! Which members write something else, and from which revision on.
 
 use drystone_mvcc::DigestMark;
-use drystone_types::MemberId;
+use drystone_types::{LogIndex, MemberId};
+use std::cmp::Ordering;
 
 /// The result of comparing the marks of two members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,30 +57,89 @@ pub enum DigestStatus {
     Undecided(Vec<MemberId>),
 }
 
+/// The revision of a member's store after it has applied an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Position {
+    /// The entry.
+    pub index: LogIndex,
+    /// The revision.
+    pub revision: i64,
+}
+
+impl Position {
+    /// Whether no log leads to both. Each entry has one revision, and revisions never fall.
+    fn contradicts(self, other: Self) -> bool {
+        match self.index.cmp(&other.index) {
+            Ordering::Less => self.revision > other.revision,
+            Ordering::Equal => self.revision != other.revision,
+            Ordering::Greater => self.revision < other.revision,
+        }
+    }
+}
+
+/// What a member shows of its data.
+#[derive(Clone, Debug, Default)]
+pub struct Digests {
+    /// Its marks, ascending.
+    pub marks: Vec<DigestMark>,
+    /// Where it is; `None` from an earlier release. It shows a member that is ahead in revisions, for
+    /// which no other one has marks.
+    pub position: Option<Position>,
+}
+
+impl Digests {
+    fn differs_from(&self, other: &Self) -> bool {
+        let positions = self.position.zip(other.position);
+        positions.is_some_and(|(own, other)| own.contradicts(other))
+            || matches!(compare(&self.marks, &other.marks), Comparison::Differs { .. })
+    }
+
+    /// Whether both are shown to be equal. Without writes since a start, only the positions can show it.
+    fn equals(&self, other: &Self) -> bool {
+        let is_shown = compare(&self.marks, &other.marks) == Comparison::Same
+            || self.position.is_some() && self.position == other.position;
+        is_shown && !self.differs_from(other)
+    }
+
+    /// Whether two other members stand together. They may have no marks for what this one asked.
+    fn fits(&self, other: &Self) -> bool {
+        let has_positions = self.position.is_some() && other.position.is_some();
+        self.equals(other) || has_positions && !self.differs_from(other)
+    }
+
+    /// Judges this member by the others that answered, in a cluster of `members`, itself included.
+    /// `None` if that is unknown: nobody differs, but no majority is shown to be equal.
+    #[must_use]
+    pub fn judge(&self, others: &[(MemberId, Self)], members: usize) -> Option<DigestStatus> {
+        let majority = members / 2 + 1;
+        let equal = others.iter().filter(|(_, other)| self.equals(other)).count();
+        let is_in_majority = equal + 1 >= majority;
+        let differ: Vec<_> = others.iter().filter(|(_, other)| self.differs_from(other)).collect();
+        if differ.is_empty() {
+            return is_in_majority.then_some(DigestStatus::Sound);
+        }
+        let names = differ.iter().map(|(member, _)| *member).collect();
+        if is_in_majority {
+            return Some(DigestStatus::Majority(names));
+        }
+        let fitting = |one: &Self| differ.iter().filter(|(_, other)| one.fits(other)).count();
+        let right = differ.iter().filter(|(_, digests)| fitting(digests) >= majority);
+        let right: Vec<MemberId> = right.map(|(member, _)| *member).collect();
+        if right.is_empty() {
+            return Some(DigestStatus::Undecided(names));
+        }
+        Some(DigestStatus::Minority(right))
+    }
+}
+
 impl DigestStatus {
     /// Judges a member with the marks `own` by those of the others that answered, in a cluster
     /// of `members`, itself included.
     #[must_use]
     pub fn of(own: &[DigestMark], others: &[(MemberId, Vec<DigestMark>)], members: usize) -> Self {
-        let majority = members / 2 + 1;
-        let with = |wanted: fn(Comparison) -> bool| -> Vec<&(MemberId, Vec<DigestMark>)> {
-            others.iter().filter(|(_, marks)| wanted(compare(own, marks))).collect()
-        };
-        let same = with(|comparison| comparison == Comparison::Same);
-        let differ = with(|comparison| matches!(comparison, Comparison::Differs { .. }));
-        if differ.is_empty() {
-            return Self::Sound;
-        }
-        let names = differ.iter().map(|(member, _)| *member).collect();
-        if same.len() + 1 >= majority {
-            return Self::Majority(names);
-        }
-        let agrees = |one: &[DigestMark]| {
-            differ.iter().filter(|(_, other)| compare(one, other) == Comparison::Same).count()
-        };
-        let right = differ.iter().filter(|(_, marks)| agrees(marks) >= majority);
-        let right: Vec<MemberId> = right.map(|(member, _)| *member).collect();
-        if right.is_empty() { Self::Undecided(names) } else { Self::Minority(right) }
+        let digests = |marks: &[DigestMark]| Digests { marks: marks.to_vec(), position: None };
+        let others: Vec<_> = others.iter().map(|(id, marks)| (*id, digests(marks))).collect();
+        digests(own).judge(&others, members).unwrap_or(Self::Sound)
     }
 }
 
@@ -138,5 +198,23 @@ mod tests {
         assert_eq!(of(&good, &bad, &third), DigestStatus::Undecided(vec![B, C]), "all differ");
         let two = DigestStatus::of(&good, &[(B, bad)], 2);
         assert_eq!(two, DigestStatus::Undecided(vec![B]), "one against one");
+    }
+
+    #[test]
+    fn a_member_that_is_ahead_in_revisions_differs_and_silence_shows_nothing() {
+        let at = |index, revision| Digests {
+            marks: Vec::new(),
+            position: Some(Position { index: LogIndex(index), revision }),
+        };
+        let judge = |own: Digests, b, c| own.judge(&[(B, b), (C, c)], 3);
+        let minority = Some(DigestStatus::Minority(vec![B, C]));
+        assert_eq!(judge(at(80, 144), at(80, 74), at(82, 76)), minority);
+        assert_eq!(judge(at(80, 4), at(80, 74), at(79, 73)), minority);
+        let majority = Some(DigestStatus::Majority(vec![C]));
+        assert_eq!(judge(at(80, 74), at(80, 74), at(79, 143)), majority);
+        let undecided = Some(DigestStatus::Undecided(vec![B, C]));
+        assert_eq!(judge(at(80, 144), at(80, 74), at(80, 75)), undecided);
+        assert_eq!(judge(at(80, 74), at(80, 74), Digests::default()), Some(DigestStatus::Sound));
+        assert_eq!(judge(at(80, 74), at(70, 64), Digests::default()), None);
     }
 }

@@ -11,7 +11,7 @@
 //!
 //! [`Feed`] carries events from the applier to a `drystone_watch::Hub`, and [`Founding`] makes the
 //! first log of a new cluster. [`start`] and [`rejoin`] decide how a member starts from what is on
-//! its disks, and [`Quarantine`] whether it may serve. [`drive`] holds the loops that run these parts: in which batches, and
+//! its disks, [`Quarantine`] whether it may serve, and `health` whether it gives up its data. [`drive`] holds the loops that run these parts: in which batches, and
 //! in which order their effects are carried out.
 //!
 //! # What it is not
@@ -61,6 +61,8 @@ mod corruption;
 mod divergence;
 pub mod drive;
 mod force;
+#[doc(hidden)]
+pub mod health;
 mod lead;
 mod learner;
 mod log;
@@ -82,6 +84,8 @@ pub use compactor::{Compactor, Retention};
 pub use corruption::check_periodic as judge_periodic;
 pub use corruption::{CompactionVerdict, Fault, PeriodicAnswer, StartVerdict, check_periodic};
 pub use divergence::{Comparison, DigestStatus, compare};
+#[doc(hidden)]
+pub use divergence::{Digests, Position};
 pub use force::{ForceError, Forced, ForcedFrom, force_alone};
 pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;

@@ -1,6 +1,6 @@
-//! Whether a member with damaged data gets it again from the others.
+//! Whether the others are a majority without a damaged member. `health` decides on its repair.
 //!
-//! It then sets its log and its store aside, and starts under its id with an empty log and
+//! A repaired member moves its log and its store away, and starts under its id with an empty log and
 //! [`hard_state_after_loss`](drystone_raft::hard_state_after_loss) of its [`TermLimit`](crate::TermLimit).
 //! That costs the leader its term, and the member has no vote until it has caught up. So the others must be
 //! able to elect a leader without it.

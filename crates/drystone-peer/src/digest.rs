@@ -20,10 +20,25 @@ pub(crate) struct DigestRequest {
     pub(crate) revisions: Vec<i64>,
 }
 
+/// The last entry that a member has applied, and its revision after that.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    /// The index of the entry.
+    pub index: u64,
+    /// The revision.
+    pub revision: i64,
+}
+
 /// The body of the response.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct DigestAnswer {
-    pub(crate) marks: Vec<DigestMark>,
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+pub struct DigestAnswer {
+    /// The marks that the member still has.
+    pub marks: Vec<DigestMark>,
+    /// `None` from earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<Position>,
 }
 
 pub(crate) fn to_json<T: Serialize>(value: &T) -> String {

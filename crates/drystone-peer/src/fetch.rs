@@ -12,8 +12,8 @@ use crate::info::{
     replacement_to_json,
 };
 use crate::{
-    ApiVersion, CallError, ClusterInfo, Dial, ForwardedClient, HashKv, HashKvRefused, MemberInfo,
-    PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
+    ApiVersion, CallError, ClusterInfo, CommitProof, Dial, ForwardedClient, HashKv, HashKvRefused,
+    MemberInfo, PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
 };
 use bytes::Bytes;
 use drystone_types::{ClusterId, MemberId};
@@ -37,6 +37,8 @@ pub struct Fetch {
     timeout: Duration,
     tasks: TaskTracker,
     pools: Arc<Pools>,
+    /// The headers of [`Fetch::sent_by`].
+    sender: HeaderMap,
 }
 
 impl std::fmt::Debug for Fetch {
@@ -97,7 +99,24 @@ impl Fetch {
     /// Calls that end after `timeout`, including the time for connecting.
     #[must_use]
     pub fn new(dialer: Arc<dyn Dial>, timeout: Duration) -> Self {
-        Self { dialer, timeout, tasks: TaskTracker::new(), pools: Arc::default() }
+        Self {
+            dialer,
+            timeout,
+            tasks: TaskTracker::new(),
+            pools: Arc::default(),
+            sender: HeaderMap::new(),
+        }
+    }
+
+    /// The same for a member with this [history](crate::Answers::history). Members with another one give
+    /// it no hashes and no digests.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sent_by(&self, member: MemberId, history: &str) -> Self {
+        let mut sender = HeaderMap::new();
+        sender.insert(headers::SERVER_FROM, headers::value(&member));
+        headers::add_history(&mut sender, Some(history));
+        Self { sender, ..self.clone() }
     }
 
     /// `GET /members`: the members of the cluster at `url`.
@@ -210,6 +229,7 @@ impl Fetch {
         revision: i64,
     ) -> Result<HashKv, FetchError<HashKvRefused>> {
         let mut outgoing = OutgoingRequest::get("/members/hashkv");
+        outgoing.headers = self.sender.clone();
         outgoing.headers.insert(headers::CLUSTER_ID, headers::value(&cluster));
         outgoing.body = hash_kv_request_to_json(revision).into();
         let (answer, body) = self.send_without_timeout(url, outgoing).await?;
@@ -238,22 +258,54 @@ impl Fetch {
         cluster: ClusterId,
         revisions: &[i64],
     ) -> Result<Vec<DigestMark>, CallError> {
+        Ok(self.digests_and_position(url, cluster, revisions).await?.marks)
+    }
+
+    /// [`Fetch::digests`] with the member's position.
+    ///
+    /// # Errors
+    /// Those of [`Fetch::digests`].
+    #[doc(hidden)]
+    pub async fn digests_and_position(
+        &self,
+        url: &PeerUrl,
+        cluster: ClusterId,
+        revisions: &[i64],
+    ) -> Result<DigestAnswer, CallError> {
         let mut outgoing = OutgoingRequest::get("/drystone/digest");
+        outgoing.headers = self.sender.clone();
         outgoing.headers.insert(headers::CLUSTER_ID, headers::value(&cluster));
         outgoing.body = to_json(&DigestRequest { revisions: revisions.to_vec() }).into();
         let pool = self.pools.of(url);
         let (connection, answer, body) =
             self.in_time(self.send_repeatable(&pool, &outgoing)).await?;
         pool.put(connection);
-        let answer: DigestAnswer = serde_json::from_slice(&accept(&answer, &body)?)
-            .map_err(|_| CallError::Malformed("a list of digests"))?;
-        Ok(answer.marks)
+        serde_json::from_slice(&accept(&answer, &body)?)
+            .map_err(|_| CallError::Malformed("a list of digests"))
+    }
+
+    /// `POST /drystone/commit`: makes the member at `url` commit an entry.
+    ///
+    /// # Errors
+    /// When the call failed, the member could not do it, or it runs an earlier release.
+    #[doc(hidden)]
+    pub async fn prove_commit(
+        &self,
+        url: &PeerUrl,
+        cluster: ClusterId,
+    ) -> Result<CommitProof, CallError> {
+        let mut outgoing =
+            OutgoingRequest::post("/drystone/commit", "application/json", Vec::new());
+        outgoing.headers.insert(headers::CLUSTER_ID, headers::value(&cluster));
+        let (answer, body) = self.send(url, outgoing).await?;
+        serde_json::from_slice(&accept(&answer, &body)?)
+            .map_err(|_| CallError::Malformed("the proof of a commit"))
     }
 
     /// The same with another timeout, and connections of its own.
     #[must_use]
     pub fn with_timeout(&self, timeout: Duration) -> Self {
-        Self::new(self.dialer.clone(), timeout)
+        Self { sender: self.sender.clone(), ..Self::new(self.dialer.clone(), timeout) }
     }
 
     /// `POST /members/promote/<id>`: makes the leader promote a learner, on behalf of a client.

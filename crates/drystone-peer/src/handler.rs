@@ -1,6 +1,8 @@
 //! The interface between the transport and its member.
 
-use crate::{ApiVersion, DigestMark, HashKv, MemberInfo, Replacement, VersionInfo};
+use crate::{
+    ApiVersion, CommitProof, DigestMark, HashKv, MemberInfo, Position, Replacement, VersionInfo,
+};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -172,6 +174,18 @@ impl fmt::Debug for SnapshotSource {
     }
 }
 
+/// What a peer says about where its data comes from.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerHistory<'a> {
+    /// The text of its [`Answers::history`].
+    Named(&'a str),
+    /// Only its [`Answers::restored_state`], as earlier releases do.
+    Restored(u64),
+    /// Nothing.
+    Unknown,
+}
+
 /// Answers the requests of peers that are not raft messages.
 pub trait Answers: Send + Sync + 'static {
     /// All members, in any order.
@@ -200,6 +214,35 @@ pub trait Answers: Send + Sync + 'static {
     /// another one are refused. It is asked for once.
     fn restored_state(&self) -> Option<u64> {
         None
+    }
+
+    /// Where this member's data comes from, in visible ASCII. It is sent with every raft request.
+    #[doc(hidden)]
+    fn history(&self) -> Option<String> {
+        None
+    }
+
+    /// A peer has named its history.
+    #[doc(hidden)]
+    fn set_peer_history(&self, _peer: MemberId, _history: PeerHistory<'_>) {}
+
+    /// Why the messages and requests of a peer are refused, by the history that it has named last.
+    #[doc(hidden)]
+    fn refuses_history(&self, _peer: MemberId) -> Option<&'static str> {
+        None
+    }
+
+    /// The last applied entry and the revision after it, for `/drystone/digest`.
+    #[doc(hidden)]
+    fn position(&self) -> Option<Position> {
+        None
+    }
+
+    /// Proposes an entry and waits until this member has synced and applied it, for a member that is
+    /// about to give up its data. The error says why this member cannot be counted on.
+    #[doc(hidden)]
+    fn prove_commit(&self) -> BoxFuture<'static, Result<CommitProof, String>> {
+        Box::pin(std::future::ready(Err("not supported".to_owned())))
     }
 
     /// Renews a lease on this member, which the caller assumes to be the leader. Waits until this

@@ -1,6 +1,6 @@
 //! The headers of the peer protocol, as etcd writes and checks them.
 
-use crate::{ApiVersion, Config};
+use crate::{ApiVersion, Config, PeerHistory};
 use drystone_types::MemberId;
 use http::header::USER_AGENT;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -26,11 +26,13 @@ pub(crate) const OPEN_TO_ETCD: HeaderName = HeaderName::from_static("x-drystone-
 pub(crate) const SOUND_MEMBER: HeaderName = HeaderName::from_static("x-drystone-sound-member");
 /// A hash of the data that a member's cluster was restored from.
 pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-drystone-restored-state");
+/// Where a member's data comes from, as its handler writes it.
+pub(crate) const HISTORY: HeaderName = HeaderName::from_static("x-drystone-history");
 /// Marks the responses of a member that belongs to no cluster yet.
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");
 
-/// The headers of every raft request of this member.
+/// The headers of every raft request of this member that never change.
 pub(crate) fn own(config: &Config, restored_state: Option<u64>) -> HeaderMap {
     let mut headers = HeaderMap::new();
     headers.insert(SERVER_FROM, value(&config.member));
@@ -46,6 +48,22 @@ pub(crate) fn own(config: &Config, restored_state: Option<u64>) -> HeaderMap {
         headers.insert(PEER_URLS, value(&urls.join(",")));
     }
     headers
+}
+
+/// Adds the history of this member, if it names one.
+pub(crate) fn add_history(headers: &mut HeaderMap, history: Option<&str>) {
+    if let Some(history) = history.and_then(|text| HeaderValue::from_str(text).ok()) {
+        headers.insert(HISTORY, history);
+    }
+}
+
+/// What the sender of these headers says about its history.
+pub(crate) fn history(headers: &HeaderMap) -> PeerHistory<'_> {
+    if headers.contains_key(HISTORY) {
+        return PeerHistory::Named(text(headers, &HISTORY));
+    }
+    let restored_state = u64::from_str_radix(text(headers, &RESTORED_STATE), 16);
+    restored_state.map_or(PeerHistory::Unknown, PeerHistory::Restored)
 }
 
 /// Ids, versions and checked URLs are visible ASCII.

@@ -54,6 +54,7 @@
 mod call;
 mod clock;
 pub mod codec;
+mod commit;
 mod config;
 mod digest;
 mod direct;
@@ -76,11 +77,17 @@ mod transport;
 mod url;
 mod version;
 
+#[doc(hidden)]
+pub use commit::CommitProof;
 pub use config::{Config, ConfigError};
 pub use digest::DigestMark;
+#[doc(hidden)]
+pub use digest::{DigestAnswer, Position};
 pub use direct::write_directly;
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
+#[doc(hidden)]
+pub use handler::PeerHistory;
 pub use handler::{
     Answers, EtcdSnapshots, ForwardedClient, Handler, HashKvRefused, Inbox, LeaseRefused, Phase,
     PromoteRefused, ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,

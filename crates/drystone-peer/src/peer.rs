@@ -56,6 +56,13 @@ impl LogPace {
 }
 
 impl Shared {
+    /// The headers of every raft request of this member.
+    pub(crate) fn request_headers(&self) -> HeaderMap {
+        let mut headers = self.headers.clone();
+        crate::headers::add_history(&mut headers, self.handler.history().as_deref());
+        headers
+    }
+
     pub(crate) fn limits(&self) -> Limits {
         Limits {
             dial: self.config.dial_timeout,

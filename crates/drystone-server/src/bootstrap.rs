@@ -1,6 +1,7 @@
 //! Starting a member: as a founder, as a joining member, or from its data directory.
 
 pub(crate) mod create;
+pub(crate) mod error;
 pub(crate) mod founding;
 pub(crate) mod join;
 pub(crate) mod lost;

@@ -18,9 +18,9 @@ use drystone_api::etcdserverpb::{
 use drystone_datadir::{Layout, move_folder};
 use drystone_mvcc::OpError;
 use drystone_peer::{
-    Answers, ApiVersion, DigestMark, EtcdSnapshots, HashKv, HashKvRefused, Inbox, LeaseRefused,
-    MemberInfo, PassedOn, PromoteRefused, ReplaceRefused, Replacement, SnapshotFile,
-    SnapshotSource, Snapshots, StepRefused, Transfer, VersionInfo,
+    Answers, ApiVersion, CommitProof, DigestMark, EtcdSnapshots, HashKv, HashKvRefused, Inbox,
+    LeaseRefused, MemberInfo, PassedOn, PeerHistory, Position, PromoteRefused, ReplaceRefused,
+    Replacement, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer, VersionInfo,
 };
 use drystone_raft::Message;
 use drystone_types::{LogIndex, MemberId};
@@ -28,6 +28,7 @@ use futures::future::BoxFuture;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
+use tokio::sync::Semaphore;
 
 /// The handler of the transport. The reference is weak, because the transport is reachable from the
 /// services.
@@ -35,6 +36,8 @@ pub(crate) struct PeerHandler {
     pub(crate) services: Weak<Services>,
     pub(crate) layout: Layout,
     pub(crate) restored_state: Option<u64>,
+    /// Limits the proofs for damaged members.
+    pub(crate) proofs: Arc<Semaphore>,
 }
 
 impl PeerHandler {
@@ -178,14 +181,35 @@ impl Answers for PeerHandler {
     }
 
     fn is_sound(&self) -> bool {
-        self.services().is_ok_and(|services| {
-            let (cluster, status) = (&services.cluster, &services.cluster.status);
-            let serves = *cluster.ready.borrow() && !*cluster.closing.borrow();
-            serves
-                && status.has_fast_failover()
-                && !status.has_lost_entries()
-                && !cluster.is_damaged()
+        self.services().is_ok_and(|services| services.cluster.can_be_counted_on())
+    }
+
+    fn prove_commit(&self) -> BoxFuture<'static, Result<CommitProof, String>> {
+        let services = self.services();
+        let proofs = self.proofs.clone();
+        Box::pin(async move {
+            let services = services.map_err(|error| error.to_string())?;
+            crate::repair::proof::prove_commit(&services.proposer, &proofs).await
         })
+    }
+
+    fn history(&self) -> Option<String> {
+        Some(self.services().ok()?.cluster.history().to_string())
+    }
+
+    fn set_peer_history(&self, peer: MemberId, history: PeerHistory<'_>) {
+        if let Ok(services) = self.services() {
+            services.cluster.peer_histories.set(peer, history);
+        }
+    }
+
+    fn refuses_history(&self, peer: MemberId) -> Option<&'static str> {
+        self.services().ok()?.cluster.refuses(peer).map(crate::member::histories::explain)
+    }
+
+    fn position(&self) -> Option<Position> {
+        let position = self.services().ok()?.cluster.status.position();
+        Some(Position { index: position.index.0, revision: position.revision })
     }
 
     fn feature_level(&self) -> u32 {

@@ -124,7 +124,7 @@ fn run_server(config: Config, repairs: RepairConfig, runtimes: [Runtime; 2]) -> 
         Ok(StopReason::Removed) => ExitCode::SUCCESS,
         Ok(StopReason::Signal(signal)) => die_by(signal),
         Ok(StopReason::Repair) => {
-            repair::restart();
+            repair::restart::restart();
             ExitCode::FAILURE
         }
         Err(_) => ExitCode::FAILURE,
@@ -156,7 +156,7 @@ async fn run_until_stopped(
             tracing::info!(signal = name, "received signal; shutting down");
             StopReason::Signal(signal)
         }
-        () = repair::until_wanted(server.cluster(), repairs) => StopReason::Repair,
+        () = repair::running::until_wanted(&server, repairs) => StopReason::Repair,
         () = server.removed() => {
             tracing::info!("removed from the cluster; shutting down");
             StopReason::Removed
@@ -178,12 +178,12 @@ async fn start(config: &Config, repairs: RepairConfig, peers: &Handle) -> anyhow
     let start = || {
         Server::bind_and_start(config.clone(), None, peers.clone(), std::sync::Arc::new(|it| it))
     };
-    repair::before_start(config, repairs).await?;
+    repair::start::before_start(config, repairs).await?;
     match start().await {
         Ok(server) => return Ok(server),
-        Err(error) => repair::after_failure(config, repairs, error).await?,
+        Err(error) => repair::start::after_failure(config, repairs, error).await?,
     }
-    start().await
+    Ok(start().await?)
 }
 
 /// Notifies the service manager, if there is one, once clients are served. Never returns.

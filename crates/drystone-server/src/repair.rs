@@ -1,12 +1,14 @@
 //! A member with damaged data gets it again from the others (`docs/operate/recovery.md`).
 //!
-//! Files are moved only before a start. A member that finds damage while it runs replaces its process, as
-//! soon as the others can do without it.
+//! `drystone_member::health` decides, and says why that is safe. This module gathers its facts and carries
+//! out its steps. Files are moved only before a start. A member that finds damage while it runs goes on
+//! until everything is proved; then it replaces its process, and proves it again.
 
-mod check;
-mod running;
+pub(crate) mod proof;
+mod records;
+pub(crate) mod restart;
+mod room;
+pub(crate) mod running;
 mod scan;
-mod start;
-
-pub(crate) use running::{restart, until_wanted};
-pub(crate) use start::{after_failure, before_start};
+pub(crate) mod start;
+mod survey;

@@ -9,6 +9,7 @@ pub use wrap::WrapStream;
 use crate::auth::access::Authority;
 use crate::auth::tokens::follow_keys;
 use crate::backup::{self, Backup};
+use crate::bootstrap::error::StartError;
 use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
@@ -88,7 +89,7 @@ impl Server {
     /// # Errors
     /// What could not be opened or bound, and why.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Self::bind_and_start(config, None, Handle::current(), Arc::new(identity)).await
+        Ok(Self::bind_and_start(config, None, Handle::current(), Arc::new(identity)).await?)
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -109,7 +110,7 @@ impl Server {
         storage: Option<Arc<dyn Storage>>,
         wrap: WrapStream,
     ) -> anyhow::Result<Self> {
-        Self::bind_and_start(config, storage, Handle::current(), wrap).await
+        Ok(Self::bind_and_start(config, storage, Handle::current(), wrap).await?)
     }
 
     /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
@@ -118,7 +119,7 @@ impl Server {
         storage: Option<Arc<dyn Storage>>,
         peer_runtime: Handle,
         wrap: WrapStream,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, StartError> {
         tls::prepare(&mut config)?;
         let listeners = drystone_config::Listeners::open(&config)?;
         milestones::configuring_listeners(&config);
@@ -173,14 +174,8 @@ impl Server {
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
         let metrics = Metrics::new(config.metrics_extensive);
-        Self::start_at(
-            config,
-            None,
-            metrics,
-            (peers, Handle::current(), Arc::new(identity)),
-            clients,
-        )
-        .await
+        let peers: (_, _, WrapStream) = (peers, Handle::current(), Arc::new(identity));
+        Ok(Self::start_at(config, None, metrics, peers, clients).await?)
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
@@ -189,7 +184,7 @@ impl Server {
         metrics: Arc<Metrics>,
         (mut peers, peer_runtime, wrap): (Vec<Box<dyn Listen>>, Handle, WrapStream),
         clients: Vec<Listener<A>>,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, StartError> {
         let admission = Admission::open(&config)?;
         let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         layout.storage = storage;
@@ -236,7 +231,7 @@ impl Server {
             Ok(recheck) => recheck,
             Err(differs) => {
                 server.stop().await;
-                return Err(differs);
+                return Err(differs.into());
             }
         };
         let stop = services.cluster.closing.subscribe();
@@ -403,7 +398,7 @@ impl Server {
     }
 
     /// Transfers leadership, so that the other members need not wait for an election timeout.
-    async fn hand_over(&self) {
+    pub(crate) async fn hand_over(&self) {
         let alone = self.services.cluster.view().membership.members().count() < 2;
         let status = &self.services.cluster.status;
         if alone || !status.is_leader() {
@@ -451,6 +446,7 @@ async fn end(tasks: impl Iterator<Item = tokio::task::JoinHandle<()>>, limit: Du
 }
 
 /// The addresses of TCP listeners; Unix sockets have none.
-fn addresses(listeners: &[BoundSocket]) -> std::io::Result<Vec<SocketAddr>> {
-    listeners.iter().filter_map(|bound| bound.address().transpose()).collect()
+fn addresses(listeners: &[BoundSocket]) -> anyhow::Result<Vec<SocketAddr>> {
+    let addresses = listeners.iter().filter_map(|bound| bound.address().transpose());
+    Ok(addresses.collect::<Result<_, _>>()?)
 }

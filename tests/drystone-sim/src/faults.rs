@@ -237,7 +237,7 @@ pub const MUTANTS: &[Mutant] = &[
     mutant(
         "member.last_copy_discarded",
         None,
-        "A damaged member sets its files aside without a sound majority.",
+        "A damaged member moves its files away without a sound majority.",
         "raft: no other member has the last committed entry",
     ),
     mutant(
@@ -245,6 +245,12 @@ pub const MUTANTS: &[Mutant] = &[
         Some(15247),
         "A leader ends leases by its clock without asking whether it still leads.",
         "expiry: no member has confirmed the leader since it decided",
+    ),
+    mutant(
+        "member.other_history_accepted",
+        None,
+        "Members take equal ids for one history, also after a restore of some of them.",
+        "history: the restored member takes the messages of the others",
     ),
     mutant(
         "member.persisted_before_sync",
@@ -276,6 +282,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A quarantine is kept in memory only.",
         "quarantine: the member starts without it",
+    ),
+    mutant(
+        "member.quarantined_never_leads",
+        None,
+        "A quarantined member never campaigns, also if it alone has the newest entries.",
+        "liveness: two damaged members and a restart leave no leader",
     ),
     mutant(
         "member.read_before_applied",
@@ -314,6 +326,18 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A member that lost its data takes its start for the first one.",
         "life: a member that has run keeps its id",
+    ),
+    mutant(
+        "member.repaired_from_other_history",
+        None,
+        "A damaged member counts on members that were restored without it.",
+        "raft: no other member has the last committed entry",
+    ),
+    mutant(
+        "member.repaired_without_commit",
+        None,
+        "A damaged member counts on members that know of no damage, although their disks hang.",
+        "repair: the others are no quorum",
     ),
     mutant(
         "member.restored_log_begins_at_one",

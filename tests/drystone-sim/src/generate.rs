@@ -443,12 +443,15 @@ fn incidents(seed: u64, knobs: &Knobs) -> Vec<Step> {
     let rng = &mut stream(seed, Purpose::Incidents);
     let step = |_| {
         let member = rng.random();
-        let incident = match rng.random_range(0..12) {
+        let incident = match rng.random_range(0..16) {
             0 | 1 => Incident::LoseStore(member),
             2 | 3 => Incident::LoseLog(member),
             4..=6 => Incident::Diverge(member),
             7 => Incident::ForceNewCluster,
             8 => Incident::Damage(member),
+            9 => Incident::DamageBesideHungDisk(member),
+            10 => Incident::DamageTwo(member),
+            11 | 12 => Incident::RestoreSome(member & rng.random::<u8>()),
             _ => Incident::Damage(1 << (member % 8)),
         };
         Step { at_ms: rng.random_range(0..knobs.duration_ms), what: What::Incident(incident) }

@@ -5,11 +5,12 @@ use crate::plan::{Crash, Moment};
 use drystone_api::etcdserverpb::WatchCreateRequest;
 use drystone_backend::MemBackend;
 use drystone_judge::Request;
-use drystone_machine::EntrySettings;
+use drystone_machine::{EntrySettings, HistoryId};
 use drystone_member::drive::{
     self, AppliedBatch, ApplyLoop, ConsensusLoop, HubPause, Inbox, LogInput, LogLoop, Replies,
     WatchLoop,
 };
+use drystone_member::health::History;
 use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
 use drystone_mvcc::Snapshot;
 use drystone_types::{HardState, LogIndex, MemberId, Term};
@@ -17,6 +18,7 @@ use drystone_wal::testing::SimDisk;
 use drystone_watch::{StreamId, WatchId};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
+use std::ops::Range;
 
 /// Names a linearizable read: the number of the request that waits for it.
 pub(crate) type Token = u64;
@@ -39,6 +41,8 @@ pub(crate) struct Disks {
     pub(crate) is_quarantined: bool,
     /// A start finds damage.
     pub(crate) is_damaged: bool,
+    /// The history id that the member has stored for its repair.
+    pub(crate) history: HistoryId,
 }
 
 impl Disks {
@@ -82,6 +86,42 @@ pub(crate) struct Host {
     pub(crate) starts: u8,
     /// It starts with `--force-new-cluster`.
     pub(crate) is_forced: bool,
+    /// No sync that begins in this time ends before it is over.
+    pub(crate) hung_disk: Range<Micros>,
+    /// The proofs that it has asked for, for its repair.
+    pub(crate) survey: Option<Survey>,
+    /// It runs on other data for now, and `disks` are unused.
+    pub(crate) restored: Option<Restored>,
+}
+
+/// The requests of a damaged member to the others.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) began: Micros,
+    pub(crate) requests: BTreeMap<MemberId, ProofRequest>,
+}
+
+/// The proposal by which a member proves that it works, and its leader before that.
+#[derive(Debug)]
+pub(crate) struct ProofRequest {
+    pub(crate) id: u64,
+    pub(crate) leadership: Leadership,
+}
+
+/// A member that an operator has given the data of another history.
+#[derive(Debug)]
+pub(crate) struct Restored {
+    pub(crate) history: History,
+    pub(crate) is_founded_again: bool,
+    pub(crate) until: Micros,
+}
+
+/// The history that comes with a message, and what the checker knows of its sender.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender {
+    pub(crate) history: History,
+    pub(crate) has_data: bool,
+    pub(crate) has_run: bool,
 }
 
 /// A crash that comes at a certain moment.
@@ -201,6 +241,10 @@ pub(crate) struct Process {
     pub(crate) serving: bool,
     /// The change of membership that it makes for a member that rejoins.
     pub(crate) own_change: Option<u64>,
+    /// Its proposals for damaged members, and whether each is applied.
+    pub(crate) proofs: BTreeMap<u64, bool>,
+    /// Whether its log had entries at its start.
+    pub(crate) had_log: bool,
     /// What its proposals carry; `None` while it runs the release that knew no feature levels.
     pub(crate) settings: Option<EntrySettings>,
     pub(crate) quarantine: Quarantine,

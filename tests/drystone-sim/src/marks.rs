@@ -69,6 +69,7 @@ pub const MARKS: &[&str] = &[
     "member.read_round_shared",
     "member.read_waits_for_apply",
     "member.reads_interrupted",
+    "member.repair_lacks_commit",
     "member.repair_refused",
     "member.snapshot_installed",
     "member.snapshot_lost",

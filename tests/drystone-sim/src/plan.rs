@@ -54,6 +54,12 @@ pub enum Incident {
     ForceNewCluster,
     /// A file is damaged on each member whose bit is set.
     Damage(u8),
+    /// The disk of a member hangs, and the next member finds damage in its log.
+    DamageBesideHungDisk(u8),
+    /// The stores of the leader and of this one of the others are damaged, and a third is restarted.
+    DamageTwo(u8),
+    /// Each member whose bit is set runs for a while on the data of another history.
+    RestoreSome(u8),
 }
 
 /// A client's request.

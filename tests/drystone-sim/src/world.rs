@@ -11,6 +11,7 @@ mod log;
 mod members;
 mod node;
 mod old_disk;
+mod partial_restore;
 mod quarantine;
 mod quiet;
 mod rejoin;
@@ -26,7 +27,7 @@ pub(crate) use serve::response;
 use crate::attempt::PANIC;
 use crate::checkers::Checkers;
 use crate::clock::Micros;
-use crate::host::{Actor, Host};
+use crate::host::{Actor, Host, Sender};
 use crate::knobs::Knobs;
 use crate::network::{Fate, Network};
 use crate::panics;
@@ -109,6 +110,7 @@ pub(crate) enum Event {
 pub(crate) struct Envelope {
     pub(crate) from: usize,
     pub(crate) from_incarnation: u64,
+    pub(crate) sender: Option<Sender>,
     pub(crate) to: usize,
     pub(crate) message: Message,
     pub(crate) store: Option<MemBackend>,
@@ -459,11 +461,13 @@ impl World {
                 }
             }
             Fate::Arrives(times) => {
+                let sender = self.sender(m);
                 self.counts.messages_doubled += times.len() as u64 - 1;
                 for at in times {
                     let store = store.as_ref().map(MemBackend::fork);
                     let message = message.clone();
-                    let envelope = Envelope { from: m, from_incarnation, to, message, store };
+                    let envelope =
+                        Envelope { from: m, from_incarnation, sender, to, message, store };
                     self.at(at, Event::Deliver(Box::new(envelope)));
                 }
             }
@@ -476,11 +480,11 @@ impl World {
     }
 
     fn deliver(&mut self, envelope: Envelope) {
-        let Envelope { from, from_incarnation, to, message, store } = envelope;
+        let Envelope { from, from_incarnation, sender, to, message, store } = envelope;
         let host = &self.hosts[to];
         if host.process.is_some() && self.now < host.paused_until {
             let until = host.paused_until;
-            let envelope = Envelope { from, from_incarnation, to, message, store };
+            let envelope = Envelope { from, from_incarnation, sender, to, message, store };
             self.at(until, Event::Deliver(Box::new(envelope)));
             return;
         }
@@ -490,6 +494,9 @@ impl World {
         }
         if self.refuses_removed(to, from) {
             return self.reject_removed(from, from_incarnation, to);
+        }
+        if let Some(sender) = sender {
+            self.check_history(from, sender, to);
         }
         let snapshot = message.snapshot.as_ref().map(|snapshot| snapshot.index);
         let arrived = self.receive(to, message, store);

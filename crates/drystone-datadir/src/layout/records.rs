@@ -17,6 +17,30 @@ const REJOINING: &str = "rejoining.json";
 const STALE: &str = "stale.json";
 pub(super) const INCOMPLETE: &str = "incomplete.json";
 const QUARANTINE: &str = "quarantine.json";
+/// The field of `identity.json` that tells a damaged id from that of another member.
+const CHECKSUM: &str = "idsChecksum";
+
+/// Why a small file of the data directory cannot be used.
+#[doc(hidden)]
+#[derive(Debug, thiserror::Error)]
+pub enum RecordError {
+    /// Its content is not what was written.
+    #[error("{} is damaged: {reason}", path.display())]
+    Damaged {
+        /// The file.
+        path: PathBuf,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// It cannot be read, for example because of its owner. That says nothing about its content.
+    #[error("cannot read {}", path.display())]
+    Io {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        source: std::io::Error,
+    },
+}
 
 /// The content of `identity.json`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,11 +61,28 @@ impl Layout {
 
     /// Whose data this is; `None` in a new directory.
     pub fn identity(&self) -> anyhow::Result<Option<StoredIdentity>> {
+        Ok(self.read_identity()?)
+    }
+
+    /// Reads the files that a start needs beside the log and the store, and returns whose data this is.
+    #[doc(hidden)]
+    pub fn check_records(&self) -> Result<Option<Identity>, RecordError> {
+        self.read_current_store()?;
+        self.read_quarantine()?;
+        Ok(self.read_identity()?.map(|identity| identity.owner))
+    }
+
+    fn read_identity(&self) -> Result<Option<StoredIdentity>, RecordError> {
         read(&self.identity_path(), |json| {
-            let (cluster, member) =
-                (ClusterId(hex(json, "cluster")?), MemberId(hex(json, "member")?));
+            let cluster = ClusterId(hex(json, "cluster")?);
+            let member = MemberId(hex(json, "member")?);
+            let owner = Identity { cluster, member };
+            // Earlier releases wrote no checksum.
+            if json.get(CHECKSUM).is_some_and(|stored| *stored != checksum(owner)) {
+                return None;
+            }
             Some(StoredIdentity {
-                owner: Identity { cluster, member },
+                owner,
                 origin: if json["beganEmpty"] == true { Origin::Empty } else { Origin::Unknown },
                 wal_dir: json["walDir"].as_str().map(PathBuf::from),
             })
@@ -52,6 +93,7 @@ impl Layout {
     pub fn set_identity(&self, owner: Identity, origin: Origin) -> anyhow::Result<StoredIdentity> {
         let mut json =
             json!({"cluster": owner.cluster.to_string(), "member": owner.member.to_string()});
+        json[CHECKSUM] = checksum(owner).into();
         if origin == Origin::Empty {
             json["beganEmpty"] = true.into();
         }
@@ -61,6 +103,18 @@ impl Layout {
         }
         write(&self.member, IDENTITY, &json)?;
         Ok(StoredIdentity { owner, origin, wal_dir })
+    }
+
+    /// Adds the checksum to an identity that an earlier release wrote.
+    #[doc(hidden)]
+    pub fn upgrade_identity(&self) -> anyhow::Result<()> {
+        let has_checksum = read(&self.identity_path(), |json| Some(json.get(CHECKSUM).is_some()))?;
+        if has_checksum == Some(false)
+            && let Some(identity) = self.identity()?
+        {
+            self.set_identity(identity.owner, identity.origin)?;
+        }
+        Ok(())
     }
 
     /// The directory of the log, if it is not the default one.
@@ -87,7 +141,7 @@ impl Layout {
 
     /// The note of a member that is rejoining, if there is one.
     pub fn rejoining(&self) -> anyhow::Result<Option<Note>> {
-        read(&self.member.join(REJOINING), |json| {
+        let note = read(&self.member.join(REJOINING), |json| {
             Some(Note {
                 stage: match json["stage"].as_str()? {
                     "replacing" => Stage::Replacing,
@@ -99,7 +153,8 @@ impl Layout {
                 new: MemberId(hex(json, "new")?),
                 votes: json["votes"].as_bool()?,
             })
-        })
+        });
+        Ok(note?)
     }
 
     /// Stores the progress of a member that is rejoining, durably.
@@ -140,6 +195,10 @@ impl Layout {
 
     /// The stored quarantine, which may be that of a store that was replaced since.
     pub fn quarantine(&self) -> anyhow::Result<Option<QuarantineRecord>> {
+        Ok(self.read_quarantine()?)
+    }
+
+    fn read_quarantine(&self) -> Result<Option<QuarantineRecord>, RecordError> {
         read(&self.stores().join(QUARANTINE), |json| {
             let (store, revision) = (LogIndex(hex(json, "store")?), json["revision"].as_i64()?);
             Some(QuarantineRecord { store, revision })
@@ -166,8 +225,8 @@ impl Layout {
         let mark = self.member.join(INCOMPLETE);
         if mark.exists() {
             bail!(
-                "{action} is refused: this member has set damaged data aside in {}, and has not caught up \
-                 since. Use another member or a backup; or remove {} to accept what it has",
+                "{action} is refused: a repair has moved this member's data to {}, and it has not caught \
+                 up since. Use another member or a backup; or remove {} to accept what it has",
                 self.damaged()[0].display(),
                 mark.display()
             );
@@ -186,7 +245,12 @@ impl Layout {
     }
 }
 
-fn hex(json: &Value, name: &str) -> Option<u64> {
+fn checksum(owner: Identity) -> String {
+    let ids = [owner.cluster.0.to_le_bytes(), owner.member.0.to_le_bytes()].concat();
+    format!("{:08x}", crc32c::crc32c(&ids))
+}
+
+pub(super) fn hex(json: &Value, name: &str) -> Option<u64> {
     u64::from_str_radix(json[name].as_str()?, 16).ok()
 }
 
@@ -194,14 +258,20 @@ fn hex(json: &Value, name: &str) -> Option<u64> {
 pub(super) fn read<T>(
     path: &Path,
     parse: impl FnOnce(&Value) -> Option<T>,
-) -> anyhow::Result<Option<T>> {
-    let text = match fs::read(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        text => text.with_context(|| format!("cannot read {}", path.display()))?,
-    };
-    let damaged = || format!("{} is damaged", path.display());
-    let json = serde_json::from_slice(&text).with_context(damaged)?;
-    parse(&json).context("a field is missing or invalid").with_context(damaged).map(Some)
+) -> Result<Option<T>, RecordError> {
+    let Some(text) = read_bytes(path)? else { return Ok(None) };
+    let damaged = |reason: String| RecordError::Damaged { path: path.to_owned(), reason };
+    let json = serde_json::from_slice(&text).map_err(|error| damaged(error.to_string()))?;
+    parse(&json).map(Some).ok_or_else(|| damaged("a field is missing or invalid".to_owned()))
+}
+
+/// The content of a file; `None` if it does not exist.
+pub(super) fn read_bytes(path: &Path) -> Result<Option<Vec<u8>>, RecordError> {
+    match fs::read(path) {
+        Ok(bytes) => Ok(Some(bytes)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(source) => Err(RecordError::Io { path: path.to_owned(), source }),
+    }
 }
 
 pub(super) fn write(folder: &Path, name: &str, json: &Value) -> anyhow::Result<()> {
@@ -250,5 +320,24 @@ mod tests {
             fs::write(layout.member.join(REJOINING), damaged).unwrap();
             assert!(layout.rejoining().unwrap_err().to_string().contains(REJOINING));
         }
+    }
+
+    #[test]
+    fn a_changed_id_is_damage_and_an_identity_of_an_earlier_release_gets_its_checksum() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout::new(folder.path(), None);
+        layout.create().unwrap();
+        fs::write(layout.identity_path(), r#"{"cluster": "c1", "member": "a77"}"#).unwrap();
+        let owner = Identity { cluster: ClusterId(0xc1), member: MemberId(0xa77) };
+        let before = layout.identity().unwrap();
+        layout.upgrade_identity().unwrap();
+        assert_eq!(layout.identity().unwrap(), before);
+        assert_eq!(layout.check_records().unwrap(), Some(owner));
+        let text = fs::read_to_string(layout.identity_path()).unwrap();
+        fs::write(layout.identity_path(), text.replace("\"a77\"", "\"a76\"")).unwrap();
+        assert!(matches!(layout.check_records(), Err(RecordError::Damaged { .. })));
+        fs::remove_file(layout.identity_path()).unwrap();
+        fs::create_dir(layout.identity_path()).unwrap();
+        assert!(matches!(layout.check_records(), Err(RecordError::Io { .. })));
     }
 }

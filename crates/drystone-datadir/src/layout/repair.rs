@@ -1,8 +1,9 @@
-//! The files of a repair (`drystone_member::repair`).
+//! The files of a repair (`drystone_member::health`).
 
-use super::records::{INCOMPLETE, read, remove, write};
+use super::records::{INCOMPLETE, hex, read, remove, write};
 use super::{Layout, make_room, move_folder};
 use anyhow::Context as _;
+use drystone_machine::HistoryId;
 use drystone_member::start::Origin;
 use drystone_types::HardState;
 use drystone_wal::{Disk as _, FsDisk, Identity, Wal};
@@ -12,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 const PEERS: &str = "peers.json";
+const HISTORY: &str = "history.json";
 const REPAIRS: &str = "repairs.json";
 const REPAIRING: &str = "repairing.json";
 
@@ -24,6 +26,24 @@ impl Layout {
     /// Stores them.
     pub fn set_peer_urls(&self, urls: &[String]) -> anyhow::Result<()> {
         write(&self.member, PEERS, &json!(urls))
+    }
+
+    /// The history id of the data of `owner` when it last ran; [`HistoryId::NONE`] if that is unknown. A
+    /// damaged store may not tell.
+    #[doc(hidden)]
+    pub fn history(&self, owner: Identity) -> HistoryId {
+        let id = read(&self.member.join(HISTORY), |json| {
+            let is_own = hex(json, "member")? == owner.member.0;
+            is_own.then_some(HistoryId(hex(json, "id")?))
+        });
+        id.ok().flatten().unwrap_or(HistoryId::NONE)
+    }
+
+    /// Stores it.
+    #[doc(hidden)]
+    pub fn set_history(&self, owner: Identity, id: HistoryId) -> anyhow::Result<()> {
+        let json = json!({"member": owner.member.to_string(), "id": id.to_string()});
+        write(&self.member, HISTORY, &json)
     }
 
     /// The file with [`Layout::repairs`].
@@ -49,7 +69,7 @@ impl Layout {
         entries.any(|entry| entry.path().is_dir() && self.has_store(&entry.path()))
     }
 
-    /// Removes what an earlier repair has set aside, and decides for [`Layout::finish_repair`], durably.
+    /// Removes what an earlier repair has moved away, and decides for [`Layout::finish_repair`], durably.
     pub fn begin_repair(&self, repairs: &[u64]) -> anyhow::Result<()> {
         for folder in self.damaged() {
             make_room(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
@@ -64,7 +84,7 @@ impl Layout {
         self.member.join(REPAIRING).exists()
     }
 
-    /// Sets the log and the stores aside, and makes an empty log with this hard state. It can be repeated
+    /// Moves the log and the stores away, and makes an empty log with this hard state. It can be repeated
     /// after a crash.
     pub fn finish_repair(
         &self,
@@ -92,13 +112,15 @@ impl Layout {
         remove(&self.member, REPAIRING)
     }
 
+    /// Whether the member was repaired, and has not caught up since.
+    #[doc(hidden)]
+    pub fn is_incomplete(&self) -> bool {
+        self.member.join(INCOMPLETE).exists()
+    }
+
     /// Notes that the member has caught up, if it was repaired.
     pub fn set_complete(&self) -> anyhow::Result<()> {
-        if self.member.join(INCOMPLETE).exists() {
-            remove(&self.member, INCOMPLETE)
-        } else {
-            Ok(())
-        }
+        if self.is_incomplete() { remove(&self.member, INCOMPLETE) } else { Ok(()) }
     }
 }
 

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 53] = of(
+pub(super) const FAMILIES: [Family; 56] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -55,6 +55,9 @@ pub(super) const FAMILIES: [Family; 53] = of(
             NONE,
             "The first revision known to differ from the majority's; 0 while there is none.",
         ),
+        gauge("drystone_digest_unconfirmed_seconds", NONE, "For how long no majority is known to have this member's data; 0 while one is."),
+        gauge("drystone_health", &["state"], "1 for the state of this member's data: sound, degraded, quarantined, catching-up or rejoining."),
+        gauge("drystone_members_of_other_history", NONE, "Members that this one refuses, because only some were restored or founded again."),
         gauge("drystone_log_damaged", NONE, "1 when the last scan has found damage in this member's log."),
         gauge("drystone_repair_seconds", NONE, "When this member last began to repair itself, in seconds since 1970; 0 for never."),
         gauge(

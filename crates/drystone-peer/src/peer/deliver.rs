@@ -11,6 +11,8 @@ pub(crate) enum NotDelivered {
     Removed,
     #[error("cannot process message to mismatch member")]
     Misrouted,
+    #[error("cannot process message from a member with another history")]
+    OtherHistory,
     #[error(transparent)]
     Malformed(#[from] drystone_raft::MessageError),
     #[error(transparent)]
@@ -24,6 +26,10 @@ pub(crate) fn admit(shared: &Shared, message: &Message) -> Result<(), NotDeliver
     }
     if message.to != shared.config.member {
         return Err(NotDelivered::Misrouted);
+    }
+    // A stream may have been opened before one of the two knew its history.
+    if shared.handler.refuses_history(message.from).is_some() {
+        return Err(NotDelivered::OtherHistory);
     }
     Ok(message.check(shared.config.member)?)
 }

@@ -72,7 +72,7 @@ async fn post_over(
     body: &Bytes,
 ) -> Result<(), CallError> {
     let Some((_, connection)) = open else { return Err(CallError::NoUrl) };
-    let mut request = peer.shared.headers.clone();
+    let mut request = peer.shared.request_headers();
     request.insert(CONTENT_TYPE, HeaderValue::from_static("application/protobuf"));
     let sent = connection.send(Method::POST, "/raft", request, full(body.clone()), body.len());
     let answer = sent.await?;

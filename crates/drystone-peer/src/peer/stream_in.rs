@@ -4,7 +4,7 @@ use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
 use crate::codec::{CodecError, FrameDecoder, Item, MsgAppDecoder};
 use crate::headers;
-use crate::{ApiVersion, CallError, Fetch, PeerUrl, Program};
+use crate::{ApiVersion, CallError, Fetch, PeerHistory, PeerUrl, Program};
 use bytes::BytesMut;
 use drystone_raft::Message;
 use http::{Method, StatusCode};
@@ -68,7 +68,7 @@ async fn open(
 ) -> Result<Incoming, CallError> {
     let config = &peer.shared.config;
     let path = format!("/raft/stream/{}/{}", kind.name(), config.member);
-    let mut request = peer.shared.headers.clone();
+    let mut request = peer.shared.request_headers();
     request.insert(headers::RAFT_TO, headers::value(&peer.id));
     let answer = connection.send(Method::GET, &path, request, empty(), 0).await?;
     if answer.status() != StatusCode::OK {
@@ -90,6 +90,10 @@ async fn open(
             Fetch::new(peer.shared.dialer.clone(), config.read_timeout).program(url).await?
     {
         return Err(CallError::RefusedEtcd(reason));
+    }
+    // A peer that cannot dial this member names its history only here.
+    if let named @ PeerHistory::Named(_) = headers::history(answer.headers()) {
+        peer.shared.handler.set_peer_history(peer.id, named);
     }
     Ok(answer.into_body())
 }

@@ -5,8 +5,8 @@ use crate::call::{Body, collect};
 use crate::clock::to_rfc3339;
 use crate::digest::{DigestAnswer, DigestRequest, REVISIONS_MAX, to_json};
 use crate::headers::{
-    CLUSTER_ID, FEATURE_LEVEL, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, OPEN_TO_ETCD, SNAPSHOT_BYTES,
-    SOUND_MEMBER, TOKEN_HASH, is_from_etcd, text, value,
+    CLUSTER_ID, FEATURE_LEVEL, HISTORY, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, OPEN_TO_ETCD,
+    SNAPSHOT_BYTES, SOUND_MEMBER, TOKEN_HASH, is_from_etcd, text, value,
 };
 use crate::info::{
     common_name_from_json, hash_kv_request_from_json, hash_kv_to_json, members_to_json,
@@ -63,7 +63,8 @@ async fn refuse_for_room(shared: &Arc<Shared>, announced: Option<u64>) -> Option
             snapshot_bytes = announced,
             room_bytes = room,
             "not enough disk space for the snapshot that this member needs to catch up; room_bytes \
-             is the free space less a reserve for the log. Free some space or use a larger disk"
+             is the free space less a reserve for the log. Free some space or use a larger disk. \
+             After a repair, removing the folders named `damaged` in the data directory frees some"
         );
     }
     let text = format!(
@@ -169,7 +170,23 @@ async fn answer_digest(
         return Err(bad("too many revisions; request at most 256 at a time"));
     }
     let marks = transport.shared.handler.digests(&asked.revisions);
-    Ok(reply::body("application/json", to_json(&DigestAnswer { marks })))
+    let position = transport.shared.handler.position();
+    Ok(reply::body("application/json", to_json(&DigestAnswer { marks, position })))
+}
+
+/// `POST /drystone/commit`
+pub(crate) async fn commit(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
+    if let Some(refused) = reply::refuse_method(&request, "POST") {
+        return refused;
+    }
+    let answer = match read_in_cluster(transport, request).await {
+        Err(refused) => refused,
+        Ok(_) => match transport.shared.handler.prove_commit().await {
+            Ok(proof) => reply::body("application/json", to_json(&proof)),
+            Err(reason) => reply::text(StatusCode::SERVICE_UNAVAILABLE, &reason),
+        },
+    };
+    reply::with_cluster(answer, transport.shared.config.cluster)
 }
 
 /// Reads the body of a request that only members of this cluster may make.
@@ -181,6 +198,12 @@ async fn read_in_cluster(
     let named = text(request.headers(), &CLUSTER_ID);
     if !named.is_empty() && named != shared.config.cluster.to_string() {
         return Err(reply::text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
+    }
+    // Members of two histories must not outvote each other.
+    if request.headers().contains_key(HISTORY)
+        && let Some(refused) = super::raft::refuse_history(shared, request.headers())
+    {
+        return Err(reply::closing(refused));
     }
     let body = collect(request.into_body(), REQUEST_BYTES_MAX, shared.config.read_timeout).await;
     let bad = |text| reply::text(StatusCode::BAD_REQUEST, text);

@@ -4,8 +4,9 @@ use super::{Answer, reply};
 use crate::call::collect;
 use crate::codec::decode_message;
 use crate::headers::{
-    MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO, RESTORED_STATE,
-    SERVER_FROM, SERVER_VERSION, is_from_etcd, native_snapshot, parse_member, text, value, version,
+    HISTORY, MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO,
+    RESTORED_STATE, SERVER_FROM, SERVER_VERSION, add_history, history, is_from_etcd,
+    native_snapshot, parse_member, text, value, version,
 };
 use crate::peer::deliver::{NotDelivered, admit, deliver};
 use crate::peer::{Shared, StreamKind};
@@ -32,6 +33,7 @@ impl NotDelivered {
             Self::Removed | Self::Misrouted => {
                 reply::json_message(StatusCode::FORBIDDEN, &self.to_string())
             }
+            Self::OtherHistory => reply::text(StatusCode::PRECONDITION_FAILED, &self.to_string()),
             Self::Malformed(_) | Self::Refused(_) => {
                 reply::closing(reply::text(StatusCode::INTERNAL_SERVER_ERROR, text))
             }
@@ -39,7 +41,7 @@ impl NotDelivered {
     }
 }
 
-/// The checks common to all raft requests: versions, then the cluster.
+/// The checks common to all raft requests: versions, then the cluster and its history.
 fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
     let own = shared.config.version;
     let versions = (version(headers, &SERVER_VERSION), version(headers, &MIN_CLUSTER_VERSION));
@@ -73,6 +75,9 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
         }
         return Some(reply::text(StatusCode::PRECONDITION_FAILED, &reason));
     }
+    if let Some(refused) = refuse_history(shared, headers) {
+        return Some(refused);
+    }
     let (remote, local) = (text(headers, &RESTORED_STATE), text(&shared.headers, &RESTORED_STATE));
     if remote != local && !remote.is_empty() && !local.is_empty() {
         if shared.refusal_pace.is_due() {
@@ -87,6 +92,25 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
         return Some(reply::text(StatusCode::PRECONDITION_FAILED, "restored from other data"));
     }
     None
+}
+
+/// Tells the handler the history of the sender, and refuses a sender with another one.
+pub(super) fn refuse_history(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
+    let from = parse_member(text(headers, &SERVER_FROM))?;
+    shared.handler.set_peer_history(from, history(headers));
+    let reason = shared.handler.refuses_history(from)?;
+    if shared.refusal_pace.is_due() {
+        tracing::error!(
+            remote_member = %from,
+            reason,
+            remote_history = text(headers, &HISTORY),
+            local_history = shared.handler.history(),
+            "refused a member whose data has another history; both keep their data. Stop the members \
+             whose data is not wanted. Replace them if the others are a majority; else restore all \
+             members from one snapshot file, or with the flags that `backup restore` prints"
+        );
+    }
+    Some(reply::text(StatusCode::PRECONDITION_FAILED, reason))
 }
 
 /// Stores the URLs of a peer that this member does not know yet, so that it can respond.
@@ -106,6 +130,7 @@ pub(crate) fn stream<B>(transport: &Arc<Inner>, request: &Request<B>, path: &str
     let answer = open_stream(transport, request.headers(), path).unwrap_or_else(|refused| refused);
     let mut answer = reply::with_cluster(answer, shared.config.cluster);
     answer.headers_mut().insert(SERVER_VERSION, value(&shared.config.version));
+    add_history(answer.headers_mut(), shared.handler.history().as_deref());
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     answer
 }

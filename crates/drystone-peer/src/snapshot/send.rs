@@ -134,7 +134,7 @@ async fn send_to_etcd(
         converter.write(&mut out).and_then(|bytes| out.flush().map(|()| bytes))
     };
     // Only now, since etcd closes a connection that is silent.
-    post(peer, connect(peer, url).await?, shared.headers.clone(), &message, write).await
+    post(peer, connect(peer, url).await?, shared.request_headers(), &message, write).await
 }
 
 async fn send_to(peer: &Peer, url: &PeerUrl, message: &Message) -> Result<u64, CallError> {
@@ -149,7 +149,7 @@ async fn send_to(peer: &Peer, url: &PeerUrl, message: &Message) -> Result<u64, C
     agree(&mut connection, bytes).await?;
     tracing::info!(peer = %peer.id, bytes, files = source.files.len(), "sending database snapshot");
 
-    let mut headers = shared.headers.clone();
+    let mut headers = shared.request_headers();
     headers.insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     let piece_bytes = shared.config.snapshot_chunk_bytes;
     post(peer, connection, headers, message, move |out| read_files(source, piece_bytes, out)).await

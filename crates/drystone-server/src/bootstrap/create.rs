@@ -35,7 +35,8 @@ pub(crate) fn create(
             OpenLog { wal, recovered: Recovered::default(), identity }
         }
     };
-    resume(config, layout, metrics, seed, log, Store { dir: layout.current_store()?, store: None })
+    let store = Store { dir: layout.current_store()?, store: None };
+    Ok(resume(config, layout, metrics, seed, log, store)?)
 }
 
 /// Creates an empty store that is open to etcd. It gets its name last, so that no crash leaves a closed one.

@@ -1,21 +1,12 @@
 //! A member that has lost a part of its data, and what its operator can do.
 
-use drystone_backend::BackendError;
+use crate::bootstrap::error::{Damage, Part, StartError};
 use drystone_config::Config;
 use drystone_datadir::{Layout, StoredIdentity};
-use drystone_machine::MachineError;
-use drystone_member::start::{Loss, ResumeError};
+use drystone_member::health::{Findings, Health, Situation, Step};
+use drystone_member::start::Loss;
 use drystone_types::{ClusterId, LogIndex, MemberId};
 use drystone_wal::{Identity, Wal};
-use std::error::Error;
-
-/// The error of a start that has found damage, with what an operator can do.
-#[derive(Debug, thiserror::Error)]
-#[error("{what}. {advice}")]
-pub(crate) struct Damaged {
-    pub(crate) what: String,
-    advice: String,
-}
 
 /// What is lost, and of which member.
 #[derive(Debug)]
@@ -44,14 +35,19 @@ impl Lost {
         Ok(Self { loss, owner })
     }
 
-    /// Whether `--auto-join` may remove what is left. Not without an owner, and not data that the
-    /// running cluster has never had.
-    pub(super) fn may_be_discarded(&self) -> bool {
-        self.owner.is_some() && self.loss != Loss::History
+    /// Whether what is left is removed for a return under a new id, if `--auto-join` allows that. Without
+    /// an owner it may be the data of another member.
+    pub(super) fn may_rejoin(&self, is_allowed: bool) -> bool {
+        let health = Health::of(Findings { loss: Some(self.loss), ..Findings::default() });
+        self.owner.is_some_and(|owner| {
+            let situation =
+                Situation { may_rejoin: is_allowed, ..Situation::new(owner.member, health) };
+            situation.next_step() == Step::Rejoin
+        })
     }
 
     /// The error for the operator.
-    pub(super) fn into_error(self, config: &Config, layout: &Layout) -> anyhow::Error {
+    pub(super) fn into_error(self, config: &Config, layout: &Layout) -> StartError {
         let (stores, log) = (layout.stores(), layout.wal().display());
         let (stores, data_dir) = (stores.display(), config.data_dir.display());
         let what = match self.loss {
@@ -85,7 +81,7 @@ impl Lost {
         };
         match self.owner {
             Some(owner) => {
-                let replace = match self.may_be_discarded() {
+                let replace = match self.may_rejoin(true) {
                     true => how_to_replace(owner.member, config),
                     false => {
                         commands(owner.member, config) + ". --auto-join does not remove this data"
@@ -95,24 +91,19 @@ impl Lost {
                 // With damage at the end of its list of files, RocksDB opens an older state. A store that
                 // is missing is more likely a disk that is not mounted.
                 if self.loss == Loss::Store && layout.has_any_store() {
-                    return Damaged { what, advice }.into();
+                    return StartError::Damaged(Damage { part: Part::Store, what, advice });
                 }
-                anyhow::anyhow!("{what}. {advice}")
+                anyhow::anyhow!("{what}. {advice}").into()
             }
-            None => anyhow::anyhow!(what),
+            None => anyhow::anyhow!(what).into(),
         }
     }
 }
 
 /// Adds to the error of a start what the operator can do, if a file is damaged.
-pub(super) fn advise_on_damage(
-    error: anyhow::Error,
-    config: &Config,
-    layout: &Layout,
-) -> anyhow::Error {
-    let (in_log, in_store) = (error.chain().any(is_in_log), error.chain().any(is_in_store));
-    let identity = layout.identity().ok().flatten();
-    let Some(identity) = identity.filter(|_| in_log || in_store) else { return error };
+pub(super) fn advise_on_damage(error: StartError, config: &Config, layout: &Layout) -> StartError {
+    let StartError::Damaged(damage) = error else { return error };
+    let Ok(Some(identity)) = layout.identity() else { return StartError::Damaged(damage) };
     let (log, data_dir) = (layout.wal().display(), config.data_dir.display());
     let export = format!(
         ", or move {log} away and save what the store holds with `drystone utl export --data-dir \
@@ -122,34 +113,9 @@ pub(super) fn advise_on_damage(
         "If the cluster runs on, {}. With --auto-join it is enough to move the damaged \
          data away. If no other member has the data, restore a backup{}",
         commands(identity.owner.member, config),
-        if in_log { &export } else { "" },
+        if damage.part == Part::Log { &export } else { "" },
     );
-    Damaged { what: format!("{error:#}"), advice }.into()
-}
-
-fn is_in_log(error: &(dyn Error + 'static)) -> bool {
-    let error = match error.downcast_ref() {
-        Some(ResumeError::Log(error)) => Some(error),
-        _ => error.downcast_ref(),
-    };
-    matches!(error, Some(drystone_wal::Error::Corrupt { .. }))
-}
-
-pub(crate) fn is_in_store(error: &(dyn Error + 'static)) -> bool {
-    // These errors are transparent, so the chain does not have what they wrap.
-    let of_machine = match error.downcast_ref() {
-        Some(ResumeError::Machine(error)) => Some(error),
-        _ => error.downcast_ref(),
-    };
-    let error = match of_machine {
-        Some(MachineError::Store(drystone_mvcc::Error::Corrupt { .. })) => return true,
-        Some(
-            MachineError::Backend(error)
-            | MachineError::Store(drystone_mvcc::Error::Backend(error)),
-        ) => Some(error),
-        _ => error.downcast_ref(),
-    };
-    matches!(error, Some(BackendError::Corrupt { .. }))
+    StartError::Damaged(Damage { advice, ..damage })
 }
 
 /// The commands that replace a member, and what `--auto-join` would do.

@@ -2,6 +2,7 @@
 //! one, or is refused.
 
 use crate::bootstrap::create::create;
+use crate::bootstrap::error::StartError;
 use crate::bootstrap::founding::{StartMode, start_mode};
 use crate::bootstrap::lost::advise_on_damage;
 use crate::bootstrap::recover::{Found, Parts, recover};
@@ -38,11 +39,14 @@ pub(crate) async fn open(
     metrics: &Arc<Metrics>,
     peers: &mut [Box<dyn Listen>],
     seed: u64,
-) -> anyhow::Result<Opened> {
+) -> Result<Opened, StartError> {
     layout.refuse_unfinished()?;
     // Held until there is a log, which has a lock of its own.
     let is_used = || format!("{} is in use by another process", config.data_dir.display());
     let _lock = layout.lock()?.with_context(is_used)?;
+    if Wal::exists(&*layout.log_disk(), layout.wal())? {
+        layout.check_records().map_err(|error| advise_on_damage(error.into(), config, layout))?;
+    }
     crate::migration::convert::in_place(config, layout, metrics).await?;
     layout.refuse_etcd()?;
     crate::migration::convert::warn_of_etcd_database(layout);
@@ -51,7 +55,8 @@ pub(crate) async fn open(
         milestones::starting(config, true);
     }
     let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
-    let found = spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await?;
+    let found = spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await;
+    let found = found.context("the start was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
         Found::Member(parts) => {
             warn_of_flags(config, &parts);
@@ -60,7 +65,7 @@ pub(crate) async fn open(
         Found::Nothing => start_mode(config, layout, peers).await?,
         Found::Lost(lost) => {
             let mut joining = None;
-            if config.auto_join && !config.force_new_cluster && lost.may_be_discarded() {
+            if lost.may_rejoin(config.auto_join && !config.force_new_cluster) {
                 find_members(config).await?;
                 joining = rejoin(config, layout, lost.owner).await?;
             }
@@ -76,7 +81,8 @@ pub(crate) async fn open(
         StartMode::Founder => Vec::new(),
     };
     let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
-    let parts = spawn_blocking(move || create(&flags, &dirs, &counters, seed, &mode)).await??;
+    let parts = spawn_blocking(move || create(&flags, &dirs, &counters, seed, &mode)).await;
+    let parts = parts.context("the start was interrupted")??;
     Ok(Opened { parts, initialized: false, others })
 }
 

@@ -12,6 +12,7 @@ mod store;
 
 pub(crate) use store::open_store;
 
+use crate::bootstrap::error::StartError;
 use crate::bootstrap::lost::Lost;
 use crate::member::inputs::ReadToken;
 use crate::observability::metrics::{LogDisk, Metrics};
@@ -72,10 +73,8 @@ pub(crate) struct Parts {
     pub(crate) node: Node<ReadToken>,
     pub(crate) log: LogWriter,
     pub(crate) applier: Applier<ReadToken>,
-    pub(crate) membership: Membership,
     /// The membership after the whole log is applied: the members to connect to.
     pub(crate) expected: Membership,
-    pub(crate) applied: Applied,
 }
 
 /// What the data directory holds.
@@ -108,7 +107,7 @@ pub(crate) fn recover(
     layout: &Layout,
     metrics: &Metrics,
     seed: u64,
-) -> anyhow::Result<Found> {
+) -> Result<Found, StartError> {
     let (disk, wal_config) = log_settings(layout, metrics, seed);
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
@@ -141,7 +140,7 @@ pub(crate) fn recover(
     };
     let store = match on_disk.decide() {
         Start::New => return Ok(Found::Nothing),
-        Start::Lost(loss) => return Lost::new(loss, identity, layout).map(Found::Lost),
+        Start::Lost(loss) => return Ok(Found::Lost(Lost::new(loss, identity, layout)?)),
         Start::Resume => current,
         Start::ResumeFromSnapshot => received.context("the snapshot was read")?,
     };
@@ -162,7 +161,7 @@ pub(super) fn resume(
     seed: u64,
     log: OpenLog,
     store: Store,
-) -> anyhow::Result<Parts> {
+) -> Result<Parts, StartError> {
     let store = match store.store {
         Some(_) => store,
         // A member that joins a cluster of etcd has been given one.
@@ -188,13 +187,13 @@ fn load(
     owner: Identity,
     log: &drystone_wal::Recovered,
     Store { dir, store }: Store,
-) -> anyhow::Result<Loaded> {
+) -> Result<Loaded, StartError> {
     let is_new = store.is_none();
     let store = Arc::new(store.unwrap_or_else(|| store::to_create(config, layout, metrics, &dir)));
     let membership = Membership::load(&*store)?;
-    drystone_datadir::version::refuse_newer(&membership)?;
-    // The member reads this file later, and ends if it is damaged.
-    layout.quarantine()?;
+    drystone_datadir::version::refuse_newer(&membership).map_err(anyhow::Error::from)?;
+    // The member reads its quarantine later, and ends if that file is damaged.
+    layout.check_records()?;
     if config.force_new_cluster {
         layout.refuse_quarantined("--force-new-cluster")?;
         check_forced(config, owner, log, &store, &membership).context("--force-new-cluster")?;
@@ -238,7 +237,7 @@ fn begin(
     seed: u64,
     OpenLog { mut wal, mut recovered, identity }: OpenLog,
     Loaded { dir, mut applier, .. }: Loaded,
-) -> anyhow::Result<Parts> {
+) -> Result<Parts, StartError> {
     if let Some(torn) = &recovered.torn {
         tracing::warn!(
             file = %torn.file.display(),
@@ -268,14 +267,8 @@ fn begin(
     }
     let term = recovered.hard_state.term.max(recovered.last.term);
     let limit = TermLimit::open(&*layout.log_disk(), layout.wal(), identity.owner, term)?;
-    assemble(
-        config,
-        seed,
-        identity.owner,
-        LogWriter::new(wal).with_term_limit(limit),
-        recovered,
-        applier,
-    )
+    let log = LogWriter::new(wal).with_term_limit(limit);
+    Ok(assemble(config, seed, identity.owner, log, recovered, applier)?)
 }
 
 /// Fails if another process uses the data directory. Reading the log checks that too, but the store
@@ -302,7 +295,7 @@ impl Store {
         layout: &Layout,
         metrics: &Metrics,
         dir: PathBuf,
-    ) -> anyhow::Result<Self> {
+    ) -> Result<Self, StartError> {
         Ok(Self { store: store::read(config, layout, metrics, &dir)?, dir })
     }
 
@@ -368,9 +361,7 @@ fn assemble(
             .with_learners_max(config.learners_max),
         log,
         applier,
-        membership,
         expected,
-        applied,
     })
 }
 

@@ -48,7 +48,7 @@ pub(super) async fn ask_some(
     is_asked: impl Fn(MemberId) -> bool,
 ) -> Vec<(MemberId, PeerHash)> {
     let membership = cluster.membership();
-    let fetch = &cluster.fetch.with_timeout(HASH_SILENCE_MAX);
+    let fetch = &cluster.fetch_in_history().with_timeout(HASH_SILENCE_MAX);
     let others = membership.members().filter(|member| member.member_id() != cluster.member);
     let others: Vec<_> = others.filter(|member| is_asked(member.member_id())).collect();
     join_all(others.into_iter().map(|member| async move {

@@ -20,7 +20,7 @@ pub(crate) async fn check_periodically(proposer: Arc<Proposer>, mut stop: watch:
         if reported.replace(store) != Some(store) {
             tracing::error!(%error, "the store is damaged: unless this member repairs itself, replace it or restore a backup");
         }
-        if proposer.cluster.membership().conf_state().voters == [proposer.cluster.member] {
+        if proposer.cluster.is_only_voter() {
             // No other member can take over, and the keys that can still be read may be needed.
             tokio::select! {
                 () = raise(&proposer, proposer.cluster.member) => {}

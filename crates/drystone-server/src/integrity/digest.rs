@@ -2,15 +2,16 @@
 //! majority detects that within seconds, logs the first differing revision, and quarantines itself.
 //!
 //! etcd detects such a member only by comparing hashes of whole stores, and then stops writes on
-//! all members. Here the others continue.
+//! all members. Here the others continue. A comparison that shows nothing is not taken as agreement: the
+//! member asks again, and a metric shows for how long.
 
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
-use drystone_member::{Comparison, DigestStatus, compare};
+use drystone_member::{Comparison, DigestStatus, Digests, Position, compare};
 use drystone_mvcc::DigestMark;
-use drystone_types::MemberId;
+use drystone_types::{LogIndex, MemberId};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,7 +27,7 @@ const NARROW_QUESTIONS: usize = 8;
 /// Compares digests until `stop` is set.
 pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut reported = DigestStatus::Sound;
-    // The store and the revision at which all members last agreed.
+    // The store, the term and the revision at which all members last agreed.
     let mut agreed = None;
     while sleep_unless_stopped(INTERVAL, &mut stop).await {
         if cluster.quarantine.get().is_some() {
@@ -34,11 +35,15 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
             continue;
         }
         let store = cluster.quarantine.store();
-        let state = Some((store, cluster.revision()));
+        let state = Some((store, cluster.status.term(), cluster.revision()));
         if state == agreed {
             continue;
         }
         let (status, is_complete) = compare_once(&cluster).await;
+        let is_confirmed = matches!(status, Some(DigestStatus::Sound | DigestStatus::Majority(_)));
+        // Learners that are down do not put the data of a single voter in doubt.
+        note_confirmation(&cluster, is_confirmed || cluster.is_only_voter());
+        let Some(status) = status else { continue };
         agreed = state.filter(|_| is_complete && status == DigestStatus::Sound);
         match &status {
             DigestStatus::Minority(right) => {
@@ -72,22 +77,25 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
     }
 }
 
-/// Compares this member's digests with those of all others. True if each had the newest one.
-async fn compare_once(cluster: &Cluster) -> (DigestStatus, bool) {
-    let own = own_marks(cluster);
+fn note_confirmation(cluster: &Cluster, is_confirmed: bool) {
+    let mut since = cluster.status.unconfirmed_since.lock();
+    *since = if is_confirmed { None } else { Some(since.unwrap_or(cluster.now())) };
+}
+
+/// Compares this member's digests with those of all others. The status is `None` if that shows nothing.
+/// True if each had the newest digest.
+async fn compare_once(cluster: &Cluster) -> (Option<DigestStatus>, bool) {
+    let own = Digests { marks: own_marks(cluster), position: Some(cluster.status.position()) };
     let membership = cluster.membership();
-    let members = membership.members().count();
-    if members < 2 || own.len() < 2 {
-        return (DigestStatus::Sound, false);
-    }
-    let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
+    let revisions: Vec<i64> = own.marks.iter().map(|mark| mark.revision).collect();
     let others = membership.members().filter(|member| member.member_id() != cluster.member);
     let answers =
         others.map(|it| async { (it.member_id(), ask(cluster, it.member_id(), &revisions).await) });
     let answers = join_all(answers).await;
-    let is_complete =
-        answers.iter().all(|(_, marks)| marks.last().map(|it| &it.revision) == revisions.last());
-    (DigestStatus::of(&own, &answers, members), is_complete)
+    let has_newest =
+        |other: &Digests| other.marks.last().map(|it| &it.revision) == revisions.last();
+    let is_complete = !answers.is_empty() && answers.iter().all(|(_, other)| has_newest(other));
+    (own.judge(&answers, membership.members().count()), is_complete)
 }
 
 fn own_marks(cluster: &Cluster) -> Vec<DigestMark> {
@@ -100,18 +108,20 @@ pub(crate) fn marks_at(cluster: &Cluster, revisions: &[i64]) -> Vec<DigestMark> 
 }
 
 /// The digests of another member at `revisions`; empty if it does not respond.
-async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Vec<DigestMark> {
+async fn ask(cluster: &Cluster, member: MemberId, revisions: &[i64]) -> Digests {
     let urls = cluster.membership().member(member).map(|member| parse_urls(&member.peer_urls));
+    let fetch = cluster.fetch_in_history();
     for url in urls.unwrap_or_default() {
-        if let Ok(marks) = cluster.fetch.digests(&url, cluster.id, revisions).await {
-            let mark = |mark: &drystone_peer::DigestMark| DigestMark {
-                revision: mark.revision,
-                sum: mark.sum,
-            };
-            return marks.iter().map(mark).collect();
-        }
+        let Ok(answer) = fetch.digests_and_position(&url, cluster.id, revisions).await else {
+            continue;
+        };
+        let marks = answer.marks.iter().map(|it| DigestMark { revision: it.revision, sum: it.sum });
+        let position = answer.position;
+        let position =
+            position.map(|it| Position { index: LogIndex(it.index), revision: it.revision });
+        return Digests { marks: marks.collect(), position };
     }
-    Vec::new()
+    Digests::default()
 }
 
 /// The first revision in which this member and `other` differ, or the first one after it for which
@@ -121,7 +131,7 @@ async fn first_difference(cluster: &Cluster, other: MemberId) -> Option<i64> {
     let mut found = None;
     for _ in 0..NARROW_QUESTIONS {
         let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
-        let theirs = ask(cluster, other, &revisions).await;
+        let theirs = ask(cluster, other, &revisions).await.marks;
         let Comparison::Differs { after, upto } = compare(&own, &theirs) else { break };
         if found.is_some_and(|found| upto >= found) {
             break;

@@ -2,6 +2,7 @@
 //! `server/etcdserver/corrupt.go`, with its messages).
 
 use super::corrupt::{NoHash, PeerHash, as_kv, ask_some, frozen, own_hash};
+use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
 use crate::membership::quorum::Contact;
@@ -24,8 +25,8 @@ const LATE_HASH_MAX: Duration = Duration::from_millis(500);
 /// Other members must be served meanwhile: if all start at once, each waits for the others' hashes.
 ///
 /// # Errors
-/// Other members have different data, and this member is not part of a majority; or its store
-/// cannot be read.
+/// Other members have different data, this member is not part of a majority, and no repair can follow;
+/// or its store cannot be read for another reason than damage.
 pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Option<Recheck>> {
     if !reader.cluster.config.initial_corrupt_check || reader.cluster.quarantine.get().is_some() {
         return Ok(None);
@@ -40,7 +41,11 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
         return Ok(is_incomplete.then_some(recheck));
     }
     tracing::info!("starting initial corruption check");
-    let own = own_hash(reader, found).await?;
+    let own = match own_hash(reader, found).await {
+        Ok(own) => own,
+        Err(_) if quarantine_if_damaged(&reader.cluster, recheck.store) => return Ok(None),
+        Err(error) => return Err(error),
+    };
     let mut others = Vec::new();
     for (member, answer) in ask_until_agreed(&reader.cluster, own).await {
         match answer {
@@ -57,6 +62,12 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
         let (hash, revision) = (own.hash, own.revision);
         tracing::error!(%member, hash, revision, "found different hash values from remote peer");
     }
+    let is_outvoted = verdict.differ.len() > reader.cluster.membership().members().count() / 2;
+    if is_outvoted && crate::repair::restart::is_allowed() {
+        // In quarantine it keeps its vote until its repair is proved safe.
+        reader.cluster.quarantine.begin(recheck.store, own.revision);
+        return Ok(None);
+    }
     if verdict.refuses() {
         anyhow::bail!(
             "{} found data inconsistency with peers: its store differs at revision {} from {} of \
@@ -72,6 +83,16 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     tracing::info!(agree, "initial corruption checking passed; no corruption");
     is_incomplete |= agree + verdict.differ.len() < others.len();
     Ok(is_incomplete.then_some(recheck))
+}
+
+/// Quarantines this member if a read has found damage in `store`, and others can take over.
+fn quarantine_if_damaged(cluster: &Cluster, store: LogIndex) -> bool {
+    let damage = cluster.view().reader(&Authority::of_this_member()).damage();
+    if damage.is_none() || cluster.is_only_voter() {
+        return false;
+    }
+    cluster.quarantine.begin(store, cluster.revision());
+    true
 }
 
 /// The hashes of the other members. Once a majority has `own`, no answer can change the verdict, so
@@ -119,6 +140,7 @@ impl Recheck {
                     );
                     tokio::time::sleep(RECHECK_PAUSE).await;
                 }
+                Err(_) if quarantine_if_damaged(&reader.cluster, self.store) => return,
                 Err(error) => {
                     let error = format!("{error:#}");
                     tracing::warn!(error, "cannot compare this member's data; retrying");

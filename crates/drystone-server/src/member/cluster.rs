@@ -1,6 +1,7 @@
 //! A member's state in its cluster.
 
 use crate::auth::access::Authority;
+use crate::member::histories::PeerHistories;
 use crate::member::quarantine::QuarantineState;
 use crate::member::times::Times;
 use crate::member::view::View;
@@ -12,9 +13,12 @@ use drystone_backend::Size;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::{FeatureLevel, Machine, Member, Membership, Migration};
+use drystone_member::Position;
+use drystone_member::health::{Findings, Health, History, Mismatch};
 use drystone_peer::{Fetch, PeerUrl, Transport};
-use drystone_types::{Applied, ClusterId, MemberId};
-use parking_lot::{RwLock, RwLockReadGuard};
+use drystone_types::{ClusterId, MemberId};
+use drystone_wal::Identity;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -53,6 +57,10 @@ pub(crate) struct Status {
     pub(super) persisted: AtomicU64,
     /// The bytes that count against the quota, as of the newest applied entry.
     pub(super) live_bytes: AtomicU64,
+    /// The newest applied entry with its revision.
+    pub(super) position: Mutex<Position>,
+    /// Since when no majority is known to have this member's data, in [`Cluster::now`]'s time.
+    pub(crate) unconfirmed_since: Mutex<Option<Duration>>,
 }
 
 macro_rules! getters {
@@ -68,12 +76,23 @@ impl Status {
     getters!(bool: is_leader, is_learner, has_migrated, has_fast_failover);
     getters!(bool: has_lost_entries, is_log_damaged);
 
+    pub(crate) fn position(&self) -> Position {
+        *self.position.lock()
+    }
+
     pub(crate) fn leader(&self) -> Option<MemberId> {
         match self.leader.load(Ordering::Acquire) {
             0 => None,
             id => Some(MemberId(id)),
         }
     }
+}
+
+/// What a member has found at its start.
+pub(crate) struct Resumed<'a> {
+    pub(crate) machine: &'a Machine,
+    /// The membership after the whole log is applied.
+    pub(crate) expected: &'a Membership,
 }
 
 /// What a member knows of itself and of its cluster.
@@ -97,6 +116,11 @@ pub(crate) struct Cluster {
     pub(crate) origin: Instant,
     /// Whether this member must not serve clients, because its data differs from the majority's.
     pub(crate) quarantine: QuarantineState,
+    pub(crate) peer_histories: PeerHistories,
+    /// The voters after the log of its start; none if it had no entries.
+    first_voters: Vec<MemberId>,
+    /// Whether it had not caught up after a repair when it started.
+    was_incomplete: bool,
     /// True once this member is published to the cluster and serves clients.
     pub(crate) ready: watch::Sender<bool>,
     /// True once shutdown began: no new connections or long calls, open calls are still answered.
@@ -108,15 +132,18 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// The state of a member whose `machine` has applied the log up to `applied`, among `members`.
+    /// The state of a member that starts.
     pub(crate) fn open(
-        (id, member): (ClusterId, MemberId),
+        Identity { cluster: id, member }: Identity,
         config: Config,
         layout: Layout,
         metrics: Arc<Metrics>,
-        (machine, applied, members): (&Machine, Applied, &Membership),
+        Resumed { machine, expected }: Resumed<'_>,
         fetch: Fetch,
     ) -> anyhow::Result<Self> {
+        let applied = machine.applied();
+        let members = machine.membership();
+        let position = Position { index: applied.index, revision: machine.reader().revision() };
         let status = Status {
             is_learner: members.member(member).is_some_and(|own| own.is_learner).into(),
             has_migrated: (members.migration() != Migration::Never).into(),
@@ -125,11 +152,15 @@ impl Cluster {
             applied_term: applied.term.0.into(),
             flushed: applied.index.0.into(),
             live_bytes: machine.live_bytes().into(),
+            position: Mutex::new(position),
             ..Status::default()
         };
         Ok(Self {
             quarantine: QuarantineState::open(&layout)?,
             times: Arc::new(Times::open(&layout)),
+            peer_histories: PeerHistories::default(),
+            first_voters: expected.conf_state().voters,
+            was_incomplete: layout.is_incomplete(),
             id,
             member,
             config,
@@ -157,8 +188,69 @@ impl Cluster {
         self.status.leader().is_some()
     }
 
-    pub(crate) fn is_damaged(&self) -> bool {
-        self.quarantine.get().is_some() || self.status.is_log_damaged()
+    pub(crate) fn identity(&self) -> Identity {
+        Identity { cluster: self.id, member: self.member }
+    }
+
+    pub(crate) fn is_only_voter(&self) -> bool {
+        self.membership().conf_state().voters == [self.member]
+    }
+
+    /// The state of this member's data.
+    pub(crate) fn health(&self) -> Health {
+        let may_rejoin = self.config.auto_join && self.status.is_learner();
+        Health::of(Findings {
+            is_quarantined: self.quarantine.get().is_some(),
+            is_log_damaged: self.status.is_log_damaged(),
+            lacks_entries: self.status.has_lost_entries() || self.is_replaying(),
+            is_rejoining: may_rejoin && matches!(self.layout.rejoining(), Ok(Some(_))),
+            ..Findings::default()
+        })
+    }
+
+    /// For how long no majority is known to have this member's data.
+    pub(crate) fn unconfirmed_for(&self) -> Duration {
+        let since = *self.status.unconfirmed_since.lock();
+        since.map(|since| self.now().saturating_sub(since)).unwrap_or_default()
+    }
+
+    /// Whether this member was repaired, and has not served since.
+    pub(crate) fn is_replaying(&self) -> bool {
+        self.was_incomplete && !*self.ready.borrow()
+    }
+
+    /// Whether a damaged member may ask this one for the proofs that its repair needs.
+    pub(crate) fn can_be_counted_on(&self) -> bool {
+        let serves = *self.ready.borrow() && !*self.closing.borrow();
+        serves && self.status.has_fast_failover() && self.health() == Health::Sound
+    }
+
+    /// Where this member's data comes from.
+    pub(crate) fn history(&self) -> History {
+        let has_log = !self.first_voters.is_empty();
+        History::of(self.member, &self.membership(), has_log, self.is_replaying())
+    }
+
+    /// Why this member drops the messages of `peer`.
+    pub(crate) fn refuses(&self, peer: MemberId) -> Option<Mismatch> {
+        let mismatch = self.history().refuses(self.peer_histories.get(peer).as_ref())?;
+        // A removed member must learn that it was removed. A member that began alone must get the
+        // message of the real leader, at which it exits: else it would go on serving beside them.
+        let is_alone = self.first_voters == [self.member] && self.is_only_voter();
+        (!is_alone && !self.membership().is_removed(peer)).then_some(mismatch)
+    }
+
+    /// How the members differ that have named another history.
+    pub(crate) fn mismatches(&self) -> Vec<Mismatch> {
+        let membership = self.membership();
+        let members = membership.members().map(Member::member_id);
+        let named = members.filter(|id| self.peer_histories.get(*id).is_some());
+        named.filter_map(|id| self.refuses(id)).collect()
+    }
+
+    /// For comparisons of data, which members with another history refuse.
+    pub(crate) fn fetch_in_history(&self) -> Fetch {
+        self.fetch.sent_by(self.member, &self.history().to_string())
     }
 
     /// Time since the server's own origin.

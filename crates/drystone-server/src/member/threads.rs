@@ -19,24 +19,28 @@ use crate::member::cluster::Cluster;
 use crate::member::inputs::{Inbox, Input, ReadToken};
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use drystone_machine::MachineError;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use handover_state::Handover;
 use std::error::Error;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
-/// Gets the error of [`fatal`] first, and may restart the process instead.
-pub(crate) static BEFORE_EXIT: OnceLock<BeforeExit> = OnceLock::new();
-type BeforeExit = Box<dyn Fn(&(dyn Error + 'static)) + Send + Sync>;
+/// [`fatal`] for an error of the store. If it is damaged, the process restarts for a repair instead.
+fn store_failed(cluster: &Cluster, what: &str, error: &MachineError) -> ! {
+    if error.is_damage() {
+        crate::repair::restart::after_damage(cluster, error);
+    }
+    fatal(what, error)
+}
 
 /// Ends the process after an error that leaves the state in memory unreliable. Nothing more is
 /// acknowledged, and a restart continues from the durable state.
 pub(crate) fn fatal(what: &str, error: &(dyn Error + 'static)) -> ! {
-    BEFORE_EXIT.get().inspect(|look| look(error));
     let text = drystone_types::text::with_sources(error);
     tracing::error!(level = "fatal", error = %text, "{what}; the process exits");
     drystone_logging::flush();
@@ -129,8 +133,9 @@ pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
 /// Consensus learns of the flush at its next tick.
 pub(super) fn flush(cluster: &Cluster) {
     let backend = cluster.view().backend(&Authority::of_this_member()).clone();
-    let durable =
-        backend.flush().unwrap_or_else(|error| fatal("failed to flush the store", &error));
+    let durable = backend
+        .flush()
+        .unwrap_or_else(|error| store_failed(cluster, "failed to flush the store", &error.into()));
     cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
     // A flush has the role of etcd's snapshot, and scripts wait for this line of etcd.
     tracing::info!("snapshot-index" = durable.index.0, "saved snapshot to disk");

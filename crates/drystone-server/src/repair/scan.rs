@@ -6,7 +6,7 @@ use crate::member::cluster::Cluster;
 use drystone_backend::{Backend, Table};
 use drystone_types::text::with_sources;
 use drystone_types::{LogIndex, Revision};
-use drystone_wal::{Error, FsDisk, Identity, Wal};
+use drystone_wal::{Error, FsDisk, Wal};
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::ops::{Bound, ControlFlow};
@@ -76,12 +76,13 @@ fn read_piece(store: &dyn Backend, table: Table, from: &[u8]) -> Option<Vec<u8>>
         .and(next)
 }
 
-async fn scan_log(cluster: &Cluster) {
-    let Some(mut damage) = log_damage(cluster).await else { return };
+/// Notes whether the log is damaged. False if it could not be read, so that this is unknown.
+pub(super) async fn scan_log(cluster: &Cluster) -> bool {
+    let Some(mut damage) = log_damage(cluster).await else { return false };
     // The log is written meanwhile. A record or a segment that has just changed reads differently later.
     if damage.is_some() {
         sleep(PAUSE).await;
-        let Some(again) = log_damage(cluster).await else { return };
+        let Some(again) = log_damage(cluster).await else { return false };
         damage = damage.filter(|first| Some(first) == again.as_ref());
     }
     let was_damaged = cluster.status.is_log_damaged.swap(damage.is_some(), Ordering::AcqRel);
@@ -91,12 +92,13 @@ async fn scan_log(cluster: &Cluster) {
             "this member could not start from its log again; if it is alone, save a snapshot now"
         );
     }
+    true
 }
 
 /// The damage in the log, if there is any. `None` if that is unknown, because it could not be read.
 async fn log_damage(cluster: &Cluster) -> Option<Option<String>> {
-    let (dir, own) =
-        (cluster.layout.wal().to_owned(), Identity { cluster: cluster.id, member: cluster.member });
+    let dir = cluster.layout.wal().to_owned();
+    let own = cluster.identity();
     let read = spawn_blocking(move || Wal::inspect(&FsDisk, &dir, own, LogIndex(u64::MAX)));
     match read.await.ok()? {
         // Only the end reads differently each time, where the log is being written.

@@ -1,67 +1,57 @@
-//! Repairs before a start.
+//! Repairs before a start. The member holds the locks of both directories meanwhile.
 
-use super::check::{
-    ANSWER_MAX, decide, explain, is_allowed, now_seconds, other_urls, recent_repairs,
+use super::survey::{
+    ANSWER_MAX, Survey, explain, explain_exit, is_allowed, now_seconds, other_urls, recent_repairs,
 };
-use crate::bootstrap::lost::Damaged;
+use crate::bootstrap::error::StartError;
 use crate::tls;
 use anyhow::{Context as _, bail};
 use drystone_config::{Config, RepairConfig};
-use drystone_datadir::{Layout, wal_config};
-use drystone_member::TermLimit;
-use drystone_member::repair::Refusal;
+use drystone_datadir::{Layout, RecordError, wal_config};
+use drystone_member::health::{Findings, Health, Obstacle, Step};
+use drystone_member::{Quarantine, TermLimit};
 use drystone_peer::Fetch;
 use drystone_raft::hard_state_after_loss;
 use drystone_types::Term;
 use drystone_wal::{Disk as _, FsDisk, Identity};
 use std::fs::File;
-use std::io;
 use std::time::{Duration, Instant};
 
 /// How long a member that cannot start waits for the others: all may be starting.
 const WAIT_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Finishes an interrupted repair, and repairs damage that shows without opening the log or the store.
+/// Finishes an interrupted repair, and repairs a member that is quarantined.
 pub(crate) async fn before_start(config: &Config, repair: RepairConfig) -> anyhow::Result<()> {
-    let Some(member) = Stopped::lock(config) else { return Ok(()) };
-    if member.layout.is_repairing() {
-        return member.finish();
+    if is_allowed(config, repair) {
+        super::restart::allow();
     }
-    if !is_allowed(config, repair) {
-        return Ok(());
-    }
-    let (what, wait) = match member.is_quarantined() {
-        Ok(true) => ("the store is quarantined".to_owned(), Duration::ZERO),
-        Err(error)
-            if error
-                .downcast_ref()
-                .is_none_or(|it: &io::Error| it.kind() == io::ErrorKind::InvalidData) =>
-        {
-            (format!("{error:#}"), WAIT_MAX)
-        }
-        _ => return Ok(()),
-    };
-    match member.repair(&what, wait).await? {
-        Err(Refusal::Repeated) => bail!("{what}: {}", explain(Refusal::Repeated, &member.layout)),
-        // A quarantined member still votes. With other damage the start fails, and says why.
-        _ => Ok(()),
-    }
+    let Some(member) = Stopped::lock(config, repair) else { return Ok(()) };
+    let health = Health::of(Findings {
+        is_moving_files: member.layout.is_repairing(),
+        is_quarantined: member.is_quarantined(),
+        ..Findings::default()
+    });
+    // A quarantined member does not wait, because the others may need its vote. It asks again once it runs.
+    member.repair(health, "the store is quarantined", Duration::ZERO).await?;
+    Ok(())
 }
 
 /// Returns `error` unless it is about damage, and the member can start again now.
 pub(crate) async fn after_failure(
     config: &Config,
     repair: RepairConfig,
-    error: anyhow::Error,
+    error: StartError,
 ) -> anyhow::Result<()> {
-    let damaged = error.downcast_ref::<Damaged>().filter(|_| is_allowed(config, repair));
-    let (Some(damaged), Some(member)) = (damaged, Stopped::lock(config)) else { return Err(error) };
-    match member.repair(&damaged.what, WAIT_MAX).await? {
-        Ok(()) => Ok(()),
-        Err(refusal) => bail!(
-            "{error}. The member does not repair itself: {}",
-            explain(refusal, &member.layout)
+    let StartError::Damaged(damage) = &error else { return Err(error.into()) };
+    let Some(member) = Stopped::lock(config, repair) else { return Err(error.into()) };
+    let health = Health::of(Findings { fails_to_start: true, ..Findings::default() });
+    match member.repair(health, &damage.what, WAIT_MAX).await? {
+        None => Ok(()),
+        Some(Obstacle::NotAllowed) => Err(error.into()),
+        Some(obstacle) => bail!(
+            "{damage}. The member does not repair itself: {}",
+            explain(obstacle, &member.layout)
         ),
     }
 }
@@ -69,6 +59,7 @@ pub(crate) async fn after_failure(
 /// The data directory of a member that does not run.
 struct Stopped<'a> {
     config: &'a Config,
+    repair: RepairConfig,
     layout: Layout,
     owner: Identity,
     term_limit: Term,
@@ -76,8 +67,9 @@ struct Stopped<'a> {
 }
 
 impl<'a> Stopped<'a> {
-    /// `None` if it is in use, or if its term is unknown.
-    fn lock(config: &'a Config) -> Option<Self> {
+    /// `None` if it is in use, if its term is unknown, or if its log and its store may belong to
+    /// different members.
+    fn lock(config: &'a Config, repair: RepairConfig) -> Option<Self> {
         let layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         // Taking the locks would create a directory that is missing.
         TermLimit::read(&FsDisk, layout.wal())?;
@@ -85,49 +77,79 @@ impl<'a> Stopped<'a> {
         // A member that runs holds only this one.
         drop(FsDisk.lock(layout.wal()).ok()?);
         let (owner, term_limit) = TermLimit::read(&FsDisk, layout.wal())?;
-        let is_foreign = layout
-            .identity()
-            .is_ok_and(|it| it.is_some_and(|it| differing_digits(it.owner, owner) > 1));
-        (!layout.is_stale() && !is_foreign).then_some(Self {
-            config,
-            layout,
-            owner,
-            term_limit,
-            _lock,
-        })
+        let is_own = match layout.check_records() {
+            Ok(named) => named.is_none_or(|named| named == owner),
+            // The record of the history id names the member too, and a repair needs that.
+            Err(RecordError::Damaged { .. }) => true,
+            Err(RecordError::Io { .. }) => false,
+        };
+        if !is_own || layout.is_stale() {
+            return None;
+        }
+        Some(Self { config, repair, layout, owner, term_limit, _lock })
     }
 
-    /// Fails if one of the small files is damaged.
-    fn is_quarantined(&self) -> anyhow::Result<bool> {
-        if self.layout.identity()?.is_some_and(|identity| identity.owner != self.owner) {
-            bail!("a digit in {} is wrong", self.layout.identity_path().display());
+    /// False if a record cannot be read: then the start fails, and says why.
+    fn is_quarantined(&self) -> bool {
+        match (self.layout.current_store_index(), self.layout.quarantine()) {
+            (Ok(store), Ok(record)) => Quarantine::recover(store, record).record().is_some(),
+            _ => false,
         }
-        let store = self.layout.current_store_index()?;
-        Ok(self.layout.quarantine()?.is_some_and(|record| record.store == store))
     }
 
-    async fn repair(&self, what: &str, wait: Duration) -> anyhow::Result<Result<(), Refusal>> {
-        let (mut config, layout, began) = (self.config.clone(), &self.layout, Instant::now());
-        if other_urls(&config, layout).is_empty() {
-            return Ok(Err(Refusal::NoSoundMajority));
+    /// Takes the steps for `health`, and tries so for `wait`. Returns why the member keeps its data, if
+    /// that is so.
+    async fn repair(
+        &self,
+        health: Health,
+        damage: &str,
+        wait: Duration,
+    ) -> anyhow::Result<Option<Obstacle>> {
+        if health == Health::Sound {
+            return Ok(None);
         }
-        tracing::error!(
-            damage = what,
-            "this member's data is damaged; asking the others for a repair"
-        );
+        let layout = &self.layout;
+        let mut config = self.config.clone();
         tls::prepare(&mut config)?;
         let fetch = Fetch::new(tls::dialer(&config)?, ANSWER_MAX);
-        while let Err(refusal) = decide(&fetch, &config, layout, self.owner).await {
-            if refusal == Refusal::Repeated || began.elapsed() >= wait {
-                return Ok(Err(refusal));
+        let survey =
+            Survey { fetch, config: &config, repair: self.repair, layout, own: self.owner };
+        let can_ask = is_allowed(&config, self.repair) && !other_urls(&config, layout).is_empty();
+        if can_ask && health != Health::Repairing {
+            tracing::error!(
+                damage,
+                "this member's data is damaged; asking the others for a repair"
+            );
+        }
+        let began = Instant::now();
+        loop {
+            let obstacle = match survey.next_step(health).await {
+                Step::BeginRepair => {
+                    layout.begin_repair(&[recent_repairs(layout), vec![now_seconds()]].concat())?;
+                    return self.finish().map(|()| None);
+                }
+                Step::FinishRepair => return self.finish().map(|()| None),
+                Step::Exit => bail!("{damage}: {}", explain_exit(layout)),
+                Step::Keep(obstacle) => obstacle,
+                // Another process leads under this member's id.
+                Step::HandOver => Obstacle::NoCommit,
+                step @ (Step::Run | Step::Rejoin) => {
+                    unreachable!("{step:?} is no step of a member that is {health:?}")
+                }
+            };
+            let may_pass = matches!(
+                obstacle,
+                Obstacle::NoSoundMajority | Obstacle::NoCommit | Obstacle::NoAgreement
+            );
+            if !can_ask || !may_pass || began.elapsed() >= wait {
+                return Ok(Some(obstacle));
             }
             tokio::time::sleep(PAUSE).await;
         }
-        layout.begin_repair(&[recent_repairs(layout), vec![now_seconds()]].concat())?;
-        self.finish().map(Ok)
     }
 
     fn finish(&self) -> anyhow::Result<()> {
+        assert!(self.layout.is_repairing(), "files are moved only after that is decided on disk");
         let [store, log] = self.layout.damaged().map(|folder| folder.display().to_string());
         self.layout
             .finish_repair(
@@ -139,14 +161,9 @@ impl<'a> Stopped<'a> {
         tracing::warn!(
             store,
             log,
-            "repairing this member: it gets its data from the leader. The damaged files are set aside, \
+            "repairing this member: it gets its data from the leader. The damaged files were moved, \
              and can be removed when it serves again"
         );
         Ok(())
     }
-}
-
-/// `identity.json` has no checksum. Ids are hashes, so those of two members differ in more than a digit.
-fn differing_digits(a: Identity, b: Identity) -> usize {
-    format!("{:x}{:x}", a.cluster.0 ^ b.cluster.0, a.member.0 ^ b.member.0).replace('0', "").len()
 }

@@ -3,7 +3,7 @@
 use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::limits::memory::MemoryLimitLayer;
-use crate::member::cluster::Cluster;
+use crate::member::cluster::{Cluster, Resumed};
 use crate::member::hub::{HubHandle, HubThread};
 use crate::member::proposer::Proposer;
 use crate::member::threads::{
@@ -15,19 +15,22 @@ use crate::migration::agreement::Comparer;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use crate::peers::PeerHandler;
+use crate::repair::proof::PROOFS_MAX;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
 use drystone_config::{Config, scaled};
-use drystone_datadir::{Layout, restored_state};
+use drystone_datadir::Layout;
 use drystone_machine::Membership;
 use drystone_peer::{Dial, Fetch, Transport};
+use drystone_wal::Identity;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 
 /// How long a request to another member may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,12 +53,13 @@ pub(super) fn launch(
     peer_runtime: &Handle,
     dialer: Arc<dyn Dial>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
-    let Parts { cluster, member, node, log, applier, membership, expected, applied } = parts;
+    let Parts { cluster, member, node, log, applier, expected } = parts;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
-    let state = (machine, applied, &membership);
-    let cluster = Cluster::open((cluster, member), config, layout, metrics, state, fetch)?;
-    if membership.is_removed(member) {
+    let resumed = Resumed { machine, expected: &expected };
+    let cluster =
+        Cluster::open(Identity { cluster, member }, config, layout, metrics, resumed, fetch)?;
+    if machine.membership().is_removed(member) {
         cluster.leave();
     }
 
@@ -72,7 +76,7 @@ pub(super) fn launch(
     let backup = Backup::open(&proposer.reader, log.reader())?.map(Arc::new);
     {
         let _context = peer_runtime.enter();
-        connect(&services, &expected, restored_state(&**machine.backend())?, dialer)?;
+        connect(&services, &expected, dialer)?;
     }
 
     let rounds = Rounds::new(&proposer.cluster, node, to_log);
@@ -146,17 +150,23 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> anyhow::Result<Joi
 fn connect(
     services: &Arc<Services>,
     membership: &Membership,
-    restored_state: Option<u64>,
     dialer: Arc<dyn Dial>,
 ) -> anyhow::Result<()> {
     let mut config = drystone_peer::Config::new(services.cluster.member, services.cluster.id);
-    config.peer_urls = parse_urls(&services.cluster.config.initial_advertise_peer_urls);
+    // The flag only counts until the cluster knows this member: `member update` may have changed its URLs.
+    let own_urls = membership.member(services.cluster.member).map(|own| &own.peer_urls);
+    config.peer_urls =
+        parse_urls(own_urls.unwrap_or(&services.cluster.config.initial_advertise_peer_urls));
     config.token_hash = Some(crate::bootstrap::founding::token_hash(&services.cluster.config));
     config.stream_bytes_max = scaled(config.stream_bytes_max).max(config.pipeline_bytes_max);
     config.read_timeout = services.cluster.config.raft_read_timeout;
     config.write_timeout = services.cluster.config.raft_write_timeout;
-    let layout = services.cluster.layout.clone();
-    let handler = PeerHandler { services: Arc::downgrade(services), layout, restored_state };
+    let handler = PeerHandler {
+        services: Arc::downgrade(services),
+        layout: services.cluster.layout.clone(),
+        restored_state: membership.origin().restored_state,
+        proofs: Arc::new(Semaphore::new(PROOFS_MAX)),
+    };
     let transport = Transport::new(config, Arc::new(handler), dialer)?;
     follow(&transport, membership);
     services

@@ -79,7 +79,9 @@ async fn log_waiting(cluster: &Cluster) -> Infallible {
     loop {
         tokio::time::sleep(WAITING_LOG_PAUSE).await;
         let membership = cluster.membership();
-        let reason = if cluster.status.leader().is_none() {
+        let reason = if let Some(mismatch) = cluster.mismatches().first() {
+            crate::member::histories::explain(*mismatch)
+        } else if cluster.status.leader().is_none() {
             "there is no leader; a majority of the voters must run and reach each other"
         } else if !is_published(cluster) {
             "it has not caught up with the leader"

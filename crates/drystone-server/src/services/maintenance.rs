@@ -18,7 +18,8 @@ use drystone_api::etcdserverpb::{
     StatusRequest, StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
 use drystone_backend::{Backend, BackendError, Garbage, Table};
-use drystone_machine::Answer;
+use drystone_machine::{Answer, ClusterOrigin};
+use drystone_member::health::Health;
 use drystone_types::MemberId;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -32,8 +33,11 @@ const PURGE_POLL: Duration = Duration::from_millis(20);
 const UNUSED_BYTES_MIN: u64 = 1 << 20;
 /// `Defragment` does not rewrite more than so many live bytes to free one.
 const LIVE_PER_UNUSED_MAX: u64 = 20;
+/// For how long `Status` says nothing about data that cannot be compared with a majority.
+const UNCONFIRMED_MAX: Duration = Duration::from_secs(300);
 /// Keys of the table `meta` that differ between members and are not hashed.
-const UNHASHED: [&[u8]; 3] = [b"consistent_index", b"term", b"storageVersion"];
+const UNHASHED: [&[u8]; 4] =
+    [b"consistent_index", b"term", b"storageVersion", ClusterOrigin::FIRST_REQUEST];
 
 /// Serves `etcdserverpb.Maintenance`.
 #[derive(Clone, Debug)]
@@ -66,6 +70,13 @@ impl MaintenanceService {
                 "quarantined: differs from the majority from revision {} on",
                 quarantine.revision
             ));
+        }
+        if self.cluster.health() == Health::Degraded {
+            errors.push("degraded: its log is damaged".to_owned());
+        }
+        // Members of etcd have no digests. `migrate status` shows the comparison with them.
+        if self.cluster.unconfirmed_for() > UNCONFIRMED_MAX && !self.cluster.is_open_to_etcd() {
+            errors.push("unconfirmed: no majority is known to have its data".to_owned());
         }
         let alarms = self.cluster.view().alarms.clone();
         errors.extend(

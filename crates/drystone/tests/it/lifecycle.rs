@@ -2,6 +2,7 @@
 //! each way in which a member comes or goes.
 
 mod backup;
+mod histories;
 mod site;
 
 use site::{Site, run};
@@ -152,6 +153,25 @@ fn a_crash_and_other_flags_change_neither_members_nor_leases() {
         let lease = site.ask(0, &time_to_live);
         assert!(lease.contains("granted with TTL(6s)"), "{lease}");
     }
+}
+
+#[test]
+fn a_repair_ends_after_the_peer_urls_of_the_others_have_changed() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start(*n, ALL, &["--damage-scan-interval=300ms"]));
+    site.ask(0, "put old v");
+    site.wait_for_history_id(2);
+    let ids = [0, 1].map(|n| site.entry(2, n).unwrap().0);
+    for (n, port) in drystone_cluster::free_ports(2).unwrap().into_iter().enumerate() {
+        let url = format!("http://127.0.0.1:{port}");
+        site.ask(2, &format!("member update {} --peer-urls={url}", ids[n]));
+        site.terminate(n);
+        site.start(n, ALL, &[&format!("--listen-peer-urls={url}")]);
+        site.ask(n, "get old");
+    }
+    site.damage_log(2);
+    site.wait_for_log(2, "repairing this member");
+    has_old_key(&site, 2);
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use drystone_cluster::{Cluster, Launch, Member, Program, Stop};
 use std::fs;
+use std::io::Read as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -17,10 +18,14 @@ async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
     }
 }
 
-fn has_metric(member: &Member, start: &str) -> bool {
-    let url = format!("http://{}/metrics", member.client_address());
+fn metrics_at(address: &str) -> String {
+    let url = format!("http://{address}/metrics");
     let page = Command::new("curl").args(["-sm5", &url]).output().unwrap().stdout;
-    String::from_utf8_lossy(&page).lines().any(|line| line.starts_with(start))
+    String::from_utf8_lossy(&page).into_owned()
+}
+
+fn has_metric(member: &Member, start: &str) -> bool {
+    metrics_at(member.client_address()).lines().any(|line| line.starts_with(start))
 }
 
 fn logged(member: &Member, text: &str) -> usize {
@@ -37,6 +42,8 @@ async fn start(members: usize) -> Cluster {
     })
     .await;
     cluster.client().kv().put("key", "value").await.unwrap();
+    let has_id = |member: &Member| member.data_dir().join("member/history.json").exists();
+    until("the history id", || cluster.members().iter().all(has_id)).await;
     cluster
 }
 
@@ -92,6 +99,8 @@ async fn a_running_member_waits_with_its_repair_for_a_majority_and_repeats_it_on
     damage(&cluster.members()[0], ".wal");
     until("a refusal", || logged(&cluster.members()[0], "cannot repair itself now") > 0).await;
     assert!(has_metric(&cluster.members()[0], "drystone_log_damaged 1"));
+    let errors = cluster.members()[0].client().status(Default::default()).await.unwrap().errors;
+    assert!(errors.iter().any(|error| error.starts_with("degraded")), "{errors:?}");
     cluster.member_mut(1).spawn().unwrap();
     let member = cluster.member_mut(0);
     for repairs in 1..=3 {
@@ -101,6 +110,67 @@ async fn a_running_member_waits_with_its_repair_for_a_majority_and_repeats_it_on
     }
     until("an exit", || member.reap().is_some()).await;
     check_exits(member, "repaired 3 times within a day").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn members_whose_logs_are_damaged_together_go_on_serving() {
+    let mut cluster = start(3).await;
+    // This one does not find its damage by itself.
+    cluster.member_mut(1).set_flags(&["--damage-scan-interval=0"]);
+    cluster.member_mut(1).restart(Stop::Terminate).await.unwrap();
+    for n in [1, 0] {
+        damage(&cluster.members()[n], ".wal");
+    }
+    let members = &cluster.members()[..2];
+    let is_degraded = |member| has_metric(member, "drystone_health{state=\"degraded\"} 1");
+    until("both know of their damage", || members.iter().all(is_degraded)).await;
+    until("a refusal", || members.iter().all(|it| logged(it, "cannot repair itself now") > 0))
+        .await;
+    for member in members {
+        assert_eq!(logged(member, "restarting to repair"), 0);
+        assert_eq!(member.client().kv().get("key").await.unwrap().unwrap().value, "value");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn data_that_cannot_be_compared_shows_as_unconfirmed() {
+    let mut cluster = start(3).await;
+    for n in [1, 2] {
+        cluster.member_mut(n).stop(Stop::Kill).await.unwrap();
+    }
+    // It forgets what it has compared. Without a quorum only this listener answers.
+    let address = format!("127.0.0.1:{}", drystone_cluster::free_ports(1).unwrap()[0]);
+    let member = cluster.member_mut(0);
+    member.stop(Stop::Kill).await.unwrap();
+    member.set_flags(&[&format!("--listen-metrics-urls=http://{address}")]);
+    member.spawn().unwrap();
+    let seconds = || {
+        let page = metrics_at(&address);
+        let value =
+            page.lines().find_map(|it| it.strip_prefix("drystone_digest_unconfirmed_seconds "));
+        value.map(|value| value.parse::<f64>().unwrap())
+    };
+    until("unconfirmed", || seconds().is_some_and(|seconds| seconds > 0.0)).await;
+    cluster.member_mut(1).spawn().unwrap();
+    until("confirmed", || seconds() == Some(0.0)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damage_that_the_hash_of_a_start_finds_is_repaired() {
+    let mut cluster = start(3).await;
+    // It does not compress, so the middle of the largest file is in it.
+    let mut large = vec![0; 500_000];
+    fs::File::open("/dev/urandom").unwrap().read_exact(&mut large).unwrap();
+    let member = cluster.member_mut(0);
+    member.client().kv().put("large", large).await.unwrap();
+    member.stop(Stop::Terminate).await.unwrap();
+    let tables = files(&member.data_dir().join("member/store")).into_iter();
+    let tables = tables.filter(|path| path.extension().is_some_and(|it| it == "sst"));
+    let largest = tables.max_by_key(|path| path.metadata().unwrap().len()).unwrap();
+    fs::File::options().write(true).open(largest).unwrap().write_all_at(b"XXXX", 250_000).unwrap();
+    member.set_flags(&["--corrupt-check-time=1h", "--damage-scan-interval=0"]);
+    member.spawn().unwrap();
+    check_repaired(member).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

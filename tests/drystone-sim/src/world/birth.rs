@@ -1,5 +1,6 @@
 //! The ways in which a cluster begins: founded, restored, imported, or forced out of one member.
 
+use super::partial_restore::record_restored_state;
 use super::serve::{command, response};
 use super::{Event, World};
 use crate::clock::MILLISECOND;
@@ -31,12 +32,14 @@ impl World {
     pub(super) fn found(&mut self) {
         let (entries, hard_state) = self.founding.log();
         let snapshot = (self.knobs.birth != Birth::Founded).then(|| self.earlier_data());
+        let restored_state = self.restored_state();
         for member in self.founding.members.clone() {
             let address = member.name.strip_prefix('m').and_then(|number| number.parse().ok());
             let m = self.new_host(member.member_id(), address.unwrap_or(0));
             self.new_disks(m, &entries, Some(hard_state));
             if let (Some(snapshot), Some(disks)) = (&snapshot, &mut self.hosts[m].disks) {
                 fill(self.knobs.birth, snapshot, &entries, &disks.store).expect("a new store");
+                record_restored_state(&disks.store, restored_state).expect("a new store");
                 disks.origin = Origin::Unknown;
             }
         }
@@ -48,6 +51,11 @@ impl World {
         for m in 0..self.hosts.len() {
             self.start(m);
         }
+    }
+
+    /// The hash of the data that the cluster was restored from. An import has none.
+    pub(super) fn restored_state(&self) -> Option<u64> {
+        (self.knobs.birth == Birth::Restored).then_some(1)
     }
 
     /// The store of an earlier cluster. Its writes are the beginning of the history.
@@ -93,7 +101,8 @@ impl World {
     pub(super) fn force_new_cluster(&mut self) {
         let fits = |m: &usize| {
             let host = &self.hosts[*m];
-            let is_sound = host.disks.as_ref().is_some_and(|disks| !disks.is_quarantined);
+            let is_sound =
+                host.disks.as_ref().is_some_and(|it| !it.is_quarantined && !it.is_damaged);
             let serves = host.process.as_ref().is_some_and(|process| process.serving);
             serves && is_sound && !host.impaired && self.checkers.raft.holds_all_committed(*m)
         };

@@ -37,6 +37,11 @@ impl World {
                     Incident::LoseLog(member) => self.lose_part(self.member(member), true),
                     Incident::Diverge(member) => self.diverge(self.member(member)),
                     Incident::Damage(members) => self.damage(members),
+                    Incident::DamageBesideHungDisk(member) => {
+                        self.damage_beside_a_hung_disk(member)
+                    }
+                    Incident::DamageTwo(member) => self.damage_two(member),
+                    Incident::RestoreSome(members) => self.restore_some(members),
                     Incident::ForceNewCluster => self.force_new_cluster(),
                 }
             }
@@ -329,6 +334,8 @@ impl World {
             host.slow_disk = (0, 0);
             host.slow_apply = (0, 0);
             host.copy = None;
+            host.restored = None;
+            host.hung_disk.end = host.hung_disk.end.min(self.now);
             host.clock.drift(self.now, 0);
             if let Some(disks) = &host.disks {
                 disks.log.set_capacity_bytes(None);

@@ -8,7 +8,7 @@ use crate::plan::{Crash, Moment};
 use crate::random::Draw;
 use drystone_backend::{Backend, MemBackend, MemConfig};
 use drystone_lease::Config as LeaseConfig;
-use drystone_machine::{EntrySettings, MachineConfig};
+use drystone_machine::{EntrySettings, HistoryId, MachineConfig};
 use drystone_member::drive::{
     ApplyLoop, ApplyLoopConfig, ConsensusLoop, ConsensusLoopConfig, LogLoop, LogLoopConfig,
     WATCH_TICK, WatchLoop,
@@ -56,6 +56,9 @@ impl Host {
             impaired: false,
             starts: 0,
             is_forced: false,
+            hung_disk: 0..0,
+            survey: None,
+            restored: None,
         }
     }
 }
@@ -124,12 +127,17 @@ impl World {
             quarantine: None,
             is_quarantined: false,
             is_damaged: false,
+            history: HistoryId::NONE,
         });
     }
 
     /// Starts a member from its disks. A start that the disk refuses while a fault is on is
     /// tried again later; without one it is held against the member.
     pub(super) fn start(&mut self, m: usize) {
+        if self.hosts[m].restored.as_ref().is_some_and(|restored| self.now < restored.until) {
+            return;
+        }
+        self.hosts[m].restored = None;
         if !self.repair_before_start(m) {
             return self.come_back(m, 500);
         }
@@ -240,6 +248,7 @@ impl World {
         let term = recovered.hard_state.term.max(recovered.last.term);
         let limit = TermLimit::open(&disk, Path::new(LOG_DIR), self.identity(m), term)?;
         let applied = applier.machine().applied();
+        let had_log = !recovered.entries.is_empty();
         let replica = Replica::new(
             drystone_raft::Config {
                 election_ticks: self.knobs.election_ticks,
@@ -289,6 +298,8 @@ impl World {
             announcement: None,
             serving: false,
             own_change: None,
+            proofs: BTreeMap::new(),
+            had_log,
             settings: (!is_earlier_release).then_some(flags),
             quarantine,
             leaderless_ticks: 0,

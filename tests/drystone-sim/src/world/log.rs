@@ -36,6 +36,10 @@ impl World {
             // A disk that hangs goes on when the fault ends.
             span = span.saturating_add(extra).min(until - self.now + span);
         }
+        let hung = &self.hosts[m].hung_disk;
+        if hung.contains(&self.now) {
+            span += hung.end - self.now;
+        }
         let incarnation = self.hosts[m].incarnation;
         self.after(span, Event::Synced(m, incarnation));
     }

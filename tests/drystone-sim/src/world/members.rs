@@ -451,11 +451,25 @@ impl World {
         let applied = self.hosts.iter().filter(|host| self.can_run(host.id));
         let applied = applied.map(|host| host.process.as_ref().map_or(0, |p| p.applied));
         let oldest = applied.min().unwrap_or(0).max(self.founding.members.len() as u64);
-        self.checkers
-            .raft
-            .memberships
-            .since(oldest)
-            .all(|members| members.majority(|id| self.can_run(id)))
+        self.checkers.raft.memberships.since(oldest).all(|members| {
+            let can_lead = members.voters().any(|id| self.can_take_over_from_quarantine(id));
+            members.majority(|id| self.can_run(id) || can_lead && self.votes_in_quarantine(id))
+        })
+    }
+
+    fn votes_in_quarantine(&self, id: MemberId) -> bool {
+        let process = self.numbers.get(&id).and_then(|m| self.hosts[*m].process.as_ref());
+        process.is_some_and(|process| process.is_quarantined()) && !self.lacks_entries(id)
+    }
+
+    /// Whether a member can lead, and needs no snapshot for that: quarantined members send none.
+    fn can_take_over_from_quarantine(&self, id: MemberId) -> bool {
+        let process = self.numbers.get(&id).and_then(|m| self.hosts[*m].process.as_ref());
+        let Some(process) = process.filter(|_| self.can_run(id)) else { return false };
+        let commit = process.consensus.node().status().commit;
+        let others = self.hosts.iter().filter_map(|host| host.process.as_ref());
+        let mut quarantined = others.filter(|other| other.is_quarantined());
+        quarantined.all(|other| other.consensus.node().status().first <= commit)
     }
 
     /// Whether the newest membership holds a member.

@@ -150,7 +150,8 @@ impl World {
         process
             .consensus
             .set_fast_failover(level >= FeatureLevel::FAST_FAILOVER, process.answered_term);
-        let Process { consensus, requests, waiters, announcement, own_change, .. } = process;
+        let Process { consensus, requests, waiters, announcement, own_change, proofs, .. } =
+            process;
         let progress = Progress {
             persisted: process.persisted,
             applied: LogIndex(process.applied),
@@ -159,7 +160,9 @@ impl World {
         };
         let is_waiting = |id| {
             waiters.contains(&id)
-                && (requests.contains_key(&id) || [*announcement, *own_change].contains(&Some(id)))
+                && (requests.contains_key(&id)
+                    || proofs.contains_key(&id)
+                    || [*announcement, *own_change].contains(&Some(id)))
         };
         let round = consensus.finish_round(clock, progress, is_waiting);
         if !consensus.node().has_lost_entries() {
@@ -191,7 +194,7 @@ impl World {
                 self.raise_feature_level(m);
                 self.open_or_close(m);
                 self.false_alarm(m);
-                self.repair_if_quarantined(m);
+                self.keep_health(m);
                 self.compare_digests(m);
             }
         }

@@ -5,17 +5,20 @@
 
 use super::World;
 use crate::host::Process;
-use drystone_member::DigestStatus;
+use drystone_member::{DigestStatus, Digests, Position};
 use drystone_mvcc::DigestMark;
 
 impl Process {
     /// `marks` of this member's store, as it reports them.
-    fn reported(&self, mut marks: Vec<DigestMark>) -> Vec<DigestMark> {
+    fn digests(&self, mut marks: Vec<DigestMark>) -> Digests {
         for mark in &mut marks {
             let differs = self.differs_after.is_some_and(|revision| mark.revision > revision);
             mark.sum = mark.sum.wrapping_add(differs.into());
         }
-        marks
+        let machine = self.apply.machine();
+        let position =
+            Position { index: machine.applied().index, revision: machine.reader().revision() };
+        Digests { marks, position: Some(position) }
     }
 }
 
@@ -41,25 +44,30 @@ impl World {
     pub(super) fn compare_digests(&mut self, m: usize) {
         let Some(process) = &self.hosts[m].process else { return };
         let machine = process.apply.machine();
-        let own = process.reported(machine.reader().digest_marks());
-        let revisions: Vec<i64> = own.iter().map(|mark| mark.revision).collect();
+        let own = process.digests(machine.reader().digest_marks());
+        let revisions: Vec<i64> = own.marks.iter().map(|mark| mark.revision).collect();
         let ids = || machine.membership().members().map(|member| member.member_id());
         let reached = ids().filter(|id| *id != self.hosts[m].id && self.reaches(m, *id));
         let others = reached.filter_map(|id| {
             let other = self.hosts[self.numbers[&id]].process.as_ref()?;
-            Some((id, other.reported(other.apply.machine().reader().digests_at(&revisions))))
+            Some((id, other.digests(other.apply.machine().reader().digests_at(&revisions))))
         });
-        let status = DigestStatus::of(&own, &others.collect::<Vec<_>>(), ids().count());
-        if !matches!(status, DigestStatus::Minority(_)) {
+        let status = own.judge(&others.collect::<Vec<_>>(), ids().count());
+        if !matches!(status, Some(DigestStatus::Minority(_))) {
             return;
         }
-        let host = &mut self.hosts[m];
-        let (Some(process), Some(disks)) = (&mut host.process, &mut host.disks) else { return };
         let Some(revision) = process.differs_after else {
             let text = format!("m{m} at {} us: {status:?}", self.now);
             return self.checkers.add_violation("quarantine", "a sound member serves", text);
         };
-        if process.quarantine.differs(disks.store_index, revision + 1) {
+        self.quarantine(m, revision + 1);
+    }
+
+    /// A running member finds that its store is wrong from `revision` on.
+    pub(super) fn quarantine(&mut self, m: usize, revision: i64) {
+        let host = &mut self.hosts[m];
+        let (Some(process), Some(disks)) = (&mut host.process, &mut host.disks) else { return };
+        if process.quarantine.differs(disks.store_index, revision) {
             (disks.quarantine, disks.is_quarantined) = (process.quarantine.record(), true);
             self.trace.record(self.now, format_args!("m{m} is quarantined"));
         }

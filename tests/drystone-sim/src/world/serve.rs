@@ -164,6 +164,9 @@ impl World {
     pub(super) fn command_applied(&mut self, m: usize, id: u64, answer: Result<Answer, EtcdError>) {
         let Some(process) = &mut self.hosts[m].process else { return };
         process.waiters.remove(&id);
+        if let Some(is_applied) = process.proofs.get_mut(&id) {
+            *is_applied = answer.is_ok();
+        }
         if process.announcement == Some(id) {
             process.serving = true;
         }

@@ -1,5 +1,6 @@
 //! A store that is read-only until something needs to change it.
 
+use crate::bootstrap::error::StartError;
 use bytes::Bytes;
 use drystone_backend::{
     Backend, BackendError, Batch, Garbage, KeyBounds, Read, Size, Table, Visit,
@@ -11,7 +12,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 /// Opens the store for writing.
-pub(super) type Open = Box<dyn Fn() -> anyhow::Result<Arc<dyn Backend>> + Send + Sync>;
+pub(super) type Open = Box<dyn Fn() -> Result<Arc<dyn Backend>, StartError> + Send + Sync>;
 
 /// Lets a member load its keys from a read-only store, and go on with them once the same store is open
 /// for writing. Loading them twice would double the time of a restart.
@@ -37,23 +38,25 @@ impl DeferredStore {
     }
 
     /// Opens the store for writing, unless that is done.
-    pub(super) fn open(&self) -> anyhow::Result<&dyn Backend> {
+    pub(super) fn open(&self) -> Result<&dyn Backend, StartError> {
         if let Some(store) = self.opened.get() {
             return Ok(&**store);
         }
         let store = (self.open)()?;
-        anyhow::ensure!(
-            store.applied() == self.found,
-            "another process has changed the store during this start"
-        );
+        if store.applied() != self.found {
+            return Err(
+                anyhow::anyhow!("another process has changed the store during this start").into()
+            );
+        }
         let store = self.opened.get_or_init(|| store);
         *self.read_only.lock() = None;
         Ok(&**store)
     }
 
     fn writable(&self) -> Result<&dyn Backend, BackendError> {
-        self.open().map_err(|error| {
-            error.downcast().unwrap_or_else(|error| BackendError::io("open", format!("{error:#}")))
+        self.open().map_err(|error| match error {
+            StartError::Damaged(damage) => BackendError::corrupt("its opening", damage.what),
+            StartError::Other(error) => BackendError::io("open", format!("{error:#}")),
         })
     }
 

@@ -1,14 +1,17 @@
 //! Opens a member's store: RocksDB, or the one of the embedding program.
 
 use super::deferred::{DeferredStore, Open};
+use crate::bootstrap::error::StartError;
 use crate::observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
-use anyhow::Context as _;
 use drystone_backend::{Backend, MemBackend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_types::Applied;
 use std::path::Path;
 use std::sync::Arc;
+
+/// A read-only store, and the last entry in it.
+type Found = (Arc<dyn Read>, Applied);
 
 /// Opens the store in a directory for writing, or creates it.
 pub(crate) fn open_store(
@@ -17,7 +20,7 @@ pub(crate) fn open_store(
     metrics: &Metrics,
     dir: &Path,
 ) -> anyhow::Result<Arc<dyn Backend>> {
-    open(config, layout, &metrics.store, dir)
+    Ok(open(config, layout, &metrics.store, dir)?)
 }
 
 fn open(
@@ -25,15 +28,15 @@ fn open(
     layout: &Layout,
     metrics: &StoreMetrics,
     dir: &Path,
-) -> anyhow::Result<Arc<dyn Backend>> {
-    let open = || match &layout.storage {
+) -> Result<Arc<dyn Backend>, StartError> {
+    let store = match &layout.storage {
         Some(storage) => {
-            std::fs::create_dir_all(dir)?;
-            storage.open_store(dir)
+            let created = std::fs::create_dir_all(dir).map_err(anyhow::Error::from);
+            created.and_then(|()| storage.open_store(dir)).map_err(StartError::Other)
         }
         None => open_rocksdb(config, metrics, dir),
     };
-    let store = open().with_context(|| cannot_open(dir))?;
+    let store = store.map_err(|error| error.context(cannot_open(dir)))?;
     Ok(Arc::new(MeasuredStore::new(store, metrics)))
 }
 
@@ -47,7 +50,7 @@ pub(super) fn read(
     layout: &Layout,
     metrics: &Metrics,
     dir: &Path,
-) -> anyhow::Result<Option<DeferredStore>> {
+) -> Result<Option<DeferredStore>, StartError> {
     if !layout.has_store(dir) {
         return Ok(None);
     }
@@ -55,11 +58,11 @@ pub(super) fn read(
         // The store of an embedding program has no read-only mode.
         let store = open_store(config, layout, metrics, dir)?;
         let (opened, layout) = (store.clone(), layout.clone());
-        let open = Box::new(move || layout.create().map(|()| opened.clone()));
+        let open = Box::new(move || Ok(layout.create().map(|()| opened.clone())?));
         let (applied, keeps_summaries) = (store.applied(), store.keeps_summaries());
         return Ok(Some(DeferredStore::new(store, applied, keeps_summaries, open)));
     }
-    let found = read_rocksdb(dir).with_context(|| cannot_open(dir))?;
+    let found = read_rocksdb(dir).map_err(|error| error.context(cannot_open(dir)))?;
     let open = open_later(config, layout, metrics, dir);
     Ok(found.map(|(store, applied)| DeferredStore::new(store, applied, true, open)))
 }
@@ -88,17 +91,17 @@ fn open_later(config: &Config, layout: &Layout, metrics: &Metrics, dir: &Path) -
 const NO_ROCKSDB: &str = "a store on disk needs the feature `rocksdb` of drystone-server";
 
 #[cfg(not(feature = "rocksdb"))]
-fn read_rocksdb(_: &Path) -> anyhow::Result<Option<(Arc<dyn Read>, Applied)>> {
-    anyhow::bail!(NO_ROCKSDB)
+fn read_rocksdb(_: &Path) -> Result<Option<Found>, StartError> {
+    Err(anyhow::anyhow!(NO_ROCKSDB).into())
 }
 
 #[cfg(not(feature = "rocksdb"))]
-fn open_rocksdb(_: &Config, _: &StoreMetrics, _: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-    anyhow::bail!(NO_ROCKSDB)
+fn open_rocksdb(_: &Config, _: &StoreMetrics, _: &Path) -> Result<Arc<dyn Backend>, StartError> {
+    Err(anyhow::anyhow!(NO_ROCKSDB).into())
 }
 
 #[cfg(feature = "rocksdb")]
-fn read_rocksdb(dir: &Path) -> anyhow::Result<Option<(Arc<dyn Read>, Applied)>> {
+fn read_rocksdb(dir: &Path) -> Result<Option<Found>, StartError> {
     let Some(store) = drystone_rocks::ReadOnlyStore::open(dir)? else { return Ok(None) };
     let applied = store.applied();
     Ok(Some((Arc::new(store), applied)))
@@ -109,7 +112,7 @@ fn open_rocksdb(
     config: &Config,
     metrics: &StoreMetrics,
     dir: &Path,
-) -> anyhow::Result<Arc<dyn Backend>> {
+) -> Result<Arc<dyn Backend>, StartError> {
     use crate::limits::admission::{descriptors, store_files};
     let settings = drystone_rocks::Config {
         block_cache_bytes: config.block_cache_bytes,

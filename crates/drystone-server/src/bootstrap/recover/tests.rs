@@ -11,19 +11,19 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-fn start(folder: &Path) -> anyhow::Result<Parts> {
+fn start(folder: &Path) -> Result<Parts, StartError> {
     start_with(folder, false)
 }
 
-fn start_with(folder: &Path, is_forced: bool) -> anyhow::Result<Parts> {
+fn start_with(folder: &Path, is_forced: bool) -> Result<Parts, StartError> {
     let flags =
         [format!("--data-dir={}", folder.display()), format!("--force-new-cluster={is_forced}")];
     let Parsed::Run { config, .. } = parse(flags, []).unwrap() else { panic!("it runs") };
     let (layout, metrics) = (Layout::new(&config.data_dir, None), Metrics::new(false));
     match recover(&config, &layout, &metrics, 1)? {
         Found::Member(parts) => Ok(*parts),
-        Found::Nothing => create(&config, &layout, &metrics, 1, &StartMode::Founder),
-        Found::Lost(lost) => anyhow::bail!(lost.into_error(&config, &layout).to_string()),
+        Found::Nothing => Ok(create(&config, &layout, &metrics, 1, &StartMode::Founder)?),
+        Found::Lost(lost) => Err(lost.into_error(&config, &layout)),
     }
 }
 
@@ -53,8 +53,8 @@ fn refusal_with(folder: &Path, is_forced: bool) -> String {
         let after = contents(folder);
         let paths = before.keys().chain(after.keys());
         let changed = Vec::from_iter(paths.filter(|path| before.get(*path) != after.get(*path)));
-        assert!(changed.is_empty(), "{error:#}: {changed:?}");
-        format!("{error:#}")
+        assert!(changed.is_empty(), "{error:?}: {changed:?}");
+        format!("{:#}", anyhow::Error::from(error))
     });
     assert_eq!(first, second);
     first
@@ -111,10 +111,10 @@ fn a_start_with_a_part_of_the_store_missing_changes_nothing() {
         let text = refusal(folder.path());
         assert!(text.contains("the store is damaged"), "{text}");
         let error = start(folder.path()).err().unwrap();
-        assert!(error.chain().any(crate::bootstrap::lost::is_in_store), "it is repaired");
+        assert!(matches!(error, StartError::Damaged(_)), "it is repaired");
         fs::write(file, bytes).unwrap();
     }
-    assert_eq!(start(folder.path()).unwrap().applied.index, LogIndex(1));
+    assert_eq!(start(folder.path()).unwrap().applier.machine().applied().index, LogIndex(1));
 }
 
 #[test]
@@ -131,7 +131,9 @@ fn a_start_with_a_store_that_it_cannot_use_changes_nothing() {
         ),
     ];
     for (change, expected) in cases {
-        let (folder, _) = member_after(|parts| write(parts, |out| change(&parts.membership, out)));
+        let (folder, _) = member_after(|parts| {
+            write(parts, |out| change(parts.applier.machine().membership(), out))
+        });
         let text = refusal(folder.path());
         assert!(text.contains(expected), "{text}");
     }
@@ -171,7 +173,7 @@ fn a_start_that_the_log_or_a_mark_refuses_changes_nothing() {
 fn a_removed_member_that_is_refused_a_cluster_of_its_own_changes_nothing() {
     let (folder, _) = member_after(|parts| {
         let removal = drystone_machine::Change::Remove(parts.member);
-        write(parts, |out| parts.membership.clone().apply(removal, out));
+        write(parts, |out| parts.applier.machine().membership().clone().apply(removal, out));
     });
     assert!(refusal_with(folder.path(), true).contains("was removed from the cluster"));
 }
@@ -192,7 +194,7 @@ fn a_missing_store_is_rebuilt_from_the_log() {
     let folder = stopped_member();
     fs::remove_dir_all(folder.path().join("member/store")).unwrap();
     let parts = start(folder.path()).unwrap();
-    assert_eq!(parts.applied.index, LogIndex(0));
+    assert_eq!(parts.applier.machine().applied().index, LogIndex(0));
     assert_eq!(parts.node.status().last, LogIndex(1), "the log gives it everything again");
 }
 
@@ -205,7 +207,7 @@ fn a_store_without_its_log_is_refused_and_the_log_can_be_put_back() {
     assert!(text.contains("there is no log for it") && text.contains("Put the log back"), "{text}");
     assert!(!log.exists(), "no new log is in its place");
     fs::rename(&moved, &log).unwrap();
-    assert_eq!(start(folder.path()).unwrap().applied.index, LogIndex(1));
+    assert_eq!(start(folder.path()).unwrap().applier.machine().applied().index, LogIndex(1));
 }
 
 #[test]

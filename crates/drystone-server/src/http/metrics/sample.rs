@@ -5,6 +5,7 @@ use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::observability::metrics::{peers, process};
 use crate::services::Services;
+use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -74,6 +75,15 @@ fn member(cluster: &Cluster, registry: &Registry) {
         cluster.membership().feature_level().0.into(),
     );
     flag(registry, metric!("drystone_migration_open"), cluster.is_open_to_etcd());
+    let health = cluster.health();
+    for state in Health::RUNNING {
+        let is_current = f64::from(u8::from(state == health));
+        registry.gauge(metric!("drystone_health"), &[state.name()]).set(is_current);
+    }
+    let unconfirmed_seconds = cluster.unconfirmed_for().as_secs_f64();
+    level(registry, metric!("drystone_digest_unconfirmed_seconds"), unconfirmed_seconds);
+    let refused = cluster.mismatches().len() as u64;
+    number(registry, metric!("drystone_members_of_other_history"), refused);
     flag(registry, metric!("drystone_log_damaged"), cluster.status.is_log_damaged());
     let repaired = cluster.layout.repairs().pop().unwrap_or_default();
     number(registry, metric!("drystone_repair_seconds"), repaired);

@@ -1,7 +1,7 @@
 //! The apply thread: applies committed entries to the store, and sends the results to the requests
 //! that wait for them.
 
-use super::{fatal, release, send};
+use super::{fatal, release, send, store_failed};
 use crate::auth::tokens::Tokens;
 use crate::member::checkpoint;
 use crate::member::cluster::Cluster;
@@ -23,6 +23,7 @@ use drystone_machine::quota::QuotaMonitor;
 use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
 use drystone_machine::{FeatureLevel, Membership, Migration};
 use drystone_member::Applier;
+use drystone_member::Position;
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
@@ -121,7 +122,8 @@ impl ApplyThread {
                 }
             }
             if self.apply.is_sweep_due(now) {
-                self.sweep().unwrap_or_else(|e| fatal("compaction failed", &e));
+                self.sweep()
+                    .unwrap_or_else(|e| store_failed(&self.cluster, "compaction failed", &e));
             }
             let is_full = self.apply.machine().alarms().is_set(Alarm::NoSpace);
             let wait_max = if is_full { QUOTA_CHECK_INTERVAL } else { Duration::MAX };
@@ -136,7 +138,9 @@ impl ApplyThread {
                 }
                 Err(RecvTimeoutError::Timeout) => {}
             }
-            self.apply_all().unwrap_or_else(|e| fatal("failed to apply committed entries", &e));
+            self.apply_all().unwrap_or_else(|e| {
+                store_failed(&self.cluster, "failed to apply committed entries", &e)
+            });
             self.answer_lease_batches();
         }
     }
@@ -377,6 +381,9 @@ impl ApplyDriver<Oneshot> for ApplyThread {
     fn applied(&mut self, applied: Applied) {
         self.note_live_bytes();
         let status = &self.cluster.status;
+        let machine = self.apply.machine();
+        *status.position.lock() =
+            Position { index: machine.applied().index, revision: machine.reader().revision() };
         status.applied_term.store(applied.term.0, Ordering::Release);
         status.applied.store(applied.index.0, Ordering::Release);
     }

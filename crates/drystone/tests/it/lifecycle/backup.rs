@@ -63,7 +63,7 @@ impl Site {
     }
 
     /// Waits until the log of member `n`, which a thread of its own writes, has this text.
-    fn wait_for_log(&self, n: usize, text: &str) {
+    pub(super) fn wait_for_log(&self, n: usize, text: &str) {
         self.awaited(|| if self.log(n).contains(text) { Ok(()) } else { Err(text.to_owned()) });
     }
 

@@ -2,6 +2,7 @@
 
 use crate::drystone;
 use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command};
 use std::time::{Duration, Instant};
@@ -128,6 +129,22 @@ impl Site {
                     panic!("{last}\n{}", (0..MEMBERS).map(|n| self.log(n)).collect::<String>())
                 }
                 Err(_) => std::thread::sleep(Duration::from_millis(200)),
+            }
+        }
+    }
+
+    /// Waits until a member has stored what its repair needs.
+    pub(super) fn wait_for_history_id(&self, n: usize) {
+        let path = self.path(&format!("m{n}/member/history.json"));
+        self.awaited(|| fs::read(&path).map_err(|error| error.to_string()));
+    }
+
+    /// Overwrites a part of the header of each segment.
+    pub(super) fn damage_log(&self, n: usize) {
+        for entry in fs::read_dir(self.path(&format!("m{n}/member/wal"))).unwrap() {
+            let path = entry.unwrap().path();
+            if path.extension().is_some_and(|it| it == "wal") {
+                File::options().write(true).open(path).unwrap().write_all_at(b"XXXX", 20).unwrap();
             }
         }
     }

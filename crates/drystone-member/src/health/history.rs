@@ -1,0 +1,214 @@
+//! Whether two members with equal cluster ids belong together.
+//!
+//! Raft takes two entries with one index and term for equal. That holds within one cluster, but not
+//! after an operator has restored some members, or founded the cluster again, while others kept their
+//! data. A member would then apply the entries of one cluster to the data of another. So members tell
+//! each other how their data began, and drop the messages of those whose data began differently.
+
+use drystone_machine::{HistoryId, Membership, Migration};
+use drystone_probe::mutant;
+use drystone_types::MemberId;
+use std::fmt;
+
+/// What a member knows about where its data comes from.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct History {
+    /// False while it has no data: it gets everything from a leader, of whatever history.
+    has_data: bool,
+    restored_state: Option<u64>,
+    first_request: Option<u64>,
+    id: HistoryId,
+    /// Members of etcd drop the records of the origin, and each return from etcd makes a new id.
+    has_migrated: bool,
+    /// Whether a member has published itself in its cluster. It is not sent to peers.
+    has_run: bool,
+}
+
+/// How the histories of two members differ.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Mismatch {
+    /// One was restored from a backup, and the other one was not.
+    OnlyOneRestored,
+    /// They were restored from different data.
+    RestoredFromOtherData,
+    /// Their cluster was founded or restored twice.
+    StartedTwice,
+    /// This member was just restored, and the peer has not shown that it was too.
+    NotShownRestored,
+}
+
+impl History {
+    /// The history of the member `own`, which has applied `membership`. `has_log` is true if its log
+    /// had entries at its start. `is_replaying` is true from a repair until it has caught up.
+    #[must_use]
+    pub fn of(own: MemberId, membership: &Membership, has_log: bool, is_replaying: bool) -> Self {
+        let origin = membership.origin();
+        // A log may hold several ids, one after each `--force-new-cluster`. That removes all other
+        // members, so a new member is past the last one when it has applied its own addition.
+        let is_id_final = membership.member(own).is_some() && !is_replaying;
+        Self {
+            has_data: has_log
+                || origin.restored_state.is_some()
+                || membership.members().next().is_some(),
+            restored_state: origin.restored_state,
+            first_request: origin.first_request,
+            id: if is_id_final { membership.history() } else { HistoryId::NONE },
+            has_migrated: membership.migration() != Migration::Never,
+            has_run: membership.has_published_member(),
+        }
+    }
+
+    /// The history of a peer of an earlier release, which only names the data that it was restored from.
+    #[must_use]
+    pub fn restored_from(state: u64) -> Self {
+        Self { has_data: true, restored_state: Some(state), ..Self::default() }
+    }
+
+    /// The history id; [`HistoryId::NONE`] while it is unknown.
+    #[must_use]
+    pub fn id(&self) -> HistoryId {
+        self.id
+    }
+
+    /// Why this member must drop the messages of a peer. `None` for the peer's history if it has not
+    /// named one: it runs etcd or an earlier release, or has not connected yet.
+    #[must_use]
+    pub fn refuses(&self, peer: Option<&Self>) -> Option<Mismatch> {
+        if mutant!("member.other_history_accepted") {
+            return None;
+        }
+        let Some(peer) = peer else {
+            // The first entries that it takes decide on its data for good.
+            let is_just_restored = self.restored_state.is_some() && !self.has_run;
+            return is_just_restored.then_some(Mismatch::NotShownRestored);
+        };
+        if !self.has_data || !peer.has_data {
+            return None;
+        }
+        match (self.restored_state, peer.restored_state) {
+            (Some(own), Some(other)) if own != other => {
+                return Some(Mismatch::RestoredFromOtherData);
+            }
+            (Some(_), None) | (None, Some(_)) if !(self.has_migrated && peer.has_migrated) => {
+                return Some(Mismatch::OnlyOneRestored);
+            }
+            _ => {}
+        }
+        let is_other = match self.first_request.zip(peer.first_request) {
+            Some((own, other)) => own != other,
+            // A cluster of an earlier release has only its id.
+            None => self.has_fixed_id() && peer.has_fixed_id() && self.id != peer.id,
+        };
+        is_other.then_some(Mismatch::StartedTwice)
+    }
+
+    fn has_fixed_id(&self) -> bool {
+        self.id != HistoryId::NONE && !self.has_migrated
+    }
+
+    /// Reads what [`Display`](fmt::Display) writes. Unknown words are skipped, so that later releases
+    /// can add some.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<Self> {
+        let mut history = Self::default();
+        for word in text.split(' ') {
+            let (name, value) = word.split_once('=').unwrap_or((word, ""));
+            let number = || u64::from_str_radix(value, 16).ok();
+            match name {
+                "data" => history.has_data = true,
+                "migrated" => history.has_migrated = true,
+                "restored" => history.restored_state = Some(number()?),
+                "first" => history.first_request = Some(number()?),
+                "id" => history.id = HistoryId(number()?),
+                _ => {}
+            }
+        }
+        Some(history)
+    }
+}
+
+impl fmt::Display for History {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.has_data { "data" } else { "empty" })?;
+        if self.has_migrated {
+            f.write_str(" migrated")?;
+        }
+        if let Some(hash) = self.restored_state {
+            write!(f, " restored={hash:016x}")?;
+        }
+        if let Some(hash) = self.first_request {
+            write!(f, " first={hash:016x}")?;
+        }
+        if self.id != HistoryId::NONE {
+            write!(f, " id={}", self.id)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rand::{Rng as _, SeedableRng as _};
+
+    fn history(text: &str) -> History {
+        History { has_run: text.contains("first") || text.contains("id"), ..parse(text) }
+    }
+
+    fn parse(text: &str) -> History {
+        History::parse(text).unwrap()
+    }
+
+    #[test]
+    fn members_refuse_each_other_exactly_if_their_data_began_differently() {
+        use Mismatch::*;
+        for (one, other, expected) in [
+            ("data first=1 id=2", "data first=1 id=2", None),
+            ("data first=1 id=2", "data", None),
+            ("data first=1 id=2", "data id=2", None),
+            ("data restored=7 first=1 id=2", "data restored=7", None),
+            ("data restored=7 first=1 id=2", "empty", None),
+            ("data migrated restored=7 id=2", "data migrated id=3", None),
+            ("data first=1 id=2", "data first=1 id=3", None),
+            ("data id=2", "data migrated id=3", None),
+            ("data first=1 id=2", "data restored=7", Some(OnlyOneRestored)),
+            ("data", "data restored=7 first=1", Some(OnlyOneRestored)),
+            ("data migrated id=2", "data restored=7 first=1 id=3", Some(OnlyOneRestored)),
+            ("data restored=7", "data restored=8", Some(RestoredFromOtherData)),
+            ("data restored=7 first=1", "data restored=7 first=4", Some(StartedTwice)),
+            ("data first=1 id=2", "data first=4", Some(StartedTwice)),
+            ("data id=2", "data first=4 id=3", Some(StartedTwice)),
+        ] {
+            assert_eq!(history(one).refuses(Some(&parse(other))), expected, "{one}, {other}");
+            assert_eq!(history(other).refuses(Some(&parse(one))), expected, "{other}, {one}");
+        }
+    }
+
+    #[test]
+    fn only_a_member_that_was_just_restored_refuses_a_peer_that_names_no_history() {
+        let restored = history("data restored=7");
+        assert_eq!(restored.refuses(None), Some(Mismatch::NotShownRestored));
+        assert_eq!(restored.refuses(Some(&History::restored_from(7))), None);
+        for text in ["empty", "data", "data restored=7 id=2"] {
+            assert_eq!(history(text).refuses(None), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn a_history_is_read_as_it_was_written_and_no_text_panics() {
+        let full = parse("data migrated restored=7 first=ffffffffffffffff id=2 later=x");
+        assert_eq!(full.first_request, Some(u64::MAX));
+        for history in [full, History::default(), History::restored_from(0)] {
+            assert_eq!(parse(&history.to_string()), history);
+        }
+        assert_eq!(History::parse("data id=x"), None);
+        let words = ["data", "id", "first", "restored", "=", " ", "f", "é", "-1", "0123456789"];
+        let mut rng = rand::rngs::StdRng::seed_from_u64(1);
+        for _ in 0..10_000 {
+            let text: String = (0..8).map(|_| words[rng.random_range(0..words.len())]).collect();
+            if let Some(history) = History::parse(&text) {
+                assert_eq!(parse(&history.to_string()), history, "{text}");
+            }
+        }
+    }
+}
