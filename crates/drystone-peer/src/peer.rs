@@ -210,32 +210,30 @@ impl Peer {
         let is_append = message.kind == MessageKind::Append;
         let first = if is_append { StreamKind::MsgApp } else { StreamKind::Message };
         let lane = usize::from(!is_append);
-        let outcome = match self.stream(first).push(message) {
-            Err(Refused::Detached(message)) if is_append => {
-                match self.stream(StreamKind::Message).push(message) {
-                    Err(Refused::Detached(message)) => self.post(lane, message),
-                    outcome => outcome,
-                }
-            }
+        let mut outcome = self.stream(first).push(message);
+        if is_append && let Err(Refused::Detached(message)) = outcome {
+            outcome = self.stream(StreamKind::Message).push(message);
+        }
+        let is_queued = match outcome {
             Err(Refused::Detached(message)) => self.post(lane, message),
-            outcome => outcome,
+            outcome => outcome.is_ok(),
         };
-        if outcome.is_err() {
+        if !is_queued {
             self.lost(1);
         }
     }
 
-    /// Queues a message for a POST. While the lane waits for a response, it is merged with a queued one if
-    /// that is possible.
-    fn post(&self, lane: usize, message: Message) -> Result<(), Refused<Message>> {
+    /// Queues a message for a POST; false if there is no room. While the lane waits for a response, the
+    /// message is merged with a queued one if that is possible.
+    fn post(&self, lane: usize, message: Message) -> bool {
         let (outbox, kind) = (&self.lanes[lane], message.kind);
         if !self.is_posting[lane].load(Ordering::Relaxed) {
-            return outbox.push(message);
+            return outbox.push(message).is_ok();
         }
         let is_alike = |queued: &Message| queued.kind == kind;
         match outbox.merge(message, merge::MERGED_BYTES_MAX, is_alike, merge::merge) {
-            Some(message) => outbox.push(message),
-            None => Ok(()),
+            Some(message) => outbox.push(message).is_ok(),
+            None => true,
         }
     }
 
