@@ -8,6 +8,8 @@ use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
+const RETENTION_NANOSECONDS_MIN: i64 = 1_000_000_000;
+
 /// Where and how a server archives its data.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Backup {
@@ -58,6 +60,14 @@ pub(super) fn check(values: &Values, _: &Gates) -> Result<(), UsageError> {
         if values.duration(name).is_zero() {
             return Err(UsageError::config(format!("--{name} must be longer than 0")));
         }
+    }
+    let retention = values.nanoseconds("backup-retention");
+    if retention != 0 && retention < RETENTION_NANOSECONDS_MIN {
+        return Err(UsageError::config(format!(
+            "--backup-retention={} is negative or shorter than a second; give a duration such as \
+             720h or 30d, or 0 to keep everything",
+            values.text("backup-retention")
+        )));
     }
     Ok(())
 }

@@ -1,8 +1,10 @@
 //! The configuration file: YAML with etcd's keys.
 //!
 //! A key is the name of its flag, except in the blocks of [`BLOCKS`]. Null means the default, keys
-//! are case-insensitive, and the last of repeated keys counts. Durations are integers in
-//! nanoseconds. Unknown keys are ignored, as in etcd, with a warning.
+//! are case-insensitive, and the last of repeated keys counts. Durations are texts such as `30s`, or
+//! integers in nanoseconds. Unknown keys are ignored, as in etcd, with a warning.
+
+mod durations;
 
 use super::flags::{Fate, Flag, OLD_NAMES, find, is_old};
 use super::kind::Kind;
@@ -220,12 +222,12 @@ fn take_block(
             take_block(&path, node, values, notes)?;
         } else if let Some(flag) = flag_at(&path) {
             if !is_old_key(&path) {
-                take_value(&path, flag, node, values)?;
+                take_value(&path, flag, node, values, notes)?;
                 continue;
             }
             let taken = match values.given(flag.name) {
                 Some(given) => Err(format!("{} is also set", given.spelled)),
-                None => take_value(&path, flag, node, values)
+                None => take_value(&path, flag, node, values, notes)
                     .map_err(|error| error.hint.unwrap_or(error.message)),
             };
             if let Err(reason) = taken {
@@ -264,7 +266,14 @@ fn take_value(
     flag: &'static Flag,
     node: Node,
     values: &mut Values,
+    notes: &mut Vec<Note>,
 ) -> Result<(), UsageError> {
+    if flag.kind == Kind::Duration
+        && let Node::Number(number) = &node
+        && let Ok(nanoseconds) = number.parse()
+    {
+        durations::check_number(path, flag, nanoseconds, notes)?;
+    }
     let Some(text) = text_of(path, flag, node)? else { return Ok(()) };
     let is_choice = matches!(flag.kind, Kind::OneOf(_) | Kind::SomeOf(_));
     if is_choice && text.is_empty() {
@@ -317,9 +326,10 @@ fn text_of(path: &str, flag: &Flag, node: Node) -> Result<Option<String>, UsageE
         (Kind::Duration, Node::Number(number)) if number.parse::<i64>().is_ok() => {
             Ok(Some(format!("{number}ns")))
         }
+        (Kind::Duration, Node::Text(text)) if flag.kind.check(&text).is_ok() => Ok(Some(text)),
         (Kind::Duration, other) => {
             wrong_type(&other, "time.Duration").map_err(|error: UsageError| {
-                error.with_hint(format!("{path} takes whole nanoseconds: 600000000000 for 10m"))
+                error.with_hint(format!("{path} takes a duration such as 30s, 720h or 30d"))
             })
         }
         (_, Node::Text(text)) => Ok(Some(text)),

@@ -766,6 +766,11 @@ pub(crate) fn is_retired(flag: &Flag) -> bool {
     RETIRED.iter().any(|retired| retired.name == flag.name)
 }
 
+/// Whether etcd has never had this flag.
+pub(crate) fn is_own(flag: &Flag) -> bool {
+    OWN.iter().any(|own| own.name == flag.name)
+}
+
 /// Whether etcd 3.7 no longer knows this name. etcd ignores variables and keys of such names, so
 /// no value of theirs may prevent a start here.
 pub(crate) fn is_old(name: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Types of flag values.
 
 use super::numbers::{
-    OUT_OF_RANGE, PARSE_ERROR, parse_bool, parse_int, parse_nanoseconds, parse_uint,
+    OUT_OF_RANGE, PARSE_ERROR, parse_bool, parse_int, parse_uint, parse_with_days,
 };
 use super::{gates::Gates, parse_urls};
 
@@ -18,7 +18,7 @@ pub(crate) enum Kind {
     Uint32,
     /// A signed 64-bit number.
     Int,
-    /// A duration as Go writes it: `1h30m`, `100ms`, `0`.
+    /// A duration as Go writes it, or with days: `1h30m`, `100ms`, `0`, `30d`.
     Duration,
     /// Comma-separated URLs.
     Urls,
@@ -50,7 +50,7 @@ impl Kind {
                 other => other.map(drop).or_else(invalid),
             },
             Kind::Int => parse_int(value).map(drop).or_else(invalid),
-            Kind::Duration if parse_nanoseconds(value).is_err() => invalid(PARSE_ERROR),
+            Kind::Duration if parse_with_days(value).is_err() => invalid(PARSE_ERROR),
             Kind::Urls if !value.is_empty() => parse_urls(value).map(drop),
             Kind::Origins if !matches!(value, "" | "*") => parse_urls(value).map(drop),
             Kind::LogLevel if log_level(value).is_none() => invalid("invalid value"),

@@ -64,11 +64,66 @@ fn keys_and_values_are_read_as_etcd_reads_them() {
     assert_eq!(unknown.and_then(|note| note.field.clone()), Some(("key", "frob".to_owned())));
 }
 
+/// The path of each duration that a file can set, as YAML up to its value.
+fn duration_keys() -> impl Iterator<Item = (&'static Flag, impl Fn(&str) -> String)> {
+    let flags = all().filter(|flag| flag.kind == Kind::Duration);
+    flags.filter_map(|flag| {
+        let path = key_of(flag)?;
+        let ends = "}".repeat(path.matches('.').count());
+        Some((flag, move |value: &str| format!("{}: {value}{ends}", path.replace('.', ": {"))))
+    })
+}
+
+#[test]
+fn every_duration_takes_a_text() {
+    for (flag, yaml) in duration_keys() {
+        for text in ["720h", "30d", "'29d24h'", "2592000000000000"] {
+            let mut notes = Vec::new();
+            let values = take_all("f", &yaml(text), &mut notes).unwrap();
+            assert_eq!(values.duration(flag.name), Duration::from_secs(2_592_000), "{}", flag.name);
+            assert_eq!(notes, []);
+        }
+        assert!(take_all("f", &yaml("'30'"), &mut Vec::new()).is_err(), "{}", flag.name);
+    }
+}
+
+#[test]
+fn seconds_and_milliseconds_as_numbers_are_refused_for_own_keys_and_warned_of_for_etcds() {
+    assert!(duration_keys().any(|(flag, _)| flag.name == "discovery-dial-timeout"));
+    for (flag, yaml) in duration_keys() {
+        for number in [5, 30, 5_000, 86_400, 2_592_000, 86_400_000, 604_800_000] {
+            let mut notes = Vec::new();
+            let taken = take_all("f", &yaml(&number.to_string()), &mut notes);
+            let said = if flag.name.starts_with("backup-") || flag.name == "damage-scan-interval" {
+                taken.unwrap_err().message
+            } else {
+                assert_eq!(taken.unwrap().nanoseconds(flag.name), number);
+                notes.remove(0).message
+            };
+            assert!(said.contains("a number is nanoseconds"), "{}: {said}", flag.name);
+        }
+    }
+    let month_in_ms = run("backup-retention: 2592000000", &[]).unwrap_err().message;
+    assert!(month_in_ms.contains("means 2.592s"), "{month_in_ms}");
+}
+
+#[test]
+fn a_retention_is_zero_or_at_least_a_second() {
+    let retention = |text: &str| {
+        let file = format!("backup-url: file:///b\nbackup-retention: {text}");
+        run(file, &[]).map(|(config, _)| config.backup.unwrap().retention.as_secs())
+    };
+    assert_eq!((retention("0").unwrap(), retention("7d").unwrap()), (0, 604_800));
+    for text in ["-1h", "-1d", "30ms", "1ns", "-1000000000"] {
+        assert!(retention(text).unwrap_err().message.contains("negative or shorter"), "{text}");
+    }
+}
+
 /// etcd 3.7 does not know these keys, and serves.
 #[test]
 fn no_key_of_an_old_name_keeps_the_server_from_starting() {
     for (text, reason) in [
-        ("experimental-watch-progress-notify-interval: 5s", "takes whole nanoseconds"),
+        ("experimental-watch-progress-notify-interval: soon", "takes a duration"),
         ("experimental-max-learners: many", "cannot unmarshal string"),
         ("experimental-max-learners: 4\nmax-learners: 1", "max-learners is also set"),
         ("experimental-compact-hash-check-time: 0", "must be >0"),
@@ -96,7 +151,7 @@ fn wrong_types_are_refused_with_etcds_error() {
         ("name: yes", "bool into Go struct field configYAML.Config.name of type string"),
         ("pre-vote: 'true'", "string into Go struct field configYAML.Config.pre-vote of type bool"),
         (
-            "grpc-keepalive-interval: 10m",
+            "grpc-keepalive-interval: 10 minutes",
             "string into Go struct field configYAML.Config.grpc-keepalive-interval of type time.Duration",
         ),
         (

@@ -42,7 +42,7 @@ fn in_a_file(row: &Row) -> Option<(&'static str, String, i32)> {
     let (value, found, wanted) = match row.kind {
         Kind::Bool => ("x", "string", "bool"),
         Kind::Number(wanted) => ("x", "string", wanted),
-        Kind::Duration => ("7s", "string", "time.Duration"),
+        Kind::Duration => ("x", "string", "time.Duration"),
         Kind::List => ("x", "string", "[]string"),
         Kind::Urls => {
             let reason = "URL scheme must be http, https, unix, or unixs: x";
