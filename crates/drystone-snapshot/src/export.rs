@@ -101,7 +101,7 @@ pub(crate) fn for_each_record(
 
 /// The record of a lease without its remaining time, if it has one. By default etcd reads that time
 /// but never clears it, so that each renewal would last only as long.
-fn without_checkpoint(record: &[u8]) -> Option<Vec<u8>> {
+pub(crate) fn without_checkpoint(record: &[u8]) -> Option<Vec<u8>> {
     let lease = Lease::decode(record).ok().filter(|lease| lease.remaining_ttl != 0)?;
     Some(Lease { remaining_ttl: 0, ..lease }.encode_to_vec())
 }

@@ -1,7 +1,7 @@
 //! Copies a snapshot into a new store.
 
 use crate::Error;
-use crate::export::STORAGE_VERSION;
+use crate::export::{STORAGE_VERSION, without_checkpoint};
 use bytes::Bytes;
 use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
 use drystone_types::{Applied, Revision};
@@ -45,7 +45,8 @@ pub struct Progress {
 }
 
 /// Copies everything but the members into `store`, which is new, makes it durable, and compares
-/// both. Users, roles, leases, alarms and the cluster's version are kept, as etcdutl does it.
+/// both. Users, roles, leases, alarms and the cluster's version are kept, as etcdutl does it. Each
+/// lease begins again with its whole TTL: its holder could not renew it while the cluster was down.
 ///
 /// `store` may also be that of an interrupted call with the same arguments. What it has is not written
 /// again.
@@ -59,7 +60,7 @@ pub fn restore(
     mut progress: impl FnMut(Progress),
 ) -> Result<(), Error> {
     let mut done = Progress::default();
-    let mut target = Target { store, batch: Batch::new(), sum: 0 };
+    let mut target = Target { store, batch: Batch::new(), sum: 0, restarts_leases: true };
     let mut last = Revision::default();
     let mut bumped = None;
     for table in TABLES.into_iter().filter(|table| *table != Table::Meta) {
@@ -112,7 +113,7 @@ pub fn copy(
             || ![APPLIED_INDEX_KEY, APPLIED_TERM_KEY, STORAGE_VERSION].contains(&key)
     };
     let mut done = Progress::default();
-    let mut target = Target { store, batch: Batch::new(), sum: 0 };
+    let mut target = Target { store, batch: Batch::new(), sum: 0, restarts_leases: false };
     for table in Table::ALL {
         target.copy(source, table, |key, value| {
             done.written_bytes += (key.len() + value.len()) as u64;
@@ -156,6 +157,8 @@ struct Target<'a> {
     store: &'a dyn Backend,
     batch: Batch,
     sum: u32,
+    /// Whether leases lose their remaining times.
+    restarts_leases: bool,
 }
 
 impl Target<'_> {
@@ -169,7 +172,9 @@ impl Target<'_> {
         let mut outcome = Ok(());
         source.scan(table, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
             if is_copied(key, value) {
-                outcome = self.put(table, key, value);
+                let restarts = self.restarts_leases && table == Table::Lease;
+                let changed = if restarts { without_checkpoint(value) } else { None };
+                outcome = self.put(table, key, changed.as_deref().unwrap_or(value));
             }
             if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;

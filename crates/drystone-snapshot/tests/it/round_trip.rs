@@ -86,3 +86,17 @@ fn a_lease_is_saved_without_its_remaining_time() {
     assert_eq!(file.get(Table::Lease, b"7").unwrap().unwrap(), b"\x08\x07\x10\x64".as_slice());
     assert_eq!(status_of_store(&*backend, Some("3.7.0")).unwrap(), status(&file).unwrap());
 }
+
+/// The source is a store for a native snapshot, and for a state of a continuous backup.
+#[test]
+fn a_lease_is_restored_without_its_remaining_time_but_copied_with_it() {
+    let (source, mut batch) = (build(&[]), Batch::new());
+    let record = b"\x08\x07\x10\x64\x18\x14".as_slice();
+    batch.put(Table::Lease, "7", record);
+    source.write(&batch).unwrap();
+    let (restored, copied) = (MemBackend::new(), MemBackend::new());
+    restore(&*source, &restored, &RestoreOptions::default(), |_| {}).unwrap();
+    assert_eq!(restored.get(Table::Lease, b"7").unwrap().unwrap(), record[..4]);
+    drystone_snapshot::copy(&*source, source.applied(), &copied, |_| {}).unwrap();
+    assert_eq!(copied.get(Table::Lease, b"7").unwrap().unwrap(), record);
+}
