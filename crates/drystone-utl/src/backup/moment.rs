@@ -30,7 +30,7 @@ impl Moment {
             return parse_time(text).map(Target::Time).with_context(|| {
                 format!(
                     "--to-time={text} is not a time since 1970 with a date and a time zone; give one \
-                     such as 2026-01-31T12:00:00Z"
+                     such as 2026-01-31T12:00:00Z or '2026-01-31 13:00 +0100'"
                 )
             });
         }
@@ -71,6 +71,9 @@ fn parse_time(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_uppercase();
     if let Some(seconds) = text.strip_prefix('@') {
         let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));
+        if !is_digits(fraction) {
+            return None;
+        }
         let millis: u64 = format!("{fraction:0<3}").get(..3)?.parse().ok()?;
         return whole.parse::<u64>().ok()?.checked_mul(1_000)?.checked_add(millis);
     }
@@ -78,16 +81,52 @@ fn parse_time(text: &str) -> Option<u64> {
     let (clock, zone) =
         rest.split_at(rest.find(|c: char| !c.is_ascii_digit() && !":.,".contains(c))?);
     let seconds = if clock.matches(':').count() == 1 { ":00" } else { "" };
-    // Go prints the name of the zone after its offset.
-    let zone = zone.split_whitespace().next()?.replace(':', "");
-    let offset = match (zone.as_str(), zone.len()) {
-        ("Z" | "UTC" | "GMT", _) => "Z".to_owned(),
-        (_, 3) => format!("{zone}:00"),
-        _ => format!("{}:{}", zone.get(..3)?, zone.get(3..)?),
-    };
-    let text = format!("{date}T{}{seconds}{offset}", clock.replace(',', "."));
+    let text = format!("{date}T{}{seconds}{}", clock.replace(',', "."), parse_zone(zone)?);
     let time = OffsetDateTime::parse(&text, &Rfc3339).ok()?;
     u64::try_from(time.unix_timestamp_nanos() / 1_000_000).ok()
+}
+
+/// The offset in all that follows the time of day. `UTC +1` is refused: in POSIX it is west of UTC.
+fn parse_zone(text: &str) -> Option<String> {
+    let mut words: Vec<&str> = text.split_whitespace().collect();
+    // Go prints the offset, the name of the zone, and perhaps its monotonic clock.
+    let is_monotonic =
+        |word: &str| word.strip_prefix("M=").is_some_and(|clock| clock.parse::<f64>().is_ok());
+    if words.len() == 3 && is_monotonic(words[2]) {
+        words.pop();
+    }
+    match words[..] {
+        [zone] => parse_offset(zone),
+        [offset, name] if offset.starts_with(['+', '-']) => {
+            let offset = parse_offset(offset)?;
+            let agrees = parse_offset(name).map_or(is_zone_name(name), |named| named == offset);
+            agrees.then_some(offset)
+        }
+        _ => None,
+    }
+}
+
+/// `+01:00` for `+01`, `+0100` and `+01:00`.
+fn parse_offset(word: &str) -> Option<String> {
+    if ["Z", "UTC", "GMT"].contains(&word) {
+        return Some("+00:00".to_owned());
+    }
+    let (hours, minutes) = word.split_at_checked(3)?;
+    let minutes =
+        if minutes.is_empty() { "00" } else { minutes.strip_prefix(':').unwrap_or(minutes) };
+    let is_offset = hours.strip_prefix(['+', '-']).is_some_and(is_digits) && is_digits(minutes);
+    (is_offset && minutes.len() == 2).then(|| format!("{hours}:{minutes}"))
+}
+
+/// The abbreviations of the time zone database end with T, except for these few.
+fn is_zone_name(word: &str) -> bool {
+    let is_letters = word.bytes().all(|byte| byte.is_ascii_uppercase());
+    let is_usual = is_letters && (3..=5).contains(&word.len()) && word.ends_with('T');
+    is_usual || ["MSK", "WIB", "WITA"].contains(&word)
+}
+
+fn is_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
 #[cfg(test)]
@@ -105,6 +144,8 @@ mod tests {
             "2026-01-31 12:00 UTC",
             "2026-01-31 07:00:00.000 -0500 EST",
             "2026-01-31T12:00:00,000000000+00:00",
+            "2026-01-31 12:00:00 +0000 UTC m=+0.000012",
+            "2026-01-31 15:00:00 +0300 +03",
             " @1769860800\n",
         ] {
             assert_eq!(parse_time(text), Some(1_769_860_800_000), "{text}");
@@ -113,6 +154,31 @@ mod tests {
         for text in
             ["", "@", "@-1", "12:00Z", "2026-01-31", "2026-01-31 12:00", "2026-01-31 12:00 CET"]
         {
+            assert_eq!(parse_time(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn no_part_of_a_time_is_ignored() {
+        for rest in [
+            "UTC +01:00",
+            "GMT -5",
+            "UTC+1",
+            "Z +0100",
+            "UTC CET",
+            "UTC yesterday",
+            "+0100 PM",
+            "+0100 ago",
+            "+0100 UTC",
+            "+0100 +0200",
+            "+0100 CET -1h",
+            "+01 30",
+            "+1:3",
+            "+01:00:30",
+        ] {
+            assert_eq!(parse_time(&format!("2026-01-31 11:00:00 {rest}")), None, "{rest}");
+        }
+        for text in ["@1769860800.250 +1h", "@1769860800.250s", "@1769860800.+25"] {
             assert_eq!(parse_time(text), None, "{text}");
         }
     }
