@@ -5,12 +5,19 @@
 //!
 //! Time, the log and the store come through [`Source`], so the simulator runs the same code as the server.
 
+mod appends;
+mod check;
+mod expire;
 mod find;
+mod follower;
 mod jobs;
 mod position;
 mod recent;
 mod round;
 mod schedule;
+#[cfg(test)]
+mod tests;
+mod write;
 
 pub use recent::{Applied, Recent};
 
@@ -20,8 +27,7 @@ use drystone_types::{ClusterId, Entry, LogIndex, Term};
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
-use jobs::Done;
-use round::{Archiver, Occasion};
+use round::{Archiver, Done, Occasion};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -29,6 +35,8 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 /// How often the lag is reported while the archive does not answer.
 const REPORT_PAUSE: Duration = Duration::from_secs(1);
+/// How often it is reported between two rounds.
+const IDLE_REPORT_PAUSE: Duration = Duration::from_secs(10);
 
 /// Writes one state of a store as a snapshot. It may block.
 pub type Export = Box<dyn FnOnce(ImageWriter) -> Result<(), Cause> + Send>;
@@ -101,8 +109,8 @@ impl Config {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Report {
-    /// The age of the newest state that is known to be restorable. On a follower it is zero while it
-    /// finds in the archive what it has applied.
+    /// The age of the newest state that is known to be restorable. On a follower it is zero only while
+    /// its checks find in the archive what it has applied.
     pub lag: Duration,
     /// On the leader, the timeline and the last entry of that state, while nothing is known to be wrong.
     pub restorable: Option<(u64, LogIndex)>,
@@ -145,6 +153,10 @@ pub async fn archive<S: Source>(
             }
             () = sleep_until(due) => Occasion::Regular,
             () = source.recent().is_full.notified(), if !archiver.is_failing() => Occasion::Regular,
+            () = sleep(IDLE_REPORT_PAUSE) => {
+                source.report(&archiver.report());
+                continue;
+            }
         };
         drive(&mut archiver, occasion, &mut jobs).await;
         due = Instant::now() + config.interval;

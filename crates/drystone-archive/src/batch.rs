@@ -22,12 +22,12 @@ const HEADER_NUMBERS: usize = 9;
 /// The most that one entry can have. Larger lengths are damage.
 const ENTRY_BYTES_MAX: u64 = 1 << 30;
 
-/// An applied entry, and when it was applied.
+/// An applied entry, and its time.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LoggedEntry {
     /// The entry.
     pub entry: Entry,
-    /// When it was applied, in milliseconds since 1970.
+    /// When it took effect, or a later time, in milliseconds since 1970.
     pub time_ms: u64,
 }
 

@@ -128,6 +128,12 @@ impl Error {
         matches!(self, Self::Store(object_store::Error::PermissionDenied { .. }))
     }
 
+    /// Whether this is how a bucket refuses to replace an object: Google's with 403, Azure's with 409.
+    pub(crate) fn may_be_refused_replacement(&self) -> bool {
+        use object_store::Error::{AlreadyExists, PermissionDenied};
+        matches!(self, Self::Store(PermissionDenied { .. } | AlreadyExists { .. }))
+    }
+
     pub(crate) fn damaged(object: impl Into<String>, reason: &'static str) -> Self {
         Self::Damaged { object: object.into(), reason }
     }

@@ -6,6 +6,10 @@ use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
 const MAGIC: [u8; 8] = *b"DRYHEAD\x02";
+/// Of a second record, which earlier releases neither write nor read.
+const PERIOD_MAGIC: [u8; 8] = *b"DRYPERI\x02";
+/// The period of a head without that record: that of the default `--backup-interval`.
+const PERIOD_MS_DEFAULT: u64 = 60_000;
 
 /// What the leader last noted about a timeline. It is not encrypted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,13 +26,17 @@ pub struct Head {
     /// When that state was last known to be current, in milliseconds since 1970.
     pub time_ms: u64,
     pub(crate) idle: Idle,
+    /// Its writer rewrites it at least so often, while it runs.
+    pub(crate) period_ms: u64,
 }
 
 impl Head {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let Self { history, key, index, revision, time_ms, idle } = *self;
+        let Self { history, key, index, revision, time_ms, idle, period_ms } = *self;
         let numbers = [history.0, key, index.0, revision.cast_unsigned(), time_ms];
-        record::encode(MAGIC, &[&numbers[..], &idle.numbers()].concat())
+        let mut bytes = record::encode(MAGIC, &[&numbers[..], &idle.numbers()].concat());
+        bytes.extend(record::encode(PERIOD_MAGIC, &[period_ms]));
+        bytes
     }
 
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, Invalid> {
@@ -39,6 +47,8 @@ impl Head {
         }
         let (history, index) = (HistoryId(history), LogIndex(index));
         let (revision, idle) = (revision.cast_signed(), Idle::from_numbers(idle));
-        Ok(Self { history, key, index, revision, time_ms, idle })
+        let period = record::decode(PERIOD_MAGIC, &bytes[record::bytes(8)..]);
+        let [period_ms] = period.unwrap_or([PERIOD_MS_DEFAULT]);
+        Ok(Self { history, key, index, revision, time_ms, idle, period_ms })
     }
 }

@@ -89,6 +89,14 @@ impl HttpService for Http {
                 interrupted(cause, idle_timeout)
             }
         })?;
+        // `object_store` drops the headers of an answer that it takes for an error.
+        if answer.status().is_redirection()
+            && let Some(region) = answer.headers().get("x-amz-bucket-region")
+        {
+            let region = String::from_utf8_lossy(region.as_bytes());
+            let reason = format!("the bucket is in the region {region}: set AWS_REGION to that");
+            return Err(failure(HttpErrorKind::Unknown, reason));
+        }
         let interrupted = move |error: hyper::Error| interrupted(&error, idle_timeout);
         Ok(answer.map(|body| HttpResponseBody::new(body.map_err(interrupted))))
     }

@@ -37,6 +37,8 @@
 //! * No bytes of an object cause a panic, or take more memory than they have when decompressed.
 //! * A restore gives the state that was asked for, or names the last one that it can give.
 //! * A member continues only a timeline whose last entries are in its own log.
+//! * No state counts as current at a time at which a later entry may have been acknowledged.
+//! * The retention removes only from timelines that the cluster is known to have written.
 //! * A replay never goes beyond its target, and never applies two versions of one entry.
 
 mod archiver;

@@ -1,8 +1,9 @@
-//! What is no longer needed.
+//! What is no longer needed, and whose it is. `archiver/expire.rs` says why its removal is safe.
 
-use crate::Listing;
 use crate::name::{BaseName, LogName};
 use crate::plan::Timeline;
+use crate::{Head, Listing};
+use drystone_machine::HistoryId;
 use drystone_probe::mutant;
 
 /// An object that can be removed.
@@ -52,19 +53,68 @@ pub(crate) struct Retention {
     pub(crate) newest_age_ms: u64,
 }
 
-/// What the leader of timeline `own` removes: the beginning of the oldest timeline that it needs, and
-/// the timelines before that one, unless they went on for longer. At least two images stay.
+/// The leader that removes.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Writer {
+    pub(crate) timeline: u64,
+    pub(crate) history: HistoryId,
+}
+
+impl Writer {
+    fn shares_history(self, head: Option<Head>) -> bool {
+        self.history != HistoryId::NONE && head.is_some_and(|head| head.history == self.history)
+    }
+
+    /// Whether its cluster is known to have written this timeline, before or with its own.
+    fn owns(self, listing: &Listing) -> bool {
+        let id = listing.timeline.id;
+        let is_of_history =
+            self.shares_history(listing.head) || mutant!("archive.retention_takes_any_timeline");
+        id == self.timeline || id < self.timeline && is_of_history
+    }
+
+    /// The longest time in which a writer of its history may leave its head unchanged.
+    pub(crate) fn longest_period_ms(self, listings: &[Listing]) -> u64 {
+        let heads = listings.iter().filter_map(|listing| listing.head);
+        let shared = heads.filter(|head| self.shares_history(Some(*head)));
+        shared.map(|head| head.period_ms).max().unwrap_or_default()
+    }
+
+    /// Whether `head`, of the timeline `id`, shows that a copy of its cluster has run since `earlier`.
+    pub(crate) fn has_rival(self, id: u64, head: Option<Head>, earlier: &[Listing]) -> bool {
+        let before = earlier.iter().find(|listing| listing.timeline.id == id);
+        let before = before.and_then(|listing| listing.head);
+        // Without history ids, a copy cannot be told from any other cluster.
+        let may_be_a_copy = [before, head].iter().flatten().any(|it| it.history == self.history);
+        id != self.timeline && may_be_a_copy && head != before
+    }
+}
+
+/// What a leader removes.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Outdated<'a> {
+    /// The oldest timeline that it needs, from the image `kept` on.
+    pub(crate) trimmed: &'a Timeline,
+    pub(crate) kept: BaseName,
+    /// Its timelines before that one, unless they went on for longer.
+    pub(crate) over: Vec<&'a Timeline>,
+}
+
+/// `None` if there is nothing to remove. At least two images stay.
 pub(crate) fn outdated(
     listings: &[Listing],
-    own: u64,
+    writer: Writer,
     retention: Retention,
-) -> (Vec<Expired>, Vec<&Listing>) {
-    let Some((needed, kept)) = oldest_needed(listings, own, retention) else {
-        return Default::default();
+) -> Option<Outdated<'_>> {
+    let (trimmed, kept) = oldest_needed(listings, writer, retention)?;
+    let is_over = |other: &&Listing| {
+        writer.owns(other) && other.timeline.id < trimmed.id && other.last().time_ms <= kept.time_ms
     };
-    let is_over =
-        |other: &&Listing| other.timeline.id < needed.id && other.last().time_ms <= kept.time_ms;
-    (before(needed, Some(kept)), listings.iter().filter(is_over).collect())
+    let over: Vec<_> = listings.iter().filter(is_over).map(|listing| &listing.timeline).collect();
+    if over.is_empty() && before(trimmed, Some(kept)).is_empty() {
+        return None;
+    }
+    Some(Outdated { trimmed, kept, over })
 }
 
 /// The objects of a timeline that the image `kept` replaces, or all of them. Images come first. The
@@ -79,13 +129,13 @@ pub(crate) fn before(timeline: &Timeline, kept: Option<BaseName>) -> Vec<Expired
 /// The newest image that is older than the retention, and its timeline.
 fn oldest_needed(
     listings: &[Listing],
-    own: u64,
+    writer: Writer,
     retention: Retention,
 ) -> Option<(&Timeline, BaseName)> {
     let Retention { mut now_ms, kept_ms, step_ms, mut newest_age_ms } = retention;
-    let timelines = listings.iter().rev().map(|listing| &listing.timeline);
-    let images = timelines
-        .filter(|timeline| timeline.id <= own)
+    let owned = listings.iter().rev().filter(|listing| writer.owns(listing));
+    let images = owned
+        .map(|listing| &listing.timeline)
         .flat_map(|timeline| timeline.bases.iter().rev().map(move |base| (timeline, base.name)));
     let mut age_ms = 0;
     for (number, (timeline, image)) in images.enumerate() {

@@ -1,5 +1,6 @@
 //! The archive in a directory or a bucket.
 
+mod notes;
 mod open;
 
 use crate::image::Unpacker;
@@ -7,7 +8,7 @@ use crate::name::{self, BaseName, LogName};
 use crate::plan::{Object, Timeline};
 use crate::retention::Expired;
 use crate::seal::{self, Opener, Sealer};
-use crate::{Batch, Error, Head, ImageHeader, Invalid, Key, Listing};
+use crate::{Batch, Error, ImageHeader, Invalid, Key, Listing};
 use bytes::Bytes;
 use drystone_types::ClusterId;
 use futures::{StreamExt, TryStreamExt};
@@ -21,10 +22,9 @@ const PART_BYTES_MIN: u64 = 8 << 20;
 const PARTS_MAX: u64 = 9_000;
 /// Parts of an image that are on their way at once.
 const PARTS_WAITING_MAX: usize = 2;
-/// The objects of a timeline that are rewritten, and the most that is read of them.
-const HEAD: &str = "head";
-const REQUEST: &str = "request";
-const NOTE_BYTES_MAX: u64 = 4 << 10;
+/// A store answers only when it has removed all objects of a request, which must not take until the
+/// read timeout.
+const DELETED_AT_ONCE_MAX: usize = 50;
 
 /// The archives of clusters below one URL. Clones are cheap.
 #[derive(Clone, Debug)]
@@ -67,9 +67,12 @@ impl Archive {
         self.root.clone().join(format!("{:016x}", cluster.0))
     }
 
+    fn timeline_path(&self, cluster: ClusterId, timeline: u64) -> Path {
+        self.cluster(cluster).join(format!("{timeline:016x}"))
+    }
+
     fn path(&self, cluster: ClusterId, timeline: u64, kind: &str, name: impl Display) -> Path {
-        let folder = self.cluster(cluster).join(format!("{timeline:016x}")).join(kind);
-        folder.join(name.to_string())
+        self.timeline_path(cluster, timeline).join(kind).join(name.to_string())
     }
 
     /// Everything that is archived for a cluster, oldest timeline first.
@@ -105,59 +108,6 @@ impl Archive {
         Ok(listings)
     }
 
-    fn note_path(&self, cluster: ClusterId, timeline: u64, name: &str) -> Path {
-        self.cluster(cluster).join(format!("{timeline:016x}")).join(name)
-    }
-
-    async fn note(&self, cluster: ClusterId, timeline: u64, name: &str) -> Result<Bytes, Error> {
-        match self.store.get(&self.note_path(cluster, timeline, name)).await {
-            Ok(found) if found.meta.size <= NOTE_BYTES_MAX => Ok(found.bytes().await?),
-            Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(Bytes::new()),
-            Err(error) => Err(error.into()),
-        }
-    }
-
-    /// `None` if it is missing or damaged. No state depends on it.
-    pub(crate) async fn head(&self, cluster: ClusterId, id: u64) -> Result<Option<Head>, Error> {
-        Ok(Head::decode(&self.note(cluster, id, HEAD).await?).ok())
-    }
-
-    pub(crate) async fn put_head(
-        &self,
-        cluster: ClusterId,
-        id: u64,
-        head: &Head,
-    ) -> Result<(), Error> {
-        self.store.put(&self.note_path(cluster, id, HEAD), head.encode().into()).await?;
-        Ok(())
-    }
-
-    /// Asks the leader for an image after `newest`, the newest one of its timeline. It sees that at
-    /// its next check.
-    ///
-    /// # Errors
-    /// When the store fails.
-    pub async fn request_image(
-        &self,
-        cluster: ClusterId,
-        timeline: u64,
-        newest: BaseName,
-    ) -> Result<(), Error> {
-        self.store
-            .put(&self.note_path(cluster, timeline, REQUEST), newest.to_string().into())
-            .await?;
-        Ok(())
-    }
-
-    pub(crate) async fn image_request(
-        &self,
-        cluster: ClusterId,
-        timeline: u64,
-    ) -> Result<Option<BaseName>, Error> {
-        let text = self.note(cluster, timeline, REQUEST).await?;
-        Ok(str::from_utf8(&text).ok().and_then(BaseName::parse))
-    }
-
     /// The newest timeline, from its newest image on.
     ///
     /// # Errors
@@ -179,13 +129,22 @@ impl Archive {
         id: u64,
         newest_only: bool,
     ) -> Result<Timeline, Error> {
-        let folder = self.cluster(cluster).join(format!("{id:016x}"));
+        let folder = self.timeline_path(cluster, id);
         let mut bases = self.objects(&folder.clone().join("base"), None, BaseName::parse).await?;
         bases.sort_by_key(|base| base.name);
         let logs = folder.join("log");
         let from = bases.last().filter(|_| newest_only);
         let from = from.map(|base| logs.clone().join(format!("{:016x}", base.name.index.0)));
-        let mut logs = self.objects(&logs, from, LogName::parse).await?;
+        let mut logs = match self.objects(&logs, from.as_ref(), LogName::parse).await {
+            // Some stores refuse a listing that begins after a name.
+            Err(_) if from.is_some() => {
+                let first = bases.last().map(|base| base.name.index);
+                let mut all = self.objects(&logs, None, LogName::parse).await?;
+                all.retain(|log| Some(log.name.first) >= first);
+                all
+            }
+            listed => listed?,
+        };
         logs.sort_by_key(|log| log.name);
         Ok(Timeline { id, bases, logs })
     }
@@ -193,10 +152,10 @@ impl Archive {
     async fn objects<N>(
         &self,
         folder: &Path,
-        from: Option<Path>,
+        from: Option<&Path>,
         parse: impl Fn(&str) -> Option<N>,
     ) -> Result<Vec<Object<N>>, Error> {
-        let listed = match &from {
+        let listed = match from {
             Some(from) => self.store.list_with_offset(Some(folder), from),
             None => self.store.list(Some(folder)),
         };
@@ -229,8 +188,13 @@ impl Archive {
             None => batch,
         };
         let written = bytes.len() as u64;
-        self.store.put(&self.path(cluster, timeline, "log", name), bytes.into()).await?;
-        Ok(written)
+        let put = self.store.put(&self.path(cluster, timeline, "log", name), bytes.into()).await;
+        let Err(error) = put.map_err(Error::from) else { return Ok(written) };
+        // An earlier attempt may have written it, and only its answer was lost.
+        if error.may_be_refused_replacement() && self.log(cluster, timeline, name).await.is_ok() {
+            return Ok(written);
+        }
+        Err(error)
     }
 
     /// Reads a batch of entries.
@@ -335,17 +299,26 @@ impl Archive {
         Ok(())
     }
 
-    /// Removes the last objects of a timeline.
-    pub(crate) async fn remove_head(&self, cluster: ClusterId, id: u64) -> Result<(), Error> {
-        self.delete([REQUEST, HEAD].map(|name| self.note_path(cluster, id, name)).into()).await
+    /// Writes a small object and removes it again, to show that backups can be written and can expire.
+    /// `time_ms` makes its name new. Returns why it cannot be removed, if so.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub async fn try_write(&self, time_ms: u64) -> Result<Option<Error>, Error> {
+        let path = self.root.clone().join(format!("write-test-{time_ms}"));
+        self.store.put(&path, "This object can be removed.\n".into()).await?;
+        Ok(self.delete(vec![path]).await.err())
     }
 
     async fn delete(&self, paths: Vec<Path>) -> Result<(), Error> {
-        let mut deleted = self.store.delete_stream(futures::stream::iter(paths).map(Ok).boxed());
-        while let Some(outcome) = deleted.next().await {
-            match outcome {
-                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
-                Err(error) => return Err(error.into()),
+        for paths in paths.chunks(DELETED_AT_ONCE_MAX) {
+            let paths: Vec<_> = paths.iter().cloned().map(Ok).collect();
+            let mut deleted = self.store.delete_stream(futures::stream::iter(paths).boxed());
+            while let Some(outcome) = deleted.next().await {
+                match outcome {
+                    Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                    Err(error) => return Err(error.into()),
+                }
             }
         }
         Ok(())

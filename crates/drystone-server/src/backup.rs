@@ -5,6 +5,7 @@ use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use crate::member::reader::Reader;
+use crate::member::threads::OnAppend;
 use drystone_archive::{
     Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Now, Recent, Report, Settings,
     Source,
@@ -106,6 +107,12 @@ fn publish(cluster: &Cluster, report: &Report) {
     }
     registry.counter(metric!("drystone_backup_bytes_total"), &[]).absolute(report.bytes);
     registry.counter(metric!("drystone_backup_failures_total"), &[]).absolute(report.failures);
+}
+
+impl OnAppend for Backup {
+    fn appending(&self, entries: &[Entry], term: Term) {
+        self.recent.appending(entries, term, self.now());
+    }
 }
 
 impl Source for Backup {

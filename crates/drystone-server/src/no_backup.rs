@@ -3,6 +3,7 @@
 
 use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
+use crate::member::threads::OnAppend;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -28,6 +29,10 @@ impl Backup {
     pub(crate) fn push(&self, _: &[drystone_types::Entry], _: &drystone_machine::Machine) {}
 
     pub(crate) async fn flush(&self) {}
+}
+
+impl OnAppend for Backup {
+    fn appending(&self, _: &[drystone_types::Entry], _: drystone_types::Term) {}
 }
 
 pub(crate) async fn archive(_: Arc<Cluster>, _: Option<Arc<Backup>>, _: watch::Receiver<bool>) {}

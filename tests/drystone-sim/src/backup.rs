@@ -1,5 +1,5 @@
-//! The continuous backup of clusters that change leaders, are restored and copied, and rotate keys, with
-//! a bucket that fails and clocks that jump. It is the second part of each run.
+//! The continuous backup of clusters that change and freeze leaders, are restored and copied, share an
+//! archive and rotate keys, with a bucket that fails and clocks that jump. It is the second part of each run.
 //!
 //! The archiver, the formats, the restore and the state machine are the real ones, on one thread with
 //! simulated time. Consensus is given: each cluster has one log, which its members apply, some of them late.
@@ -11,7 +11,7 @@ mod check;
 mod cluster;
 
 use crate::random::{Draw, Purpose, stream};
-use bucket::{Bucket, Mode};
+use bucket::{Bucket, Client, Mode};
 use check::{Broken, Checker};
 use cluster::{Cluster, MEMBERS, Process, Sim};
 use drystone_archive::{Archive, Config, Key};
@@ -45,6 +45,8 @@ enum Step {
     Elect,
     /// The same, but the old leader does not hear of it.
     Depose,
+    /// The leader applies some writes long after the others, and may have been deposed meanwhile.
+    Freeze,
     Restart,
     CompactLog,
     Bucket,
@@ -60,14 +62,17 @@ enum Step {
     Restore,
     /// A new cluster from an older copy of the disks, also with `--force-new-cluster`.
     Copy,
+    /// Another cluster with the same names and a short retention begins to use the archive.
+    SecondCluster,
 }
 
 const USUAL: [(Step, usize); 5] =
     [(Step::Write, 14), (Step::Wait, 2), (Step::Restores, 3), (Step::Elect, 3), (Step::Restart, 2)];
 /// Each run has about half of these.
-const FAULTS: [(Step, usize); 11] = [
+const FAULTS: [(Step, usize); 13] = [
     (Step::Lag, 8),
     (Step::Depose, 1),
+    (Step::Freeze, 1),
     (Step::CompactLog, 1),
     (Step::Bucket, 4),
     (Step::Outage, 1),
@@ -77,6 +82,7 @@ const FAULTS: [(Step, usize); 11] = [
     (Step::Skew, 1),
     (Step::Restore, 2),
     (Step::Copy, 1),
+    (Step::SecondCluster, 1),
 ];
 
 /// An archiver that runs.
@@ -114,6 +120,7 @@ pub(crate) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Resul
         for _ in 0..STEPS {
             let step = world.random.pick(&steps);
             world.step(step).await?;
+            world.checker.check_removals()?;
             let state = format!("{:?}, {}", world.bucket, world.sim.lock());
             trace(format_args!("backup: {step:?}: {state}"));
             let pause = world.random.pick(&[1, 30, 300, 1_200]);
@@ -140,6 +147,7 @@ impl World {
         if cluster.history == HistoryId::NONE && self.random.percent(85) {
             cluster.history = HistoryId(self.random.random());
         }
+        cluster.retention.get_or_insert(self.config.retention);
         let number = self.sim.lock().add(cluster);
         (0..MEMBERS).for_each(|member| self.start(number, member));
         self.sim.lock().elect(number, 0, false);
@@ -147,10 +155,13 @@ impl World {
 
     fn start(&mut self, cluster: usize, member: usize) {
         let process = Arc::new(Process::start(&self.sim, cluster, member, self.key));
-        let archive = Archive::in_store(Arc::new(self.bucket.clone()), key(self.key));
-        self.config.seed = self.random.random();
+        let mut config = self.config;
+        config.seed = self.random.random();
+        config.retention = self.sim.lock().clusters[cluster].retention.unwrap_or_default();
+        let client = Client { cluster, history: self.sim.lock().clusters[cluster].history.0 };
+        let archive = Archive::in_store(Arc::new(self.bucket.for_client(client)), key(self.key));
         let (flushes, asked) = mpsc::channel(1);
-        let task = tokio::spawn(drystone_archive::archive(archive, process, self.config, asked));
+        let task = tokio::spawn(drystone_archive::archive(archive, process, config, asked));
         self.running.insert((cluster, member), Running { task, flushes });
     }
 
@@ -194,6 +205,7 @@ impl World {
             Step::Lag => self.sim.lock().toggle_lag(newest, member, by_snapshot),
             Step::Elect => self.sim.lock().elect(newest, member, by_snapshot),
             Step::Depose => self.sim.lock().depose(newest, member, by_snapshot),
+            Step::Freeze => self.freeze(newest, member).await?,
             Step::Restart => self.restart(newest, member).await?,
             Step::CompactLog => self.sim.lock().compact_logs(newest),
             Step::Bucket => self.bucket.set(self.random.pick(&Mode::ALL)),
@@ -217,6 +229,12 @@ impl World {
                 self.sim.lock().toggle_skew(newest, member);
             }
             Step::Restore | Step::Copy => self.replace(step, newest).await?,
+            Step::SecondCluster => {
+                self.stop_clusters_before(newest).await?;
+                let mut cluster = Cluster::empty();
+                cluster.retention = Some(2 * INTERVAL);
+                self.found(cluster);
+            }
         }
         Ok(())
     }
@@ -240,6 +258,31 @@ impl World {
             sim.elect(cluster, self.random.random_range(0..MEMBERS), false);
         }
         Ok(())
+    }
+
+    /// Unless `next` is the leader itself, it takes over while the bucket is down, and is restarted
+    /// before it can archive the times of its writes.
+    async fn freeze(&mut self, cluster: usize, next: usize) -> Result<(), Broken> {
+        let frozen = self.sim.lock().freeze_leader(cluster);
+        self.write();
+        if next != frozen {
+            self.bucket.set(Mode::Down);
+            self.sim.lock().depose(cluster, next, false);
+            self.write();
+        }
+        let half = Duration::from_millis(self.random.pick(&[300, 3_000]));
+        sleep(half).await;
+        let meanwhile_ms = self.sim.lock().now().wall_ms;
+        sleep(half).await;
+        if next != frozen {
+            self.stop(cluster, next).await?;
+            self.start(cluster, next);
+            self.sim.lock().elect(cluster, next, false);
+            self.bucket.set(Mode::Sound);
+        }
+        self.sim.lock().thaw(cluster, frozen);
+        sleep(2 * INTERVAL).await;
+        self.checker.check_time(&self.sim, meanwhile_ms).await
     }
 
     async fn outage(
@@ -296,6 +339,20 @@ impl World {
         self.bucket.set(Mode::Sound);
         self.checker.await_repair(&self.sim).await?;
         self.checker.try_restores(&self.sim, &mut self.random).await?;
+        self.checker.check_removals()?;
         self.stop_clusters_before(newest + 1).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    /// This part alone, for the seeds of `DRYSTONE_BACKUP_SEEDS=FIRST..END`, or for a few.
+    #[test]
+    fn seeds_run_clean() {
+        let seeds = std::env::var("DRYSTONE_BACKUP_SEEDS").unwrap_or("12..20".to_owned());
+        let (first, end) = seeds.split_once("..").unwrap();
+        for seed in first.parse().unwrap()..end.parse().unwrap() {
+            assert_eq!(super::run(seed, |_| {}), Ok(()), "seed {seed}");
+        }
     }
 }

@@ -54,6 +54,18 @@ pub const MUTANTS: &[Mutant] = &[
         "backup: a restore of a time gives an older state",
     ),
     mutant(
+        "archive.leader_trusts_its_apply_time",
+        None,
+        "A leader that was frozen or stalled takes the state before as current until it applies.",
+        "backup: a restore of a time gives an older state",
+    ),
+    mutant(
+        "archive.retention_takes_any_timeline",
+        None,
+        "The retention removes from every earlier timeline, whichever cluster wrote it.",
+        "backup: a cluster removes an object of another one",
+    ),
+    mutant(
         "archive.retention_trusts_the_clock",
         None,
         "A clock that jumps ahead makes all images look old.",

@@ -14,6 +14,7 @@ pub const MARKS: &[&str] = &[
     "archive.former_leader_wrote",
     "archive.key_changed",
     "archive.log_differs",
+    "archive.retention_saw_another_writer",
     "archive.snapshot_skipped_entries",
     "archive.time_refused",
     "archive.timeline_continued",

@@ -101,8 +101,17 @@ impl<S: Source> Archiver<S> {
         let image = listing.timeline.bases.last().map(|base| base.name).filter(|_| is_whole);
         let idle =
             head.filter(|head| head.index == index).map(|head| head.idle).unwrap_or_default();
-        let (seen, is_broken) = (None, false);
-        Ok(Some(Position { timeline: id, index, revision, chain, idle, seen, image, is_broken }))
+        Ok(Some(Position {
+            timeline: id,
+            index,
+            revision,
+            chain,
+            idle,
+            seen: None,
+            image,
+            is_broken: false,
+            period_ms: head.map_or(0, |head| head.period_ms),
+        }))
     }
 
     /// The chain at the end of `logs`, which are newest first, if the log has the same entries.

@@ -26,10 +26,12 @@ pub(super) struct Position {
     pub(super) image: Option<BaseName>,
     /// Whether an object was found to be missing or damaged. A new timeline must begin then.
     pub(super) is_broken: bool,
+    /// How often the timeline's previous writer rewrote its head; 0 if there was none.
+    pub(super) period_ms: u64,
 }
 
 impl Position {
-    /// The beginning of the timeline after `last`, at the state of `image`.
+    /// The beginning of the timeline after `last`, at the state of `image`, which was not outdated `now`.
     pub(super) fn begin(last: u64, seed: u64, image: BaseName, now: Now) -> Self {
         // Two clusters that begin at the same time must not take the same number.
         let timeline = now.wall_ms.max(last.saturating_add(1)).saturating_add(seed % SPREAD_MS);
@@ -42,6 +44,7 @@ impl Position {
             seen: Some(now),
             image: None,
             is_broken: false,
+            period_ms: 0,
         }
     }
 
@@ -59,7 +62,7 @@ impl Position {
     pub(super) fn head(&self, history: HistoryId, key: u64) -> Head {
         let Self { index, revision, idle, seen, .. } = *self;
         let time_ms = seen.map_or(idle.until_ms, |seen| seen.wall_ms);
-        Head { history, key, index, revision, time_ms, idle }
+        Head { history, key, index, revision, time_ms, idle, period_ms: 0 }
     }
 
     /// The batch with the next entries, and the position after it.
@@ -69,11 +72,11 @@ impl Position {
         settings: Settings,
         next: &BatchEntries,
     ) -> Result<(LogName, Vec<u8>, Self), Invalid> {
-        let BatchEntries { entries, times: (first_at, last_at), is_exact, state } = next;
+        let BatchEntries { entries, first_appended, last_at, is_exact, state } = next;
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Err(Invalid("it has no entries"));
         };
-        let idle = if *is_exact { self.idle.extended(self.seen, *first_at) } else { self.idle };
+        let idle = first_appended.map_or(self.idle, |at| self.idle.extended(self.seen, at));
         let link = Link { history, chain: self.chain };
         let header = Header { link, idle, has_exact_times: *is_exact, state: *state };
         let name = LogName {

@@ -1,5 +1,6 @@
 //! The newest applied entries, kept until they are archived.
 
+use super::appends::Appends;
 use crate::batch::State;
 use crate::{LoggedEntry, Now};
 use drystone_mvcc::DigestMark;
@@ -15,6 +16,8 @@ const KEPT_BYTES_MAX: usize = 64 << 20;
 const BATCH_BYTES: usize = 8 << 20;
 /// What an entry takes besides its data.
 const ENTRY_BYTES: usize = 64;
+/// An entry took effect between its append and its apply. If these are further apart, that time is unknown.
+const IN_FLIGHT_MS_MAX: u64 = 1_000;
 
 /// The circumstances under which entries were applied.
 #[derive(Clone, Copy, Debug)]
@@ -40,9 +43,11 @@ impl Applied {
 #[derive(Debug)]
 struct Piece {
     entries: Vec<Entry>,
+    /// When this member applied them. The cluster may have done so any time earlier.
     at: Now,
-    /// Whether the cluster applied them at that time. A follower, or a member that has restarted, may
-    /// apply an entry any time later.
+    /// When each was appended, if this member did that as the leader.
+    appended: Option<Vec<Now>>,
+    /// Whether they took effect at about the times in `appended`.
     is_exact: bool,
     /// The store before them, if that is known, and after them.
     marks: (Option<DigestMark>, DigestMark),
@@ -56,6 +61,16 @@ impl Piece {
 
     fn last(&self) -> LogIndex {
         self.entries[self.entries.len() - 1].index
+    }
+
+    fn appended(&self, index: LogIndex) -> Option<Now> {
+        let number = usize::try_from(index.0 - self.first().0).ok()?;
+        self.appended.as_ref()?.get(number).copied()
+    }
+
+    /// The time of an entry in the archive.
+    fn time(&self, index: LogIndex) -> Now {
+        self.appended(index).filter(|_| self.is_exact).unwrap_or(self.at)
     }
 }
 
@@ -79,6 +94,8 @@ impl Queue {
 #[derive(Debug, Default)]
 pub struct Recent {
     queue: Mutex<Queue>,
+    /// `None` until the member first reports an append.
+    appends: Mutex<Option<Appends>>,
     bytes_max: Option<usize>,
     pub(super) is_full: Notify,
 }
@@ -87,8 +104,10 @@ pub struct Recent {
 #[derive(Debug)]
 pub(super) struct BatchEntries {
     pub(super) entries: Vec<LoggedEntry>,
-    /// When the first and the last were applied.
-    pub(super) times: (Now, Now),
+    /// When the first was appended, if that is known. The state before it was current until then.
+    pub(super) first_appended: Option<Now>,
+    /// The time of the last.
+    pub(super) last_at: Now,
     pub(super) is_exact: bool,
     pub(super) state: State,
 }
@@ -100,11 +119,35 @@ impl Recent {
         Self { bytes_max: Some(scale(KEPT_BYTES_MAX).max(BATCH_BYTES * 3 / 2)), ..Self::default() }
     }
 
+    /// Notes that this member, which leads in `term`, appends these entries to its log. Call it before
+    /// they are sent to any other member. A member that never calls it vouches that the cluster applies
+    /// its entries no earlier than it does itself, which only a single member can.
+    pub fn appending(&self, entries: &[Entry], term: Term, at: Now) {
+        self.appends.lock().get_or_insert_default().add(entries, term, at);
+    }
+
+    /// When this member appended each of `entries`, if it did.
+    fn take_appended(&self, entries: &[Entry], applied: &Applied) -> Option<Vec<Now>> {
+        if let Some(appends) = &mut *self.appends.lock()
+            && !mutant!("archive.leader_trusts_its_apply_time")
+        {
+            return appends.take(entries);
+        }
+        let mut own = Appends::default();
+        own.add(entries, applied.leader_term?, applied.at);
+        own.take(entries)
+    }
+
     /// Adds consecutive entries that were applied together.
-    pub fn push(&self, entries: &[Entry], Applied { at, leader_term, mark }: Applied) {
+    pub fn push(&self, entries: &[Entry], applied: Applied) {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else { return };
-        let is_own = |entry: &Entry| Some(entry.term) == leader_term;
-        let is_exact = is_own(last) && entries.iter().all(|it| is_own(it) || it.data.is_empty());
+        let Applied { at, mark, .. } = applied;
+        let appended = self.take_appended(entries, &applied);
+        let is_prompt = |appended: &Now| {
+            at.steady_ms.saturating_sub(appended.steady_ms) <= IN_FLIGHT_MS_MAX
+                && !at.has_jumped(*appended)
+        };
+        let is_exact = appended.as_ref().is_some_and(|times| times.iter().all(is_prompt));
         let bytes = entries.iter().map(|entry| entry.data.len() + ENTRY_BYTES).sum();
         let mut queue = self.queue.lock();
         let before = queue.end.replace((last.index, mark));
@@ -115,9 +158,9 @@ impl Recent {
         }
         queue.bytes += bytes;
         let (entries, marks) = (entries.to_vec(), (before, mark));
-        queue.pieces.push_back(Piece { entries, at, is_exact, marks, bytes });
+        queue.pieces.push_back(Piece { entries, at, appended, is_exact, marks, bytes });
         queue.drop_while(|queue, _| queue.bytes > self.bytes_max.unwrap_or(KEPT_BYTES_MAX));
-        if queue.bytes >= BATCH_BYTES && is_exact {
+        if queue.bytes >= BATCH_BYTES && applied.leader_term.is_some() {
             self.is_full.notify_one();
         }
     }
@@ -127,7 +170,7 @@ impl Recent {
         self.queue.lock().pieces.front().map(|piece| (piece.first(), piece.at))
     }
 
-    /// The last kept entry that this member applied as the leader.
+    /// The last kept entry whose time only this member knows, because it was the leader.
     pub(super) fn last_exact(&self) -> Option<LogIndex> {
         self.queue.lock().pieces.iter().rev().find(|piece| piece.is_exact).map(Piece::last)
     }
@@ -144,9 +187,10 @@ impl Recent {
             if !belongs || piece.first() > last || bytes >= BATCH_BYTES {
                 break;
             }
-            time_ms = piece.at.wall_ms.max(time_ms);
-            let wanted = piece.entries.iter().filter(|it| (first..=last).contains(&it.index));
-            entries.extend(wanted.map(|entry| LoggedEntry { entry: entry.clone(), time_ms }));
+            for entry in piece.entries.iter().filter(|it| (first..=last).contains(&it.index)) {
+                time_ms = piece.time(entry.index).wall_ms.max(time_ms);
+                entries.push(LoggedEntry { entry: entry.clone(), time_ms });
+            }
             (end, bytes) = (piece, bytes + piece.bytes);
         }
         if !head.is_exact {
@@ -155,7 +199,13 @@ impl Recent {
         }
         let before = head.marks.0.filter(|_| head.first() == first);
         let state = State::between(before, Some(end.marks.1).filter(|_| end.last() <= last));
-        Some(BatchEntries { entries, times: (head.at, end.at), is_exact: head.is_exact, state })
+        Some(BatchEntries {
+            entries,
+            first_appended: head.appended(first),
+            last_at: end.time(end.last().min(last)),
+            is_exact: head.is_exact,
+            state,
+        })
     }
 
     /// Drops the entries up to `index`.

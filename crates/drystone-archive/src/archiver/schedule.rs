@@ -51,6 +51,15 @@ impl Schedule {
         CHECK_INTERVALS * self.interval_ms
     }
 
+    /// The checks between two images, at least one.
+    pub(super) fn checks_per_image(&self) -> u64 {
+        (self.base_interval_ms / self.check_period_ms()).max(1)
+    }
+
+    pub(super) fn check_now(&mut self) {
+        self.check_due = 0;
+    }
+
     /// The member has found or begun a timeline, whose newest good image is `image`.
     pub(super) fn timeline_found(&mut self, image: Option<BaseName>, now: Now) {
         let image = image.filter(|image| image.time_ms <= now.wall_ms + AHEAD_MS);

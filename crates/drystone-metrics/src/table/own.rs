@@ -63,7 +63,7 @@ pub(super) const FAMILIES: [Family; 56] = of(
         gauge(
             "drystone_backup_lag_seconds",
             NONE,
-            "Age of the newest state that is known to be restorable. On a follower 0, unless it finds the archive behind.",
+            "Age of the newest state that is known to be restorable. On a follower 0 only while it finds its entries in the archive. Always 0 without --backup-url.",
         ),
         counter("drystone_backup_bytes_total", NONE, "Bytes that were written to the archive."),
         counter("drystone_backup_failures_total", NONE, "Failed writes, checks and removals in the archive."),

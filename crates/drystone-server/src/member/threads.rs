@@ -12,7 +12,7 @@ mod rounds;
 
 pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
 pub(crate) use handover::run_member;
-pub(crate) use rounds::{Consensus, Rounds};
+pub(crate) use rounds::{Consensus, OnAppend, Rounds};
 
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;

@@ -79,7 +79,10 @@ pub(super) fn launch(
         connect(&services, &expected, dialer)?;
     }
 
-    let rounds = Rounds::new(&proposer.cluster, node, to_log);
+    let mut rounds = Rounds::new(&proposer.cluster, node, to_log);
+    if let Some(backup) = &backup {
+        rounds.on_append = Some(Arc::<Backup>::downgrade(backup));
+    }
     let links = apply_links(&services, backup.clone(), flush, synced);
     let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
     let hub_thread = HubThread::of(&services.cluster, seed, services.hub.clone(), hub_commands);

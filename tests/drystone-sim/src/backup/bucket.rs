@@ -1,6 +1,7 @@
 //! A bucket in memory that is slow, fails, stalls, denies and loses.
 
 use crate::random::Draw;
+use drystone_machine::HistoryId;
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
 use object_store::memory::InMemory;
@@ -12,6 +13,7 @@ use object_store::{
 use parking_lot::Mutex;
 use rand::Rng;
 use rand::rngs::StdRng;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,11 +45,32 @@ impl Mode {
     ];
 }
 
+/// The cluster that makes requests.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Client {
+    pub(super) cluster: usize,
+    pub(super) history: u64,
+}
+
+/// Who has written what.
+#[derive(Default)]
+struct Owners {
+    by_timeline: BTreeMap<u64, BTreeSet<Client>>,
+    /// The first object that a cluster has removed from a timeline of another history.
+    foreign_removal: Option<String>,
+}
+
+pub(super) fn timeline_of(path: &Path) -> Option<u64> {
+    u64::from_str_radix(path.parts().nth(1)?.as_ref(), 16).ok()
+}
+
 /// Clones share the objects.
 #[derive(Clone)]
 pub(super) struct Bucket {
     pub(super) objects: Arc<InMemory>,
     state: Arc<Mutex<(Mode, StdRng)>>,
+    owners: Arc<Mutex<Owners>>,
+    client: Client,
 }
 
 impl fmt::Debug for Bucket {
@@ -64,7 +87,35 @@ impl fmt::Display for Bucket {
 
 impl Bucket {
     pub(super) fn new(random: StdRng) -> Self {
-        Self { objects: Arc::default(), state: Arc::new(Mutex::new((Mode::Sound, random))) }
+        let state = Arc::new(Mutex::new((Mode::Sound, random)));
+        Self { objects: Arc::default(), state, owners: Arc::default(), client: Client::default() }
+    }
+
+    /// The same bucket, for the requests of a cluster.
+    pub(super) fn for_client(&self, client: Client) -> Self {
+        Self { client, ..self.clone() }
+    }
+
+    pub(super) fn foreign_removal(&self) -> Option<String> {
+        self.owners.lock().foreign_removal.clone()
+    }
+
+    fn note_write(&self, path: &Path) {
+        if let Some(timeline) = timeline_of(path) {
+            self.owners.lock().by_timeline.entry(timeline).or_default().insert(self.client);
+        }
+    }
+
+    fn note_removal(&self, path: &Path) {
+        let Owners { by_timeline, foreign_removal } = &mut *self.owners.lock();
+        let Some(writers) = timeline_of(path).and_then(|id| by_timeline.get(&id)) else { return };
+        let client = self.client;
+        let has_id = client.history != HistoryId::NONE.0;
+        let is_own =
+            |writer: &Client| *writer == client || has_id && writer.history == client.history;
+        if !writers.iter().any(is_own) {
+            foreign_removal.get_or_insert(format!("{client:x?} removed {path} of {writers:x?}"));
+        }
     }
 
     pub(super) fn set(&self, mode: Mode) {
@@ -118,6 +169,7 @@ impl Bucket {
 #[async_trait::async_trait]
 impl ObjectStore for Bucket {
     async fn put_opts(&self, path: &Path, bytes: PutPayload, how: PutOptions) -> Result<PutResult> {
+        self.note_write(path);
         self.pass(Mode::DeniesWrites).await?;
         let done = self.objects.put_opts(path, bytes, how).await;
         self.pass(Mode::Down).await.and(done)
@@ -128,6 +180,7 @@ impl ObjectStore for Bucket {
         path: &Path,
         how: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
+        self.note_write(path);
         self.pass(Mode::DeniesImages).await?;
         self.objects.put_multipart_opts(path, how).await
     }
@@ -146,6 +199,7 @@ impl ObjectStore for Bucket {
             let bucket = bucket.clone();
             async move {
                 bucket.pass(Mode::DeniesDeletes).await?;
+                bucket.note_removal(&path);
                 bucket.objects.delete(&path).await.map(|()| path)
             }
         };

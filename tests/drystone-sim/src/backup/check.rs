@@ -1,7 +1,7 @@
-//! The checker of the backup: every restore equals the reference model or is refused, and whenever the
-//! lag is low, the newest state restores.
+//! The checker of the backup: every restore equals the reference model or is refused, whenever the
+//! lag is low, the newest state restores, and no cluster removes what another one has written.
 
-use super::bucket::Bucket;
+use super::bucket::{Bucket, timeline_of};
 use super::cluster::{BEGIN_MS, Claim, Cluster, Model, Sim, records, store_of};
 use super::{CLUSTER, INTERVAL, key};
 use crate::random::Draw;
@@ -66,8 +66,14 @@ impl Checker {
     }
 
     pub(super) fn damaged(&mut self, paths: Vec<Path>) {
-        let timeline = |path: Path| u64::from_str_radix(path.parts().nth(1)?.as_ref(), 16).ok();
-        self.damaged.extend(paths.into_iter().filter_map(timeline));
+        self.damaged.extend(paths.iter().filter_map(timeline_of));
+    }
+
+    pub(super) fn check_removals(&self) -> Result<(), Broken> {
+        match self.bucket.foreign_removal() {
+            Some(text) => Err(("a cluster removes only what its own history has written", text)),
+            None => Ok(()),
+        }
     }
 
     /// The last claim of each leader.
@@ -90,8 +96,8 @@ impl Checker {
         // A jump of a clock may cost the time between two images, and a clock that stays wrong the
         // timelines of clusters that ran beside.
         let lost = (self.config.base_interval + 2 * INTERVAL).as_millis() as u64 * jumps;
-        let kept_ms = self.config.retention.as_millis() as u64;
         let is_kept = |claim: &Claim| {
+            let kept_ms = claim.kept_ms;
             let is_spared = self.trusts_times || claim.cluster + 1 == clusters;
             let is_young = now.wall_ms - claim.time_ms + lost < kept_ms;
             !self.damaged.contains(&claim.timeline) && (kept_ms == 0 || is_young && is_spared)
@@ -165,6 +171,10 @@ impl Checker {
         let records =
             records(&restored.store).map_err(|error| ("a store is read", error.to_string()))?;
         Ok(Some(Cluster::restored(store_of(records, Applied::default()), restored.model)))
+    }
+
+    pub(super) async fn check_time(&self, sim: &Sim, time_ms: u64) -> Result<(), Broken> {
+        self.restore_and_compare(sim, Target::Time(time_ms)).await.map(drop)
     }
 
     async fn restore_and_compare(

@@ -37,6 +37,8 @@ pub(super) struct Claim {
     pub(super) timeline: u64,
     pub(super) index: LogIndex,
     pub(super) key: u8,
+    /// The retention of its cluster; 0 keeps everything.
+    pub(super) kept_ms: u64,
     /// When it was current, according to the lag.
     pub(super) time_ms: u64,
 }
@@ -44,6 +46,8 @@ pub(super) struct Claim {
 pub(super) struct Cluster {
     pub(super) history: HistoryId,
     pub(super) is_running: bool,
+    /// Its `--backup-retention`; `None` until it is founded, unless it is a copy.
+    pub(super) retention: Option<Duration>,
     pub(super) leader: usize,
     /// The store before the first entry.
     origin: MemBackend,
@@ -59,6 +63,8 @@ pub(super) struct Member {
     /// Its log has the entries after this one.
     log_start: LogIndex,
     is_lagging: bool,
+    /// It has appended and sent entries, but applies nothing.
+    is_frozen: bool,
     /// The term in which it believes that it leads.
     leads: Option<Term>,
     skew_ms: u64,
@@ -67,6 +73,21 @@ pub(super) struct Member {
     /// Its last report.
     report: Report,
     pub(super) claim: Option<Claim>,
+}
+
+impl Member {
+    fn clock(&self, now: Now) -> Now {
+        Now::new(now.wall_ms + self.skew_ms, now.steady_ms)
+    }
+
+    /// Applies what it lacks of `log`.
+    fn apply(&mut self, log: &[Entry], now: Now) {
+        let entries = &log[self.machine.applied().index.0 as usize..];
+        self.machine.apply(entries, Duration::ZERO).expect("the entries are sound");
+        let reader = self.machine.reader();
+        let mark = reader.digests_at(&[reader.revision()])[0];
+        self.recent.push(entries, Applied::new(self.clock(now), self.leads, mark));
+    }
 }
 
 pub(super) fn open(store: &MemBackend) -> Machine {
@@ -80,9 +101,16 @@ impl Cluster {
 
     /// A cluster whose log begins at entry 1, with `origin` in its stores.
     pub(super) fn restored(origin: MemBackend, model: Model) -> Self {
-        let (log, members) = (Vec::new(), Vec::new());
-        let states = vec![(model, 0)];
-        Self { history: HistoryId::NONE, is_running: true, leader: 0, origin, log, states, members }
+        Self {
+            history: HistoryId::NONE,
+            is_running: true,
+            retention: None,
+            leader: 0,
+            origin,
+            log: Vec::new(),
+            states: vec![(model, 0)],
+            members: Vec::new(),
+        }
     }
 
     /// This cluster as it was some entries ago.
@@ -90,17 +118,20 @@ impl Cluster {
         let entries = self.log.len().saturating_sub(entries_ago);
         let (log, states) = (self.log[..entries].to_vec(), self.states[..=entries].to_vec());
         let first = Self::restored(self.origin.fork(), states[0].0.clone());
-        Self { history: self.history, log, states, ..first }
+        Self { history: self.history, retention: self.retention, log, states, ..first }
     }
 
     fn term(&self) -> Term {
         self.log.last().map_or(Term(1), |entry| entry.term)
     }
 
-    fn append(&mut self, term: Term, data: Bytes, model: Model, now_ms: u64) {
+    fn append(&mut self, term: Term, data: Bytes, model: Model, now: Now) {
         let index = LogIndex(self.log.len() as u64 + 1);
-        self.log.push(Entry { term, index, data, ..Entry::default() });
-        self.states.push((model, now_ms));
+        let entry = Entry { term, index, data, ..Entry::default() };
+        let leader = &self.members[self.leader];
+        leader.recent.appending(std::slice::from_ref(&entry), term, leader.clock(now));
+        self.log.push(entry);
+        self.states.push((model, now.wall_ms));
     }
 
     fn model(&self) -> Model {
@@ -109,13 +140,8 @@ impl Cluster {
 
     /// The members that do not lag apply what they lack.
     fn apply(&mut self, now: Now) {
-        for member in self.members.iter_mut().filter(|member| !member.is_lagging) {
-            let entries = &self.log[member.machine.applied().index.0 as usize..];
-            member.machine.apply(entries, Duration::ZERO).expect("the entries are sound");
-            let reader = member.machine.reader();
-            let mark = reader.digests_at(&[reader.revision()])[0];
-            let at = Now::new(now.wall_ms + member.skew_ms, now.steady_ms);
-            member.recent.push(entries, Applied::new(at, member.leads, mark));
+        for member in self.members.iter_mut().filter(|it| !it.is_lagging && !it.is_frozen) {
+            member.apply(&self.log, now);
         }
     }
 
@@ -163,6 +189,7 @@ impl Clusters {
                 machine,
                 log_start,
                 is_lagging,
+                is_frozen: false,
                 leads,
                 skew_ms,
                 key,
@@ -194,7 +221,7 @@ impl Clusters {
                 model.keys.insert(key.clone(), value.clone());
                 request.put = Some(PutRequest { key, value, ..Default::default() });
             }
-            cluster.append(cluster.term(), request.encode_to_vec().into(), model, now.wall_ms);
+            cluster.append(cluster.term(), request.encode_to_vec().into(), model, now);
         }
         cluster.apply(now);
     }
@@ -205,7 +232,7 @@ impl Clusters {
         let term = Term(cluster.term().0 + 1);
         cluster.members.iter_mut().filter(|it| !it.is_lagging).for_each(|it| it.leads = None);
         (cluster.leader, cluster.members[member].leads) = (member, Some(term));
-        cluster.append(term, Bytes::new(), cluster.model(), now.wall_ms);
+        cluster.append(term, Bytes::new(), cluster.model(), now);
         cluster.apply(now);
     }
 
@@ -214,6 +241,22 @@ impl Clusters {
         cluster.catch_up(member, by_snapshot, now);
         cluster.members[cluster.leader].is_lagging = cluster.leader != member;
         self.elect(number, member, false);
+    }
+
+    /// The leader stops applying. What it appends is committed all the same. Returns its number.
+    pub(super) fn freeze_leader(&mut self, cluster: usize) -> usize {
+        let cluster = &mut self.clusters[cluster];
+        cluster.members[cluster.leader].is_frozen = true;
+        cluster.leader
+    }
+
+    /// A frozen member applies the entries of its term, and still believes that it leads.
+    pub(super) fn thaw(&mut self, cluster: usize, member: usize) {
+        let (now, cluster) = (self.now(), &mut self.clusters[cluster]);
+        let member = &mut cluster.members[member];
+        let own = cluster.log.partition_point(|entry| Some(entry.term) <= member.leads);
+        member.is_frozen = false;
+        member.apply(&cluster.log[..own], now);
     }
 
     pub(super) fn toggle_lag(&mut self, cluster: usize, member: usize, by_snapshot: bool) {
@@ -299,7 +342,7 @@ impl Process {
 impl Source for Process {
     fn now(&self) -> Now {
         let now = self.sim.lock().now();
-        Now::new(now.wall_ms + self.with(|member| member.skew_ms), now.steady_ms)
+        self.with(|member| member.clock(now))
     }
 
     fn applied(&self) -> LogIndex {
@@ -320,7 +363,7 @@ impl Source for Process {
 
     async fn confirm(&self) -> bool {
         tokio::time::sleep(Duration::from_millis(2)).await;
-        self.with(|member| !member.is_lagging)
+        self.with(|member| !member.is_lagging && !member.is_frozen)
     }
 
     async fn committed(&self, first: LogIndex, last: LogIndex) -> Vec<Entry> {
@@ -353,6 +396,7 @@ impl Source for Process {
     fn report(&self, report: &Report) {
         let (mut sim, cluster) = (self.sim.lock(), self.cluster);
         let time_ms = sim.now().wall_ms - report.lag.as_millis() as u64;
+        let kept_ms = sim.clusters[cluster].retention.unwrap_or_default().as_millis() as u64;
         let member = &mut sim.clusters[cluster].members[self.member];
         let key = member.key;
         let claim = report.restorable.map(|(timeline, index)| Claim {
@@ -360,6 +404,7 @@ impl Source for Process {
             timeline,
             index,
             key,
+            kept_ms,
             time_ms,
         });
         let is_new = report.restorable != member.report.restorable;

@@ -4,6 +4,9 @@ use super::credentials::{checked, login_retries, store_retries};
 use super::env::{Env, configure, invalid};
 use crate::Error;
 use object_store::azure::{AzureConfigKey as Key, MicrosoftAzure, MicrosoftAzureBuilder};
+use std::collections::BTreeMap;
+
+const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
 
 pub(super) fn open(container: &str, mut env: Env) -> Result<MicrosoftAzure, Error> {
     // The names that Azure's own tools and services use.
@@ -14,6 +17,9 @@ pub(super) fn open(container: &str, mut env: Env) -> Result<MicrosoftAzure, Erro
     ] {
         let value = env.get(theirs).map(|variable| variable.trimmed().to_owned());
         env.set_default(ours, theirs.to_owned(), value.unwrap_or_default());
+    }
+    if env.get("AZURE_STORAGE_ACCOUNT_NAME").is_none() {
+        apply_connection_string(&mut env)?;
     }
     env.exact("IDENTITY_HEADER")?;
     let mut settings = Vec::new();
@@ -63,4 +69,32 @@ pub(super) fn open(container: &str, mut env: Env) -> Result<MicrosoftAzure, Erro
         let credentials = checked(builder.clone().build()?.credentials(), source);
         builder.with_retry(store_retries()).with_credentials(credentials).build()
     })
+}
+
+/// Sets the variables for which `AZURE_STORAGE_CONNECTION_STRING` has a value, unless they are set.
+fn apply_connection_string(env: &mut Env) -> Result<(), Error> {
+    let Some(variable) = env.get(CONNECTION_STRING) else { return Ok(()) };
+    let mut fields = BTreeMap::new();
+    for field in variable.ascii()?.split(';').filter(|field| !field.trim().is_empty()) {
+        let malformed = || variable.invalid("is not a list such as AccountName=a;AccountKey=k");
+        let (name, value) = field.split_once('=').ok_or_else(malformed)?;
+        fields.insert(name.trim().to_ascii_lowercase(), value.trim().to_owned());
+    }
+    let field = |name: &str| fields.get(name).map(String::as_str);
+    // One with a shared access signature has the account only in its endpoint.
+    let in_endpoint = || field("blobendpoint")?.split_once("://")?.1.split('.').next();
+    let account = field("accountname").or_else(in_endpoint);
+    let account = account.ok_or_else(|| variable.invalid("has no AccountName or BlobEndpoint"))?;
+    let scheme = field("defaultendpointsprotocol").unwrap_or("https");
+    let suffix = field("endpointsuffix").unwrap_or("core.windows.net");
+    let usual_endpoint = format!("{scheme}://{account}.blob.{suffix}");
+    for (name, value) in [
+        ("AZURE_STORAGE_ACCOUNT_NAME", Some(account)),
+        ("AZURE_STORAGE_ENDPOINT", field("blobendpoint").or(Some(&usual_endpoint))),
+        ("AZURE_STORAGE_ACCOUNT_KEY", field("accountkey")),
+        ("AZURE_STORAGE_SAS_TOKEN", field("sharedaccesssignature")),
+    ] {
+        env.set_default(name, CONNECTION_STRING.to_owned(), value.unwrap_or_default().to_owned());
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Opens a bucket of S3, or of a store with its API.
 
+mod adaptive;
 mod metadata;
 mod profile;
 
@@ -7,8 +8,10 @@ use super::credentials::{checked, login_retries, store_retries};
 use super::env::{Env, Variable, configure, http_url, invalid, is_label};
 use crate::Error;
 use crate::http::Http;
+use adaptive::Adaptive;
 use metadata::{Container, Instance, Token};
-use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Key};
+use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, Checksum};
+use url::Url;
 
 const KEYS: [&str; 2] = ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"];
 const WEB_IDENTITY: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
@@ -17,7 +20,7 @@ const CONTAINER: [&str; 2] =
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
-pub(super) fn open(bucket: &str, mut env: Env) -> Result<AmazonS3, Error> {
+pub(super) fn open(bucket: &str, mut env: Env) -> Result<Adaptive, Error> {
     profile::apply(&mut env)?;
     let http = env.http("AWS_")?;
     let (login, source) = login(&env, &http)?;
@@ -27,10 +30,37 @@ pub(super) fn open(bucket: &str, mut env: Env) -> Result<AmazonS3, Error> {
         .with_http_connector(http)
         .with_retry(store_retries())
         .with_credentials(checked(login.credentials(), source));
+    let checksums = env.get("AWS_REQUEST_CHECKSUM_CALCULATION").map(Variable::trimmed);
+    let wants_checksums = checksums.is_some_and(|when| when.eq_ignore_ascii_case("when_supported"));
     configure(&settings(bucket, &env)?, |settings| {
         let set = |builder: AmazonS3Builder, (key, value)| builder.with_config(key, value);
-        settings.into_iter().fold(builder.clone(), set).build()
+        let usual = settings.into_iter().fold(builder.clone(), set);
+        let mut fallback = usual.clone().with_disable_bulk_delete(true);
+        if usual.get_config_value(&Key::Checksum).is_none() {
+            fallback = fallback.with_checksum_algorithm(Checksum::SHA256);
+        }
+        Ok(Adaptive::new(usual.build()?, fallback.build()?, wants_checksums))
     })
+}
+
+/// Whether a variable is true, as `object_store` reads it.
+fn is_on(variable: &Variable) -> bool {
+    ["1", "true", "on", "yes", "y"].iter().any(|on| variable.trimmed().eq_ignore_ascii_case(on))
+}
+
+/// With virtual-hosted requests, `object_store` takes the endpoint for the bucket's own address. A store
+/// that gets such a request at its general address takes the prefix for the name of the bucket.
+fn check_names_bucket(endpoint: &Variable, bucket: &str) -> Result<(), Error> {
+    let url = Url::parse(&endpoint.endpoint()?).map_err(|_| endpoint.invalid("is not a URL"))?;
+    let host = format!("{}.", url.host_str().unwrap_or_default());
+    let is_in_host = host.starts_with(&format!("{}.", bucket.to_ascii_lowercase()));
+    if is_in_host || url.path().ends_with(&format!("/{bucket}")) {
+        return Ok(());
+    }
+    Err(endpoint.invalid(format!(
+        "does not name the bucket, which AWS_VIRTUAL_HOSTED_STYLE_REQUEST needs: begin its host \
+         with \"{bucket}.\", or unset that variable"
+    )))
 }
 
 /// Everything but the credentials.
@@ -48,6 +78,12 @@ fn settings<'a>(bucket: &str, env: &'a Env) -> Result<Vec<(Key, &'a Variable, St
         settings.push((Key::Region, region, name.to_owned()));
     }
     for (key, variable) in env.known("AWS_") {
+        if let Some(endpoint) = endpoint
+            && key == Key::VirtualHostedStyleRequest
+            && is_on(variable)
+        {
+            check_names_bucket(endpoint, bucket)?;
+        }
         match key {
             Key::VirtualHostedStyleRequest | Key::S3Express if is_amazon && !is_label(bucket) => {
                 return Err(variable.invalid("needs a bucket whose name can be in a host name"));

@@ -1,5 +1,6 @@
 //! Stores against servers in this process. [`Fixture`] points every endpoint at its own.
 
+mod buckets;
 mod credentials;
 mod directory;
 mod mock;

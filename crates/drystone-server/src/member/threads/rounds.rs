@@ -10,11 +10,11 @@ use drystone_machine::Answer;
 use drystone_member::drive::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, LogInput, Progress,
 };
-use drystone_member::{Leadership, Node};
+use drystone_member::{Append, Leadership, Node};
 use drystone_raft::{Message, StepError};
-use drystone_types::{LogIndex, Term};
-use std::sync::Arc;
+use drystone_types::{Entry, LogIndex, Term};
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
 
@@ -23,6 +23,13 @@ use std::time::{Duration, Instant};
 pub(crate) struct Rounds {
     core: ConsensusLoop<Oneshot>,
     log: Sender<LogInput>,
+    /// Is told what the leader appends.
+    pub(crate) on_append: Option<Weak<dyn OnAppend>>,
+}
+
+/// Takes the entries that the leader of a term appends, before any other member can have them.
+pub(crate) trait OnAppend: Send + Sync {
+    fn appending(&self, entries: &[Entry], term: Term);
 }
 
 impl Rounds {
@@ -33,7 +40,7 @@ impl Rounds {
             ..ConsensusLoopConfig::new(tick)
         };
         let core = ConsensusLoop::new(config, node, tick);
-        Self { core, log }
+        Self { core, log, on_append: None }
     }
 
     pub(super) fn next_tick(&self) -> Duration {
@@ -88,7 +95,18 @@ impl Rounds {
         if round.is_heartbeat_late {
             consensus.cluster.metrics.late_ticks.increment(1);
         }
+        self.report_appends(&round.effects.append);
         round.carry_out(&mut Driver { consensus, log: &self.log });
+    }
+
+    fn report_appends(&self, appends: &[Append]) {
+        let Some(on_append) = self.on_append.as_ref().and_then(Weak::upgrade) else { return };
+        let leadership = self.core.node().leadership();
+        if leadership.is_leader {
+            for append in appends.iter().filter(|append| !append.entries.is_empty()) {
+                on_append.appending(&append.entries, leadership.term);
+            }
+        }
     }
 
     /// Ends the loop, and with it the log's inputs.

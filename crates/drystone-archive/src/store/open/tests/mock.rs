@@ -31,6 +31,8 @@ pub(super) enum Answer {
     Deaf,
     /// Reads a MiB of the request's body after each of so many pauses, and then the rest.
     SlowToRead(u64, Duration),
+    /// Says that the bucket is in this region.
+    Moved(&'static str),
     /// Joins the connection with this port.
     Tunnel(u16),
 }
@@ -134,6 +136,10 @@ async fn serve(
                 }
             }
             Answer::SlowToRead(..) => stream.write_all(head(200, 0).as_bytes()).await?,
+            Answer::Moved(region) => {
+                let header = format!("\r\nx-amz-bucket-region: {region}\r\n");
+                stream.write_all(head(301, 0).replacen("\r\n", &header, 1).as_bytes()).await?;
+            }
             Answer::Deaf => std::future::pending().await,
             Answer::Tunnel(port) => {
                 let mut other = TcpStream::connect(("127.0.0.1", port)).await?;

@@ -116,8 +116,10 @@ async fn only_the_url_names_the_bucket() {
 async fn options_of_s3_are_passed_on() {
     let mut fixture = Fixture::new();
     fixture.set("AWS_SERVER_SIDE_ENCRYPTION", "aws:kms").set("AWS_SSE_KMS_KEY_ID", "key");
+    let endpoint = format!("{}/of/bucket", fixture.mock.url);
+    fixture.set("AWS_ENDPOINT_URL", &endpoint);
     let request = fixture.set("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "true").put(S3).await.unwrap();
-    assert_eq!(request.line, "PUT /object");
+    assert_eq!(request.line, "PUT /of/bucket/object");
     assert_eq!(request.headers["x-amz-server-side-encryption-aws-kms-key-id"], "key");
 }
 

@@ -1,0 +1,193 @@
+//! The archiver of single members, with a bucket in memory and simulated time.
+
+mod bucket;
+mod member;
+
+use crate::{Archive, Config, Error, Listing, Target};
+use bucket::{Bucket, Rules};
+use drystone_machine::HistoryId;
+use drystone_types::{ClusterId, LogIndex};
+use member::{BEGIN_MS, Member};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const CLUSTER: ClusterId = ClusterId(7);
+const SECOND: Duration = Duration::from_secs(1);
+/// The time between two checks.
+const PERIOD: Duration = Duration::from_secs(12);
+
+fn config(base_seconds: u64, retention_seconds: u64) -> Config {
+    let mut config = Config::new(CLUSTER, SECOND);
+    config.base_interval = Duration::from_secs(base_seconds);
+    config.retention = Duration::from_secs(retention_seconds);
+    config
+}
+
+/// Writes once a second.
+async fn write_for(members: &[&Arc<Member>], seconds: u32) {
+    for _ in 0..seconds {
+        members.iter().for_each(|member| member.write(8));
+        sleep(SECOND).await;
+    }
+}
+
+async fn listings(bucket: &Bucket) -> Vec<Listing> {
+    bucket.archive().listings(CLUSTER).await.unwrap()
+}
+
+/// The last entry of the state at a time; `None` if that is refused.
+async fn entry_at(bucket: &Bucket, time_ms: u64) -> Option<LogIndex> {
+    let (archive, listings): (Archive, _) = (bucket.archive(), listings(bucket).await);
+    match archive.choose(CLUSTER, &listings, Target::Time(time_ms), 2 * BEGIN_MS).await {
+        Ok(crate::Choice { target: Target::Index(index), .. }) => Some(index),
+        Err(Error::Refused(_)) => None,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_applies_late_does_not_extend_the_state_before() {
+    for (late, is_known) in [(Duration::from_millis(400), true), (30 * SECOND, false)] {
+        let bucket = Bucket::new(Rules::default());
+        let leader = Member::new(1);
+        let _running = leader.run(&bucket, config(3_600, 0));
+        write_for(&[&leader], 3).await;
+        let (before, before_ms) = (leader.last(), leader.wall_ms());
+        sleep(Duration::from_millis(100)).await;
+        // Other members acknowledge this entry while the leader is frozen.
+        leader.append(8);
+        sleep(late / 2).await;
+        let meanwhile_ms = leader.wall_ms();
+        sleep(late / 2).await;
+        leader.apply();
+        sleep(3 * SECOND).await;
+        assert_eq!(entry_at(&bucket, before_ms).await, Some(before));
+        assert_eq!(entry_at(&bucket, meanwhile_ms).await, is_known.then_some(before.next()));
+        assert_eq!(entry_at(&bucket, leader.wall_ms() - 2_500).await, Some(before.next()));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_removes_nothing_of_another_one() {
+    // A restored cluster or one with the same names, also while the first is down; clusters that are
+    // open to etcd; and a copy of the data directories, which has the same history id.
+    for (first, second, first_runs) in [(1, 2, true), (1, 2, false), (0, 0, false), (1, 1, true)] {
+        let bucket = Bucket::new(Rules::default());
+        let production = Member::new(first);
+        let running = production.run(&bucket, config(5, 0));
+        write_for(&[&production], 30).await;
+        let _running = first_runs.then_some(running);
+        sleep(SECOND).await;
+        let before = listings(&bucket).await.remove(0).timeline;
+
+        let drill = Member::new(second);
+        // It checks far more often than production rewrites its head.
+        let hasty = Config { interval: SECOND / 10, ..config(5, 1) };
+        let _drill = drill.run(&bucket, hasty);
+        write_for(&[&production, &drill], 90).await;
+        let after = listings(&bucket).await;
+        assert!(after[0].timeline.bases.starts_with(&before.bases), "{first} {second}");
+        assert!(after[0].timeline.logs.starts_with(&before.logs), "{first} {second}");
+        let has_trimmed_its_own = after[1].timeline.bases.len() < 10;
+        assert_eq!(has_trimmed_its_own, (first, second) != (1, 1), "{first} {second}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cluster_removes_its_own_earlier_timeline_in_small_requests() {
+    let bucket = Bucket::new(Rules::default());
+    let member = Member::new(1);
+    let running = member.run(&bucket, config(3_600, 0));
+    write_for(&[&member], 130).await;
+    drop(running);
+    sleep(SECOND).await;
+    let old = listings(&bucket).await[0].timeline.id;
+    member.write(8);
+    member.compact();
+    let _running = member.run(&bucket, config(5, 10));
+    write_for(&[&member], 90).await;
+    assert_eq!(listings(&bucket).await.len(), 1);
+    assert_eq!(bucket.paths(&format!("{old:016x}")).await, []);
+    assert_eq!(bucket.largest_removal(), 50);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_batch_is_found_whatever_the_size_of_the_image_and_of_the_batches() {
+    // Thirty entries of 200 kB are far more than the least that a check reads.
+    for (image_bytes, entry_bytes, is_new, checks) in
+        [(6 << 20, 8, false, 1), (8, 200_000, true, 1), (8, 200_000, false, 3)]
+    {
+        let bucket = Bucket::new(Rules::default());
+        let leader = Member::new(1);
+        leader.set_image_bytes(image_bytes);
+        let _running = leader.run(&bucket, config(96, 0));
+        for _ in 0..30 {
+            leader.write(entry_bytes);
+            sleep(SECOND).await;
+        }
+        if !is_new {
+            sleep(PERIOD).await;
+        }
+        assert_eq!(leader.last_report().failures, 0);
+        bucket.damage(bucket.paths("/log/").await.last().unwrap()).await;
+        sleep(checks * PERIOD + SECOND).await;
+        assert_eq!(leader.last_report().failures, 1, "{image_bytes} {entry_bytes} {is_new}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_bucket_that_replaces_nothing_and_lists_only_whole_folders_gets_a_backup() {
+    let bucket = Bucket::new(Rules { refuses_replacements: true, refuses_offsets: true });
+    let leader = Member::new(1);
+    let _running = leader.run(&bucket, config(3_600, 0));
+    write_for(&[&leader], 3).await;
+    sleep(3 * PERIOD).await;
+    assert_eq!(entry_at(&bucket, leader.wall_ms() - 13_000).await, Some(leader.last()));
+
+    let archive = bucket.archive();
+    for images in [2, 3] {
+        let timeline = listings(&bucket).await.remove(0).timeline;
+        let newest = timeline.bases.last().unwrap().name;
+        archive.request_image(CLUSTER, timeline.id, newest).await.unwrap();
+        sleep(2 * PERIOD).await;
+        assert_eq!(listings(&bucket).await[0].timeline.bases.len(), images);
+    }
+    assert_eq!(leader.last_report().failures, 0);
+
+    // A batch is written again if the answer to its upload was lost.
+    let timeline = listings(&bucket).await.remove(0).timeline;
+    archive.put_log(CLUSTER, timeline.id, timeline.logs[0].name, Vec::new()).await.unwrap();
+
+    archive.remove_old_notes(CLUSTER, timeline.id, u64::MAX).await.unwrap();
+    assert_eq!(bucket.paths("/heads/").await.len(), 1);
+    assert_eq!(entry_at(&bucket, leader.wall_ms() - 14_000).await, Some(leader.last()));
+    archive.remove_notes(CLUSTER, timeline.id).await.unwrap();
+    assert_eq!([bucket.paths("/head").await, bucket.paths("/request").await], [[], []]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_followers_lag_is_zero_only_while_it_finds_its_entries() {
+    for history in [HistoryId::NONE.0, 1] {
+        let bucket = Bucket::new(Rules::default());
+        let leader = Member::new(history);
+        let follower = leader.follower();
+        let _following = follower.run(&bucket, config(3_600, 0));
+        // The leader does not archive, as one that runs etcd.
+        for seconds in [5, 60] {
+            write_for(&[&leader], seconds).await;
+            assert!(follower.last_report().lag >= (seconds - 2) * SECOND, "{history}");
+        }
+        let running = leader.run(&bucket, config(3_600, 0));
+        write_for(&[&leader], 30).await;
+        assert_eq!(follower.last_report().lag, Duration::ZERO, "{history}");
+
+        bucket.hang(true);
+        sleep(3 * PERIOD).await;
+        assert!(follower.last_report().lag >= 2 * PERIOD, "{history}");
+        bucket.hang(false);
+        drop(running);
+        write_for(&[&leader], 120).await;
+        assert!(follower.last_report().lag >= 4 * PERIOD, "{history}");
+    }
+}

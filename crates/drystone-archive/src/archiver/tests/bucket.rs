@@ -1,0 +1,130 @@
+//! A bucket in memory with the restrictions of real ones.
+
+use crate::Archive;
+use futures::stream::{self, BoxStream};
+use futures::{StreamExt, TryStreamExt};
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{
+    CopyOptions, Error, GetOptions, GetResult, ListResult, MultipartUpload, ObjectMeta,
+    ObjectStore, ObjectStoreExt, PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult,
+    Result,
+};
+use std::fmt;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use tokio::sync::watch;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Rules {
+    pub(super) refuses_replacements: bool,
+    pub(super) refuses_offsets: bool,
+}
+
+/// Clones share the objects.
+#[derive(Clone, Debug)]
+pub(super) struct Bucket {
+    objects: Arc<InMemory>,
+    rules: Rules,
+    hangs: watch::Sender<bool>,
+    largest_removal: Arc<AtomicUsize>,
+}
+
+impl Bucket {
+    pub(super) fn new(rules: Rules) -> Self {
+        let hangs = watch::Sender::new(false);
+        Self { objects: Arc::default(), rules, hangs, largest_removal: Arc::default() }
+    }
+
+    pub(super) fn archive(&self) -> Archive {
+        Archive::in_store(Arc::new(self.clone()), None)
+    }
+
+    /// Whether listings of folders wait.
+    pub(super) fn hang(&self, hangs: bool) {
+        self.hangs.send_replace(hangs);
+    }
+
+    /// The most objects that one request has removed.
+    pub(super) fn largest_removal(&self) -> usize {
+        self.largest_removal.load(Ordering::Relaxed)
+    }
+
+    /// The objects with `part` in their paths.
+    pub(super) async fn paths(&self, part: &str) -> Vec<Path> {
+        let all = self.objects.list(None).map_ok(|object| object.location);
+        let mut paths: Vec<Path> = all.try_collect().await.unwrap();
+        paths.retain(|path| path.as_ref().contains(part));
+        paths
+    }
+
+    pub(super) async fn damage(&self, path: &Path) {
+        let mut bytes = self.objects.get(path).await.unwrap().bytes().await.unwrap().to_vec();
+        bytes[50] ^= 1;
+        self.objects.put(path, bytes.into()).await.unwrap();
+    }
+}
+
+impl fmt::Display for Bucket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("bucket")
+    }
+}
+
+#[async_trait::async_trait]
+impl ObjectStore for Bucket {
+    async fn put_opts(&self, path: &Path, bytes: PutPayload, _: PutOptions) -> Result<PutResult> {
+        let mode =
+            if self.rules.refuses_replacements { PutMode::Create } else { PutMode::Overwrite };
+        self.objects.put_opts(path, bytes, mode.into()).await
+    }
+
+    async fn put_multipart_opts(
+        &self,
+        path: &Path,
+        how: PutMultipartOptions,
+    ) -> Result<Box<dyn MultipartUpload>> {
+        self.objects.put_multipart_opts(path, how).await
+    }
+
+    async fn get_opts(&self, path: &Path, how: GetOptions) -> Result<GetResult> {
+        self.objects.get_opts(path, how).await
+    }
+
+    fn delete_stream(
+        &self,
+        paths: BoxStream<'static, Result<Path>>,
+    ) -> BoxStream<'static, Result<Path>> {
+        let largest = self.largest_removal.clone();
+        let counted = paths.enumerate().map(move |(number, path)| {
+            largest.fetch_max(number + 1, Ordering::Relaxed);
+            path
+        });
+        self.objects.delete_stream(counted.boxed())
+    }
+
+    fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
+        self.objects.list(prefix)
+    }
+
+    fn list_with_offset(
+        &self,
+        prefix: Option<&Path>,
+        offset: &Path,
+    ) -> BoxStream<'static, Result<ObjectMeta>> {
+        if self.rules.refuses_offsets {
+            let refusal = Error::Generic { store: "bucket", source: "no start-after".into() };
+            return stream::iter([Err(refusal)]).boxed();
+        }
+        self.objects.list_with_offset(prefix, offset)
+    }
+
+    async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
+        self.hangs.subscribe().wait_for(|hangs| !hangs).await.map(drop).unwrap();
+        self.objects.list_with_delimiter(prefix).await
+    }
+
+    async fn copy_opts(&self, from: &Path, to: &Path, how: CopyOptions) -> Result<()> {
+        self.objects.copy_opts(from, to, how).await
+    }
+}

@@ -1,0 +1,174 @@
+//! How batches, images and timelines are begun and written.
+
+use super::check::Cursor;
+use super::position::Position;
+use super::recent::BatchEntries;
+use super::round::{Archiver, Done, Occasion};
+use super::{Export, Source};
+use crate::batch::State;
+use crate::chain::Link;
+use crate::{BaseName, Error, Invalid, LoggedEntry, Now};
+use drystone_machine::HistoryId;
+use drystone_probe::mark;
+use drystone_types::LogIndex;
+use tokio::sync::oneshot;
+
+/// How the writing of entries has ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Written {
+    All,
+    /// The next entry has left the log, or is of another history: the timeline cannot go on.
+    Gap,
+}
+
+impl<S: Source> Archiver<S> {
+    /// Archives what is applied, and begins an image or a timeline if one is needed.
+    pub(super) async fn advance(&mut self, occasion: Occasion) -> Result<(), Error> {
+        let Some(position) = self.position else { return self.begin_timeline(occasion).await };
+        let mut view = None;
+        if self.is_image_due(&position, occasion) {
+            view = Some(self.source.view().await.map_err(Error::Member)?);
+        }
+        // An image needs the chain at its entry, so a batch ends there.
+        let last = view.as_ref().map_or_else(|| self.source.applied(), |(name, _)| name.index);
+        if self.write_up_to(last).await? == Written::Gap {
+            mark!("archive.entries_gone");
+            tracing::warn!(
+                "entries were removed from the log before they were archived: the backup has a gap"
+            );
+            self.position = None;
+            return self.begin_timeline(occasion).await;
+        }
+        match view {
+            Some(_) if position.is_broken => return self.begin_timeline(occasion).await,
+            Some(view) => self.start_image(view),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn is_image_due(&self, position: &Position, occasion: Occasion) -> bool {
+        let is_needed = !position.is_restorable();
+        let may_begin = match occasion {
+            Occasion::Regular => true,
+            Occasion::Flush => is_needed,
+            Occasion::Stop => false,
+        };
+        let now = self.source.now().steady_ms;
+        may_begin && !self.is_writing_image() && self.schedule.is_image_due(is_needed, now)
+    }
+
+    async fn begin_timeline(&mut self, occasion: Occasion) -> Result<(), Error> {
+        let newest = self.archive.timeline_ids(self.config.cluster).await?.pop();
+        let ends_encryption = self.ends_encryption(newest).await;
+        // Only the time before the quorum's answer is one at which the state is known to be current.
+        let began = self.source.now();
+        // The newest timeline must not be begun by a member that has been deposed.
+        if occasion == Occasion::Stop || !self.confirm(occasion).await {
+            return Ok(());
+        }
+        let view = self.source.view().await.map_err(Error::Member)?;
+        self.write_up_to(view.0.index).await?;
+        let last = newest.max(self.position.map(|position| position.timeline)).unwrap_or_default();
+        let position = Position::begin(last, self.config.seed, view.0, began);
+        let timeline = format!("{:016x}", position.timeline);
+        let revision = position.revision;
+        tracing::info!(timeline, revision, "began a new timeline of the backup");
+        if ends_encryption {
+            tracing::warn!(
+                timeline,
+                "the backup is no longer encrypted: the timeline before this one has a key, but this \
+                 member has no --backup-key-file. Unless that is intended, restart it with the flag, \
+                 and remove this timeline's folder"
+            );
+        }
+        self.source.recent().archived(position.index);
+        self.history = self.source.history();
+        self.take_position(Some(position), began);
+        self.start_image(view);
+        Ok(())
+    }
+
+    /// Whether the timeline `newest` is encrypted, and this member has no key.
+    async fn ends_encryption(&self, newest: Option<u64>) -> bool {
+        let Some(newest) = newest.filter(|_| self.archive.key_id() == 0) else { return false };
+        // Who may write but not read can still begin a timeline.
+        let head = self.archive.head(self.config.cluster, newest).await;
+        head.is_ok_and(|head| head.is_some_and(|head| head.key != 0))
+    }
+
+    /// The leader has found or begun its timeline.
+    pub(super) fn take_position(&mut self, position: Option<Position>, now: Now) {
+        self.position = position;
+        self.cursor = position.as_ref().map(Cursor::at).unwrap_or_default();
+        self.schedule.timeline_found(position.and_then(|position| position.image), now);
+    }
+
+    /// Archives the entries up to `last`, if there is a position.
+    pub(super) async fn write_up_to(&mut self, last: LogIndex) -> Result<Written, Error> {
+        while let Some(position) = self.position.filter(|position| position.index < last) {
+            let Some(next) = self.next(position.index.next(), last).await else {
+                return Ok(Written::Gap);
+            };
+            let history = self.source.history();
+            // The cluster was opened to etcd and closed again since the last batch. A restore would
+            // refuse the next one.
+            let are_known = history != HistoryId::NONE && self.history != HistoryId::NONE;
+            if are_known && history != self.history {
+                return Ok(Written::Gap);
+            }
+            let settings = self.config.settings;
+            let batch = self.source.compute(move || position.batch(history, settings, &next)).await;
+            let invalid = |Invalid(reason)| Error::damaged("the next batch", reason);
+            let (name, batch, after) = batch.ok_or(Error::Cancelled)?.map_err(invalid)?;
+            let cluster = self.config.cluster;
+            self.report.bytes += self.archive.put_log(cluster, after.timeline, name, batch).await?;
+            self.position = Some(after);
+            self.history = history;
+            self.schedule.batch_written(self.source.now().steady_ms);
+            self.source.recent().archived(after.index);
+        }
+        Ok(Written::All)
+    }
+
+    /// The first of these entries, from memory or from the log; `None` if they are gone.
+    async fn next(&self, first: LogIndex, last: LogIndex) -> Option<BatchEntries> {
+        let recent = self.source.recent();
+        if let Some(next) = recent.next(first, last) {
+            return Some(next);
+        }
+        mark!("archive.entries_read_back");
+        // When they were applied is not known, only that it was before those in memory.
+        let (last, at) = match recent.first().filter(|(kept, _)| *kept > first) {
+            Some((kept, at)) => (last.min(LogIndex(kept.0 - 1)), at),
+            None => (last, self.source.now()),
+        };
+        let entries = self.source.committed(first, last).await;
+        if entries.is_empty() {
+            return None;
+        }
+        let logged = |entry| LoggedEntry { entry, time_ms: at.wall_ms };
+        Some(BatchEntries {
+            entries: entries.into_iter().map(logged).collect(),
+            first_appended: None,
+            last_at: at,
+            is_exact: false,
+            state: State::default(),
+        })
+    }
+
+    /// Replaces the image that is being written, if any.
+    fn start_image(&mut self, view: (BaseName, Export)) {
+        let Some(Position { timeline, chain, .. }) = self.position else { return };
+        let job = self.job(timeline);
+        let link = Link { history: self.source.history(), chain };
+        let name = view.0;
+        let taken = self.source.now().steady_ms;
+        let (cancel, cancelled) = oneshot::channel();
+        self.running.cancel_image = Some(cancel);
+        self.running.images += 1;
+        self.start(async move {
+            Done::Image { timeline, name, taken, written: job.image(view, link, cancelled).await }
+        });
+    }
+}
