@@ -1,5 +1,6 @@
 //! `backup`: what a server archives with `--backup-url`.
 
+mod alarms;
 mod export;
 mod image;
 mod list;

@@ -8,7 +8,7 @@ use crate::snapshot::Snapshot;
 use drystone_backend::{Backend, Read, Table};
 use drystone_config::Config;
 use drystone_datadir::NewDataDir;
-use drystone_machine::{cluster_id, member_id};
+use drystone_machine::{Alarms, cluster_id, member_id};
 use drystone_snapshot::RestoreOptions;
 use serde_json::json;
 use std::ops::{Bound, ControlFlow};
@@ -82,6 +82,13 @@ pub(crate) fn finish(
             "note: this is the data of Kubernetes, whose components keep caches by revision. If they \
              ran after the snapshot was taken, restore with --bump-revision 1000000000 \
              --mark-compacted, so that they read everything again"
+        );
+    }
+    for (member, alarm) in Alarms::load(&*source)?.list(None) {
+        eprintln!(
+            "note: the snapshot has the alarm {} of member {member}, so the new cluster refuses \
+             writes. Start it, and run `drystone ctl alarm disarm`",
+            alarm.name()
         );
     }
     // `move` closes the source before the scratch folder is emptied.

@@ -31,6 +31,7 @@ pub(super) fn run(args: &BackupExport) -> anyhow::Result<()> {
     let workspace = Workspace::create(folder)?;
     let (store, reached) =
         replay(&opened, args.moment.plans(&choice), choice.target, workspace.dir())?;
+    super::alarms::clear(&*store)?;
     save(&*store, &args.file)?;
     eprintln!("exported revision {} of {}", reached.revision, format_time(reached.time_ms));
     Ok(())

@@ -47,6 +47,7 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
             eprintln!("note: so the revision is raised by {}", options.bump_revision);
         }
     }
+    super::alarms::clear(&*store)?;
     crate::restore::finish(dir, &config, store, &options)?;
     eprintln!("restored revision {} of {}", reached.revision, format_time(reached.time_ms));
     if config.initial_cluster.len() > 1 {

@@ -1,6 +1,7 @@
-//! Whether the continuous backup can be reached and restored.
+//! Whether the continuous backup can be reached, written and restored.
 
 use super::{Finding, State};
+use anyhow::Context as _;
 use drystone_archive::{Archive, Key, Target, format_time};
 use drystone_config::Config;
 use std::path::Path;
@@ -8,6 +9,9 @@ use std::time::Duration;
 
 /// How long the archive may take to answer.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+const OTHER_KEY: &str = "with another key: keep that one for the earlier states";
+const UNENCRYPTED: &str = "with a key: without --backup-key-file the backup goes on unencrypted";
 
 pub(super) fn check(config: &Config) -> Option<Finding> {
     let backup = config.backup.as_ref()?;
@@ -37,13 +41,21 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
                 .push(format!("cluster {cluster} is archived up to revision {revision} of {time}"));
             if listing.head.is_some_and(|head| head.key != key_id) {
                 state = State::Warning;
-                texts.push("with another key: keep that one for the earlier states".into());
+                texts.push(if key_id == 0 { UNENCRYPTED } else { OTHER_KEY }.into());
             }
         }
-        anyhow::Ok((
-            state,
-            if texts.is_empty() { "the archive is empty".into() } else { texts.join("; ") },
-        ))
+        if texts.is_empty() {
+            texts.push("the archive is empty".into());
+        }
+        let written = archive.try_write(crate::backup::now_ms()).await;
+        if let Some(error) = written.context("the archive cannot be written")? {
+            state = State::Warning;
+            texts.push(format!(
+                "a new object cannot be removed, which --backup-retention needs unless the bucket \
+                 only protects objects for a shorter time: {error}"
+            ));
+        }
+        anyhow::Ok((state, texts.join("; ")))
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let found = runtime.block_on(async { tokio::time::timeout(TIMEOUT, newest).await });

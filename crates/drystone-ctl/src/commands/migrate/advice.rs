@@ -92,6 +92,13 @@ pub(super) fn notes(survey: &Survey) -> Vec<String> {
             "the continuous backup archives nothing while etcd leads: save snapshots".to_owned(),
         );
     }
+    if survey.drystones().any(|(_, status)| status.has_backup)
+        && survey.drystones().any(|(member, status)| member.is_leader() && !status.has_backup)
+    {
+        all.push(
+            "the leader has no --backup-url, so nothing is archived: restart it with one".into(),
+        );
+    }
     all
 }
 

@@ -164,6 +164,11 @@ fn a_new_key_begins_a_timeline_and_each_key_restores_its_own() {
     let both = ["--key-file", &new, "--key-file", &old, "--to-revision=3"];
     assert_eq!(site.revision_at(&both), Ok(3));
 
+    site.terminate(0);
+    assert!(!site.log(0).contains("no longer encrypted"));
+    site.start_archiving(0, &[0], &[]);
+    site.wait_for_log(0, "the backup is no longer encrypted");
+
     fs::write(&new, "junk").unwrap();
     let check = ["config", "check", "--backup-url=file:///b", "--backup-key-file", &new];
     assert!(run(&check).is_err());
@@ -206,6 +211,54 @@ fn what_is_damaged_or_missing_is_passed_over_or_refused_with_the_last_good_state
     let doctor = drystone(&["utl", "doctor", &url, "--data-dir", &data]);
     has(&String::from_utf8(doctor.stdout).unwrap(), "problem  backup: entry ");
     assert!(!doctor.status.success());
+}
+
+#[test]
+fn the_alarms_of_the_old_members_stay_out_of_a_restore_and_an_export() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    site.start_archiving(0, &[0], &["--quota-backend-bytes=1"]);
+    site.awaited(|| {
+        let _ = site.ctl(0, "put d v");
+        site.ask(0, "alarm list").contains("NOSPACE").then_some(()).ok_or("no alarm".to_owned())
+    });
+    site.ask(0, &format!("snapshot save {}", site.text("saved.db")));
+    site.awaited(|| match site.restore(3, &[3], &[])? {
+        said if said.contains("left out the alarm NOSPACE") => Ok(()),
+        said => Err(said),
+    });
+    site.backup("export", &[&site.text("exported.db")]).unwrap();
+    site.kill(0);
+    // A snapshot keeps its alarms, as with etcd.
+    for (name, has_alarm) in [("saved", true), ("exported", false)] {
+        let (file, dir) = (site.text(&format!("{name}.db")), site.text(name));
+        let output = drystone(&["utl", "snapshot", "restore", &file, "--data-dir", &dir]);
+        let said = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.success(), "{said}");
+        assert_eq!(said.contains("alarm disarm"), has_alarm, "{said}");
+    }
+    site.start(3, &[3], &[]);
+    assert_eq!(site.ask(3, "alarm list").trim(), "");
+    site.put(3, "e");
+}
+
+#[test]
+fn the_doctor_tries_a_write_and_leaves_nothing() {
+    let site = Site::new();
+    let doctor = |url: &str| {
+        let (url, data) = (format!("--backup-url={url}"), site.text("m0"));
+        String::from_utf8(drystone(&["utl", "doctor", &url, "--data-dir", &data]).stdout).unwrap()
+    };
+    fs::create_dir(site.path("archive")).unwrap();
+    has(&doctor(&site.url()), "ok       backup: the archive is empty");
+    assert_eq!(fs::read_dir(site.path("archive")).unwrap().count(), 0);
+    // The longest path has 4,095 bytes, so not even root can create a file in this directory.
+    let mut deep = site.text("deep");
+    while deep.len() < 4_080 {
+        deep += &format!("/{}", "d".repeat(200.min(4_080 - deep.len())));
+    }
+    fs::create_dir_all(&deep).unwrap();
+    has(&doctor(&format!("file://{deep}")), "problem  backup: the archive cannot be written");
 }
 
 #[test]
