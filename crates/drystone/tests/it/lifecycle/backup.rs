@@ -285,6 +285,38 @@ fn a_stop_of_all_members_archives_the_last_writes() {
 }
 
 #[test]
+fn a_leader_that_was_frozen_does_not_contradict_the_times_of_the_next_one() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start_archiving(*n, ALL, &[]));
+    site.archived(1, 1);
+    let leader_among = |site: &Site, members: &[usize]| {
+        let leads = |n: &usize| site.ask(*n, "endpoint status").split(", ").nth(8) == Some("true");
+        site.awaited(|| members.iter().copied().find(leads).ok_or("no leader".to_owned()))
+    };
+    site.put(0, "a");
+    let old = leader_among(&site, ALL);
+    let others = [(old + 1) % 3, (old + 2) % 3];
+    // The followers acknowledge this write only when its leader is frozen.
+    site.signal("STOP", &others);
+    site.ctl(old, "put b v --command-timeout=300ms").unwrap_err();
+    site.signal("STOP", &[old]);
+    site.signal("CONT", &others);
+    let new = leader_among(&site, &others);
+    site.put(new, "c");
+    let revision = 1 + i64::try_from(site.keys(new).len()).unwrap();
+    // A moment at which the new leader has archived that, and idles.
+    let time = site.awaited(|| {
+        let time = format!("--to-time=@{:.3}", UNIX_EPOCH.elapsed().unwrap().as_secs_f64());
+        std::thread::sleep(std::time::Duration::from_secs(2));
+        site.revision_at(&[&time]).map(|_| time)
+    });
+    site.signal("CONT", &[old]);
+    site.ask(old, "get c");
+    site.terminate_all(ALL);
+    assert_eq!(site.revision_at(&[&time]), Ok(revision));
+}
+
+#[test]
 fn a_follower_notices_that_the_directory_is_not_shared() {
     let mut site = Site::new();
     for n in 0..2 {

@@ -43,7 +43,8 @@ impl Adaptive {
     async fn remove(&self, paths: Vec<Path>) -> Vec<Result<Path>> {
         if !self.lacks_bulk_delete.load(Ordering::Relaxed) {
             let outcomes = remove_from(&self.usual, paths.clone()).await;
-            if are_gone(&outcomes) {
+            // Here "not found" may be about the request itself.
+            if outcomes.iter().all(Result::is_ok) {
                 return outcomes;
             }
         }
