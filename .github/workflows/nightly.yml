@@ -62,7 +62,11 @@ jobs:
           module() { go mod download -json "github.com/$1/$1@$2" | jq -r .Dir; }
           certificates=$(module cert-manager v1.19.1)/deploy/crds
           monitoring=$(module prometheus-operator v0.85.0)/example/prometheus-operator-crd
-          sudo env "PATH=$PWD/target/debug:$PATH" target/chart deploy/helm/drystone \
+          released=ebe9da66411208a6cad91efa85d8c32681b26483
+          git fetch --depth=1 origin $released
+          git archive $released deploy | tar -x -C "$RUNNER_TEMP"
+          sudo env "PATH=$PWD/target/debug:$PATH" target/chart \
+            -previous "$RUNNER_TEMP/deploy/helm/drystone" deploy/helm/drystone \
             "$certificates"/*_certificates.yaml "$monitoring"/*_{servicemonitors,prometheusrules}.yaml
       - if: failure()
         run: sudo sh -c 'tail -n 50 /tmp/drystone-chart-*/*.log'

@@ -1,21 +1,30 @@
 # 1 to 7 members. Change it with `helm upgrade`, not with `kubectl scale`.
 replicas: 3
 
+# The name of the Service, and the prefix of the pods. Fixed at installation. Default: RELEASE-drystone.
+fullnameOverride: ""
+
+# Upgrades up to this revision of the release may restart pods even if that ends the quorum.
+allowOutageUntilRevision: 0
+
 image:
-  # Required: the image's name with its registry, without tag or digest.
+  # Required: the image's name with its registry, without tag or digest. global.imageRegistry
+  # replaces the registry, unless the release already pulls from this repository.
   repository: ""
   # Default: the chart's appVersion.
   tag: ""
   # sha256:... If set, it selects the image, whatever the tag.
   digest: ""
   pullPolicy: IfNotPresent
-  # Names of Secrets.
+  # Names of Secrets. Those of global.imagePullSecrets are added.
   pullSecrets: []
 
 # Fixed at installation. Without a className, the default storage class is used.
 storage:
   size: 10Gi
   className: ""
+  # For tests, with replicas=1: no volume. All data ends with the pod, also in an upgrade.
+  ephemeral: false
 
 autoCompaction:
   # periodic, with a duration, or revision, with a number. A retention of 0 keeps all history.
@@ -43,7 +52,7 @@ backup:
   # A Secret with 64 hexadecimal digits in the key `key`. Turns encryption on.
   keySecret: ""
 
-# What a new cluster begins with. An existing cluster ignores it.
+# What a new cluster begins with. It is refused for a release that has a cluster already.
 restore:
   # The backup.url and backup.keySecret of another release.
   url: ""
@@ -57,6 +66,9 @@ restore:
 clusterDomain: cluster.local
 
 service:
+  # ClusterIP, NodePort or LoadBalancer. Turn on TLS and authentication before you open it.
+  type: ClusterIP
+  annotations: {}
   # Default: all that the Kubernetes cluster has. Examples: [IPv6], [IPv6, IPv4]
   ipFamilies: []
 
@@ -91,6 +103,8 @@ serviceAccountAnnotations: {}
 
 # Whether members must be on different nodes: required or preferred.
 antiAffinity: required
+# As in a pod. A podAntiAffinity here replaces antiAffinity. The hooks get only the nodeAffinity.
+affinity: {}
 nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []

@@ -1,30 +1,73 @@
 #!/bin/bash
 # The Jobs that run before (`pre`) and after (`post`) Helm changes the StatefulSet.
+#
+# `pre` removes a voter only while every member that stays serves, and refuses a rolling restart that
+# would end a quorum. Helm may skip `post`, so it only waits, reports, and removes surplus learners.
+# A failed hook leaves a rollback pending, so a rollback fails only where it would do harm.
 # shellcheck source-path=SCRIPTDIR
 source "${0%/*}/common.sh"
 
-serves() {
-    ETCDCTL_ENDPOINTS=$SCHEME://$(host "$1"):2379 drystone ctl get health >/dev/null && return
+# The Secret is optional for `pre`, and ctl would ask for the password.
+if [[ ! -v ETCDCTL_PASSWORD ]]; then
+    unset ETCDCTL_USER
+fi
+
+# Either port may be closed to this Job: by a network policy, or for lack of a certificate.
+is_up() { is_ready "$1" || has_quorum "$(client_url "$1")"; }
+
+reads() { ctl_at "$(client_url "$1")" get health >/dev/null; }
+
+await_pod() {
+    if is_ready "$1" || reads "$1"; then
+        return 0
+    fi
     echo "waiting for $CLUSTER-$1"
     return 1
 }
 
-has_quorum() {
-    list_members && return
+await_quorum() {
+    local n
+    has_quorum "$service" && return
+    for ((n = 0; n < REPLICAS; n++)); do
+        if is_ready "$n"; then
+            echo "$CLUSTER-$n is ready, but $service does not answer: ${answer##*$'\n'}"
+            return 1
+        fi
+    done
     echo "waiting for a quorum. If no pod was ready before this upgrade, replace them all:"
-    echo "  kubectl delete pod -n ${DOMAIN%%.*} $(seq -s ' ' -f "$CLUSTER-%g" 0 $((REPLICAS - 1)))"
+    echo "  kubectl delete pod -n $namespace $(seq -s ' ' -f "$CLUSTER-%g" 0 $((REPLICAS - 1)))"
     return 1
+}
+
+# Whether pod $1 serves as the member that `list_members` found at its URL.
+serves_as_member() {
+    has_quorum "$(client_url "$1")" && [[ $member_id == "${ids[$1]}" ]] && reads "$1"
+}
+
+none_has_data() {
+    local n
+    for ((n = 0; n < REPLICAS; n++)); do
+        reports_no_data "$n" || return
+    done
 }
 
 # Removes at most one member, and succeeds if there was none to remove.
 remove_surplus() {
     local n surplus=()
+    if ! has_quorum "$service"; then
+        # An install that could not schedule all pods has founded nothing.
+        [[ -z ${FOUNDED-} ]] && none_has_data && return
+        echo "a scale-down needs a quorum: ${answer##*$'\n'}"
+        return 1
+    fi
+    ! is_refused || exit 1
     list_members || return
     for n in "${!ids[@]}"; do
-        if ((n < REPLICAS)); then
-            serves "$n" || return
-        else
+        if ((n >= REPLICAS)); then
             surplus+=("${ids[n]}")
+        elif ! serves_as_member "$n"; then
+            echo "waiting for $CLUSTER-$n"
+            return 1
         fi
     done
     ((${#surplus[@]} < ${#ids[@]})) || fail "none of the first $REPLICAS pods is a member"
@@ -35,33 +78,74 @@ remove_surplus() {
     ((${#surplus[@]} == 0))
 }
 
-enable_auth() {
-    local status
-    status=$(ctl auth status) || return
-    [[ $status != *"Status: true"* ]] || return 0
-    # Restored data may have a root with another password.
-    ctl user delete root &>/dev/null
-    ctl user add root "--new-user-password=$ETCDCTL_PASSWORD" &&
-        ctl user grant-role root root && ctl auth enable
+# The StatefulSet replaces pods from the last to the first, and waits only for those it has replaced.
+# So a pod that is down stays down while every later one restarts.
+restart_keeps_quorum() {
+    local n serving=0 voters=$REPLICAS down=()
+    for ((n = REPLICAS - 1; n >= 0; n--)); do
+        if is_up "$n"; then
+            serving=$((serving + 1))
+        elif ((serving > 0)); then
+            down+=("$CLUSTER-$n")
+        fi
+    done
+    if ((serving == 0)); then
+        # Without a quorum the upgrade may be the repair.
+        ((${READY_PODS-0} > 0)) || return 0
+        echo "Kubernetes had $READY_PODS ready pods, but this Job reaches none: ${answer##*$'\n'}"
+    else
+        # Voters without a pod never return.
+        if list_members 2>/dev/null; then
+            for n in "${!ids[@]}"; do
+                if ((n >= REPLICAS)) && [[ ${is_learner[n]} == false ]]; then
+                    voters=$((voters + 1))
+                    down+=("$CLUSTER-$n")
+                fi
+            done
+        fi
+        if ((${#down[@]} == 0 || 2 * (voters - ${#down[@]} - 1) > voters)); then
+            return 0
+        fi
+        echo "this change restarts the pods, which would end the quorum. Not serving: ${down[*]}"
+    fi
+    if [[ -v NEXT_REVISION ]]; then
+        echo "  to accept an outage, add --set allowOutageUntilRevision=$NEXT_REVISION"
+    fi
+    return 1
 }
 
 pre() {
-    # Other upgrades must work without a quorum: they may be the repair.
+    # Argo CD runs this hook before the first install too.
+    [[ -v APPLIED_REPLICAS ]] || return 0
     if ((REPLICAS < APPLIED_REPLICAS)); then
         retry 120 remove_surplus
+    elif ((REPLICAS > APPLIED_REPLICAS)) || [[ ! -v TEMPLATE ]]; then
+        # New pods need root to join. So does `post` of a chart that sets no TEMPLATE.
+        if has_quorum "$service" && is_refused; then
+            exit 1
+        fi
+    fi
+    if [[ ${TEMPLATE-new} != "${APPLIED_TEMPLATE-old}" && ${ALLOW_OUTAGE-} != true ]]; then
+        retry 20 restart_keeps_quorum
     fi
 }
 
 post() {
     local n
     [[ -n ${ETCDCTL_PASSWORD-unused} ]] || fail "the password in auth.rootSecret is empty"
-    retry 3600 has_quorum
-    if [[ -v ETCDCTL_USER ]]; then
-        retry 3600 enable_auth
+    retry 3600 await_quorum
+    # The pods do this when they start, but an upgrade need not restart them.
+    if has_root_secret; then
+        retry 3600 enable_auth "$service"
+    fi
+    # A rollback has no NEXT_REVISION. It cannot take back a change of authentication.
+    if is_refused && [[ -v NEXT_REVISION ]]; then
+        exit 1
     fi
     for ((n = 0; n < REPLICAS; n++)); do
-        retry 3600 serves "$n"
+        retry 3600 await_pod "$n"
     done
+    ! is_refused >/dev/null || return 0
     # A pod may have added itself as a learner during a scale-down.
     retry 120 list_members
     for n in "${!ids[@]}"; do

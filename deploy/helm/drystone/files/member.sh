@@ -1,41 +1,84 @@
 #!/bin/bash
 # `prepare [RESTORE ARGUMENTS]` is the init container, and `run [FLAGS]` the server's container.
 # Pod 0 founds or restores the cluster alone. Every other pod joins it as a learner.
+#
+# Helm skips its post hooks after any failure, so nothing here depends on them to be safe. Pod 0
+# founds a cluster only when every other pod reports an empty volume; a silent pod may have data.
+# Data is moved only when a quorum of its own cluster says that its member was removed. With
+# auth.rootSecret, the server opens its ports for clients only when authentication is on.
 # shellcheck source-path=SCRIPTDIR
 source "${0%/*}/common.sh"
+source "${0%/*}/volume.sh"
 
-own=${POD##*-}
-volume=/var/lib/drystone
-data=$volume/data
-identity=$data/member/identity.json
-own_flags=("--name=$POD" "--initial-advertise-peer-urls=$(peer_url "$own")")
-# The random token gives each cluster its own id, so that volumes of another one are recognized.
-founder_flags=("--initial-cluster=$POD=$(peer_url 0)" "--initial-cluster-token=$SRANDOM$SRANDOM")
+loopback=http://127.0.0.1:2379
+# The process id of a server that runs in the background.
+helper=''
+
+stop_helper() {
+    if [[ -n $helper ]]; then
+        kill "$helper" 2>/dev/null || true
+        wait "$helper" || true
+        helper=''
+    fi
+}
+trap stop_helper EXIT
+
+# Answers `reports_no_data` of other pods. The image has no other HTTP server, so this is a
+# Drystone in a temporary directory, of which only the health checks can be reached.
+report_no_data() {
+    if [[ -e $data ]] || has_earlier_data || kill -0 "$helper" 2>/dev/null; then
+        return
+    fi
+    env -i "PATH=$PATH" drystone "--data-dir=$(mktemp -d)/data" --log-level=error \
+        --listen-client-urls=http://127.0.0.1:2383 --advertise-client-urls=http://127.0.0.1:2383 \
+        --listen-peer-urls=http://127.0.0.1:2384 "--listen-metrics-urls=http://0.0.0.0:$no_data_port" &
+    helper=$!
+}
 
 may_found() {
     local n
-    [[ $own == 0 && -z ${FOUNDED-} ]] || return
-    # An installation that timed out may have a cluster without FOUNDED.
+    if [[ $own != 0 || -n ${FOUNDED-} ]] || has_earlier_data; then
+        echo "$POD has no data, and waits for a quorum of the other members: ${answer##*$'\n'}"
+        return 1
+    fi
     for n in {1..6}; do
-        if timeout 2 bash -c ": </dev/tcp/$(host "$n")/2380" 2>/dev/null; then
+        if is_running "$n"; then
+            echo "$POD has no data, and waits for a quorum of the other members: $CLUSTER-$n has data"
+            return 1
+        elif ((n < REPLICAS || n < ${VOLUMES-0})) && ! reports_no_data "$n"; then
+            echo "$POD founds no cluster until $CLUSTER-$n runs and reports an empty volume"
             return 1
         fi
     done
 }
 
 check_cluster_id() {
-    local cluster
-    [[ -e $identity ]] || return 0
-    cluster=$(ctl member list --write-out=fields | sed -n 's/^"ClusterID" : //p') || return
-    grep -q "\"$(printf %x "$cluster")\"" "$identity" ||
-        fail "the volume data-$POD has data of another cluster; to join, delete it and the pod"
+    local own_cluster
+    own_cluster=$(owner cluster "$data") || fail "cannot read $identity"
+    [[ $own_cluster == "$cluster_id" ]] ||
+        fail "the volume data-$POD has data of another cluster ($own_cluster) than the ready pods" \
+            "($cluster_id). Either may be the only copy of your data, so delete nothing yet:" \
+            "see \"Two clusters\" in the chart's README"
+}
+
+move_removed_data() {
+    local own_member
+    own_member=$(owner member "$data") || fail "cannot read $identity"
+    if grep -q "^$own_member," <<<"$members"; then
+        fail "$POD is member $own_member, but with another peer URL than $(peer_url "$own"):" \
+            "was TLS or clusterDomain changed?"
+    fi
+    if [[ -e $removed && $(owner cluster "$removed") != "$cluster_id" ]]; then
+        fail "$removed is not an earlier copy of this cluster's data; save it, and remove it"
+    fi
+    echo "this member was removed; moving its data to $removed"
+    rm -rf "$removed" && mv "$data" "$removed" || exit
 }
 
 add_as_learner() {
     ((own < REPLICAS)) || fail "$POD does not join: the release has replicas=$REPLICAS"
     if [[ -e $identity ]]; then
-        echo "this member was removed; moving its data to $volume/removed"
-        rm -rf "$volume/removed" && mv "$data" "$volume/removed" || exit
+        move_removed_data
     fi
     was_added=true
     ctl member add "$POD" --learner "--peer-urls=$(peer_url "$own")"
@@ -44,18 +87,28 @@ add_as_learner() {
 # Succeeds when the server can start, and sets `state`.
 find_cluster() {
     state=existing
-    if list_members; then
-        check_cluster_id || return
-        [[ -v ids[own] ]] || add_as_learner
-    elif may_found; then
-        state=new
+    if has_quorum "$service"; then
+        stop_helper
+        if [[ -e $identity ]]; then
+            check_cluster_id
+        fi
+        if list_members && { [[ -v ids[own] ]] || add_as_learner; }; then
+            return 0
+        fi
+        # A member needs no password to start, or to replace itself with --auto-join.
+        is_refused
     elif [[ ! -e $identity ]]; then
-        echo "$POD has no data, and waits for a quorum of the other members"
-        return 1
+        if may_found; then
+            state=new
+        else
+            report_no_data
+            return 1
+        fi
     fi
 }
 
 promote() {
+    ! is_ready "$own" || return 0
     # An unstarted voter that lost its data would return under its old id, without its votes.
     list_members && [[ ${statuses[own]-} == started ]] || return
     # After a lost volume, the entry is that of the old member until --auto-join has replaced it.
@@ -63,19 +116,61 @@ promote() {
     [[ ${is_learner[own]} == false ]] || ctl member promote "${ids[own]}"
 }
 
+enable_auth_through_helper() {
+    kill -0 "$helper" 2>/dev/null || fail "the server ended before authentication was on"
+    # A learner cannot answer for itself.
+    ETCDCTL_CACERT='' ETCDCTL_CERT='' ETCDCTL_KEY='' enable_auth $loopback || enable_auth "$service"
+}
+
+# Returns when authentication is on. Takes the server's flags: the quorum may need this member.
+require_auth() {
+    local flag private=()
+    if ! enable_auth "$service"; then
+        echo "$POD serves no clients until it has a quorum, and authentication is on"
+        for flag in "$@"; do
+            if [[ ! $flag =~ ^--listen-(client|metrics)-urls= ]]; then
+                private+=("$flag")
+            fi
+        done
+        drystone "${private[@]}" "--listen-client-urls=$loopback" &
+        helper=$!
+        retry 86400 enable_auth_through_helper
+        stop_helper
+    fi
+    touch "$auth_enabled"
+}
+
+# checks.yaml cannot see the variables of extraEnvFrom, or what is in a volume.
+check_setup() {
+    [[ ${ETCD_FORCE_NEW_CLUSTER:-false} =~ ^(0|f|F|false|False|FALSE)$ ]] ||
+        fail "ETCD_FORCE_NEW_CLUSTER would make each pod a cluster of its own: remove it"
+    [[ -z ${ETCD_CONFIG_FILE-} ]] ||
+        fail "ETCD_CONFIG_FILE would replace all flags of the chart: remove it"
+    [[ -e $identity || ! -e $data/member/snap/db ]] ||
+        fail "the volume data-$POD has data of etcd: use another name, and restore a snapshot"
+}
+
 prepare() {
+    # An init container has no probes that would end it.
+    if [[ ,${STOPPED-}, == *,$POD,* ]]; then
+        echo "$POD stays stopped: it is named in the ConfigMap $CLUSTER-stopped"
+        sleep infinity &
+        wait
+    fi
+    check_setup
     retry 300 find_cluster
+    stop_helper
     if [[ $state == new && $# -gt 0 && ! -e $data ]]; then
-        rm -rf "$volume/restoring"
-        drystone utl "$@" "--data-dir=$volume/restoring" "${own_flags[@]}" "${founder_flags[@]}"
-        mv "$volume/restoring" "$data"
-        sync "$volume"
+        restore "$@"
+        use_restored
     fi
 }
 
 run() {
     local n peers='' flags=("${founder_flags[@]}")
+    check_setup
     retry 300 find_cluster
+    stop_helper
     # Only a container that started after its learner was added may promote it. Then a concurrent
     # scale-down either finds the learner and removes it, or has already lowered REPLICAS.
     [[ ! -v was_added ]] || fail "added as a learner; restarting"
@@ -84,12 +179,18 @@ run() {
             peers+=,$CLUSTER-$n=$(peer_url "$n")
         done
         flags=("--initial-cluster=${peers#,}" --initial-cluster-state=existing --auto-join)
-        if ((own < REPLICAS)); then
-            retry 86400 promote &
-        fi
     fi
-    exec drystone "--data-dir=$data" "${own_flags[@]}" "${flags[@]}" \
-        "--advertise-client-urls=$SCHEME://$(host "$own"):2379" "$@"
+    flags+=("--data-dir=$data" "${own_flags[@]}" "--advertise-client-urls=$(client_url "$own")" "$@")
+    if [[ $state == new ]] || ! has_root_secret; then
+        rm -f "$auth_enabled"
+    fi
+    if has_root_secret && [[ ! -e $auth_enabled ]]; then
+        require_auth "${flags[@]}"
+    fi
+    if [[ $state == existing ]] && ((own < REPLICAS)); then
+        retry 86400 promote &
+    fi
+    exec drystone "${flags[@]}"
 }
 
 "$@"

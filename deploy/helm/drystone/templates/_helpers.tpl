@@ -1,5 +1,7 @@
 {{- define "drystone.name" -}}
-{{ .Release.Name }}{{ if not (contains .Chart.Name .Release.Name) }}-{{ .Chart.Name }}{{ end }}
+{{- with .Values.fullnameOverride }}{{ . }}
+{{- else }}{{ .Release.Name }}{{ if not (contains .Chart.Name .Release.Name) }}-{{ .Chart.Name }}{{ end }}
+{{- end }}
 {{- end }}
 
 {{- define "drystone.domain" -}}
@@ -30,7 +32,47 @@ app.kubernetes.io/component: member
 
 {{/* Recorded in the StatefulSet, because the API server rewrites sizes: 1.5Gi becomes 1536Mi. */}}
 {{- define "drystone.storage" -}}
+{{- if .Values.storage.ephemeral -}}
+storage.ephemeral=true
+{{- else -}}
 storage.size={{ .Values.storage.size }},storage.className={{ .Values.storage.className | default "" }}
+{{- end }}
+{{- end }}
+
+{{/* The StatefulSet as it is now, as JSON. Empty before the install, and in `helm template`. */}}
+{{- define "drystone.installed" -}}
+{{ lookup "apps/v1" "StatefulSet" .Release.Namespace (include "drystone.name" .) | toJson }}
+{{- end }}
+
+{{/* The container `prepare` of that StatefulSet, as JSON. */}}
+{{- define "drystone.installedContainer" -}}
+{{ include "drystone.installed" . | fromJson | dig "spec" "template" "spec" "initContainers" (list dict) | first | toJson }}
+{{- end }}
+
+{{/* One more than the last ordinal whose claim may have data. A pending claim has never had a volume. */}}
+{{- define "drystone.volumes" -}}
+{{- $count := 0 }}
+{{- range until 7 }}
+  {{- $claim := lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" (include "drystone.name" $) .) }}
+  {{- $isOwn := eq (dig "metadata" "labels" "app.kubernetes.io/name" "" $claim) $.Chart.Name }}
+  {{- if and $isOwn (ne (dig "status" "phase" "" $claim) "Pending") }}
+    {{- $count = add1 . }}
+  {{- end }}
+{{- end }}
+{{- $count }}
+{{- end }}
+
+{{/* global.imageRegistry replaces the registry, unless the release already pulls from image.repository. */}}
+{{- define "drystone.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- with (.Values.global | default dict).imageRegistry }}
+  {{- $installed := (include "drystone.installedContainer" $ | fromJson).image | default "" }}
+  {{- if not (hasPrefix (print $repository ":") $installed) }}
+    {{- $repository = print (trimSuffix "/" .) "/" (regexReplaceAll "^([^/]*[.:][^/]*|localhost)/" $repository "") }}
+  {{- end }}
+{{- end }}
+{{- $tagged := print $repository ":" (.Values.image.tag | default .Chart.AppVersion) }}
+{{- list $tagged .Values.image.digest | compact | join "@" }}
 {{- end }}
 
 {{/* Takes the values and a path or file URL. Gives the innermost of extraVolumeMounts that holds it, as JSON. */}}
@@ -62,10 +104,8 @@ metadata:
 {{ replace "$" "$$" . | quote }}
 {{- end }}
 
-{{/* What the pods of members and hooks share. More volumes may follow it. */}}
+{{/* What the pods of members and hooks share. */}}
 {{- define "drystone.pod" -}}
-{{- $name := include "drystone.name" . -}}
-serviceAccountName: {{ $name }}
 automountServiceAccountToken: false
 # A Service named etcd would otherwise set ETCD_ variables.
 enableServiceLinks: false
@@ -73,20 +113,21 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
 priorityClassName: {{ quote .Values.priorityClassName }}
-{{- with .Values.image.pullSecrets }}
+{{- $secrets := .Values.image.pullSecrets | default list }}
+{{- range (.Values.global | default dict).imagePullSecrets }}
+  {{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)).name }}
+{{- end }}
+{{- with uniq $secrets }}
 imagePullSecrets:
   {{- range . }}
   - name: {{ quote . }}
   {{- end }}
 {{- end }}
-volumes:
-  - {name: scripts, configMap: {name: {{ $name }}}}
 {{- end }}
 
 {{/* What all containers share. More mounts may follow it. */}}
 {{- define "drystone.container" -}}
-{{- $tagged := print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) -}}
-image: {{ list $tagged .Values.image.digest | compact | join "@" | quote }}
+image: {{ include "drystone.image" . | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
 securityContext:
@@ -100,13 +141,20 @@ volumeMounts:
   {{- end }}
 {{- end }}
 
+{{/* Takes the context, and whether the container starts without the Secret of auth.rootSecret. */}}
 {{- define "drystone.env" -}}
+{{- $isSecretOptional := last . }}
+{{- with first . }}
 {{- $name := include "drystone.name" . -}}
 - {name: CLUSTER, value: {{ $name }}}
 - {name: DOMAIN, value: {{ include "drystone.domain" . }}}
 - {name: SCHEME, value: {{ include "drystone.scheme" . }}}
 - name: REPLICAS
   valueFrom: {configMapKeyRef: {name: {{ $name }}-replicas, key: replicas}}
+{{- if not .Values.storage.ephemeral }}
+- name: FOUNDED
+  valueFrom: {configMapKeyRef: {name: {{ $name }}-founded, key: founded, optional: true}}
+{{- end }}
 {{- if eq (include "drystone.scheme" .) "https" }}
 - {name: ETCDCTL_CACERT, value: /etc/drystone/server/ca.crt}
 - {name: ETCDCTL_CERT, value: /etc/drystone/server/tls.crt}
@@ -115,7 +163,8 @@ volumeMounts:
 {{- with .Values.auth.rootSecret }}
 - {name: ETCDCTL_USER, value: root}
 - name: ETCDCTL_PASSWORD
-  valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password}}
+  valueFrom: {secretKeyRef: {name: {{ quote . }}, key: password, optional: {{ $isSecretOptional }}}}
+{{- end }}
 {{- end }}
 {{- end }}
 
@@ -125,11 +174,13 @@ volumeMounts:
 resources: {{ toJson .Values.resources }}
 envFrom: {{ toJson .Values.extraEnvFrom }}
 env:
-  {{- include "drystone.env" . | nindent 2 }}
+  {{- include "drystone.env" (list . false) | nindent 2 }}
   - name: POD
     valueFrom: {fieldRef: {fieldPath: metadata.name}}
-  - name: FOUNDED
-    valueFrom: {configMapKeyRef: {name: {{ $name }}-founded, key: founded, optional: true}}
+  - name: VOLUMES
+    valueFrom: {configMapKeyRef: {name: {{ $name }}-replicas, key: volumes, optional: true}}
+  - name: STOPPED
+    valueFrom: {configMapKeyRef: {name: {{ $name }}-stopped, key: pods, optional: true}}
   - {name: ETCDCTL_ENDPOINTS, value: "$(SCHEME)://$(POD).$(CLUSTER)-peers.$(DOMAIN):2379"}
   {{- range .Values.extraEnv }}
   - {{ toJson . }}
@@ -140,4 +191,9 @@ env:
   {{- range .Values.extraVolumeMounts }}
   - {{ toJson . }}
   {{- end }}
+{{- end }}
+
+{{/* Tells the hook `pre` whether the members will restart. To Kubernetes, all empty values are the same. */}}
+{{- define "drystone.podChecksum" -}}
+{{ regexReplaceAll `(?m): ?(null|""|\{\}|\[\])?$` (include "drystone.podTemplate" .) ":" | sha256sum }}
 {{- end }}

@@ -1,5 +1,8 @@
+{{- $name := include "drystone.name" . }}
+{{- $installed := include "drystone.installed" . | fromJson -}}
 # Changes before members are removed, so that their pods do not join again. As it is not in the pod
-# template, scaling restarts no member.
+# template, scaling restarts no member. It has the Jobs' scripts too, because `pre` runs before the
+# release's own ConfigMap is created or updated.
 apiVersion: v1
 kind: ConfigMap
 {{ include "drystone.metadata" (list . "-replicas") }}
@@ -8,6 +11,22 @@ kind: ConfigMap
     helm.sh/hook-weight: "-1"
 data:
   replicas: {{ quote .Values.replicas }}
+  volumes: {{ include "drystone.volumes" . | quote }}
+  {{- (.Files.Glob "files/{common,hook}.sh").AsConfig | nindent 2 }}
+---
+# What is true only now. A rollback runs the stored Jobs of an old revision, without this.
+apiVersion: v1
+kind: ConfigMap
+{{ include "drystone.metadata" (list . "-upgrade") }}
+  annotations:
+    helm.sh/hook: pre-upgrade,post-install,post-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+data:
+  NEXT_REVISION: {{ add1 .Release.Revision | quote }}
+  READY_PODS: {{ dig "status" "readyReplicas" 0 $installed | quote }}
+  ALLOW_OUTAGE: {{ le .Release.Revision (int .Values.allowOutageUntilRevision) | quote }}
+{{- if not .Values.storage.ephemeral }}
 ---
 # While this exists, no pod founds a cluster. Like the volumes, it outlasts the release.
 apiVersion: v1
@@ -20,6 +39,7 @@ data:
   founded: "true"
   endpoint: {{ include "drystone.endpoint" . }}
   replicas: {{ quote .Values.replicas }}
+{{- end }}
 {{- range $step, $events := dict "pre" "pre-upgrade,pre-rollback" "post" "post-install,post-upgrade,post-rollback" }}
 ---
 apiVersion: batch/v1
@@ -38,7 +58,16 @@ spec:
       annotations: {{ toJson $.Values.podAnnotations }}
     spec:
       restartPolicy: Never
+      {{- /* Argo CD runs `pre` before the first install too, when there is no such account. */}}
+      {{- if or (eq $step "post") $installed }}
+      serviceAccountName: {{ $name }}
+      {{- end }}
       {{- include "drystone.pod" $ | nindent 6 }}
+      {{- with ($.Values.affinity | default dict).nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
+      volumes:
+        - {name: scripts, configMap: {name: {{ $name }}-replicas}}
         {{- if eq (include "drystone.scheme" $) "https" }}
         # An upgrade may be what creates the certificate.
         - name: server
@@ -52,7 +81,12 @@ spec:
             requests: {cpu: 10m, memory: 32Mi}
             limits: {cpu: 500m, memory: 128Mi}
           env:
-            {{- include "drystone.env" $ | nindent 12 }}
+            {{- include "drystone.env" (list $ (eq $step "pre")) | nindent 12 }}
+            - {name: TEMPLATE, value: {{ include "drystone.podChecksum" $ | quote }}}
+            - name: APPLIED_TEMPLATE
+              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: template, optional: true}}
             - name: APPLIED_REPLICAS
-              valueFrom: {configMapKeyRef: {name: {{ include "drystone.name" $ }}, key: replicas}}
+              valueFrom: {configMapKeyRef: {name: {{ $name }}, key: replicas, optional: true}}
+          envFrom:
+            - configMapRef: {name: {{ $name }}-upgrade, optional: true}
 {{- end }}

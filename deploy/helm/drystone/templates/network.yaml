@@ -4,7 +4,13 @@
 apiVersion: v1
 kind: Service
 {{ include "drystone.metadata" (list $ .) }}
+  {{- if eq . "" }}
+  annotations: {{ toJson $.Values.service.annotations }}
+  {{- end }}
 spec:
+  {{- if eq . "" }}
+  type: {{ $.Values.service.type | default "ClusterIP" }}
+  {{- end }}
   selector: {{ $members }}
   ipFamilyPolicy: {{ eq ($.Values.service.ipFamilies | default list | len) 1 | ternary "SingleStack" "PreferDualStack" }}
   {{- with $.Values.service.ipFamilies }}
@@ -15,6 +21,7 @@ spec:
   {{- if eq . "-peers" }}
     - {name: peer, port: 2380}
     - {name: metrics, port: 2381}
+    - {name: no-data, port: 2382}
   clusterIP: None
   publishNotReadyAddresses: true
   {{- end }}
@@ -31,6 +38,9 @@ spec:
     - ports: [{port: 2380}]
       from:
         - podSelector: {matchLabels: {{ $members }}}
+    - ports: [{port: 2381}, {port: 2382}]
+      from:
+        - podSelector: {matchLabels: {{ include "drystone.labels" . | fromYaml | toJson }}}
     - ports: [{port: 2379}]
       from:
         - podSelector: {matchLabels: {{ include "drystone.labels" . | fromYaml | toJson }}}

@@ -3,7 +3,7 @@
 // Chart checks the Helm chart with real helm, kube-apiserver and kube-controller-manager, and runs
 // the pods as processes. It needs root, and in PATH those three, kubectl, drystone, ip and openssl.
 //
-//	chart CHART CRD_FILE...
+//	chart [-run REGEXP] [-previous CHART] CHART CRD_FILE...
 //
 // The files define Certificate, ServiceMonitor and PrometheusRule. Everything runs in private
 // network, mount and PID namespaces. After a failure the logs are kept.
@@ -11,11 +11,13 @@ package main
 
 import (
 	"bytes"
+	"flag"
 	"fmt"
 	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"time"
@@ -23,32 +25,63 @@ import (
 	"drystone/load/internal/kube"
 )
 
-var apiServer = kube.Server{Port: 21443}
+var (
+	apiServer = kube.Server{Port: 21443}
+	selected  = flag.String("run", "", "run only the checks whose names match")
+	previous  = flag.String("previous", "", "the chart of the last release, to upgrade from")
+)
+
+var checks = []struct {
+	name string
+	run  func()
+}{
+	{"checkBadValues", checkBadValues},
+	{"checkRendering", checkRendering},
+	{"checkCommonValues", checkCommonValues},
+	{"checkFailedInstall", checkFailedInstall},
+	{"checkInstallWithoutPostHooks", checkInstallWithoutPostHooks},
+	{"checkTooFewNodes", checkTooFewNodes},
+	{"checkRollingRestart", checkRollingRestart},
+	{"checkLostPassword", checkLostPassword},
+	{"checkRecovery", checkRecovery},
+	{"checkEphemeralRelease", checkEphemeralRelease},
+	{"checkUpgradeFromPrevious", checkUpgradeFromPrevious},
+	{"checkSecureRelease", checkSecureRelease},
+	{"checkScaling", checkScaling},
+}
 
 func main() {
-	if len(os.Args) < 3 {
-		log.Fatal("usage: chart CHART CRD_FILE...")
+	flag.Parse()
+	if flag.NArg() < 2 {
+		log.Fatal("usage: chart [-run REGEXP] [-previous CHART] CHART CRD_FILE...")
 	}
 	if os.Getpid() != 1 {
 		runIsolated()
 		return
 	}
 	startControlPlane()
-	for _, file := range os.Args[2:] {
+	for _, file := range flag.Args()[1:] {
 		sh(`kubectl create -f "$1"`, file)
 	}
 	go runNode()
-	checkBadValues()
-	checkRendering()
-	checkFailedInstall()
-	checkSecureRelease()
-	checkScaling()
+	for _, c := range checks {
+		if regexp.MustCompile(*selected).MatchString(c.name) {
+			log.Print(c.name)
+			c.run()
+		}
+	}
 	log.Print("passed")
 }
 
+func chart() string { return flag.Arg(0) }
+
 func runIsolated() {
 	cmd := exec.Command("unshare", "--net", "--pid", "--mount-proc", "--kill-child", must(os.Executable()))
-	for _, path := range os.Args[1:] {
+	cmd.Args = append(cmd.Args, "-run="+*selected)
+	if *previous != "" {
+		cmd.Args = append(cmd.Args, "-previous="+must(filepath.Abs(*previous)))
+	}
+	for _, path := range flag.Args() {
 		cmd.Args = append(cmd.Args, must(filepath.Abs(path)))
 	}
 	cmd.Dir, cmd.Stderr = must(os.MkdirTemp("", "drystone-chart-")), os.Stderr
@@ -65,7 +98,7 @@ func startControlPlane() {
 	sh(`mount -t tmpfs tmpfs /run
 		ip link set lo up
 		ip link add name pods address 02:00:00:00:00:01 up type bridge
-		ip address add 10.21.0.1/24 dev pods
+		ip address add 10.21.0.1/16 dev pods
 		ip address add fd21::1/64 dev pods nodad
 		mkdir bin volumes; touch hosts
 		install "$(command -v drystone)" bin; ln -s drystone bin/etcdctl

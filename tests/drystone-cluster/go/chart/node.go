@@ -43,6 +43,7 @@ type container struct {
 	Command, Args  []string
 	VolumeMounts   []struct{ Name, MountPath string }
 	ReadinessProbe struct{ HTTPGet struct{ Path string } }
+	EnvFrom        []struct{ ConfigMapRef struct{ Name string } }
 	Env            []struct {
 		Name, Value string
 		ValueFrom   struct {
@@ -90,8 +91,8 @@ func runNode() {
 }
 
 func (p *pod) start(number int) {
-	prefix := "/24"
-	p.address = fmt.Sprint("10.21.0.", number)
+	prefix := "/16"
+	p.address = fmt.Sprintf("10.21.%d.%d", number/256, number%256)
 	if useIPv6.Load() {
 		p.address, prefix = fmt.Sprint("fd21::", number), "/64 nodad"
 	}
@@ -121,6 +122,7 @@ func (p *pod) createVolumes() {
 		dir := "pods/" + p.Metadata.UID + "/" + volume.Name
 		if claim := volume.PersistentVolumeClaim.ClaimName; claim != "" {
 			sh(`mkdir -p -m 777 volumes/$1; ln -s ~/volumes/$1 $2`, claim, dir)
+			api("PATCH", "persistentvolumeclaims/"+claim+"/status", `{"status":{"phase":"Bound"}}`, nil)
 		} else {
 			sh(`mkdir -m 777 $1`, dir)
 		}
@@ -184,6 +186,11 @@ func (p *pod) command(ctx context.Context, c container, args []string) *exec.Cmd
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = 30 * time.Second
+	for _, source := range c.EnvFrom {
+		for name, value := range data(source.ConfigMapRef.Name, "") {
+			cmd.Env = append(cmd.Env, name+"="+value)
+		}
+	}
 	references := []string{"$$", "$"}
 	for _, env := range c.Env {
 		configMap, secret := env.ValueFrom.ConfigMapKeyRef, env.ValueFrom.SecretKeyRef
@@ -224,10 +231,18 @@ func (p *pod) setStatus(phase string, isReady bool) {
 
 // execIn is `kubectl exec` with a shell.
 func execIn(name, script string) (string, error) {
+	return execInContainer(name, script, func(p *pod) container { return p.Spec.Containers[0] })
+}
+
+func execInPrepare(name, script string) (string, error) {
+	return execInContainer(name, script, func(p *pod) container { return p.Spec.InitContainers[0] })
+}
+
+func execInContainer(name, script string, choose func(*pod) container) (string, error) {
 	found, ok := running.Load(name)
 	if !ok {
 		return "", fmt.Errorf("%s does not run", name)
 	}
 	p := found.(*pod)
-	return output(p.command(context.Background(), p.Spec.Containers[0], []string{"bash", "-ec", script}))
+	return output(p.command(context.Background(), choose(p), []string{"bash", "-ec", script}))
 }

@@ -7,7 +7,6 @@ import (
 	"log"
 	"os"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,58 +15,6 @@ import (
 
 const sharedVolume = "extraVolumes[0].name=shared,extraVolumes[0].persistentVolumeClaim.claimName=shared," +
 	"extraVolumeMounts[0].name=shared,extraVolumeMounts[0].mountPath=/shared,"
-
-func checkBadValues() {
-	for value, message := range map[string]string{
-		"replicas=0":                      "replicas",
-		"replicas=8":                      "replicas",
-		"replica=3":                       "not allowed",
-		"image.repository=":               "set image.repository",
-		"image.repository=r/d:v1":         "goes in image.tag",
-		"image.repository=r/d@sha256:0":   "in image.digest",
-		"image.tag=sha256:0":              "in image.digest",
-		"image.digest=0":                  "digest",
-		"restore.url=file:///a":           "none of extraVolumeMounts",
-		"restore.snapshot=/a":             "none of extraVolumeMounts",
-		"tls.peerSecret=a":                "set both",
-		"backup.retention=7d":             "retention",
-		"backup.url=file:///a":            "all members share",
-		"autoCompaction.mode=revision":    "must be a number",
-		"extraArgs={--force-new-cluster}": "extraArgs cannot",
-	} {
-		expectError(deploy("bad", value), message)
-	}
-	for _, path := range []string{
-		"/tmp/b", "/shared2", "/shared/../tmp", "/shared,extraVolumeMounts[0].readOnly=true",
-		"/shared/a/b,extraVolumes[1].name=e,extraVolumes[1].emptyDir.medium=Memory," +
-			"extraVolumeMounts[1].name=e,extraVolumeMounts[1].mountPath=/shared/a/",
-	} {
-		expectError(deploy("bad", sharedVolume+"backup.url=file://"+path), "all members share")
-	}
-}
-
-func checkRendering() {
-	empty := regexp.MustCompile(`(?m): ?(null|""|\{\}|\[\])?$`)
-	render := func(values string) (string, error) {
-		text, err := output(exec.Command("helm", "template", os.Args[1], "--set",
-			"image.repository=r:5000/d,backup.url=s3://b,restore.url=s3://a,tls.issuerRef.name=ca,"+values))
-		return empty.ReplaceAllString(text, ":"), err
-	}
-	digest := "sha256:" + strings.Repeat("0", 64)
-	expect(strings.Count(must(render("image.tag=v1,image.digest="+digest)), `"r:5000/d:v1@`+digest) == 4, "wrong image")
-
-	// The schema refuses a null, or it changes nothing, or it turns off one of these.
-	optional := regexp.MustCompile(`^resources|^podSecurityContext|url$|issuerRef$`)
-	usual := must(render(""))
-	const listKeys = `awk -F '[ :]+' '/^[a-z]/ {print top = $1} /^  [a-z]/ {print top "." $2}' "$1/values.yaml"`
-	for _, key := range strings.Fields(sh(listKeys, os.Args[1])) {
-		if text, err := render(key + "=null"); err != nil {
-			expectError(err, "specifications of the schema")
-		} else {
-			expect(text == usual || optional.MatchString(key), key, "=null changes the release")
-		}
-	}
-}
 
 // checkFailedInstall follows the hook's advice, and covers the hook's metadata and changes of storage.
 func checkFailedInstall() {
@@ -123,6 +70,8 @@ func checkSecureRelease() {
 	must(execIn("c-drystone-0", "etcdctl put later 1"))
 	wipe("c-drystone-0")
 	awaitMembers("c", 3, "kept", "later")
+	check(deploy("c", "monitoring.dashboard=true"))
+	expectError(deploy("c", "restore.args={--to-revision=2}"), "nothing would be restored")
 	check(deploy("d", common+"replicas=1,restore.snapshot=/shared/b.db"))
 	awaitMembers("d", 1, "kept")
 	sh(`helm uninstall c d; kubectl delete pvc data-d-drystone-0`)
@@ -150,10 +99,12 @@ func checkScaling() {
 	awaitMembers("a", 3, keys...)
 
 	log.Print("a pod gets the volume of another cluster")
+	check(deploy("other", "replicas=1"))
+	uninstall("other")
 	resume = suspend("a-drystone-2")
-	sh("cd volumes; rm -r data-a-drystone-2; mv data-d-drystone-0 data-a-drystone-2")
+	sh("cd volumes; rm -r data-a-drystone-2; mv data-other-drystone-0 data-a-drystone-2")
 	resume()
-	awaitLog("a-drystone-2", "data of another cluster")
+	awaitLog("a-drystone-2", "Either may be the only copy of your data, so delete nothing yet")
 	wipe("a-drystone-2")
 	awaitMembers("a", 3, keys...)
 
@@ -172,18 +123,29 @@ func checkScaling() {
 	awaitMembers("a", 3, keys...)
 
 	check(deploy("a", "autoCompaction.mode=revision,autoCompaction.retention=10000000", "--wait"))
-	sh("helm uninstall a && kubectl wait --for=delete --timeout=1m pod/a-drystone-{0,1,2}")
+	uninstall("a")
 	expectError(deploy("a", "replicas=1"), "have 3 members")
 	check(deploy("a", "replicas=3"))
 	awaitMembers("a", 3, keys...)
 }
 
 func deploy(release, values string, flags ...string) error {
+	return deployChart(chart(), release, values, flags...)
+}
+
+func deployChart(chart, release, values string, flags ...string) error {
 	log.Print("release ", release, ": ", values)
-	args := []string{"upgrade", "--install", "--reuse-values", "--timeout=3m", release, os.Args[1],
+	args := []string{"upgrade", "--install", "--reuse-values", "--timeout=3m", release, chart,
 		"--set", "image.repository=drystone," + values}
 	_, err := output(exec.Command("helm", append(args, flags...)...))
 	return err
+}
+
+func uninstall(release string) {
+	sh(`helm uninstall "$1"`, release)
+	await("the end of the pods", func() bool {
+		return sh(`kubectl get pod -o name -l app.kubernetes.io/component=member,app.kubernetes.io/instance=$1`, release) == ""
+	})
 }
 
 func expectError(err error, message string) {
@@ -191,7 +153,7 @@ func expectError(err error, message string) {
 }
 
 func awaitLog(name, text string) {
-	await(text, func() bool { return strings.Contains(sh("tail -3 $1.log", name), text) })
+	await(text, func() bool { return strings.Contains(sh("tail -3 $1.log || true", name), text) })
 }
 
 // awaitMembers waits until each pod sees exactly so many voters, and checks that it has the keys.
@@ -234,7 +196,7 @@ func suspend(names ...string) func() {
 	for _, name := range names {
 		unscheduled.Store(name, true)
 	}
-	sh(`kubectl delete pod --timeout=1m "$@"`, names...)
+	sh(`kubectl delete pod --ignore-not-found --timeout=1m "$@"`, names...)
 	return func() {
 		for _, name := range names {
 			unscheduled.Delete(name)

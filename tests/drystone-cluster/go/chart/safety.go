@@ -1,0 +1,240 @@
+//go:build linux
+
+// Checks in which a step fails or an operator errs. None may open the cluster, or cost data or a quorum.
+
+package main
+
+import (
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+)
+
+// checkInstallWithoutPostHooks covers a release whose install timed out, and that no upgrade has completed.
+func checkInstallWithoutPostHooks() {
+	sh(`kubectl create secret generic f --from-literal password=secret`)
+	resume := suspend("f-drystone-2")
+	expectError(deploy("f", "auth.rootSecret=f", "--wait", "--timeout=5s"), "not ready")
+	awaitLog("f-drystone-0", "founds no cluster until f-drystone-2")
+	resume()
+	awaitReady("f-drystone-0")
+	expectAuth("f-drystone-0")
+	awaitMembers("f", 3)
+	must(execIn("f-drystone-0", "etcdctl put kept 1"))
+	expect(len(data("f-drystone-founded", "")) == 0, "a post hook ran")
+	expectError(deploy("f", "clusterDomain=other"), "restore it as a new release")
+	expectError(deploy("f", "restore.url=s3://b"), "nothing would be restored")
+
+	log.Print("pod 0 comes back first, without its volume")
+	resume = suspend("f-drystone-1", "f-drystone-2")
+	wipe("f-drystone-0")
+	awaitLog("f-drystone-0", "founds no cluster until f-drystone-1")
+	expectError(deploy("f", "replicas=1"), "may have data")
+	resume()
+	awaitMembers("f", 3, "kept")
+
+	uninstall("f")
+	expectError(deploy("f", "replicas=1"), "may have data")
+	expectError(deploy("f", "restore.url=s3://b"), "nothing would be restored")
+}
+
+// checkTooFewNodes lowers the size of an install that could not found its cluster. Then it turns on
+// authentication in an upgrade whose post hooks never run.
+func checkTooFewNodes() {
+	resume := suspend("g-drystone-1", "g-drystone-2")
+	defer resume()
+	expectError(deploy("g", "replicas=3", "--wait", "--timeout=5s"), "not ready")
+	awaitLog("g-drystone-0", "founds no cluster")
+	upgrade := make(chan error)
+	go func() { upgrade <- deploy("g", "replicas=1") }()
+	await("the hook's advice", func() bool { return strings.Contains(hookLogs("g", "post"), "kubectl delete pod") })
+	sh("kubectl delete pod g-drystone-0")
+	check(<-upgrade)
+	must(execIn("g-drystone-0", "etcdctl put kept 1"))
+
+	sh(`kubectl create secret generic g --from-literal password=secret`)
+	resumeFirst := suspend("g-drystone-0")
+	await("that no pod is ready", func() bool { return readyPods("g") == "" })
+	expectError(deploy("g", "auth.rootSecret=g", "--wait", "--timeout=40s"), "not ready")
+	resumeFirst()
+	awaitReady("g-drystone-0")
+	expectAuth("g-drystone-0")
+	awaitMembers("g", 1, "kept")
+	uninstall("g")
+}
+
+func checkRollingRestart() {
+	check(deploy("h", "replicas=3"))
+
+	log.Print("a rollback repairs the last pod")
+	check(deploy("h", "podLabels.a=b", "--wait"))
+	// Whether this waits for the last pod depends on when the controller deletes it.
+	_ = deploy("h", "extraArgs={--wrong}", "--wait", "--timeout=30s")
+	awaitLog("h-drystone-2", "-wrong")
+	sh("helm rollback h 2 --wait")
+	awaitMembers("h", 3)
+
+	log.Print("no pod restarts while an earlier one is down")
+	resume := suspend("h-drystone-0")
+	before := memberPods("h")
+	expectError(deploy("h", "podLabels.a=c"), "pre-upgrade")
+	expect(strings.Contains(hookLogs("h", "pre"), "Not serving: h-drystone-0"), "the hook names no pod")
+	override := regexp.MustCompile(`allowOutageUntilRevision=\d+`).FindString(hookLogs("h", "pre"))
+	expect(override == "allowOutageUntilRevision=6", "the hook advises ", override)
+	expect(memberPods("h") == before, "a pod was replaced")
+	expectError(deploy("h", "podLabels.a=c,"+override, "--timeout=20s"), "post-upgrade")
+	await("a replaced pod", func() bool { return memberPods("h") != before })
+	await("the other pods", func() bool {
+		return sh(`kubectl get pod -l app.kubernetes.io/instance=h,app.kubernetes.io/component=member,a=c -o name | wc -l`) == "3"
+	})
+	awaitReady("h-drystone-1", "h-drystone-2")
+
+	log.Print("the override has expired, and a rollback is refused too")
+	before = memberPods("h")
+	expectError(deploy("h", "podLabels.a=d,"+override), "pre-upgrade")
+	_, err := output(exec.Command("helm", "rollback", "h", "1"))
+	expectError(err, "pre-rollback")
+	expect(memberPods("h") == before, "a pod was replaced")
+	resume()
+	awaitMembers("h", 3)
+	sh("helm rollback h 4 --wait")
+	check(deploy("h", "replicas=3"))
+	uninstall("h")
+}
+
+// checkLostPassword covers a rollback across auth.rootSecret, and a Secret with another password.
+func checkLostPassword() {
+	check(deploy("i", "replicas=3"))
+	must(execIn("i-drystone-0", "etcdctl put kept 1"))
+	sh(`kubectl create secret generic i --from-literal password=secret
+		kubectl create secret generic wrong --from-literal password=wrong`)
+	check(deploy("i", "auth.rootSecret=i", "--wait"))
+	sh("helm rollback i 1 --wait")
+	expectAuth("i-drystone-0")
+	wipe("i-drystone-1")
+	awaitReady("i-drystone-1")
+	must(execIn("i-drystone-1", "etcdctl --user root:secret get kept | grep kept"))
+
+	expectError(deploy("i", "replicas=1"), "pre-upgrade")
+	expectError(deploy("i", "replicas=5"), "pre-upgrade")
+	expect(strings.Contains(hookLogs("i", "pre"), "there is no password of root"), "pre names no cause")
+	expectError(deploy("i", "auth.rootSecret=wrong", "--wait"), "post-upgrade")
+	expect(strings.Contains(hookLogs("i", "post"), "is not that of root"), "post names no cause")
+	check(deploy("i", "auth.rootSecret=i", "--wait"))
+	awaitMembers("i", 3, "kept")
+	uninstall("i")
+}
+
+// checkRecovery follows the README after the loss of two volumes out of three.
+func checkRecovery() {
+	const recoverCluster = "bash /etc/drystone/scripts/recover.sh --bump-revision=1000 --mark-compacted"
+	check(deploy("j", "replicas=3"))
+	must(execIn("j-drystone-1", "etcdctl put kept 1"))
+	sh(`kubectl create configmap j-drystone-stopped --from-literal pods=j-drystone-1; kubectl delete pod j-drystone-1`)
+	awaitLog("j-drystone-1", "stays stopped")
+	_, err := execInPrepare("j-drystone-1", recoverCluster)
+	expectError(err, "j-drystone-0 runs")
+
+	resumeFirst := suspend("j-drystone-0")
+	resumeLast := suspend("j-drystone-2")
+	check(os.RemoveAll("volumes/data-j-drystone-0"))
+	resumeFirst()
+	awaitLog("j-drystone-0", "waits for a quorum")
+	_, err = execInPrepare("j-drystone-1", recoverCluster)
+	expectError(err, "nothing was changed")
+
+	check(os.RemoveAll("volumes/data-j-drystone-2"))
+	resumeLast()
+	must(execInPrepare("j-drystone-1", "drystone utl export /tmp/saved.db --data-dir /var/lib/drystone/data"))
+	await("the reports of empty volumes", func() bool {
+		_, err := execInPrepare("j-drystone-1", recoverCluster)
+		expect(err == nil || strings.Contains(err.Error(), "nothing was changed"), err)
+		return err == nil
+	})
+	sh(`kubectl delete configmap/j-drystone-stopped pod/j-drystone-1
+		drystone utl verify --data-dir volumes/data-j-drystone-1/before-recovery-*`)
+	awaitMembers("j", 3, "kept")
+
+	expectError(deploy("j", "fullnameOverride=etcd"), "the name is fixed")
+	expectError(deploy("j", "restore.url=s3://b"), "nothing would be restored")
+	uninstall("j")
+	expectError(deploy("j", "restore.url=s3://b"), "nothing would be restored")
+}
+
+// checkEphemeralRelease also covers what only the scripts can refuse.
+func checkEphemeralRelease() {
+	check(deploy("k", "replicas=1,storage.ephemeral=true,fullnameOverride=etcd,service.type=NodePort"))
+	sh(`kubectl delete pod etcd-0; test -z "$(kubectl get pvc -l app.kubernetes.io/instance=k -o name)"`)
+	awaitReady("etcd-0")
+	expectError(deploy("k", "storage.ephemeral=false"), "storage is fixed")
+	for _, name := range []string{"ETCD_FORCE_NEW_CLUSTER", "ETCD_CONFIG_FILE"} {
+		_, err := execIn("etcd-0", name+"=true bash /etc/drystone/scripts/member.sh run")
+		expectError(err, name+" would")
+	}
+	uninstall("k")
+
+	sh(`mkdir -p volumes/data-m-drystone-0/data/member/snap; touch volumes/data-m-drystone-0/data/member/snap/db`)
+	expectError(deploy("m", "replicas=1", "--wait", "--timeout=5s"), "not ready")
+	awaitLog("m-drystone-0", "has data of etcd")
+	uninstall("m")
+}
+
+// checkUpgradeFromPrevious keeps the old release's values, also those that a new one cannot have.
+func checkUpgradeFromPrevious() {
+	if *previous == "" {
+		log.Print("skipped: needs -previous")
+		return
+	}
+	sh(`kubectl create secret generic l --from-literal password=secret`)
+	check(deployChart(*previous, "l", "auth.rootSecret=l,global.imageRegistry=mirror.example,"+
+		"extraEnv[0].name=ETCD_STRICT_RECONFIG_CHECK,extraEnv[0].value=t"))
+	must(execIn("l-drystone-0", "etcdctl put kept 1"))
+	resume := suspend("l-drystone-0")
+	expectError(deploy("l", ""), "pre-upgrade")
+	resume()
+	awaitMembers("l", 3, "kept")
+
+	before := memberPods("l")
+	check(deploy("l", "", "--wait"))
+	for _, uid := range strings.Fields(before) {
+		expect(!strings.Contains(memberPods("l"), uid), "a pod was not replaced")
+	}
+	awaitMembers("l", 3, "kept")
+	expectAuth("l-drystone-0")
+	sh(`kubectl get statefulset l-drystone -o 'jsonpath={..image}' | grep '^drystone:'`)
+	sh("helm rollback l 1 --wait")
+	awaitMembers("l", 3, "kept")
+	uninstall("l")
+}
+
+func awaitReady(names ...string) {
+	for _, name := range names {
+		await(name, func() bool {
+			p, ok := running.Load(name)
+			return ok && p.(*pod).isReady.Load()
+		})
+	}
+}
+
+func expectAuth(name string) {
+	_, err := execIn(name, "unset ETCDCTL_USER ETCDCTL_PASSWORD; etcdctl put anyone wrote")
+	expectError(err, "user name is empty")
+}
+
+// memberPods returns the ids of a release's pods.
+func memberPods(release string) string {
+	return sh(`kubectl get pod -l app.kubernetes.io/component=member,app.kubernetes.io/instance=$1 \
+		-o 'jsonpath={.items[*].metadata.uid}'`, release)
+}
+
+// readyPods returns the StatefulSet's count, which is empty for none.
+func readyPods(release string) string {
+	return sh(`kubectl get statefulset $1-drystone -o 'jsonpath={.status.readyReplicas}'`, release)
+}
+
+func hookLogs(release, step string) string {
+	return sh(fmt.Sprintf("cat %s-drystone-%s-*.log || true", release, step))
+}
