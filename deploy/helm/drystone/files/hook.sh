@@ -17,12 +17,18 @@ is_up() { is_ready "$1" || has_quorum "$(client_url "$1")"; }
 
 reads() { ctl_at "$(client_url "$1")" get health >/dev/null; }
 
+# Takes a check and an ordinal.
 await_pod() {
-    if is_ready "$1" || reads "$1"; then
-        return 0
-    fi
-    echo "waiting for $CLUSTER-$1"
+    "$1" "$2" && return
+    echo "waiting for $CLUSTER-$2"
     return 1
+}
+
+await_pods() {
+    local n
+    for ((n = 0; n < REPLICAS; n++)); do
+        retry 3600 await_pod "$1" "$n"
+    done
 }
 
 await_quorum() {
@@ -42,6 +48,17 @@ await_quorum() {
 # Whether pod $1 serves as the member that `list_members` found at its URL.
 serves_as_member() {
     has_quorum "$(client_url "$1")" && [[ $member_id == "${ids[$1]}" ]] && reads "$1"
+}
+
+# Sets `access`, unless the cluster neither accepts nor refuses this Job.
+knows_access() {
+    if ctl user list &>/dev/null; then
+        access=granted
+    elif is_refused; then
+        access=refused
+    else
+        return 1
+    fi
 }
 
 none_has_data() {
@@ -65,9 +82,8 @@ remove_surplus() {
     for n in "${!ids[@]}"; do
         if ((n >= REPLICAS)); then
             surplus+=("${ids[n]}")
-        elif ! serves_as_member "$n"; then
-            echo "waiting for $CLUSTER-$n"
-            return 1
+        else
+            await_pod serves_as_member "$n" || return
         fi
     done
     ((${#surplus[@]} < ${#ids[@]})) || fail "none of the first $REPLICAS pods is a member"
@@ -138,14 +154,14 @@ post() {
     if has_root_secret; then
         retry 3600 enable_auth "$service"
     fi
-    # A rollback has no NEXT_REVISION. It cannot take back a change of authentication.
-    if is_refused && [[ -v NEXT_REVISION ]]; then
-        exit 1
+    retry 3600 knows_access
+    if [[ $access == refused ]]; then
+        # A rollback has no NEXT_REVISION. It cannot take back a change of authentication.
+        [[ ! -v NEXT_REVISION ]] || exit 1
+        await_pods is_up
+        return
     fi
-    for ((n = 0; n < REPLICAS; n++)); do
-        retry 3600 await_pod "$n"
-    done
-    ! is_refused >/dev/null || return 0
+    await_pods reads
     # A pod may have added itself as a learner during a scale-down.
     retry 120 list_members
     for n in "${!ids[@]}"; do

@@ -108,7 +108,6 @@ find_cluster() {
 }
 
 promote() {
-    ! is_ready "$own" || return 0
     # An unstarted voter that lost its data would return under its old id, without its votes.
     list_members && [[ ${statuses[own]-} == started ]] || return
     # After a lost volume, the entry is that of the old member until --auto-join has replaced it.

@@ -58,8 +58,8 @@ spec:
       annotations: {{ toJson $.Values.podAnnotations }}
     spec:
       restartPolicy: Never
-      {{- /* Argo CD runs `pre` before the first install too, when there is no such account. */}}
-      {{- if or (eq $step "post") $installed }}
+      {{- /* A tool that only renders, and so can list nothing, may run `pre` before this account exists. */}}
+      {{- if or (eq $step "post") (lookup "apps/v1" "StatefulSet" $.Release.Namespace "") }}
       serviceAccountName: {{ $name }}
       {{- end }}
       {{- include "drystone.pod" $ | nindent 6 }}

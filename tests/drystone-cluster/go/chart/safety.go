@@ -68,12 +68,11 @@ func checkTooFewNodes() {
 
 func checkRollingRestart() {
 	check(deploy("h", "replicas=3"))
+	check(deploy("h", "podLabels.a=b", "--wait"))
 
 	log.Print("a rollback repairs the last pod")
-	check(deploy("h", "podLabels.a=b", "--wait"))
-	// Whether this waits for the last pod depends on when the controller deletes it.
-	_ = deploy("h", "extraArgs={--wrong}", "--wait", "--timeout=30s")
-	awaitLog("h-drystone-2", "-wrong")
+	expectError(deploy("h", "extraArgs={--wrong}", "--wait", "--timeout=30s"), "not ready")
+	await("the failed start", func() bool { return strings.Contains(sh("cat h-drystone-2.log"), "-wrong") })
 	sh("helm rollback h 2 --wait")
 	awaitMembers("h", 3)
 
@@ -96,7 +95,7 @@ func checkRollingRestart() {
 	before = memberPods("h")
 	expectError(deploy("h", "podLabels.a=d,"+override), "pre-upgrade")
 	_, err := output(exec.Command("helm", "rollback", "h", "1"))
-	expectError(err, "pre-rollback")
+	expectError(err, "h-drystone-pre not ready. status: Failed")
 	expect(memberPods("h") == before, "a pod was replaced")
 	resume()
 	awaitMembers("h", 3)
