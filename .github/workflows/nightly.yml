@@ -34,6 +34,35 @@ jobs:
           rustup default 1.95
       - run: cargo xtask test --all
 
+  operator:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/drystone-cluster/go/go.mod
+          cache-dependency-path: tests/drystone-cluster/go/go.sum
+      - name: Cache RocksDB and etcd
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/drystone
+          key: operator-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
+          restore-keys: operator-
+      - run: |
+          rustup toolchain install 1.95 --profile minimal
+          rustup default 1.95
+      - name: Build the server, the operator and etcd
+        run: |
+          cargo xtask chaos operator --debug --dry-run --runs 0
+          echo "ETCD_BIN=$(tests/drystone-cluster/go/build)/etcd" >> "$GITHUB_ENV"
+      - name: Two hours of right and wrong actions
+        run: >
+          sudo env "ETCD_BIN=$ETCD_BIN" target/debug/drystone-stress chaos operator
+          --bin target/debug/drystone --minutes 120 --clusters 4 --keep-going
+      - if: failure()
+        run: sudo sh -c 'tail -n 50 /tmp/drystone-operator-*/*.log'
+
   chart:
     runs-on: ubuntu-24.04
     timeout-minutes: 90

@@ -102,6 +102,7 @@ const CHAOS: &[Need] = &[
         packages: &["strace"],
         found: || in_path("strace"),
     },
+    Need { what: "cc, for reads that fail", packages: &["gcc"], found: || in_path("cc") },
     Need { what: "python3, for power cuts", packages: &["python3"], found: || in_path("python3") },
 ];
 

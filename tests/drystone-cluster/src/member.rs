@@ -69,7 +69,9 @@ pub struct Member {
 }
 
 impl Member {
-    pub(crate) fn new(program: &Program, n: usize, place: Place, launch: &Launch) -> Member {
+    /// The `n`th member of a cluster that the caller puts together. It does not run yet, and needs
+    /// [`Member::expect_cluster`] first.
+    pub fn new(program: &Program, n: usize, place: Place, launch: &Launch) -> Member {
         Member {
             program: program.path().to_owned(),
             client: client_of(std::slice::from_ref(&place.client_address), &launch.limits),

@@ -3,15 +3,16 @@
 //! # What it is
 //! One program with several runs. [`torture`] kills members and [`chaos`] also fails their disks and
 //! networks; both use one load and one recorder, and the checkers of `drystone-judge`.
-//! [`frozen_leader`], [`rejoin`], [`turnover`] and [`upkeep`] each do one thing to a cluster under
-//! load, as an operator or a broken disk would. [`list`] and [`siege`] measure a server's memory:
+//! [`operator`] draws right and wrong actions and faults of files, and has presets of them. [`rejoin`] and
+//! [`upkeep`] each do one thing to a cluster under load.
+//! [`list`] and [`siege`] measure a server's memory:
 //! while it lists a large store, and in denial-of-service tests. [`rotation`] replaces certificates.
 //! [`archive`] restores many revisions of a continuous backup. [`snapshot`] saves a large store under
 //! load. [`mixed`] changes members between etcd and Drystone, and kills them meanwhile.
 //!
 //! # What it is not
-//! It knows nothing of Drystone's internals, except that [`chaos`] and [`mixed`] read what members
-//! leave on their disks. `drystone-cluster` starts the processes. Faults of clocks are simulated in
+//! It knows nothing of Drystone's internals, except that [`chaos`], [`mixed`] and [`operator`] use what
+//! members leave on their disks. `drystone-cluster` starts the processes. Faults of clocks are simulated in
 //! `drystone-sim`.
 //!
 //! # The model
@@ -43,12 +44,12 @@ pub mod chaos;
 pub mod client_load;
 mod commit_log;
 pub mod counts;
-pub mod frozen_leader;
 pub mod list;
 mod load;
 mod members;
 pub mod mixed;
 mod normal_client;
+pub mod operator;
 mod recorder;
 pub mod rejoin;
 mod report;
@@ -57,8 +58,9 @@ pub mod siege;
 pub mod snapshot;
 mod state;
 mod tools;
-pub mod torture;
-pub mod turnover;
 pub mod upkeep;
 mod volume;
 mod watch_recorder;
+
+pub use operator::torture;
+pub use report::Run;

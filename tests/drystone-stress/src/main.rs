@@ -4,10 +4,10 @@
 use anyhow::Context as _;
 use clap::{Args, Parser, Subcommand};
 use drystone_cluster::{Program, until_signalled};
+use drystone_stress::operator::{self, Plan, Preset};
 use drystone_stress::upkeep::Sequence;
 use drystone_stress::{
-    archive, chaos, frozen_leader, list, mixed, rejoin, rotation, siege, snapshot, torture,
-    turnover, upkeep,
+    archive, chaos, list, mixed, rejoin, rotation, siege, snapshot, torture, upkeep,
 };
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -43,6 +43,9 @@ enum Run {
     OldDisk(UpkeepArgs),
     /// Restart members by SIGTERM while etcd's own Go client writes. Needs Go.
     RollingRestart(RollingArgs),
+    /// Upgrade a cluster member by member under load, while one member is quarantined or in the
+    /// middle of a repair.
+    Upgrade(UpgradeArgs),
     /// Change the members of a cluster between etcd and Drystone under load, and kill them during
     /// conversions and snapshots. Every answer and every event is checked.
     Mixed(MixedArgs),
@@ -200,6 +203,21 @@ struct RollingArgs {
 }
 
 #[derive(Debug, Args)]
+struct UpgradeArgs {
+    #[command(flatten)]
+    server: Server,
+    /// The earlier release.
+    #[arg(long, value_name = "PROGRAM")]
+    from: PathBuf,
+    /// How often; twelve runs in a row have every variant.
+    #[arg(long, default_value_t = 12)]
+    runs: u64,
+    /// Seed of the first run; each later run has the next.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+}
+
+#[derive(Debug, Args)]
 struct MixedArgs {
     #[command(flatten)]
     server: Server,
@@ -271,8 +289,42 @@ struct ListArgs {
     rise_mib_max: u64,
 }
 
+#[derive(Debug, Subcommand)]
+enum ChaosMode {
+    /// Do right and wrong things to one new cluster after the other, and damage files. No answer may
+    /// be wrong, and members must not make matters worse. Needs root.
+    Operator(OperatorArgs),
+}
+
 #[derive(Debug, Args)]
+struct OperatorArgs {
+    #[command(flatten)]
+    server: Server,
+    /// Minutes for which new clusters are begun. One takes one to three minutes.
+    #[arg(long, default_value_t = 20)]
+    minutes: u64,
+    /// Seed of the first cluster; each later one has the next. Random if not given.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Begin no more clusters than this.
+    #[arg(long)]
+    runs: Option<u64>,
+    /// Clusters that run side by side.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=16))]
+    clusters: u8,
+    /// Go on with a new cluster after a failure, and list all failures at the end.
+    #[arg(long)]
+    keep_going: bool,
+    /// Print the steps of the seeds, and start nothing.
+    #[arg(long, requires = "runs")]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(args_conflicts_with_subcommands = true)]
 struct ChaosArgs {
+    #[command(subcommand)]
+    mode: Option<ChaosMode>,
     #[command(flatten)]
     server: Server,
     /// Minutes for which faults are injected.
@@ -337,15 +389,19 @@ async fn main() -> anyhow::Result<ExitCode> {
             Run::Rejoin(args) => rejoin(args).await,
             Run::Rotate(args) => rotate(args).await,
             Run::Turnover(args) => turnover(args).await,
-            Run::Grow(args) => upkeep(args, Sequence::Grow, None).await,
-            Run::OldDisk(args) => upkeep(args, Sequence::OldDisk, None).await,
+            Run::Grow(args) => repeat(args, Preset::Grow).await,
+            Run::OldDisk(args) => repeat(args, Preset::OldDisk).await,
             Run::RollingRestart(args) => {
                 upkeep(&args.upkeep, Sequence::RollingRestart, args.from.as_deref()).await
             }
+            Run::Upgrade(args) => upgrade(args).await,
             Run::Mixed(args) => mixed(args).await,
             Run::Import(args) => upkeep(args, Sequence::Import, None).await,
             Run::RoundTrip(args) => upkeep(args, Sequence::RoundTrip, None).await,
             Run::Snapshot(args) => snapshot(args).await,
+            Run::Chaos(ChaosArgs { mode: Some(ChaosMode::Operator(args)), .. }) => {
+                operator(args).await
+            }
             Run::Chaos(args) => chaos(args).await,
             Run::Client(args) => client(args).await,
             Run::FrozenLeader(args) => frozen_leader(args).await,
@@ -355,7 +411,7 @@ async fn main() -> anyhow::Result<ExitCode> {
         }
     };
     match run {
-        // Their clients run in a network namespace, on a runtime of their own that handles signals.
+        // They run on threads of their own, which handle signals.
         Run::Chaos(_) | Run::Client(_) => running.await,
         _ => until_signalled(running).await,
     }
@@ -408,23 +464,94 @@ async fn rotate(args: &RotateArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn turnover(args: &TurnoverArgs) -> anyhow::Result<ExitCode> {
-    let config = turnover::Config {
-        wipes: args.wipes,
-        crashes: args.crashes,
-        seed: args.seed,
+    let turnover = Preset::Turnover { writes: 2_000, wipes: args.wipes, crashes: args.crashes };
+    preset(&turnover, &args.server.program()?, &args.server.flags, args.seed, 1).await
+}
+
+async fn frozen_leader(args: &FrozenArgs) -> anyhow::Result<ExitCode> {
+    let frozen = Preset::FrozenLeader(Duration::from_secs(args.seconds));
+    preset(&frozen, &args.server.program()?, &args.server.flags, 1, 1).await
+}
+
+async fn upgrade(args: &UpgradeArgs) -> anyhow::Result<ExitCode> {
+    let upgrade = Preset::Upgrade(args.server.program()?);
+    let from = Program::named(Some(&args.from))?;
+    preset(&upgrade, &from, &args.server.flags, args.seed, args.runs).await
+}
+
+async fn repeat(args: &UpkeepArgs, what: Preset) -> anyhow::Result<ExitCode> {
+    let program = if args.etcd { Program::etcd()? } else { args.server.program()? };
+    preset(&what, &program, &args.server.flags, or_random(args.seed), args.runs).await
+}
+
+async fn preset(
+    preset: &Preset,
+    program: &Program,
+    flags: &[String],
+    first_seed: u64,
+    count: u64,
+) -> anyhow::Result<ExitCode> {
+    let mut runs = Vec::new();
+    for number in 0..count {
+        let run = preset.run(program, flags, first_seed.wrapping_add(number)).await;
+        print(&format!("{}, {run}\n", program.title()))?;
+        runs.push(run);
+    }
+    summarise(program, &runs)
+}
+
+async fn operator(args: &OperatorArgs) -> anyhow::Result<ExitCode> {
+    let seed = or_random(args.seed);
+    if args.dry_run {
+        for seed in (0..args.runs.unwrap_or(0)).map(|number| seed.wrapping_add(number)) {
+            print(&format!("seed {seed}: {}", Plan::draw(seed)))?;
+        }
+        return Ok(ExitCode::SUCCESS);
+    }
+    let etcd =
+        Program::etcd().inspect_err(|error| eprintln!("operator: steps are left out: {error}"));
+    let config = operator::Config {
+        time: Duration::from_secs(args.minutes.saturating_mul(60)),
+        seed,
+        runs_max: args.runs.unwrap_or(u64::MAX),
+        side_by_side: args.clusters.into(),
+        keeps_going: args.keep_going,
         flags: args.server.flags.clone(),
-        ..turnover::Config::default()
+        etcd: etcd.ok(),
     };
-    let outcome = turnover::run(&args.server.program()?, &config).await?;
-    print(&outcome.to_string())?;
-    Ok(finish("turnover", outcome.faults(), outcome.kept()))
+    let program = args.server.program()?;
+    eprintln!("operator: {} from seed {seed} on", program.title());
+    let run = tokio::task::spawn_blocking(move || {
+        let runs = operator::run(&program, &config, |run| print(&format!("{run}\n")))?;
+        if runs.iter().any(|run| run.seen.is_err()) {
+            eprintln!("operator: the same steps come with --runs 1 and that --seed");
+        }
+        summarise(&program, &runs)
+    });
+    run.await.context("the run died")?
+}
+
+/// Lists the runs that were wrong. The exit code is a failure if there is one.
+fn summarise(program: &Program, runs: &[drystone_stress::Run]) -> anyhow::Result<ExitCode> {
+    let wrong = runs.iter().filter(|run| run.seen.is_err()).count();
+    print(&format!("{}: {wrong} of {} run(s) are wrong\n", program.title(), runs.len()))?;
+    for run in runs {
+        if let Err(why) = &run.seen {
+            print(&format!("  seed {}: {}\n", run.seed, why.lines().next().unwrap_or_default()))?;
+        }
+    }
+    Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn or_random(seed: Option<u64>) -> u64 {
+    seed.unwrap_or_else(|| rand::random_range(1..1_000_000))
 }
 
 async fn mixed(args: &MixedArgs) -> anyhow::Result<ExitCode> {
     let etcd = args.etcd_bin.as_ref().map_or_else(Program::etcd, |bin| Program::at("etcd", bin))?;
     let mut config = mixed::Config::default();
     config.time = Duration::from_secs(args.minutes.saturating_mul(60));
-    config.seed = args.seed.unwrap_or_else(|| rand::random_range(1..1_000_000));
+    config.seed = or_random(args.seed);
     config.store_mib = args.store_mib;
     config.flags.clone_from(&args.server.flags);
     let outcome = mixed::run(&args.server.program()?, &etcd, &config).await?;
@@ -446,15 +573,13 @@ async fn upkeep(
     let config = upkeep::Config {
         sequence,
         runs: args.runs,
-        seed: args.seed.unwrap_or_else(|| rand::random_range(1..1_000_000)),
+        seed: or_random(args.seed),
         flags: args.server.flags.clone(),
         successor: (from_etcd || from.is_some()).then(|| args.server.program()).transpose()?,
     };
     let title = program.title();
     let runs = upkeep::run(&program, &config, |run| print(&format!("{title}, {run}\n"))).await?;
-    let wrong = runs.iter().filter(|run| run.seen.is_err()).count();
-    print(&format!("{title}: {wrong} of {} run(s) are wrong\n", runs.len()))?;
-    Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+    summarise(&program, &runs)
 }
 
 async fn archive(args: &ArchiveArgs) -> anyhow::Result<ExitCode> {
@@ -498,14 +623,6 @@ async fn list(args: &ListArgs) -> anyhow::Result<ExitCode> {
     Ok(finish("list", &outcome.faults(), None))
 }
 
-async fn frozen_leader(args: &FrozenArgs) -> anyhow::Result<ExitCode> {
-    let program = args.server.program()?;
-    let frozen = Duration::from_secs(args.seconds);
-    let outcome = frozen_leader::run(&program, &args.server.flags, frozen).await?;
-    print(&outcome.to_string())?;
-    Ok(finish("frozen-leader", &outcome.faults(), None))
-}
-
 async fn client(args: &ClientArgs) -> anyhow::Result<ExitCode> {
     let (program, flags, rounds) =
         (args.server.program()?, args.server.flags.clone(), args.rounds.into());
@@ -518,7 +635,7 @@ async fn chaos(args: &ChaosArgs) -> anyhow::Result<ExitCode> {
     let config = chaos::Config {
         time: Duration::from_secs(args.minutes.saturating_mul(60)),
         members: usize::from(args.members),
-        seed: args.seed.unwrap_or_else(|| rand::random_range(1..1_000_000)),
+        seed: or_random(args.seed),
         writes_per_second: args.writes_per_second,
         reads_per_second: args.reads_per_second,
         flags: args.server.flags.clone(),

@@ -5,6 +5,8 @@ use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Config};
 use drystone_cluster::Cluster;
 use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tokio::time::Instant;
 
 /// Limit on opening a connection to a member that may be dead.
@@ -57,6 +59,19 @@ pub(crate) async fn leader(endpoints: &[String]) -> Option<Leader> {
         }
     }
     found
+}
+
+/// The value of a member's metric that has no labels.
+pub(crate) async fn metric(endpoint: &str, name: &str) -> anyhow::Result<f64> {
+    let mut metrics = String::new();
+    let scrape = async {
+        let mut stream = TcpStream::connect(endpoint).await?;
+        stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
+        stream.read_to_string(&mut metrics).await
+    };
+    tokio::time::timeout(CALL_MAX, scrape).await??;
+    let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    Ok(value.with_context(|| format!("{endpoint} has no {name}"))?.parse()?)
 }
 
 /// The last log index that a member has applied.

@@ -4,9 +4,8 @@
 mod stalls;
 
 use crate::bulk_writer::BulkWriter;
-use crate::frozen_leader::volumes;
 use crate::members::{applied, catch_up, hashes, leader};
-use crate::volume::Volume;
+use crate::volume::{Volume, volumes};
 use anyhow::Context as _;
 use drystone_api::etcdserverpb::MoveLeaderRequest;
 use drystone_cluster::process::{self, Memory};

@@ -1,10 +1,41 @@
-//! What a run leaves behind when something was wrong.
+//! The result of a run, and what it leaves behind when something was wrong.
 
 use anyhow::Context as _;
 use drystone_judge::{History, VIOLATIONS_MAX, Verdict};
+use std::fmt;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+/// The result of one run; [`fmt::Display`] prints it.
+#[derive(Clone, Debug)]
+pub struct Run {
+    /// Its seed, which repeats its steps and delays.
+    pub seed: u64,
+    /// What was seen, or what was wrong.
+    pub seen: Result<String, String>,
+    /// How long it took.
+    pub took: Duration,
+    /// Where data and logs are kept, if something was wrong.
+    pub kept: Option<PathBuf>,
+}
+
+impl fmt::Display for Run {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (verdict, seen) = match &self.seen {
+            Ok(seen) => ("right", seen),
+            Err(wrong) => ("WRONG", wrong),
+        };
+        write!(f, "seed {}, {:.1?}: {verdict}: {seen}", self.seed, self.took)?;
+        // What was wrong may be followed by lines of steps.
+        let separator = if seen.ends_with('\n') { "" } else { "; " };
+        match &self.kept {
+            Some(dir) => write!(f, "{separator}data and logs are kept in {}", dir.display()),
+            None => Ok(()),
+        }
+    }
+}
 
 /// The violations that the checkers found, a line for each.
 pub(crate) fn violations(verdict: &Verdict) -> Vec<String> {

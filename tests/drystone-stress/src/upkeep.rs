@@ -1,15 +1,14 @@
-//! Operators' tasks, again and again with other delays: members are added right after the start, a
-//! member's disk is restored from an old copy, and members are restarted one by one.
+//! Operators' tasks, again and again with other delays: members are restarted one by one, and data moves
+//! between etcd and Drystone.
 //!
 //! The delays of a run come from its seed.
 
-mod grow;
 mod import;
-mod old_disk;
 mod rolling_restart;
 mod round_trip;
 
 use crate::members::{hashes, retrying_client};
+use crate::report::Run;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -18,7 +17,6 @@ use parking_lot::Mutex;
 use rand::SeedableRng as _;
 use rand::rngs::SmallRng;
 use std::collections::BTreeSet;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,13 +26,6 @@ use tokio::time::Instant;
 /// What is done.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sequence {
-    /// One member starts, and a second and a third are added as early as can be, under load.
-    /// Wrong: there is no leader in the end, or a write is refused or lost.
-    Grow,
-    /// Of three members one is stopped and one gets an old copy of its data directory back; then
-    /// the third, which alone has the last writes, is killed and the stopped one starts. Wrong:
-    /// writes are accepted while acknowledged ones are missing, or the cluster does not heal.
-    OldDisk,
     /// Three members are restarted by SIGTERM, six times in all, under writers with etcd's own Go
     /// client. Wrong: the client returns an error that etcd would not have given.
     RollingRestart,
@@ -63,40 +54,9 @@ pub struct Config {
     pub successor: Option<Program>,
 }
 
-/// The result of one run; [`fmt::Display`] prints it as a line.
-#[derive(Clone, Debug)]
-pub struct Run {
-    /// Its seed, which repeats the delays.
-    pub seed: u64,
-    /// What was seen, or what was wrong.
-    pub seen: Result<String, String>,
-    /// How long it took.
-    pub took: Duration,
-    /// Where data and logs are kept, if something was wrong.
-    pub kept: Option<PathBuf>,
-}
-
-impl fmt::Display for Run {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (verdict, seen) = match &self.seen {
-            Ok(seen) => ("right", seen),
-            Err(wrong) => ("WRONG", wrong),
-        };
-        write!(f, "seed {}, {:.1?}: {verdict}: {seen}", self.seed, self.took)?;
-        match &self.kept {
-            Some(dir) => write!(f, "; data and logs are kept in {}", dir.display()),
-            None => Ok(()),
-        }
-    }
-}
-
 /// Limit on each wait.
 const STEP_MAX: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
-/// How often a member that ends by itself is started again.
-const RESTARTS_MAX: u32 = 5;
-/// Pause before such a start.
-const RESTART_PAUSE: Duration = Duration::from_secs(1);
 /// Pause between two writes of a [`Writer`].
 const WRITE_PAUSE: Duration = Duration::from_millis(10);
 
@@ -127,9 +87,9 @@ async fn once(
 ) -> (Result<String, String>, Option<PathBuf>) {
     let launch = Launch {
         members: match config.sequence {
-            Sequence::Grow | Sequence::RoundTrip => 1,
+            Sequence::RoundTrip => 1,
             Sequence::Import if seed.is_multiple_of(2) => 1,
-            Sequence::Import | Sequence::OldDisk | Sequence::RollingRestart => 3,
+            Sequence::Import | Sequence::RollingRestart => 3,
         },
         flags: config.flags.clone(),
         limits: Limits { start: STEP_MAX, ..Limits::default() },
@@ -142,8 +102,6 @@ async fn once(
     let random = SmallRng::seed_from_u64(seed);
     let successor = config.successor.as_ref().unwrap_or(program);
     let done = match config.sequence {
-        Sequence::Grow => grow::run(&mut cluster, program, &launch, random).await,
-        Sequence::OldDisk => old_disk::run(&mut cluster, random).await,
         Sequence::RollingRestart => {
             rolling_restart::run(&mut cluster, config.successor.as_ref(), random).await
         }
@@ -228,15 +186,6 @@ async fn missing(client: &Client, keys: &BTreeSet<String>) -> anyhow::Result<usi
     let found = client.range(all).await.context("the keys cannot be read")?.kvs;
     let found: BTreeSet<&[u8]> = found.iter().map(|pair| pair.key.as_ref()).collect();
     Ok(keys.iter().filter(|key| !found.contains(key.as_bytes())).count())
-}
-
-/// Restarts a member that ended by itself, as a service manager would.
-async fn restart_if_ended(member: &mut Member, restarts: &mut u32) -> anyhow::Result<()> {
-    let Some(status) = member.reap() else { return Ok(()) };
-    ensure!(*restarts < RESTARTS_MAX, "it ends at each of {} starts: {status}", *restarts + 1);
-    *restarts += 1;
-    tokio::time::sleep(RESTART_PAUSE).await;
-    Ok(member.spawn()?)
 }
 
 /// Checks that every member accepts a write, has all of `keys`, and has the same hash.

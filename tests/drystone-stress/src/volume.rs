@@ -3,11 +3,15 @@
 
 use crate::tools;
 use anyhow::{Context as _, ensure};
+use drystone_cluster::{Place, free_ports};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+/// The programs that making and freezing file systems needs.
+pub(crate) const PROGRAMS: [&str; 6] =
+    ["timeout", "mount", "umount", "mkfs.ext4", "dumpe2fs", "fsfreeze"];
 /// Usual size of a file system. Its file is sparse.
 pub(crate) const BYTES: u64 = 2 << 30;
 /// Less free space than this counts as none.
@@ -77,6 +81,11 @@ impl Volume {
 
     /// Takes all free space.
     pub(crate) fn fill(&self) -> anyhow::Result<()> {
+        self.fill_but(0)
+    }
+
+    /// Takes all free space but so many bytes.
+    pub(crate) fn fill_but(&self, free_bytes: u64) -> anyhow::Result<()> {
         let ballast = File::create(self.ballast()).context("cannot create the ballast file")?;
         let free = statvfs(&self.root).context("cannot read the free space")?;
         let (mut length, mut piece) = (0, free.f_bfree * free.f_frsize);
@@ -88,6 +97,13 @@ impl Volume {
             }
         }
         ensure!(length > 0, "there was no free space to take");
+        if free_bytes > 0 {
+            ballast
+                .set_len(length.saturating_sub(free_bytes))
+                .context("cannot leave free space")?;
+            // Freed blocks can be used only after the journal has them.
+            ballast.sync_all().context("cannot sync the ballast file")?;
+        }
         Ok(())
     }
 
@@ -171,6 +187,31 @@ impl Drop for Volume {
             eprintln!("chaos: {} is left mounted: {error:#}", self.root.display());
         }
     }
+}
+
+/// Places for three members. The first `count` are on file systems of their own, of so many bytes.
+pub(crate) fn volumes(
+    dir: &Path,
+    count: usize,
+    bytes: u64,
+) -> anyhow::Result<(Vec<Volume>, Vec<Place>)> {
+    tools::check_for(&PROGRAMS)?;
+    let ports = free_ports(6).context("cannot find free loopback ports")?;
+    let (mut volumes, mut places) = (Vec::new(), Vec::new());
+    for (n, ports) in ports.chunks(2).enumerate() {
+        let name = format!("disk{n}");
+        if n < count {
+            volumes.push(Volume::create(dir, &name, bytes)?);
+        }
+        places.push(Place {
+            launcher: Vec::new(),
+            client_address: format!("127.0.0.1:{}", ports[0]),
+            peer_address: format!("127.0.0.1:{}", ports[1]),
+            data_dir: dir.join(name).join("data"),
+            log_path: dir.join(format!("member{n}.log")),
+        });
+    }
+    Ok((volumes, places))
 }
 
 /// Cuts the power of these file systems at the same instant.

@@ -1,5 +1,6 @@
 //! Members are restarted by SIGTERM, one after the other, while clients write.
 
+use crate::members::metric;
 use anyhow::{Context as _, ensure};
 use drystone_cluster::{Cluster, Program, Stop};
 use rand::Rng as _;
@@ -8,8 +9,6 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde::Deserialize;
 use std::process::Stdio;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
 /// Restarts of a run, the members in turns.
@@ -97,15 +96,9 @@ pub(super) async fn run(
 
 /// Returns when the metrics of all members show at least [`LEVEL`].
 async fn level_is_raised(cluster: &Cluster) -> anyhow::Result<()> {
-    let level = |line: &str| line.strip_prefix("drystone_feature_level ")?.parse::<u32>().ok();
     for endpoint in cluster.endpoints() {
-        let mut metrics = String::new();
-        while metrics.lines().find_map(level) < Some(LEVEL) {
+        while metric(&endpoint, "drystone_feature_level").await? < f64::from(LEVEL) {
             tokio::time::sleep(Duration::from_millis(200)).await;
-            let mut stream = TcpStream::connect(&endpoint).await?;
-            stream.write_all(b"GET /metrics HTTP/1.0\r\nHost: localhost\r\n\r\n").await?;
-            metrics.clear();
-            stream.read_to_string(&mut metrics).await?;
         }
     }
     Ok(())

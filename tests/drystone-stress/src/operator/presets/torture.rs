@@ -15,13 +15,13 @@ mod kills;
 
 use crate::counts::{Counts, spread};
 use crate::load::{self, KEYS_MAX, RecordedWorkload};
+use crate::operator::cluster::{Operator, Setup};
 use crate::recorder::Recorder;
-use crate::report;
+use crate::report::{self, Run};
 use crate::state::RunState;
-use anyhow::Context as _;
-use drystone_cluster::{Cluster, Launch, Member, Program};
+use anyhow::{Context as _, ensure};
+use drystone_cluster::Program;
 use drystone_judge::{History, Verdict};
-use kills::Kills;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -113,38 +113,56 @@ const WATCH_PAUSE: Duration = Duration::from_secs(1);
 /// # Errors
 /// What kept it from being done; what it found is in the [`Outcome`].
 pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
-    let launch = Launch { flags: config.flags.clone(), ..Launch::of(config.members) };
-    let mut cluster = Cluster::start(program, &launch).await?;
-    eprintln!("torture: {} on {:?}", program.title(), cluster.endpoints());
-    let state = Arc::new(RunState::new(cluster.endpoints()));
-    let ids = cluster.members().iter().map(Member::id).collect();
-    let recorder = Arc::new(Recorder::new(state.clone(), ids));
-    let load = RecordedWorkload::start(&recorder, &load_config(program, config));
+    let mut setup = Setup::new(program, config.members, &config.flags);
+    // The recorded load takes the place of the operator's clients.
+    setup.load.writers = 0;
     let mut figures = Figures { program: program.title(), ..Figures::default() };
-
-    let mut kills = Kills { cluster: &mut cluster, state: &state, config, figures: &mut figures };
-    let killed = match tokio::time::timeout(config.time_max, kills.all()).await {
-        Ok(killed) => killed,
-        Err(_) => Err(anyhow::anyhow!("not done within {:?}", config.time_max)),
-    };
     let mut history = History::default();
+    let mut faults = Vec::new();
+    let run = Operator::run(setup, config.seed, async |operator| {
+        faults = kill_under_load(operator, config, &mut history, &mut figures).await?;
+        ensure!(faults.is_empty(), "after these steps:");
+        Ok(String::new())
+    });
+    let Run { seen, kept, .. } = run.await;
+    faults.extend(seen.err());
+    if let Some(dir) = &kept {
+        report::write(dir, &history, &faults)?;
+    }
+    Ok(Outcome { figures, faults, kept })
+}
+
+/// What the checkers find wrong.
+async fn kill_under_load(
+    operator: &mut Operator,
+    config: &Config,
+    history: &mut History,
+    figures: &mut Figures,
+) -> anyhow::Result<Vec<String>> {
+    let mut ids = Vec::new();
+    for n in operator.members() {
+        operator.nodes[n].process.ready().await?;
+        ids.push(operator.id(n).await?);
+    }
+    let state = Arc::new(RunState::new(operator.endpoints(&operator.members())));
+    eprintln!("torture: {} on {:?}", figures.program, state.endpoints);
+    let recorder = Arc::new(Recorder::new(state.clone(), ids));
+    let mut load =
+        RecordedWorkload::start(&recorder, &load_config(&operator.setup.program, config));
+    let killed =
+        tokio::time::timeout(config.time_max, kills::run(operator, &state, config, figures));
+    let killed = killed.await.with_context(|| format!("not done within {:?}", config.time_max));
     let checked = match killed {
-        Ok(()) => finish(load, &cluster, &recorder, (&mut history, &mut figures.counts)).await,
-        Err(error) => {
-            let mut load = load;
+        Ok(Ok(())) => finish(load, &recorder, (history, &mut figures.counts)).await,
+        Ok(Err(error)) | Err(error) => {
             load.stop_clients().await?;
             history.operations = recorder.take_operations();
             Err(error)
         }
     };
     figures.took = state.epoch.elapsed();
-    figures.counts.count(&history, &recorder);
-    let faults = checked.unwrap_or_else(|error| vec![format!("{error:#}")]);
-    let kept = if faults.is_empty() { None } else { cluster.keep() };
-    if let Some(dir) = &kept {
-        report::write(dir, &history, &faults)?;
-    }
-    Ok(Outcome { figures, faults, kept })
+    figures.counts.count(history, &recorder);
+    checked
 }
 
 fn load_config(program: &Program, config: &Config) -> load::Config {
@@ -164,7 +182,6 @@ fn load_config(program: &Program, config: &Config) -> load::Config {
 /// Ends the load, and checks the history and the members; what is wrong.
 async fn finish(
     mut load: RecordedWorkload,
-    cluster: &Cluster,
     recorder: &Recorder,
     (history, counts): (&mut History, &mut Counts),
 ) -> anyhow::Result<Vec<String>> {
@@ -183,9 +200,9 @@ async fn finish(
 
     let mut faults = Vec::new();
     eprintln!("torture: reading the history, {last} revisions");
-    let endpoints = cluster.endpoints();
-    let events = final_state::events(&endpoints, last, &mut faults).await;
-    counts.hashes = final_state::compare(&endpoints, last, &events, &mut faults).await;
+    let endpoints = &recorder.state.endpoints;
+    let events = final_state::events(endpoints, last, &mut faults).await;
+    counts.hashes = final_state::compare(endpoints, last, &events, &mut faults).await;
     eprintln!("torture: checking {} calls", history.operations.len());
     let mut checked = std::mem::take(history);
     let checking = tokio::task::spawn_blocking(move || {

@@ -1,0 +1,126 @@
+//! Snapshots, restores and drills, with the program's own commands.
+
+use super::cluster::{Backup, Operator};
+use super::files;
+use super::node::{Node, WAIT_MAX};
+use super::plan::Source;
+use crate::tools;
+use anyhow::Context as _;
+use drystone_cluster::Stop;
+use std::path::Path;
+use std::time::{Duration, UNIX_EPOCH};
+use tokio::process::Command;
+
+impl Operator {
+    /// Runs the program with these arguments.
+    pub(super) async fn command(&self, args: &[&str]) -> anyhow::Result<()> {
+        let mut command = Command::new(self.setup.program.path());
+        let done = tokio::time::timeout(WAIT_MAX, tools::finish(command.args(args))).await;
+        done.with_context(|| format!("{args:?} does not end"))?.map(drop)
+    }
+
+    /// Runs `ctl` until it succeeds.
+    pub(super) async fn ctl(&mut self, members: &[usize], args: &[&str]) -> anyhow::Result<()> {
+        let endpoints = format!("--endpoints={}", self.endpoints(members).join(","));
+        let timeouts = ["--dial-timeout=10s", "--command-timeout=30s"];
+        let args = [&["ctl", &endpoints], &timeouts[..], args].concat();
+        self.until("ctl to succeed", async |operator| operator.command(&args).await).await
+    }
+
+    /// Saves a snapshot. Every member must have applied revision `oldest`.
+    pub(super) async fn back_up(&mut self, oldest: i64) -> anyhow::Result<()> {
+        let file = self.path("snapshot.db");
+        self.ctl(&self.members()[..1], &["snapshot", "save", &file]).await?;
+        let time = UNIX_EPOCH.elapsed()?;
+        self.until_writes_go_on().await?;
+        self.backup = Backup { oldest, newest: self.clients.newest(), time };
+        Ok(())
+    }
+
+    /// Writes the `--initial` flags of all members anew, with the URLs that they have now.
+    pub(super) fn update_initial_urls(&mut self) {
+        for node in &mut self.nodes {
+            node.initial_peer_url.clone_from(&node.peer_url);
+        }
+    }
+
+    /// Restores the last backup for one member, with more flags.
+    pub(super) async fn restore_into(
+        &self,
+        n: usize,
+        source: Source,
+        to: &Path,
+        more: &[&str],
+    ) -> anyhow::Result<()> {
+        let (file, archive) = (self.path("snapshot.db"), self.archive_url());
+        let Backup { oldest, time, .. } = self.backup;
+        let revision = format!("--to-revision={oldest}");
+        let time = format!("--to-time=@{}.{:03}", time.as_secs(), time.subsec_millis());
+        let mut args = match source {
+            Source::Snapshot => vec!["utl", "snapshot", "restore", &file],
+            Source::ArchiveByRevision => vec!["utl", "backup", "restore", &archive, &revision],
+            Source::ArchiveByTime => vec!["utl", "backup", "restore", &archive, &time],
+        };
+        let key = self.path("key");
+        if source != Source::Snapshot && self.setup.options.has_key {
+            args.extend(["--key-file", &key]);
+        }
+        let (node, initial) = (&self.nodes[n], self.initial_cluster());
+        args.extend(["--name", node.process.name(), "--initial-cluster", &initial]);
+        args.extend(["--initial-advertise-peer-urls", &node.initial_peer_url]);
+        args.extend(["--data-dir", tools::path_arg(to)?]);
+        files::remove(to)?;
+        self.command(&[&args, more].concat()).await
+    }
+
+    /// Stops members, and gives them restored directories; what they were restored from. If the
+    /// archive refuses, that is the snapshot.
+    pub(super) async fn restore(
+        &mut self,
+        members: &[usize],
+        source: Source,
+    ) -> anyhow::Result<Source> {
+        self.update_initial_urls();
+        for n in members {
+            self.nodes[*n].stop(Stop::Kill).await?;
+            self.nodes[*n].drain()?;
+        }
+        let mut source = if self.setup.options.has_archive { source } else { Source::Snapshot };
+        while let Err(refusal) = self.restore_each(members, source).await {
+            if source == Source::Snapshot {
+                return Err(refusal);
+            }
+            let refusal = refusal.to_string();
+            let reason = refusal.split_once(" fails: ").map_or(&*refusal, |(_, reason)| reason);
+            self.note(format!("the snapshot is used, as the archive refuses: {reason}"));
+            source = Source::Snapshot;
+        }
+        Ok(source)
+    }
+
+    async fn restore_each(&self, members: &[usize], source: Source) -> anyhow::Result<()> {
+        for n in members {
+            self.restore_into(*n, source, &self.nodes[*n].data_dir(), &[]).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs a cluster from the last snapshot beside the real one, with its id and its archive.
+    pub(super) async fn drill(&mut self, time: Duration) -> anyhow::Result<()> {
+        let dir = self.dir.join("drill");
+        std::fs::create_dir_all(&dir)?;
+        let mut drill = Node::new(&self.setup.program, 0, &[], &dir)?;
+        self.restore_into(0, Source::Snapshot, &drill.data_dir(), &[]).await?;
+        let common = self.common_flags();
+        let mut flags: Vec<&str> = common.iter().map(String::as_str).collect();
+        flags.extend(["--force-new-cluster", "--backup-base-interval=2s", "--backup-retention=2s"]);
+        drill.process.set_flags(&flags);
+        drill.process.expect_cluster(&drill.process.entry());
+        drill.process.spawn()?;
+        self.wait(time).await?;
+        if drill.process.reap().is_some() {
+            self.note(format!("the drill has exited: {}", drill.last_line()));
+        }
+        drill.stop(Stop::Kill).await
+    }
+}

@@ -1,0 +1,405 @@
+//! The operator's cluster: it starts members, and checks them whenever it waits.
+
+use super::clients::{Clients, Load};
+use super::files;
+use super::node::{Data, Membership, Node, WAIT_MAX, free_address};
+use super::plan::{Mistake, Options, Who};
+use super::property::Property;
+use crate::members::leader;
+use crate::report::Run;
+use crate::tools;
+use crate::volume::{PROGRAMS, Volume};
+use anyhow::{Context as _, anyhow, ensure};
+use drystone_api::etcdserverpb as pb;
+use drystone_cluster::{Program, describe};
+use std::path::PathBuf;
+use std::process::ExitStatus;
+use std::time::Duration;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+const POLL: Duration = Duration::from_millis(100);
+/// A member that exits is started again after this pause, times the number of its exits.
+const RESTART_PAUSE: Duration = Duration::from_secs(1);
+const RESTART_PAUSE_MAX: Duration = Duration::from_secs(10);
+const TIMING: [&str; 2] = ["--heartbeat-interval=", "--election-timeout="];
+const VOLUME_BYTES: u64 = 512 << 20;
+
+/// The cluster that a run begins with.
+#[derive(Clone, Debug)]
+pub(super) struct Setup {
+    pub(super) program: Program,
+    pub(super) etcd: Option<Program>,
+    pub(super) members: usize,
+    pub(super) options: Options,
+    /// More flags for every member.
+    pub(super) flags: Vec<String>,
+    /// Whether each member has a file system of its own, which needs root.
+    pub(super) has_volumes: bool,
+    /// A command that goes before each member's.
+    pub(super) launcher: Vec<String>,
+    pub(super) load: Load,
+}
+
+impl Setup {
+    /// Members in plain directories, with their default flags, under a light load.
+    pub(super) fn new(program: &Program, members: usize, flags: &[String]) -> Setup {
+        Setup {
+            program: program.clone(),
+            etcd: None,
+            members,
+            options: Options::default(),
+            flags: flags.to_vec(),
+            has_volumes: false,
+            launcher: Vec::new(),
+            load: Load { writers: 1, pause: Duration::from_millis(150), first_writes: 200 },
+        }
+    }
+}
+
+/// A snapshot, and the moment at which it was saved.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Backup {
+    /// Every member had this revision before.
+    pub(super) oldest: i64,
+    /// This revision was written after it.
+    pub(super) newest: i64,
+    /// Since 1970.
+    pub(super) time: Duration,
+}
+
+pub(super) struct Operator {
+    pub(super) setup: Setup,
+    pub(super) dir: PathBuf,
+    pub(super) nodes: Vec<Node>,
+    pub(super) clients: Clients,
+    pub(super) load: JoinSet<()>,
+    pub(super) backup: Backup,
+    /// How often writes were given up. Each history has its own archive.
+    pub(super) history: u32,
+    /// The member whose file was damaged by the last step that changed anything.
+    pub(super) just_damaged: Option<usize>,
+    begun: Instant,
+    /// What was done so far.
+    journal: Vec<String>,
+}
+
+impl Operator {
+    /// Starts a cluster, and works on it. After a failure the result has the steps so far, and the
+    /// files are kept.
+    pub(super) async fn run(
+        setup: Setup,
+        seed: u64,
+        work: impl AsyncFnOnce(&mut Operator) -> anyhow::Result<String>,
+    ) -> Run {
+        let begun = Instant::now();
+        let dir = match tempfile::Builder::new().prefix("drystone-operator-").tempdir() {
+            Ok(dir) => dir,
+            Err(error) => {
+                let seen = Err(format!("cannot make a temporary directory: {error}"));
+                return Run { seed, seen, took: begun.elapsed(), kept: None };
+            }
+        };
+        let mut operator = Operator {
+            dir: dir.path().to_owned(),
+            nodes: Vec::new(),
+            clients: Clients::default(),
+            load: JoinSet::new(),
+            backup: Backup::default(),
+            history: 0,
+            just_damaged: None,
+            begun,
+            journal: Vec::new(),
+            setup,
+        };
+        let seen = match operator.found() {
+            Ok(()) => work(&mut operator).await,
+            Err(error) => Err(error),
+        };
+        let seen = seen.map_err(|error| format!("{error:#}\n{}\n", operator.journal.join("\n")));
+        drop(operator);
+        let kept = seen.is_err().then(|| dir.keep());
+        Run { seed, seen, took: begun.elapsed(), kept }
+    }
+
+    fn found(&mut self) -> anyhow::Result<()> {
+        if self.setup.has_volumes {
+            tools::check_for(&PROGRAMS)?;
+        }
+        for (name, digit) in [("key", "1"), ("other-key", "2")] {
+            std::fs::write(self.dir.join(name), digit.repeat(64))?;
+        }
+        self.note(format!("{} member(s) with {:?}", self.setup.members, self.common_flags()));
+        for _ in 0..self.setup.members {
+            let n = self.add_node()?;
+            self.nodes[n].membership = Membership::Voter;
+        }
+        self.members().into_iter().try_for_each(|n| self.start(n))
+    }
+
+    /// Makes room for one more member; its number.
+    pub(super) fn add_node(&mut self) -> anyhow::Result<usize> {
+        let n = self.nodes.len();
+        let mut node = Node::new(&self.setup.program, n, &self.setup.launcher, &self.dir)?;
+        let disk = format!("disk{n}");
+        std::fs::create_dir(self.dir.join(&disk))?;
+        if self.setup.has_volumes {
+            node.volume = Some(Volume::create(&self.dir, &disk, VOLUME_BYTES)?);
+        }
+        self.clients.add_member(node.process.client_address());
+        self.nodes.push(node);
+        self.load = self.clients.start(self.setup.load);
+        Ok(n)
+    }
+
+    pub(super) fn note(&mut self, what: impl AsRef<str>) {
+        let seconds = self.begun.elapsed().as_secs_f64();
+        self.journal.push(format!("{seconds:8.1} s  {}", what.as_ref()));
+    }
+
+    /// The nodes that are members of the cluster.
+    pub(super) fn members(&self) -> Vec<usize> {
+        (0..self.nodes.len()).filter(|n| self.nodes[*n].membership != Membership::Removed).collect()
+    }
+
+    pub(super) fn others(&self, member: usize) -> Vec<usize> {
+        self.members().into_iter().filter(|n| *n != member).collect()
+    }
+
+    pub(super) fn intact(&self) -> Vec<usize> {
+        self.members().into_iter().filter(|n| self.nodes[*n].data == Data::Intact).collect()
+    }
+
+    pub(super) fn has_intact_majority(&self) -> bool {
+        self.intact().len() * 2 > self.members().len()
+    }
+
+    pub(super) fn endpoints(&self, members: &[usize]) -> Vec<String> {
+        members.iter().map(|n| self.nodes[*n].process.client_address().to_owned()).collect()
+    }
+
+    pub(super) async fn leader(&self) -> Option<usize> {
+        let members = self.members();
+        leader(&self.endpoints(&members)).await.map(|leader| members[leader.member])
+    }
+
+    pub(super) async fn until_there_is_a_leader(&mut self) -> anyhow::Result<usize> {
+        self.until("a leader", async |it| it.leader().await.context("there is none")).await
+    }
+
+    /// Without a leader, the first member stands in for it.
+    pub(super) async fn find(&self, who: Who) -> usize {
+        match who {
+            Who::Member(n) => n,
+            Who::Leader => self.leader().await.unwrap_or(self.members()[0]),
+        }
+    }
+
+    pub(super) fn initial_cluster(&self) -> String {
+        let entry = |n: usize| {
+            let node = &self.nodes[n];
+            format!("{}={}", node.process.name(), node.initial_peer_url)
+        };
+        self.members().into_iter().map(entry).collect::<Vec<_>>().join(",")
+    }
+
+    pub(super) fn path(&self, name: &str) -> String {
+        self.dir.join(name).display().to_string()
+    }
+
+    pub(super) fn archive_url(&self) -> String {
+        format!("file://{}", self.path(&format!("archive{}", self.history)))
+    }
+
+    pub(super) fn common_flags(&self) -> Vec<String> {
+        let options = self.setup.options;
+        let archive = format!("--backup-url={}", self.archive_url());
+        let key = format!("--backup-key-file={}", self.path("key"));
+        let choices = [
+            (options.has_short_log, "--snapshot-catchup-entries=10"),
+            (options.scans, "--damage-scan-interval=4s"),
+            (options.checks_hashes, "--corrupt-check-time=1h"),
+            (options.auto_join, "--auto-join"),
+            (options.no_auto_repair, "--auto-repair=false"),
+            (options.has_archive, &archive),
+            (options.has_archive, "--backup-interval=1s"),
+            (options.has_archive && options.has_key, &key),
+        ];
+        let chosen = choices.into_iter().filter(|(is_on, _)| *is_on);
+        chosen.map(|(_, flag)| flag.to_owned()).chain(self.setup.flags.clone()).collect()
+    }
+
+    /// Starts a member unless it runs, and again whenever it exits.
+    pub(super) fn start(&mut self, n: usize) -> anyhow::Result<()> {
+        self.nodes[n].exits = 0;
+        self.nodes[n].next_start = Some(Instant::now());
+        if self.nodes[n].process.is_running() {
+            return Ok(());
+        }
+        self.nodes[n].store_bytes = files::store_bytes(&self.nodes[n].data_dir());
+        self.spawn(n)
+    }
+
+    /// Starts a member's process once.
+    pub(super) fn spawn(&mut self, n: usize) -> anyhow::Result<()> {
+        let node = &self.nodes[n];
+        let mut program = node.program.clone();
+        let mut flags = vec![
+            format!("--listen-peer-urls={}", node.peer_url),
+            format!("--initial-advertise-peer-urls={}", node.initial_peer_url),
+        ];
+        if let (Some(Mistake::Etcd), Some(etcd)) = (node.mistake, &self.setup.etcd) {
+            program = etcd.clone();
+        }
+        if Some(&program) == self.setup.etcd.as_ref() {
+            // These must be equal on all members. It knows few of the others.
+            let is_timing = |flag: &&String| TIMING.iter().any(|name| flag.starts_with(name));
+            flags.extend(self.setup.flags.iter().filter(is_timing).cloned());
+        } else {
+            flags.extend(self.common_flags());
+        }
+        flags.extend_from_slice(&node.flags);
+        flags.extend(match node.mistake {
+            Some(Mistake::PeerUrl) => {
+                Some(format!("--listen-peer-urls=http://{}", free_address()?))
+            }
+            Some(Mistake::Name) => Some("--name=other".to_owned()),
+            Some(Mistake::Token) => Some("--initial-cluster-token=other".to_owned()),
+            Some(Mistake::WalDir) => Some(format!("--wal-dir={}", node.beside("wal").display())),
+            Some(Mistake::BackupKey) => {
+                Some(format!("--backup-key-file={}", self.path("other-key")))
+            }
+            Some(Mistake::Etcd) | None => None,
+        });
+        let initial = self.initial_cluster();
+        let process = &mut self.nodes[n].process;
+        process.replace(&program, process.data_dir().to_owned());
+        process.expect_cluster(&initial);
+        process.set_flags(&flags.iter().map(String::as_str).collect::<Vec<_>>());
+        Ok(process.spawn()?)
+    }
+
+    /// Checks what must hold at all times, and starts members that have exited.
+    pub(super) fn supervise(&mut self) -> anyhow::Result<()> {
+        if let Some(wrong) = self.clients.wrong_answer() {
+            return Err(Property::RightAnswers.broken_by(anyhow!(wrong)));
+        }
+        for n in self.members() {
+            let node = &mut self.nodes[n];
+            if node.data == Data::Intact && files::has_given_up_data(&node.data_dir()) {
+                let error = anyhow!("member {n} gave up its data, which was intact");
+                return Err(Property::LastCopy.broken_by(error));
+            }
+            let Some(next_start) = node.next_start else { continue };
+            if let Some(status) = node.process.reap() {
+                self.after_exit(n, status)?;
+            } else if !node.process.is_running() && Instant::now() >= next_start {
+                self.spawn(n)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn after_exit(&mut self, n: usize, status: ExitStatus) -> anyhow::Result<()> {
+        let has_intact_majority = self.has_intact_majority();
+        let node = &mut self.nodes[n];
+        node.exits += 1;
+        node.next_start = Some(Instant::now() + RESTART_PAUSE_MAX.min(RESTART_PAUSE * node.exits));
+        let exit = format!("member {n} exits ({}): {}", describe(status), node.last_line());
+        if node.exits == 1 {
+            self.note(&exit);
+        }
+        let node = &self.nodes[n];
+        let has_excuse = node.data != Data::Intact
+            || node.had_disk_fault
+            || node.mistake.is_some()
+            || node.membership == Membership::Joining;
+        if has_intact_majority && !has_excuse {
+            return Err(Property::Quorum.broken_by(anyhow!("though intact, {exit}")));
+        }
+        // Nothing is ever compacted, so a store does not shrink by much. `--auto-join` removes what is
+        // left once the cluster has replaced the member.
+        let (before, kept) = (node.store_bytes, files::kept_bytes(&node.data_dir()));
+        if kept < before / 4 && !node.had_disk_fault && !self.setup.options.auto_join {
+            let error = anyhow!("{kept} of {before} bytes of its store are left when {exit}");
+            return Err(Property::LastCopy.broken_by(error));
+        }
+        Ok(())
+    }
+
+    /// Lets the load run.
+    pub(super) async fn wait(&mut self, time: Duration) -> anyhow::Result<()> {
+        let until = Instant::now() + time;
+        while Instant::now() < until {
+            tokio::time::sleep_until(until.min(Instant::now() + POLL)).await;
+            self.supervise()?;
+        }
+        Ok(())
+    }
+
+    /// Repeats an attempt until it succeeds, for at most [`WAIT_MAX`].
+    pub(super) async fn until<T>(
+        &mut self,
+        what: &str,
+        mut attempt: impl AsyncFnMut(&mut Operator) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let begun = Instant::now();
+        loop {
+            let done = attempt(self).await;
+            self.supervise()?;
+            if done.is_ok() || begun.elapsed() > WAIT_MAX {
+                return done.with_context(|| format!("waited {WAIT_MAX:?} for {what}"));
+            }
+            // What has not happened at once is asked for less and less often.
+            sleep((begun.elapsed() / 10).clamp(POLL / 5, POLL * 10)).await;
+        }
+    }
+
+    /// Waits until a member answers a linearizable read, and can read its whole store.
+    pub(super) async fn until_it_serves(&mut self, n: usize) -> anyhow::Result<i64> {
+        let serves = async |operator: &mut Operator| {
+            let revision = operator.clients.read(n, false).await?;
+            operator.clients.of(n).hash_kv(pb::HashKvRequest { revision }).await?;
+            Ok(revision)
+        };
+        self.until(&format!("member {n} to serve"), serves).await
+    }
+
+    /// Waits for a write that begins after this call.
+    pub(super) async fn until_writes_go_on(&mut self) -> anyhow::Result<()> {
+        let goal = self.clients.acknowledged() + self.setup.load.writers as u64 + 1;
+        self.until_acknowledged(goal).await
+    }
+
+    /// Waits until so many writes are acknowledged in all. The limit is on each, not on their sum.
+    pub(super) async fn until_acknowledged(&mut self, writes: u64) -> anyhow::Result<()> {
+        while self.clients.acknowledged() < writes {
+            let before = self.clients.acknowledged();
+            let is_written = async |operator: &mut Operator| {
+                ensure!(operator.clients.acknowledged() > before, "none is acknowledged");
+                Ok(())
+            };
+            self.until("a write", is_written).await?;
+        }
+        Ok(())
+    }
+
+    /// If the member that was just damaged has begun a repair, that must have been safe. All that it
+    /// could have checked is as it was then, so writes must go on and the repair must end.
+    pub(super) async fn check_repair(&mut self) -> anyhow::Result<()> {
+        let Some(n) = self.just_damaged else { return Ok(()) };
+        // One that is damaged or has no room may fail at any moment, also after the check.
+        let is_steady = |node: &Node| node.data == Data::Intact && !node.is_full;
+        let others_are_steady = self.others(n).into_iter().all(|it| is_steady(&self.nodes[it]));
+        let has_mistakes = self.nodes.iter().any(|node| node.mistake.is_some());
+        let has_begun = files::has_given_up_data(&self.nodes[n].data_dir());
+        if !has_begun || !others_are_steady || has_mistakes {
+            return Ok(());
+        }
+        self.just_damaged = None;
+        self.note(format!("member {n} has given up its data for a repair"));
+        self.until_writes_go_on().await.map_err(|error| Property::Quorum.broken_by(error))?;
+        self.until_it_serves(n).await.map_err(|error| Property::RepairEnds.broken_by(error))?;
+        Ok(())
+    }
+}

@@ -1,0 +1,125 @@
+//! The files of a data directory (`docs/internals/formats/data-directory.md`), and their faults.
+
+use super::plan::{Damage, Fault, File};
+use crate::tools;
+use anyhow::Context as _;
+use rustix::fs::{XattrFlags, fsetxattr};
+use std::fs;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::path::{Path, PathBuf};
+
+/// Folders whose files the member does not depend on.
+const UNUSED: [&str; 3] = ["damaged", "etcd", "snapshots"];
+const SECTOR: usize = 512;
+
+/// Compiles `bad_sector.c` into `dir`; the command that goes before a member's to preload it.
+pub(super) fn launcher_with_bad_sectors(dir: &Path) -> anyhow::Result<Vec<String>> {
+    let library = dir.join("bad_sector.so");
+    let library = tools::path_arg(&library)?;
+    let compile = ["cc", "-shared", "-fPIC", "-x", "c", "-o", library, "-"];
+    tools::feed(compile, include_str!("bad_sector.c"))?;
+    Ok(vec!["env".to_owned(), format!("LD_PRELOAD={library}")])
+}
+
+/// The files below a directory with their sizes, by name. Those that vanish meanwhile are left out.
+fn below(dir: &Path, except: &[&str]) -> Vec<(PathBuf, u64)> {
+    let mut files = Vec::new();
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        let Ok(metadata) = entry.metadata() else { continue };
+        if !metadata.is_dir() {
+            files.push((entry.path(), metadata.len()));
+        } else if !except.iter().any(|name| entry.file_name() == *name) {
+            files.extend(below(&entry.path(), except));
+        }
+    }
+    files.sort();
+    files
+}
+
+fn kind(path: &Path) -> File {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if name.ends_with(".wal") {
+        File::Log
+    } else if name.ends_with(".sst") {
+        File::Table
+    } else if name == "CURRENT" || name.starts_with("MANIFEST") {
+        File::Catalogue
+    } else {
+        File::Other
+    }
+}
+
+fn table_bytes(files: &[(PathBuf, u64)]) -> u64 {
+    files.iter().filter(|(path, _)| kind(path) == File::Table).map(|(_, bytes)| bytes).sum()
+}
+
+/// The size of the store's tables.
+pub(super) fn store_bytes(data_dir: &Path) -> u64 {
+    table_bytes(&below(data_dir, &UNUSED))
+}
+
+/// The same, with the tables that a repair has moved.
+pub(super) fn kept_bytes(data_dir: &Path) -> u64 {
+    table_bytes(&below(data_dir, &[]))
+}
+
+/// Whether a repair has begun to move the member's data.
+pub(super) fn has_given_up_data(data_dir: &Path) -> bool {
+    ["member/damaged", "member/wal/damaged"].iter().any(|name| data_dir.join(name).exists())
+}
+
+/// The file that a damage hits, if the directory has one of that kind.
+pub(super) fn choose(data_dir: &Path, damage: Damage) -> Option<PathBuf> {
+    let wanted = if damage.file == File::LargestTable { File::Table } else { damage.file };
+    let mut files = below(data_dir, &UNUSED);
+    files.retain(|(path, bytes)| kind(path) == wanted && *bytes > 0);
+    let chosen = match damage.file {
+        File::Log => files.last(),
+        File::LargestTable => files.iter().max_by_key(|(_, bytes)| *bytes),
+        _ => files.get(usize::from(damage.percent) % files.len().max(1)),
+    };
+    chosen.map(|(path, _)| path.clone())
+}
+
+/// Damages a file. One that goes missing is moved to `aside`.
+pub(super) fn damage(path: &Path, damage: Damage, aside: &Path) -> io::Result<()> {
+    let bytes = fs::read(path)?;
+    let mut length = bytes.len();
+    if damage.file == File::Log {
+        // A segment ends in zeros. Damage in its last batch cannot be told from a torn write.
+        let sectors = bytes.chunks(SECTOR).take_while(|sector| *sector != [0; SECTOR]).count();
+        length = sectors * SECTOR / 2;
+    }
+    let place = length * usize::from(damage.percent) / 100;
+    let offset = place as u64;
+    let file = fs::OpenOptions::new().write(true).open(path)?;
+    match damage.fault {
+        Fault::Flipped => file.write_all_at(&[!bytes.get(place).copied().unwrap_or(0)], offset),
+        Fault::BadSector => {
+            Ok(fsetxattr(&file, "user.bad-sector", &offset.to_ne_bytes(), XattrFlags::empty())?)
+        }
+        Fault::Cut => file.set_len(offset),
+        Fault::Missing => fs::rename(path, aside),
+    }
+}
+
+/// Removes a directory, if it is there.
+pub(super) fn remove(dir: &Path) -> anyhow::Result<()> {
+    if dir.exists() {
+        fs::remove_dir_all(dir).with_context(|| format!("cannot remove {}", dir.display()))?;
+    }
+    Ok(())
+}
+
+/// Puts the directory `from` in the place of `to`.
+pub(super) fn replace(from: &Path, to: &Path) -> anyhow::Result<()> {
+    remove(to)?;
+    fs::rename(from, to).with_context(|| format!("cannot move {}", from.display()))
+}
+
+/// Puts a copy of the directory `from` in the place of `to`.
+pub(super) fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
+    remove(to)?;
+    tools::run(["cp", "-a", tools::path_arg(from)?, tools::path_arg(to)?]).map(drop)
+}

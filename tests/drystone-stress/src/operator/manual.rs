@@ -1,0 +1,348 @@
+//! The procedures of the manual (`docs/operate/recovery.md`, `members.md`, `docs/migration.md`).
+
+use super::cluster::Operator;
+use super::files;
+use super::node::{Data, Membership, free_address};
+use super::plan::Source;
+use super::property::Property;
+use crate::members::{hashes, metric};
+use anyhow::{Context as _, anyhow, ensure};
+use drystone_api::etcdserverpb as pb;
+use drystone_client::Client;
+use drystone_cluster::Stop;
+use std::time::Duration;
+
+/// The feature level from which members repair themselves.
+const REPAIR_LEVEL: f64 = 4.0;
+/// For how long harmed members run before they are replaced, and before the cluster is given up.
+const BEFORE_REPLACING: Duration = Duration::from_secs(4);
+const BEFORE_GIVING_UP: Duration = Duration::from_secs(12);
+
+impl Operator {
+    /// Checks that all members are voters, take writes, and have the same data.
+    pub(super) async fn check_members(&mut self) -> anyhow::Result<i64> {
+        self.until_acknowledged(self.setup.load.first_writes).await?;
+        let revision = self.clients.newest();
+        let members = self.members();
+        for n in members.iter().copied() {
+            self.until_it_serves(n).await?;
+            let write = async |it: &mut Operator| it.clients.write(n, &it.clients.of(n)).await;
+            self.until(&format!("a write through member {n}"), write).await?;
+        }
+        let endpoints = self.endpoints(&members);
+        let (at, hashes) = self.until("hashes", async |_| hashes(&endpoints).await).await?;
+        if hashes.iter().any(|hash| *hash != hashes[0]) {
+            let error = anyhow!("hashes differ at revision {at}: {hashes:?}");
+            return Err(Property::RightAnswers.broken_by(error));
+        }
+        let listed =
+            self.until("a list", async |it| list(&it.clients.of(members[0])).await).await?;
+        let are_voters = listed.iter().all(|member| !member.is_learner);
+        ensure!(are_voters && listed.len() == members.len(), "the members are {listed:?}");
+        Ok(revision)
+    }
+
+    /// Checks the members, waits until they could repair themselves, and takes a backup.
+    pub(super) async fn check_all(&mut self) -> anyhow::Result<()> {
+        let revision = self.check_members().await?;
+        for endpoint in self.endpoints(&self.members()) {
+            self.until("the newest feature level", async |_| {
+                let level = metric(&endpoint, "drystone_feature_level").await?;
+                ensure!(level >= REPAIR_LEVEL, "{endpoint} is at level {level}");
+                Ok(())
+            })
+            .await?;
+        }
+        self.nodes.iter_mut().for_each(|node| node.had_disk_fault = false);
+        self.back_up(revision).await
+    }
+
+    /// Ends the faults of a member's process and disk and the mistakes of its flags, and starts it.
+    pub(super) async fn resume(&mut self, n: usize) -> anyhow::Result<()> {
+        let node = &mut self.nodes[n];
+        node.thaw()?;
+        node.drain()?;
+        if node.mistake.take().is_some() {
+            node.stop(Stop::Kill).await?;
+        }
+        self.start(n)
+    }
+
+    /// Gets a working cluster again, whatever was done to it.
+    pub(super) async fn recover(&mut self) -> anyhow::Result<()> {
+        for n in self.members() {
+            self.resume(n).await?;
+        }
+        if self.has_intact_majority() {
+            self.replace_the_harmed().await?;
+        } else {
+            self.wait(BEFORE_GIVING_UP).await?;
+            match self.intact().first() {
+                Some(survivor) => self.force_new_cluster(*survivor).await?,
+                None if self.put_missing_file_back().await? => {}
+                None => self.restore_all(Source::ArchiveByRevision).await?,
+            }
+        }
+        self.check_all().await
+    }
+
+    /// An intact majority must serve beside whatever the others do, and must repair them if the manual
+    /// says so. They are replaced all the same: damage that nobody has met yet would spoil later verdicts.
+    async fn replace_the_harmed(&mut self) -> anyhow::Result<()> {
+        let intact = self.intact();
+        for n in &intact {
+            self.until_it_serves(*n).await.map_err(|error| Property::Quorum.broken_by(error))?;
+        }
+        self.until_writes_go_on().await.map_err(|error| Property::Quorum.broken_by(error))?;
+        let harmed: Vec<usize> =
+            self.members().into_iter().filter(|n| !intact.contains(n)).collect();
+        for n in harmed.iter().copied() {
+            if self.nodes[n].data == Data::Repairable && !self.setup.options.no_auto_repair {
+                let served = self.until_it_serves(n).await;
+                served.map_err(|error| Property::RepairEnds.broken_by(error))?;
+            } else {
+                self.wait(BEFORE_REPLACING).await?;
+            }
+        }
+        self.replace(&harmed).await
+    }
+
+    /// Stops members, removes them, and adds them again with empty directories.
+    pub(super) async fn replace(&mut self, members: &[usize]) -> anyhow::Result<()> {
+        for n in members {
+            self.note(format!("member {n} is replaced"));
+            self.nodes[*n].stop(Stop::Kill).await?;
+        }
+        for n in members {
+            self.remove(*n).await?;
+        }
+        for n in members {
+            self.join(*n).await?;
+        }
+        Ok(())
+    }
+
+    /// A client of a running voter other than `n`.
+    fn client_beside(&self, n: usize) -> anyhow::Result<Client> {
+        let mut others = self.others(n).into_iter();
+        let other = others.find(|other| self.nodes[*other].process.is_running());
+        Ok(self.clients.of(other.context("no other member runs")?))
+    }
+
+    /// What the cluster lists for a member's URL. An error may come after a change was made, so
+    /// changes are repeated until this shows them.
+    pub(super) async fn listed(&self, n: usize) -> anyhow::Result<Option<pb::Member>> {
+        let listed = list(&self.client_beside(n)?).await?;
+        Ok(listed.into_iter().find(|member| member.peer_ur_ls.contains(&self.nodes[n].peer_url)))
+    }
+
+    /// Removes a member from the cluster.
+    pub(super) async fn remove(&mut self, n: usize) -> anyhow::Result<()> {
+        self.nodes[n].membership = Membership::Removed;
+        self.until("member remove", async |operator| {
+            // A member that replaces itself with `--auto-join` may get a new id meanwhile.
+            while let Some(pb::Member { id, .. }) = operator.listed(n).await? {
+                operator.client_beside(n)?.member_remove(pb::MemberRemoveRequest { id }).await?;
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    /// Adds a node to the cluster, and starts it with an empty directory.
+    pub(super) async fn add(&mut self, n: usize, is_learner: bool) -> anyhow::Result<()> {
+        self.forget_harm(n);
+        files::remove(&self.nodes[n].data_dir())?;
+        let request =
+            pb::MemberAddRequest { peer_ur_ls: vec![self.nodes[n].peer_url.clone()], is_learner };
+        self.until("member add", async |operator| {
+            let client = operator.client_beside(n)?;
+            let Err(error) = client.member_add(request.clone()).await else { return Ok(()) };
+            // Not linearizable: a cluster of one has no quorum once the change is made.
+            let listed = client.member_list(pb::MemberListRequest { linearizable: false }).await?;
+            let is_added = listed.members.iter().any(|it| it.peer_ur_ls == request.peer_ur_ls);
+            if is_added { Ok(()) } else { Err(error.into()) }
+        })
+        .await?;
+        self.update_initial_urls();
+        self.nodes[n].membership = Membership::Joining;
+        self.nodes[n].flags = vec!["--initial-cluster-state=existing".to_owned()];
+        self.start(n)
+    }
+
+    /// Adds a node as a learner, promotes it, and waits until it serves.
+    pub(super) async fn join(&mut self, n: usize) -> anyhow::Result<()> {
+        self.add(n, true).await?;
+        self.until("member promote", async |operator| {
+            let pb::Member { id, is_learner, .. } =
+                operator.listed(n).await?.context("not listed")?;
+            if is_learner {
+                operator.client_beside(n)?.member_promote(pb::MemberPromoteRequest { id }).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        self.until_it_serves(n).await?;
+        self.nodes[n].membership = Membership::Voter;
+        Ok(())
+    }
+
+    /// Takes a member for intact again.
+    pub(super) fn forget_harm(&mut self, n: usize) {
+        let node = &mut self.nodes[n];
+        node.data = Data::Intact;
+        node.missing = None;
+        self.clients.set_restored_from(n, None);
+    }
+
+    /// Stops clients and members. What was written after the last backup may be lost from here on.
+    async fn give_up_cluster(&mut self) -> anyhow::Result<()> {
+        self.load.shutdown().await;
+        self.supervise()?;
+        for n in self.members() {
+            self.nodes[n].stop(Stop::Kill).await?;
+            self.clients.set_restored_from(n, Some(0));
+        }
+        Ok(())
+    }
+
+    /// Lets the clients go on from this revision.
+    fn begin_history(&mut self, revision: i64) {
+        self.note(format!("the cluster goes on from revision {revision}"));
+        self.clients.go_back(revision);
+        self.members().into_iter().for_each(|n| self.forget_harm(n));
+        self.load = self.clients.start(self.setup.load);
+    }
+
+    /// Recovers from the loss of the quorum. The survivor must have what it had at the last check.
+    async fn force_new_cluster(&mut self, survivor: usize) -> anyhow::Result<()> {
+        self.note(format!("member {survivor} is started with --force-new-cluster"));
+        self.give_up_cluster().await?;
+        self.history += 1;
+        let others = self.others(survivor);
+        others.iter().for_each(|n| self.nodes[*n].membership = Membership::Removed);
+        self.nodes[survivor].flags = vec!["--force-new-cluster".to_owned()];
+        self.start(survivor)?;
+        let served = self.until_it_serves(survivor).await;
+        let revision = served.map_err(|error| Property::LastCopy.broken_by(error))?;
+        if revision < self.backup.oldest {
+            let error = anyhow!("it has revision {revision}, and had {}", self.backup.oldest);
+            return Err(Property::LastCopy.broken_by(error));
+        }
+        self.nodes[survivor].stop(Stop::Terminate).await?;
+        self.nodes[survivor].flags.clear();
+        self.start(survivor)?;
+        self.begin_history(revision);
+        for n in others {
+            self.join(n).await?;
+        }
+        Ok(())
+    }
+
+    /// If a single member has refused to start since a file went missing, puts that back. Then nothing
+    /// may be lost.
+    async fn put_missing_file_back(&mut self) -> anyhow::Result<bool> {
+        let [n] = self.members()[..] else { return Ok(false) };
+        let node = &mut self.nodes[n];
+        let Some(missing) = node.missing.take() else { return Ok(false) };
+        if node.exits == 0 || node.had_disk_fault || self.clients.answers(n) > missing.answers {
+            return Ok(false);
+        }
+        node.stop(Stop::Kill).await?;
+        let moved = std::fs::rename(node.beside("missing"), &missing.path);
+        let moved = moved.context("the place of the missing file is gone");
+        moved.map_err(|error| Property::LastCopy.broken_by(error))?;
+        self.note("the missing file is put back");
+        self.start(n)?;
+        self.until_it_serves(n).await.map_err(|error| Property::LastCopy.broken_by(error))?;
+        self.forget_harm(n);
+        Ok(true)
+    }
+
+    /// Restores the last backup on all members. They must have exactly the state that was asked for.
+    pub(super) async fn restore_all(&mut self, source: Source) -> anyhow::Result<()> {
+        self.note("all members are restored");
+        self.give_up_cluster().await?;
+        let members = self.members();
+        let source = self.restore(&members, source).await?;
+        self.history += 1;
+        for n in &members {
+            self.nodes[*n].data = Data::Intact;
+            self.start(*n)?;
+        }
+        let oldest = self.backup.oldest;
+        let newest = if source == Source::ArchiveByRevision { oldest } else { self.backup.newest };
+        let mut revisions = Vec::new();
+        for n in members {
+            let served = self.until_it_serves(n).await;
+            revisions.push(served.context(Property::RightRestore)?);
+        }
+        if revisions.iter().any(|it| *it != revisions[0] || !(oldest..=newest).contains(it)) {
+            let error =
+                anyhow!("{source:?} gives revisions {revisions:?}, not {oldest} to {newest}");
+            return Err(Property::RightRestore.broken_by(error));
+        }
+        self.begin_history(revisions[0]);
+        Ok(())
+    }
+
+    pub(super) async fn id(&self, n: usize) -> anyhow::Result<u64> {
+        let status = self.clients.of(n).status(pb::StatusRequest {}).await?;
+        Ok(status.header.context("no header")?.member_id)
+    }
+
+    /// Asks the leader to hand over to a member. That may fail.
+    pub(super) async fn move_leader(&self, n: usize) -> anyhow::Result<()> {
+        let leader = self.leader().await.context("there is no leader")?;
+        let request = pb::MoveLeaderRequest { target_id: self.id(n).await? };
+        self.clients.of(leader).move_leader(request).await?;
+        Ok(())
+    }
+
+    pub(super) async fn change_peer_url(&mut self, n: usize) -> anyhow::Result<()> {
+        let url = format!("http://{}", free_address()?);
+        let id = self.until("its id", async |operator| operator.id(n).await).await?;
+        let asked = self.others(n).first().copied().unwrap_or(n);
+        let request = pb::MemberUpdateRequest { id, peer_ur_ls: vec![url.clone()] };
+        self.until("member update", async |operator| {
+            let client = operator.clients.of(asked);
+            if !list(&client).await?.iter().any(|it| it.peer_ur_ls == request.peer_ur_ls) {
+                client.member_update(request.clone()).await?;
+            }
+            Ok(())
+        })
+        .await?;
+        self.nodes[n].stop(Stop::Terminate).await?;
+        self.nodes[n].peer_url = url;
+        self.start(n)
+    }
+
+    /// Goes back to etcd in place, and converts its directory again. The conversion is killed once.
+    pub(super) async fn visit_etcd(&mut self, n: usize, life: Duration) -> anyhow::Result<()> {
+        let etcd = self.setup.etcd.clone().context("there is no etcd")?;
+        let minor = etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
+        self.ctl(&self.members(), &["migrate", "reopen", "--to", &minor]).await?;
+        self.nodes[n].stop(Stop::Terminate).await?;
+        let (from, to) = (self.nodes[n].data_dir(), self.nodes[n].beside("exported"));
+        let paths = [&from, &to].map(|path| path.display().to_string());
+        self.command(&["utl", "export", "--data-dir", &paths[0], "--to-data-dir", &paths[1]])
+            .await?;
+        files::replace(&to, &from)?;
+        let drystone = std::mem::replace(&mut self.nodes[n].program, etcd);
+        self.start(n)?;
+        self.until_it_serves(n).await?;
+        self.until_writes_go_on().await?;
+        self.nodes[n].stop(Stop::Terminate).await?;
+        self.nodes[n].program = drystone;
+        self.start(n)?;
+        self.wait(life).await?;
+        self.nodes[n].stop(Stop::Kill).await?;
+        self.start(n)?;
+        self.until_it_serves(n).await?;
+        self.ctl(&self.members(), &["migrate", "finish"]).await
+    }
+}
+
+async fn list(client: &Client) -> anyhow::Result<Vec<pb::Member>> {
+    Ok(client.member_list(pb::MemberListRequest { linearizable: true }).await?.members)
+}

@@ -1,0 +1,160 @@
+//! One member with its disk, and what the operator has done to it.
+
+use super::plan::Mistake;
+use crate::volume::{Freeze, Volume};
+use anyhow::Context as _;
+use drystone_cluster::{Launch, Limits, Member, Place, Program, Stop, free_ports};
+use rustix::process::Signal;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Limit on each thing that must happen. It is long, because the machine may be busy.
+pub(super) const WAIT_MAX: Duration = Duration::from_secs(120);
+
+/// What the operator has done to a member's data since all members were last checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Data {
+    Intact,
+    /// It has damage that the manual promises a repair for.
+    Repairable,
+    /// It has other damage, or the directory is empty or old. The member may stay down.
+    Harmed,
+    /// The directory comes from a backup.
+    Restored,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Membership {
+    Voter,
+    /// It was added, and has not served since. Its starts may fail.
+    Joining,
+    Removed,
+}
+
+/// A file that went missing while its member was stopped.
+#[derive(Debug)]
+pub(super) struct MissingFile {
+    pub(super) path: PathBuf,
+    /// How many reads the member had answered by then.
+    pub(super) answers: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct Node {
+    // In the order in which they must go: a process that waits for a frozen disk cannot be killed.
+    pub(super) freeze: Option<Freeze>,
+    pub(super) process: Member,
+    pub(super) volume: Option<Volume>,
+
+    pub(super) program: Program,
+    pub(super) membership: Membership,
+    /// Where the others reach it.
+    pub(super) peer_url: String,
+    /// Its `--initial-advertise-peer-urls`, which the manual does not say to change with the URL.
+    pub(super) initial_peer_url: String,
+    /// Flags of this member alone.
+    pub(super) flags: Vec<String>,
+    pub(super) mistake: Option<Mistake>,
+
+    /// When it is started if it does not run, as by a service manager. `None` while it is to stay down.
+    pub(super) next_start: Option<Instant>,
+    /// How often it has exited by itself since the operator started it.
+    pub(super) exits: u32,
+    pub(super) is_full: bool,
+    /// Whether its disk was full or hung since all members were last checked.
+    pub(super) had_disk_fault: bool,
+
+    pub(super) data: Data,
+    /// The size of its store when the operator last started it, or damaged a file.
+    pub(super) store_bytes: u64,
+    pub(super) missing: Option<MissingFile>,
+}
+
+pub(super) fn free_address() -> anyhow::Result<String> {
+    let ports = free_ports(1).context("cannot find a free loopback port")?;
+    Ok(format!("127.0.0.1:{}", ports[0]))
+}
+
+impl Node {
+    /// The `n`th member, with its files in `dir`. It does not run yet.
+    pub(super) fn new(
+        program: &Program,
+        n: usize,
+        launcher: &[String],
+        dir: &Path,
+    ) -> anyhow::Result<Node> {
+        let place = Place {
+            launcher: launcher.to_vec(),
+            client_address: free_address()?,
+            peer_address: free_address()?,
+            data_dir: dir.join(format!("disk{n}/data")),
+            log_path: dir.join(format!("member{n}.log")),
+        };
+        let limits = Limits { stop: WAIT_MAX, ..Limits::default() };
+        let process = Member::new(program, n, place, &Launch { limits, ..Launch::default() });
+        Ok(Node {
+            peer_url: process.peer_url(),
+            initial_peer_url: process.peer_url(),
+            freeze: None,
+            process,
+            volume: None,
+            program: program.clone(),
+            membership: Membership::Removed,
+            flags: Vec::new(),
+            mistake: None,
+            next_start: None,
+            exits: 0,
+            is_full: false,
+            had_disk_fault: false,
+            data: Data::Intact,
+            store_bytes: 0,
+            missing: None,
+        })
+    }
+
+    pub(super) fn data_dir(&self) -> PathBuf {
+        self.process.data_dir().to_owned()
+    }
+
+    /// A path on its disk, beside the data directory.
+    pub(super) fn beside(&self, name: &str) -> PathBuf {
+        self.process.data_dir().with_file_name(name)
+    }
+
+    pub(super) fn volume(&self) -> anyhow::Result<&Volume> {
+        self.volume.as_ref().context("the member has no file system of its own")
+    }
+
+    /// Ends a pause of its process, and a freeze of its disk.
+    pub(super) fn thaw(&mut self) -> anyhow::Result<()> {
+        self.freeze.take().map(Freeze::thaw).transpose()?;
+        Ok(self.process.signal(Signal::CONT)?)
+    }
+
+    /// Frees the space that was taken from its disk.
+    pub(super) fn drain(&mut self) -> anyhow::Result<()> {
+        if std::mem::take(&mut self.is_full) {
+            self.volume()?.drain()?;
+        }
+        Ok(())
+    }
+
+    /// Ends its process, and keeps it down.
+    pub(super) async fn stop(&mut self, how: Stop) -> anyhow::Result<()> {
+        self.next_start = None;
+        if how == Stop::Kill {
+            // First, so that a paused process does nothing more.
+            self.process.signal(Signal::KILL)?;
+        }
+        self.thaw()?;
+        self.process.stop(how).await?;
+        Ok(())
+    }
+
+    /// The last line of its output, which says why it has exited.
+    pub(super) fn last_line(&self) -> String {
+        let tail = self.process.log_tail();
+        tail.lines().last().unwrap_or_default().chars().take(400).collect()
+    }
+}

@@ -1,0 +1,341 @@
+//! The steps of an operator, and which of them a seed gives.
+
+use drystone_cluster::Stop;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom as _;
+use rand::{Rng as _, SeedableRng as _};
+use std::fmt;
+use std::time::Duration;
+
+/// Whom a step hits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Who {
+    Member(usize),
+    /// Whoever leads at that moment.
+    Leader,
+}
+
+/// What a restore is made from. Each means the moment of the last backup.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Source {
+    Snapshot,
+    ArchiveByRevision,
+    ArchiveByTime,
+}
+
+/// A kind of file in a data directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum File {
+    /// The newest segment of the log.
+    Log,
+    /// The largest `.sst` file of the store, which has values.
+    LargestTable,
+    Table,
+    /// `CURRENT` or `MANIFEST`, which say what the store consists of.
+    Catalogue,
+    Other,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    Flipped,
+    /// Reads of one place give EIO.
+    BadSector,
+    Cut,
+    Missing,
+}
+
+/// A fault of one file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Damage {
+    pub(super) file: File,
+    pub(super) fault: Fault,
+    /// Chooses among the files of that kind, and the place in the file: 0 to 99.
+    pub(super) percent: u8,
+    /// How the member is stopped for it, if it is.
+    pub(super) stop: Option<Stop>,
+}
+
+/// What is wrong with a member's command line.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Mistake {
+    PeerUrl,
+    Name,
+    Token,
+    WalDir,
+    BackupKey,
+    /// The program is etcd, and the directory is Drystone's.
+    Etcd,
+}
+
+/// One thing that is done. A member that a step stops is started again, unless the step is `Stop`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Step {
+    Wait(Duration),
+
+    // Right actions on a cluster that works.
+    MoveLeader(Who),
+    ChangePeerUrl(Who),
+    Replace(Who),
+    RestoreAll(Source),
+    /// Goes to etcd and back. The conversion is killed after that time.
+    VisitEtcd(Who, Duration),
+
+    // Faults of processes and disks.
+    Stop(Who, Stop),
+    Restart(Who, Stop),
+    KillAll,
+    Pause(Who),
+    HangDisk(Who),
+    /// Leaves so many MiB free.
+    FillDisk(Who, u64),
+    /// Ends the faults of this group and the mistakes of the command line, and starts the member.
+    Resume(Who),
+    Damage(Who, Damage),
+
+    // Wrong actions.
+    Mistake(Who, Mistake),
+    Wipe(Who),
+    CopyDirectory(Who),
+    /// Replaces the data directory by the copy.
+    PutCopyBack(Who),
+    /// Replaces the data directory by one of another cluster.
+    ForeignDirectory(Who),
+    /// Restores so many members, from this one on, while the others run.
+    RestoreSome(Who, usize, Source),
+    /// Runs a restored cluster for that time, with the same archive and a short retention.
+    Drill(Duration),
+
+    /// Does what the manual says until all members serve, checks them, and takes a backup.
+    Recover,
+}
+
+impl Step {
+    /// Whom it hits, if that is one member.
+    pub(super) fn who(self) -> Option<Who> {
+        match self {
+            Step::Wait(_)
+            | Step::RestoreAll(_)
+            | Step::KillAll
+            | Step::Drill(_)
+            | Step::Recover => None,
+            Step::MoveLeader(who)
+            | Step::ChangePeerUrl(who)
+            | Step::Replace(who)
+            | Step::VisitEtcd(who, _)
+            | Step::Stop(who, _)
+            | Step::Restart(who, _)
+            | Step::Pause(who)
+            | Step::HangDisk(who)
+            | Step::FillDisk(who, _)
+            | Step::Resume(who)
+            | Step::Damage(who, _)
+            | Step::Mistake(who, _)
+            | Step::Wipe(who)
+            | Step::CopyDirectory(who)
+            | Step::PutCopyBack(who)
+            | Step::ForeignDirectory(who)
+            | Step::RestoreSome(who, ..) => Some(who),
+        }
+    }
+}
+
+/// Choices among the flags of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Options {
+    pub(super) has_short_log: bool,
+    pub(super) scans: bool,
+    pub(super) checks_hashes: bool,
+    pub(super) auto_join: bool,
+    pub(super) no_auto_repair: bool,
+    pub(super) has_archive: bool,
+    pub(super) has_key: bool,
+}
+
+/// A new cluster, and what is done to it. [`fmt::Display`] prints it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Plan {
+    pub(super) members: usize,
+    pub(super) options: Options,
+    pub(super) steps: Vec<Step>,
+}
+
+impl Plan {
+    /// The plan of a seed: up to two right actions, then one or two rounds of trouble.
+    pub fn draw(seed: u64) -> Plan {
+        let mut draw = Draw { random: StdRng::seed_from_u64(seed), members: 0, has_archive: false };
+        draw.members = draw.weighted(&[(1, 1), (3, 10), (5, 1)]);
+        let options = draw.options();
+        draw.has_archive = options.has_archive;
+        let mut steps = Vec::new();
+        for _ in 0..draw.weighted(&[(0, 4), (1, 4), (2, 1)]) {
+            let action = draw.right_action();
+            steps.extend([action, Step::Recover]);
+            // What is special about a member shows most when it leads.
+            steps.extend(
+                action.who().filter(|_| draw.random.random_bool(0.7)).map(Step::MoveLeader),
+            );
+        }
+        for _ in 0..draw.random.random_range(1..=2) {
+            steps.extend(draw.round());
+        }
+        Plan { members: draw.members, options, steps }
+    }
+}
+
+impl fmt::Display for Plan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(f, "{} member(s), {:?}", self.members, self.options)?;
+        self.steps.iter().try_for_each(|step| writeln!(f, "  {step:?}"))
+    }
+}
+
+struct Draw {
+    random: StdRng,
+    members: usize,
+    has_archive: bool,
+}
+
+impl Draw {
+    fn weighted<T: Clone>(&mut self, choices: &[(T, u32)]) -> T {
+        let chosen = choices.choose_weighted(&mut self.random, |(_, weight)| *weight);
+        chosen.expect("there are choices with weights").0.clone()
+    }
+
+    fn options(&mut self) -> Options {
+        Options {
+            has_short_log: self.random.random_bool(0.5),
+            scans: self.random.random_bool(0.7),
+            checks_hashes: self.random.random_bool(0.4),
+            auto_join: self.random.random_bool(0.25),
+            no_auto_repair: self.random.random_bool(0.1),
+            has_archive: self.random.random_bool(0.3),
+            has_key: self.random.random_bool(0.5),
+        }
+    }
+
+    fn member(&mut self) -> Who {
+        Who::Member(self.random.random_range(0..self.members))
+    }
+
+    fn who(&mut self) -> Who {
+        let member = self.member();
+        self.weighted(&[(member, 4), (Who::Leader, 1)])
+    }
+
+    fn stop(&mut self) -> Stop {
+        self.weighted(&[(Stop::Terminate, 1), (Stop::Kill, 1)])
+    }
+
+    fn source(&mut self) -> Source {
+        let sources = [Source::Snapshot, Source::ArchiveByRevision, Source::ArchiveByTime];
+        self.weighted(&sources.map(|source| (source, 1)))
+    }
+
+    fn seconds(&mut self, min: u64, max: u64) -> Duration {
+        Duration::from_millis(self.random.random_range(min * 1_000..max * 1_000))
+    }
+
+    /// Spreads kills over work that takes 20 ms on one machine and seconds on another.
+    fn moment(&mut self) -> Duration {
+        let max = 32 << self.random.random_range(0..8);
+        Duration::from_millis(self.random.random_range(0..max))
+    }
+
+    fn right_action(&mut self) -> Step {
+        let who = self.member();
+        let choices = [
+            (Step::ChangePeerUrl(who), 4),
+            (Step::Replace(who), 1),
+            (Step::RestoreAll(self.source()), 2),
+            (Step::VisitEtcd(who, self.moment()), 1),
+        ];
+        self.weighted(&choices)
+    }
+
+    /// Faults that make things harder, then harm to the data of one or two members, then recovery.
+    fn round(&mut self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for _ in 0..self.weighted(&[(0, 2), (1, 3), (2, 1)]) {
+            steps.extend([self.disturbance(), Step::Wait(self.seconds(1, 5))]);
+        }
+        for _ in 0..self.weighted(&[(1, 3), (2, 1)]) {
+            steps.extend(self.harm());
+            if self.random.random_bool(0.3) {
+                steps.extend([Step::Wait(self.moment()), self.disturbance()]);
+            }
+            steps.push(Step::Wait(self.seconds(6, 12)));
+        }
+        steps.push(Step::Recover);
+        steps
+    }
+
+    fn disturbance(&mut self) -> Step {
+        let who = self.who();
+        let archive = u32::from(self.has_archive);
+        let mistakes = [
+            (Mistake::PeerUrl, 1),
+            (Mistake::Name, 1),
+            (Mistake::Token, 1),
+            (Mistake::WalDir, 1),
+            (Mistake::BackupKey, 2 * archive),
+            (Mistake::Etcd, 1),
+        ];
+        let choices = [
+            (Step::MoveLeader(who), 2),
+            (Step::Stop(who, self.stop()), 2),
+            (Step::Restart(who, Stop::Kill), 3),
+            (Step::KillAll, 1),
+            (Step::Pause(who), 1),
+            (Step::HangDisk(who), 5),
+            (Step::FillDisk(who, self.weighted(&[(0, 1), (8, 2), (40, 1)])), 5),
+            (Step::Resume(who), 1),
+            (Step::Mistake(who, self.weighted(&mistakes)), 3),
+            (Step::Drill(self.seconds(4, 10)), 3 * archive),
+        ];
+        self.weighted(&choices)
+    }
+
+    fn harm(&mut self) -> Vec<Step> {
+        let who = self.who();
+        let member = self.member();
+        let age = Step::Wait(self.seconds(1, 8));
+        let restored = self.random.random_range(1..self.members.max(2));
+        let others = u32::from(self.members > 1);
+        let choices = [
+            (vec![Step::Damage(who, self.damage())], 14),
+            (vec![Step::Wipe(who)], others),
+            (vec![Step::CopyDirectory(member), age, Step::PutCopyBack(member)], others),
+            (vec![Step::ForeignDirectory(who)], others),
+            (vec![Step::RestoreSome(who, restored, self.source())], 4 * others),
+        ];
+        self.weighted(&choices)
+    }
+
+    fn damage(&mut self) -> Damage {
+        let file = self.weighted(&[
+            (File::Log, 3),
+            (File::LargestTable, 4),
+            (File::Table, 1),
+            (File::Catalogue, 2),
+            (File::Other, 1),
+        ]);
+        // Large files mostly get bad places, small ones get lost.
+        let (place, loss) =
+            if matches!(file, File::Catalogue | File::Other) { (1, 2) } else { (3, 1) };
+        let fault = self.weighted(&[
+            (Fault::Flipped, 2 * place),
+            (Fault::BadSector, place),
+            (Fault::Cut, loss),
+            (Fault::Missing, 2 * loss),
+        ]);
+        let stop = self.stop();
+        let is_stopped = matches!(fault, Fault::Cut | Fault::Missing) && file != File::Table
+            || self.random.random_bool(0.4);
+        let percent = self.random.random_range(0..100);
+        Damage { file, fault, percent, stop: is_stopped.then_some(stop) }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,25 @@
+use super::*;
+use std::collections::HashSet;
+use std::mem::discriminant;
+
+#[test]
+fn a_seed_repeats_its_plan() {
+    assert_eq!(Plan::draw(7), Plan::draw(7));
+    assert_ne!(Plan::draw(7), Plan::draw(8));
+}
+
+#[test]
+fn plans_have_every_step_and_every_fault_of_every_file_and_end_with_a_recovery() {
+    let mut steps = HashSet::new();
+    let mut damages = HashSet::new();
+    for plan in (0..2_000).map(Plan::draw) {
+        assert_eq!(plan.steps.last(), Some(&Step::Recover));
+        for step in plan.steps {
+            steps.insert(discriminant(&step));
+            if let Step::Damage(_, damage) = step {
+                damages.insert((discriminant(&damage.file), discriminant(&damage.fault)));
+            }
+        }
+    }
+    assert_eq!((steps.len(), damages.len()), (22, 5 * 4));
+}

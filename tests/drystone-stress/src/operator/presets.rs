@@ -1,0 +1,79 @@
+//! Fixed sequences of the operator's steps, each with checks of its own besides the operator's.
+
+mod frozen_leader;
+mod grow;
+mod old_disk;
+pub mod torture;
+mod turnover;
+mod upgrade;
+
+use super::clients::Load;
+use super::cluster::{Operator, Setup};
+use crate::report::Run;
+use drystone_cluster::Program;
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
+use std::time::Duration;
+
+/// What is done.
+#[derive(Clone, Debug)]
+pub enum Preset {
+    /// One member starts, and a second and a third are added as early as can be.
+    Grow,
+    /// Of three members one is stopped and one gets an old copy of its data directory back; then
+    /// the third, which alone has the last writes, is killed and the stopped one starts.
+    OldDisk,
+    /// A fourth member joins, the leader is removed, and wiped members rejoin by themselves.
+    Turnover {
+        /// Writes before the first change.
+        writes: u64,
+        /// Members whose disks are wiped, one after the other; the first leads.
+        wipes: u32,
+        /// How often each of them is killed while it rejoins.
+        crashes: u32,
+    },
+    /// The leader's disk hangs for that long. Needs root.
+    FrozenLeader(Duration),
+    /// All members are upgraded to this program, while one is quarantined or repairs itself.
+    Upgrade(Program),
+}
+
+/// How often a member may exit that joins, or that has an old disk.
+const EXITS_MAX: u32 = 5;
+
+impl Preset {
+    /// Does it once on a new cluster. The seed gives its delays and its choices of members.
+    pub async fn run(&self, program: &Program, flags: &[String], seed: u64) -> Run {
+        let mut setup = Setup::new(program, 3, flags);
+        setup.load.pause = Duration::from_millis(10);
+        match self {
+            Preset::Grow => setup.members = 1,
+            Preset::OldDisk => {}
+            // A start reads the newest values, so the damage must lie well before them.
+            Preset::Upgrade(_) => setup.load.first_writes = 500,
+            Preset::Turnover { writes, .. } => {
+                let pause = Duration::from_millis(40);
+                setup.load = Load { writers: 8, pause, first_writes: *writes };
+            }
+            Preset::FrozenLeader(_) => {
+                setup.has_volumes = true;
+                setup.load = Load { writers: 8, pause: Duration::ZERO, ..setup.load };
+            }
+        }
+        let random = SmallRng::seed_from_u64(seed);
+        Operator::run(setup, seed, async |operator| {
+            let seen = match self {
+                Preset::Grow => grow::run(operator, random).await?,
+                Preset::OldDisk => old_disk::run(operator, random).await?,
+                Preset::Turnover { wipes, crashes, .. } => {
+                    turnover::run(operator, *wipes, *crashes, random).await?
+                }
+                Preset::FrozenLeader(time) => frozen_leader::run(operator, *time).await?,
+                Preset::Upgrade(to) => upgrade::run(operator, to, seed, random).await?,
+            };
+            operator.check_members().await?;
+            Ok(format!("{seen}; {} writes", operator.clients.acknowledged()))
+        })
+        .await
+    }
+}

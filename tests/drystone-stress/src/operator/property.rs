@@ -1,0 +1,35 @@
+//! What must hold, whatever the operator does.
+
+use std::fmt;
+
+/// It is the context of the error that shows it broken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Property {
+    RightAnswers,
+    LastCopy,
+    Quorum,
+    RightRestore,
+    RepairEnds,
+    ManualWorks,
+}
+
+impl Property {
+    /// Names this property in an error, unless the error names one already.
+    pub(super) fn broken_by(self, error: anyhow::Error) -> anyhow::Error {
+        if error.is::<Property>() { error } else { error.context(self) }
+    }
+}
+
+impl fmt::Display for Property {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = match self {
+            Property::RightAnswers => "no member gives a wrong answer",
+            Property::LastCopy => "the last good copy is never destroyed",
+            Property::Quorum => "nothing that members do by themselves ends a quorum",
+            Property::RightRestore => "every restore is right or refused",
+            Property::RepairEnds => "a damaged minority repairs itself",
+            Property::ManualWorks => "the manual leads to a working cluster",
+        };
+        write!(f, "broken is \"{text}\"")
+    }
+}
