@@ -168,6 +168,23 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the write-ahead log of {{ $labels.instance }} is damaged; the member could not start again.'
           description: 'Its log says why it does not repair itself. If it is the only member, save a snapshot now.'
+      - alert: drystoneDataUnconfirmed
+        expr: |
+          drystone_digest_unconfirmed_seconds{job=~".*(etcd|drystone).*"} > 900
+          unless drystone_migration_open{job=~".*(etcd|drystone).*"} == 1
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: for 15 minutes no majority is known to have the data of {{ $labels.instance }}.'
+          description: 'Start the members that are down, or finish the upgrade. If all run, compare them with endpoint hashkv.'
+      - alert: drystoneOtherHistory
+        expr: |
+          drystone_members_of_other_history{job=~".*(etcd|drystone).*"} > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} refuses members, because only some were restored or founded again.'
+          description: 'Decide whose data is wanted, and stop the other members. Then replace or restore them.'
       - alert: drystoneRepaired
         expr: |
           time() - (drystone_repair_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400

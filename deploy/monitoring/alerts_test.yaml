@@ -69,6 +69,10 @@ tests:
         values: '1x120'
       - series: 'drystone_log_damaged{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_members_of_other_history{job="etcd",instance="a"}'
+        values: '1x120'
+      - series: 'drystone_digest_unconfirmed_seconds{job="etcd",instance="a"}'
+        values: '0+60x120'
       - series: 'drystone_repair_seconds{job="etcd",instance="a"}'
         values: '1x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
@@ -118,6 +122,10 @@ tests:
           - labels: '{alertname="drystoneSetAside", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneLogDamaged", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneDataUnconfirmed", severity="warning"}'
+            value: 1
+          - labels: '{alertname="drystoneOtherHistory", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneRepaired", severity="warning"}'
             value: 1

@@ -1,5 +1,5 @@
-//! docs/internals/bugs.md, destructive-steps.md and docs/operate/advisories.md list the tests that guard against each
-//! bug. These tests and mutants must exist.
+//! bugs.md, destructive-steps.md and advisories.md list the tests that guard against each bug. These tests
+//! and mutants must exist.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use drystone_sim::faults::MUTANTS;
@@ -31,7 +31,25 @@ fn tests() -> BTreeSet<(String, String)> {
             }
         }
     }
+    let mut open = vec![root().join("tests/drystone-cluster/go")];
+    while let Some(path) = open.pop() {
+        if path.is_dir() {
+            open.extend(fs::read_dir(path).unwrap().map(|entry| entry.unwrap().path()));
+        } else if path.extension().is_some_and(|extension| extension == "go") {
+            let text = fs::read_to_string(path).unwrap();
+            tests.extend(go_functions_in(&text).map(|name| ("go".to_owned(), name.to_owned())));
+        }
+    }
     tests
+}
+
+/// Functions and methods.
+fn go_functions_in(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter_map(|line| {
+        let rest = line.strip_prefix("func ")?;
+        let rest = if rest.starts_with('(') { rest.split_once(") ")?.1 } else { rest };
+        rest.split('(').next()
+    })
 }
 
 /// Functions whose attributes, which stand right above them, make them tests.
@@ -70,7 +88,7 @@ fn check(tests: &BTreeSet<(String, String)>, span: &str) -> bool {
     let is_name =
         |text: &str| text.bytes().all(|b| b.is_ascii_lowercase() || b"_0123456789".contains(&b));
     if let Some((of_crate, name)) = span.split_once(": ")
-        && (of_crate == "drystone" || of_crate.starts_with("drystone-"))
+        && (of_crate == "go" || of_crate == "drystone" || of_crate.starts_with("drystone-"))
     {
         let name = name.rsplit("::").next().unwrap();
         let there = tests.contains(&(of_crate.to_owned(), name.to_owned()));
