@@ -8,6 +8,7 @@ use crate::membership::convert::member_info;
 use crate::membership::version::reported;
 use crate::migration::programs::refusal;
 use crate::migration::snapshots::Converter;
+use crate::repair::proof::Prover;
 use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
 use drystone_api::errors::EtcdError;
@@ -28,7 +29,6 @@ use futures::future::BoxFuture;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Weak};
-use tokio::sync::Semaphore;
 
 /// The handler of the transport. The reference is weak, because the transport is reachable from the
 /// services.
@@ -36,8 +36,7 @@ pub(crate) struct PeerHandler {
     pub(crate) services: Weak<Services>,
     pub(crate) layout: Layout,
     pub(crate) restored_state: Option<u64>,
-    /// Limits the proofs for damaged members.
-    pub(crate) proofs: Arc<Semaphore>,
+    pub(crate) prover: Prover,
 }
 
 impl PeerHandler {
@@ -186,10 +185,10 @@ impl Answers for PeerHandler {
 
     fn prove_commit(&self) -> BoxFuture<'static, Result<CommitProof, String>> {
         let services = self.services();
-        let proofs = self.proofs.clone();
+        let prover = self.prover.clone();
         Box::pin(async move {
             let services = services.map_err(|error| error.to_string())?;
-            crate::repair::proof::prove_commit(&services.proposer, &proofs).await
+            prover.prove_commit(&services.proposer).await
         })
     }
 

@@ -19,7 +19,7 @@ use std::time::{Duration, Instant};
 
 /// How long a member that cannot start waits for the others: all may be starting.
 const WAIT_MAX: Duration = Duration::from_secs(30);
-const PAUSE: Duration = Duration::from_millis(500);
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// Finishes an interrupted repair, and repairs a member that is quarantined.
 pub(crate) async fn before_start(config: &Config, repair: RepairConfig) -> anyhow::Result<()> {

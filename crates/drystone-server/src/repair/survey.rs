@@ -10,6 +10,7 @@ use drystone_member::TermLimit;
 use drystone_member::health::{Commit, Health, Obstacle, Peer, Situation, Step};
 use drystone_member::repair::{PERIOD, REPAIRS_MAX};
 use drystone_peer::{ClusterInfo, Fetch, MemberInfo, PeerUrl};
+use drystone_types::text::with_sources;
 use drystone_types::{ConfState, MemberId};
 use drystone_wal::{FsDisk, Identity};
 use futures::future::join_all;
@@ -125,7 +126,14 @@ impl Survey<'_> {
         sound: &BTreeMap<MemberId, SoundMember>,
         situation: &mut Situation,
     ) -> i64 {
-        let proofs = sound.values().map(|member| fetch.prove_commit(&member.url, self.own.cluster));
+        let proofs = sound.iter().map(|(id, member)| async move {
+            let proof = fetch.prove_commit(&member.url, self.own.cluster).await;
+            if let Err(error) = &proof {
+                let error = with_sources(error);
+                tracing::warn!(member = %id, error, "a member has not shown that it commits entries");
+            }
+            proof
+        });
         let proofs: Vec<_> = join_all(proofs).await.into_iter().flatten().collect();
         for proof in &proofs {
             if let Some(peer) = situation.peers.get_mut(&MemberId(proof.member)) {

@@ -15,7 +15,7 @@ use crate::migration::agreement::Comparer;
 use crate::observability::calls::Observers;
 use crate::observability::metrics::Metrics;
 use crate::peers::PeerHandler;
-use crate::repair::proof::PROOFS_MAX;
+use crate::repair::proof::Prover;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use anyhow::Context;
@@ -30,7 +30,6 @@ use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::Semaphore;
 
 /// How long a request to another member may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -168,7 +167,7 @@ fn connect(
         services: Arc::downgrade(services),
         layout: services.cluster.layout.clone(),
         restored_state: membership.origin().restored_state,
-        proofs: Arc::new(Semaphore::new(PROOFS_MAX)),
+        prover: Prover::default(),
     };
     let transport = Transport::new(config, Arc::new(handler), dialer)?;
     follow(&transport, membership);
