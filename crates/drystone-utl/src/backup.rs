@@ -106,10 +106,17 @@ impl Source {
                 ),
                 several => {
                     let ids: Vec<String> = several.iter().map(|cluster| hex(cluster.0)).collect();
-                    bail!(
+                    let mut text = format!(
                         "there are several clusters; choose one with --cluster: {}",
                         ids.join(" ")
-                    )
+                    );
+                    for cluster in several {
+                        let listings = runtime.block_on(archive.listings(*cluster));
+                        let summary = listings
+                            .map_or_else(|error| error.to_string(), |it| list::summary(&it));
+                        text += &format!("\n  {}: {summary}", hex(cluster.0));
+                    }
+                    bail!(text)
                 }
             },
         };

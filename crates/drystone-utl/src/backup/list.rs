@@ -72,6 +72,19 @@ fn row(listing: &Listing) -> Value {
     })
 }
 
+/// When a cluster has written these timelines, so that an operator can tell it from others.
+pub(super) fn summary(listings: &[Listing]) -> String {
+    let from_ms = listings.iter().map(first_ms).min();
+    let newest = listings.iter().max_by_key(|listing| listing.last().time_ms);
+    let (Some(from_ms), Some(newest)) = (from_ms, newest) else { return "empty".to_owned() };
+    format!(
+        "from {} to {}, last revision {}",
+        format_time(from_ms),
+        format_time(newest.last().time_ms),
+        newest.timeline.revision()
+    )
+}
+
 fn first_ms(listing: &Listing) -> u64 {
     listing.timeline.bases.first().map_or_else(|| listing.first().time_ms, |base| base.name.time_ms)
 }

@@ -147,6 +147,20 @@ fn members_form_a_cluster_only_from_one_state_whose_revision_is_above_the_archiv
 }
 
 #[test]
+fn several_clusters_in_one_archive_are_named_with_their_times_and_revisions() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    site.start_archiving(1, &[1], &[]);
+    site.put(1, "other");
+    let refusal = site.awaited(|| match site.backup("list", &[]) {
+        Err(text) if text.contains("last revision 2\n") => Ok(text),
+        other => Err(format!("{other:?}")),
+    });
+    has(&refusal, "choose one with --cluster");
+    has(&refusal, "last revision 4\n");
+}
+
+#[test]
 fn a_new_key_begins_a_timeline_and_each_key_restores_its_own() {
     let keys = tempfile::tempdir().unwrap();
     let [old, new] = [1, 2].map(|number| {
