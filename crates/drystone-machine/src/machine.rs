@@ -150,7 +150,7 @@ impl Machine {
     /// # Errors
     /// [`MachineError`] when it is damaged or unreadable.
     pub fn open(backend: Arc<dyn Backend>, config: MachineConfig) -> Result<Self, MachineError> {
-        let membership = Membership::load(backend.as_ref())?;
+        let mut membership = Membership::load(backend.as_ref())?;
         refuse_unsupported(membership.feature_level())?;
         let fallback = match membership.feature_level() {
             FeatureLevel::INITIAL if mutant!("machine.local_settings_applied") => {
@@ -161,6 +161,7 @@ impl Machine {
             _ => None,
         };
         let store = Store::open(backend.clone(), config.store)?;
+        membership.note_revision(store.revision());
         let mut records = Vec::new();
         backend.scan(Table::Lease, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
             mark!("machine.lease_reopened");

@@ -420,6 +420,23 @@ impl Membership {
         if is_new && self.origin.first_request.is_none() {
             self.origin.set_first_request(entry, out);
         }
+        // From now on the store does not show it by itself.
+        if self.origin.is_restored_by_etcd && !self.has_published_member() {
+            self.origin.set_restored_by_etcd(true, out);
+        }
+    }
+
+    /// Recognises a store that was converted right after etcdutl had restored it: it has keys, although
+    /// no member has ever served.
+    pub(crate) fn note_revision(&mut self, revision: i64) {
+        if self.is_open_to_etcd() && !self.has_published_member() && revision > 1 {
+            self.origin.is_restored_by_etcd = true;
+        }
+    }
+
+    /// Members that go to etcd drop the record, so none may keep it.
+    pub(crate) fn forget_restore_by_etcd(&mut self, out: &mut Batch) {
+        self.origin.set_restored_by_etcd(false, out);
     }
 
     /// Starts a downgrade to `target`, or ends the current one.

@@ -7,8 +7,8 @@
 use drystone_backend::{BackendError, Batch, Read, Table};
 use sha1::{Digest as _, Sha1};
 
-/// What distinguishes clusters with equal ids from their first moments on. Neither value changes
-/// later. A restore and a conversion to or from etcd leave both out.
+/// What distinguishes clusters with equal ids from their first moments on. A restore and a
+/// conversion to or from etcd leave these records out.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClusterOrigin {
     /// A hash of the data that the cluster was restored from.
@@ -16,7 +16,12 @@ pub struct ClusterOrigin {
     /// A hash of the entry in which the first member published itself, whose request id has the time
     /// in it. Stores lack it if an earlier release applied that entry.
     pub first_request: Option<u64>,
+    /// The cluster began with data that etcdutl had restored, and has not been reopened since.
+    pub is_restored_by_etcd: bool,
 }
+
+/// Key of [`ClusterOrigin::is_restored_by_etcd`] in [`Table::Meta`].
+const RESTORED_BY_ETCD: &[u8] = b"drystoneRestoredByEtcd";
 
 impl ClusterOrigin {
     /// Key of [`Self::restored_state`] in [`Table::Meta`].
@@ -32,7 +37,17 @@ impl ClusterOrigin {
         Ok(Self {
             restored_state: read_hash(store, Self::RESTORED_STATE)?,
             first_request: read_hash(store, Self::FIRST_REQUEST)?,
+            is_restored_by_etcd: store.get(Table::Meta, RESTORED_BY_ETCD)?.is_some(),
         })
+    }
+
+    pub(crate) fn set_restored_by_etcd(&mut self, is_restored: bool, out: &mut Batch) {
+        if is_restored {
+            out.put(Table::Meta, RESTORED_BY_ETCD, "true");
+        } else {
+            out.delete(Table::Meta, RESTORED_BY_ETCD);
+        }
+        self.is_restored_by_etcd = is_restored;
     }
 
     pub(crate) fn set_first_request(&mut self, entry: &[u8], out: &mut Batch) {

@@ -18,8 +18,10 @@ pub struct History {
     restored_state: Option<u64>,
     first_request: Option<u64>,
     id: HistoryId,
-    /// Members of etcd drop the records of the origin, and each return from etcd makes a new id.
+    /// Its cluster is or was open to etcd, whose members drop the records of the origin.
     has_migrated: bool,
+    is_open: bool,
+    is_restored_by_etcd: bool,
     /// Whether a member has published itself in its cluster. It is not sent to peers.
     has_run: bool,
 }
@@ -31,9 +33,9 @@ pub enum Mismatch {
     OnlyOneRestored,
     /// They were restored from different data.
     RestoredFromOtherData,
-    /// Their cluster was founded or restored twice.
+    /// Their cluster was founded, restored or forced twice.
     StartedTwice,
-    /// This member was just restored, and the peer has not shown that it was too.
+    /// This member was restored, and the peer has not shown that it was too.
     NotShownRestored,
 }
 
@@ -54,6 +56,8 @@ impl History {
             first_request: origin.first_request,
             id: if is_id_final { membership.history() } else { HistoryId::NONE },
             has_migrated: membership.migration() != Migration::Never,
+            is_open: membership.is_open_to_etcd(),
+            is_restored_by_etcd: origin.is_restored_by_etcd,
             has_run: membership.has_published_member(),
         }
     }
@@ -78,9 +82,11 @@ impl History {
             return None;
         }
         let Some(peer) = peer else {
-            // The first entries that it takes decide on its data for good.
-            let is_just_restored = self.restored_state.is_some() && !self.has_run;
-            return is_just_restored.then_some(Mismatch::NotShownRestored);
+            // A member of an earlier release that has joined a restored cluster may name nothing. But it
+            // has no business in one that has not run yet, or that has begun under this release.
+            let is_recent = !self.has_run || self.first_request.is_some();
+            let needs_proof = self.restored_state.is_some() && is_recent && !self.has_migrated;
+            return needs_proof.then_some(Mismatch::NotShownRestored);
         };
         if !self.has_data || !peer.has_data {
             return None;
@@ -94,16 +100,19 @@ impl History {
             }
             _ => {}
         }
-        let is_other = match self.first_request.zip(peer.first_request) {
-            Some((own, other)) => own != other,
-            // A cluster of an earlier release has only its id.
-            None => self.has_fixed_id() && peer.has_fixed_id() && self.id != peer.id,
-        };
-        is_other.then_some(Mismatch::StartedTwice)
+        if self.is_restored_by_etcd_without(peer) || peer.is_restored_by_etcd_without(self) {
+            return Some(Mismatch::OnlyOneRestored);
+        }
+        let first_requests = self.first_request.zip(peer.first_request);
+        let is_first_other = first_requests.is_some_and(|(own, other)| own != other);
+        // `migrate finish` makes a new id only after every member has dropped the old one.
+        let has_ids = self.id != HistoryId::NONE && peer.id != HistoryId::NONE;
+        (is_first_other || has_ids && self.id != peer.id).then_some(Mismatch::StartedTwice)
     }
 
-    fn has_fixed_id(&self) -> bool {
-        self.id != HistoryId::NONE && !self.has_migrated
+    /// While both are open, the other one may have run etcd since the same restore.
+    fn is_restored_by_etcd_without(&self, other: &Self) -> bool {
+        self.is_restored_by_etcd && self.is_open && !other.is_restored_by_etcd && !other.is_open
     }
 
     /// Reads what [`Display`](fmt::Display) writes. Unknown words are skipped, so that later releases
@@ -117,6 +126,8 @@ impl History {
             match name {
                 "data" => history.has_data = true,
                 "migrated" => history.has_migrated = true,
+                "open" => history.is_open = true,
+                "etcdutl" => history.is_restored_by_etcd = true,
                 "restored" => history.restored_state = Some(number()?),
                 "first" => history.first_request = Some(number()?),
                 "id" => history.id = HistoryId(number()?),
@@ -130,8 +141,14 @@ impl History {
 impl fmt::Display for History {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(if self.has_data { "data" } else { "empty" })?;
-        if self.has_migrated {
-            f.write_str(" migrated")?;
+        for (word, is_set) in [
+            (" migrated", self.has_migrated),
+            (" open", self.is_open),
+            (" etcdutl", self.is_restored_by_etcd),
+        ] {
+            if is_set {
+                f.write_str(word)?;
+            }
         }
         if let Some(hash) = self.restored_state {
             write!(f, " restored={hash:016x}")?;
@@ -168,9 +185,16 @@ mod tests {
             ("data first=1 id=2", "data id=2", None),
             ("data restored=7 first=1 id=2", "data restored=7", None),
             ("data restored=7 first=1 id=2", "empty", None),
-            ("data migrated restored=7 id=2", "data migrated id=3", None),
-            ("data first=1 id=2", "data first=1 id=3", None),
-            ("data id=2", "data migrated id=3", None),
+            ("data migrated restored=7 id=2", "data migrated id=2", None),
+            ("data first=1 id=2", "data migrated open first=1", None),
+            ("data migrated open etcdutl", "data migrated open", None),
+            ("data migrated open etcdutl", "data migrated etcdutl id=2", None),
+            ("data migrated etcdutl id=2", "data migrated id=2", None),
+            ("data migrated open etcdutl", "data first=1 id=2", Some(OnlyOneRestored)),
+            ("data migrated open etcdutl", "data migrated id=2", Some(OnlyOneRestored)),
+            ("data first=1 id=2", "data first=1 id=3", Some(StartedTwice)),
+            ("data first=1 id=2", "data migrated id=3", Some(StartedTwice)),
+            ("data migrated id=2", "data migrated id=3", Some(StartedTwice)),
             ("data first=1 id=2", "data restored=7", Some(OnlyOneRestored)),
             ("data", "data restored=7 first=1", Some(OnlyOneRestored)),
             ("data migrated id=2", "data restored=7 first=1 id=3", Some(OnlyOneRestored)),
@@ -185,18 +209,23 @@ mod tests {
     }
 
     #[test]
-    fn only_a_member_that_was_just_restored_refuses_a_peer_that_names_no_history() {
+    fn only_a_member_that_was_restored_under_this_release_refuses_a_peer_that_names_no_history() {
         let restored = history("data restored=7");
         assert_eq!(restored.refuses(None), Some(Mismatch::NotShownRestored));
         assert_eq!(restored.refuses(Some(&History::restored_from(7))), None);
-        for text in ["empty", "data", "data restored=7 id=2"] {
+        let has_run = history("data restored=7 first=1 id=2");
+        assert_eq!(has_run.refuses(None), Some(Mismatch::NotShownRestored));
+        for text in
+            ["empty", "data", "data restored=7 id=2", "data migrated open restored=7 first=1"]
+        {
             assert_eq!(history(text).refuses(None), None, "{text}");
         }
     }
 
     #[test]
     fn a_history_is_read_as_it_was_written_and_no_text_panics() {
-        let full = parse("data migrated restored=7 first=ffffffffffffffff id=2 later=x");
+        let full =
+            parse("data migrated open etcdutl restored=7 first=ffffffffffffffff id=2 later=x");
         assert_eq!(full.first_request, Some(u64::MAX));
         for history in [full, History::default(), History::restored_from(0)] {
             assert_eq!(parse(&history.to_string()), history);

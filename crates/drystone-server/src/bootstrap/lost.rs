@@ -53,7 +53,8 @@ impl Lost {
         let what = match self.loss {
             Loss::Identity => format!(
                 "{log} holds a log, but the data directory does not identify its member: {} is \
-                 missing. Put the data directory back to where it was. A member that starts again \
+                 missing. Put the data directory back to where it was. If `member list` shows that the \
+                 id below is another member's, correct --wal-dir and remove nothing. A member that starts again \
                  without its data needs that log removed too",
                 layout.identity_path().display()
             ),

@@ -43,10 +43,10 @@ pub(crate) fn explain(mismatch: Mismatch) -> &'static str {
         Mismatch::OnlyOneRestored => "only one of the two members was restored from a backup",
         Mismatch::RestoredFromOtherData => "restored from other data",
         Mismatch::StartedTwice => {
-            "the cluster was founded or restored twice, and the two members are of different ones"
+            "the cluster was founded, restored or forced twice, and the two members are of different ones"
         }
         Mismatch::NotShownRestored => {
-            "one member was just restored, and the other one has not shown that it was restored too"
+            "one member was restored, and the other one has not shown that it was restored too"
         }
     }
 }

@@ -179,7 +179,8 @@ pub(super) fn explain(obstacle: Obstacle, layout: &Layout) -> String {
         }
         Obstacle::NoSoundMajority => {
             "a repair needs other members that are a majority of the voters, are sound, and are at \
-             feature level 4. Start those that are down. If most members are damaged, stop all, start a \
+             feature level 4. While the cluster is open to etcd there is none: replace this member. Else \
+             start those that are down. If most members are damaged, stop all, start a \
              sound one with --force-new-cluster, and add the others again"
         }
         Obstacle::NoCommit => {

@@ -19,6 +19,7 @@ use drystone_peer::{ApiVersion, Program};
 use drystone_types::MemberId;
 use drystone_types::etcd::{MINOR_MAX, MINOR_MIN};
 use std::sync::Arc;
+use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 type Answer = Result<Response<MigrationStatus>, Status>;
@@ -69,6 +70,10 @@ impl MigrationService {
             membership.members().filter(|member| member.member_id() != self.cluster.member)
         {
             let id = member.member_id();
+            // The switch would make the two look alike.
+            if self.cluster.peer_histories.get(id).is_some() && self.cluster.refuses(id).is_some() {
+                return refuse(format!("the data of member {id} has another history: replace it"));
+            }
             match program(&self.cluster.fetch, &member.peer_urls).await {
                 Some(Program::Etcd(version)) => etcds.push((id, version)),
                 Some(Program::EarlierDrystone) => {
@@ -81,6 +86,25 @@ impl MigrationService {
             }
         }
         Ok(etcds)
+    }
+
+    /// Waits until every member has applied the opening, and so has dropped the old history id. One that
+    /// still had it would refuse the members with the next id.
+    async fn all_are_open(&self, membership: &Membership) -> Result<(), Status> {
+        let deadline = Instant::now() + self.cluster.config.request_timeout();
+        for member in membership.members().filter(|it| it.member_id() != self.cluster.member) {
+            let is_open = Some(Program::Drystone { is_open_to_etcd: true });
+            while program(&self.cluster.fetch, &member.peer_urls).await != is_open {
+                if Instant::now() >= deadline {
+                    let id = member.member_id();
+                    return refuse(format!(
+                        "member {id} has not caught up: try again, or remove it"
+                    ));
+                }
+                tokio::time::sleep(self.cluster.config.heartbeat_interval).await;
+            }
+        }
+        Ok(())
     }
 
     async fn switch(
@@ -117,6 +141,7 @@ impl migration_server::Migration for MigrationService {
             if let Some((id, version)) = self.etcds(&membership).await?.first() {
                 return refuse(format!("member {id} runs etcd {version}: replace or remove it"));
             }
+            self.all_are_open(&membership).await?;
             let mut extension = Migration::finish(membership.members().map(Member::member_id));
             extension.extend(HistoryId(rand::random()).set_first());
             self.switch(&authority, extension, false).await?;

@@ -38,6 +38,12 @@ impl World {
             return;
         }
         let membership = process.apply.machine().membership();
+        // The server closes the cluster only when every member has applied its opening.
+        let mut running = self.hosts.iter().filter_map(|host| host.process.as_ref());
+        let all_are_open = running.all(|it| it.apply.machine().membership().is_open_to_etcd());
+        if membership.is_open_to_etcd() && !all_are_open {
+            return;
+        }
         let mut data = self.own_attributes(m, 0).encode_to_vec();
         data.extend(match membership.is_open_to_etcd() {
             true => Migration::finish(membership.members().map(Member::member_id)),

@@ -1,7 +1,8 @@
 //! An operator restores only some members, or founds the cluster again with them.
 
 use super::site::Site;
-use super::{ALL, run};
+use super::{ALL, EXISTING, run};
+use std::process::Command;
 
 const SCAN: &str = "--damage-scan-interval=300ms";
 
@@ -24,12 +25,16 @@ impl Site {
 
     /// Stops members, and gives them the data of the snapshot.
     fn restore_only(&mut self, members: &[usize]) {
+        self.restore_with(members, |args| drop(run(&[&["utl"], args].concat()).unwrap()));
+    }
+
+    fn restore_with(&mut self, members: &[usize], utl: impl Fn(&[&str])) {
         members.iter().for_each(|n| self.kill(*n));
         for n in members {
             self.remove(&format!("m{n}"));
             let (file, flags) = (self.text("s.db"), self.member_flags(*n, ALL));
             let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-            run(&[&["utl", "snapshot", "restore", &file], &flags[..]].concat()).unwrap();
+            utl(&[&["snapshot", "restore", &file], &flags[..]].concat());
         }
     }
 
@@ -100,10 +105,74 @@ fn members_that_begin_again_with_the_same_data_refuse_the_one_that_went_on() {
         }
         site.start(2, ALL, &[]);
         for n in [0, 2] {
-            site.wait_for_log(n, "founded or restored twice");
+            site.wait_for_log(n, "restored or forced twice");
         }
         site.ask(0, "put h v");
         assert!(!site.all_keys(1, "l").contains("new"));
         assert_eq!(site.stored_keys(2), "2", "{}", site.log(2));
     }
+}
+
+#[test]
+fn members_that_etcdutl_has_restored_refuse_the_one_that_went_on() {
+    let Some(etcd) = drystone_cluster::built() else {
+        return eprintln!("skipped: there is no etcdutl, which needs Go");
+    };
+    let mut site = Site::with_a_snapshot();
+    site.terminate_all(ALL);
+    site.restore_with(&[0, 1], |args| {
+        assert!(Command::new(etcd.join("etcdutl")).args(args).output().unwrap().status.success());
+    });
+    [0, 1].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    site.ask(0, "put other v");
+    // Its store now shows the restore only by a record.
+    site.terminate(1);
+    site.start(1, ALL, &[]);
+    site.start(2, ALL, &[]);
+    for n in ALL {
+        site.wait_for_log(*n, "only one of the two members was restored");
+    }
+    assert_eq!(site.all_keys(1, "l"), "old other");
+    assert_eq!(site.stored_keys(2), "2");
+}
+
+#[test]
+fn a_cluster_is_not_opened_to_etcd_while_a_member_has_another_history() {
+    let mut site = Site::with_a_snapshot();
+    site.restore_only(&[0, 1]);
+    [0, 1].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    site.wait_for_history_id(0);
+    site.awaited(|| match site.ctl(0, "migrate reopen") {
+        Ok(text) => panic!("{text}"),
+        Err(text) if text.contains("has another history") => Ok(()),
+        Err(text) => Err(text),
+    });
+}
+
+#[test]
+fn the_members_of_a_cluster_that_was_forced_twice_from_one_copy_refuse_each_other() {
+    let mut site = Site::new();
+    site.start(0, &[0], &[]);
+    site.ask(0, "put old v");
+    site.wait_for_history_id(0);
+    site.terminate(0);
+    std::fs::rename(site.path("m0"), site.path("copy")).unwrap();
+    for (added, key) in [(1, "first"), (2, "second")] {
+        let mut copy = Command::new("cp");
+        assert!(
+            copy.args(["-aT", &site.text("copy"), &site.text("m0")]).status().unwrap().success()
+        );
+        site.start(0, &[0], &["--force-new-cluster"]);
+        site.add_learner(added);
+        site.start(added, &[0, added], &[EXISTING]);
+        site.promote(added);
+        site.ask(added, &format!("put {key} v"));
+        if added == 1 {
+            site.terminate_all(&[0, 1]);
+            site.remove("m0");
+        }
+    }
+    site.start(1, &[0, 1], &[]);
+    site.wait_for_log(0, "restored or forced twice");
+    assert_eq!(site.all_keys(0, "l"), "old second");
 }
