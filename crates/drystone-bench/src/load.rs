@@ -254,8 +254,8 @@ mod tests {
     #[tokio::test]
     async fn time_ends_it() {
         let begun = Instant::now();
-        let recorder = driven("--duration 30ms --rate 500", |_| false).await;
-        assert!(begun.elapsed() >= Duration::from_millis(20));
+        let recorder = driven("--duration 1s --rate 15", |_| false).await;
+        assert!(begun.elapsed() >= Duration::from_millis(900));
         assert!((5..=15).contains(&recorder.histogram().len()), "{}", recorder.histogram().len());
     }
 }

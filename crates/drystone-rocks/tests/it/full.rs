@@ -52,8 +52,9 @@ fn a_full_disk_fails_the_writer_and_what_was_durable_is_found_again() {
     let (dir, ballast) = (scratch.path().join("store"), scratch.path().join("ballast"));
     let config = Config { write_buffer_bytes: 1 << 20, ..Config::default() };
     for round in 0..ROUNDS {
-        std::fs::write(&ballast, vec![0; 6 << 20]).unwrap();
+        // Opening needs some room, which the ballast may not leave beside the last round's files.
         let store = RocksBackend::open(&dir, config).unwrap();
+        let _ = std::fs::write(&ballast, vec![0; 6 << 20]);
         let first = round * 100_000 + 1;
         let failure = (first..first + 100_000).find_map(|index| store.write(&batch(index)).err());
         assert!(matches!(failure, Some(BackendError::Io { .. })), "{failure:?}");

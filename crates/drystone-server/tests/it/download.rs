@@ -186,5 +186,5 @@ async fn a_failed_restore_leaves_nothing_that_starts() {
     let data = folder.path().join("data");
     let failed = drystone_server::restore(config_with(&data, &[]), |_| anyhow::bail!("damaged"));
     assert_eq!(failed.await.unwrap_err().to_string(), "damaged");
-    assert_eq!(std::fs::read_dir(&data).unwrap().count(), 0);
+    assert!(!data.exists());
 }
