@@ -1,5 +1,6 @@
 //! The interface between the transport and its member.
 
+use crate::headers::PeerHistory;
 use crate::{
     ApiVersion, CommitProof, DigestMark, HashKv, MemberInfo, Position, Replacement, VersionInfo,
 };
@@ -172,18 +173,6 @@ impl fmt::Debug for SnapshotSource {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("SnapshotSource").field("files", &self.files).finish_non_exhaustive()
     }
-}
-
-/// What a peer says about where its data comes from.
-#[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum PeerHistory<'a> {
-    /// The text of its [`Answers::history`].
-    Named(&'a str),
-    /// Only its [`Answers::restored_state`], as earlier releases do.
-    Restored(u64),
-    /// Nothing.
-    Unknown,
 }
 
 /// Answers the requests of peers that are not raft messages.

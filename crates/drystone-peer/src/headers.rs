@@ -1,6 +1,6 @@
 //! The headers of the peer protocol, as etcd writes and checks them.
 
-use crate::{ApiVersion, Config, PeerHistory};
+use crate::{ApiVersion, Config};
 use drystone_types::MemberId;
 use http::header::USER_AGENT;
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -31,6 +31,18 @@ pub(crate) const HISTORY: HeaderName = HeaderName::from_static("x-drystone-histo
 /// Marks the responses of a member that belongs to no cluster yet.
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");
+
+/// What a peer says about where its data comes from.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PeerHistory<'a> {
+    /// The text of its `Answers::history`.
+    Named(&'a str),
+    /// Only its `Answers::restored_state`, as earlier releases do.
+    Restored(u64),
+    /// Nothing.
+    Unknown,
+}
 
 /// The headers of every raft request of this member that never change.
 pub(crate) fn own(config: &Config, restored_state: Option<u64>) -> HeaderMap {

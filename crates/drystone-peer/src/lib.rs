@@ -86,12 +86,12 @@ pub use digest::{DigestAnswer, Position};
 pub use direct::write_directly;
 pub use error::CallError;
 pub use fetch::{Fetch, FetchError, Program};
-#[doc(hidden)]
-pub use handler::PeerHistory;
 pub use handler::{
     Answers, EtcdSnapshots, ForwardedClient, Handler, HashKvRefused, Inbox, LeaseRefused, Phase,
     PromoteRefused, ReplaceRefused, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
 };
+#[doc(hidden)]
+pub use headers::PeerHistory;
 pub use info::{
     ClusterInfo, HashKv, MemberInfo, Replacement, VersionInfo, members_from_json, members_to_json,
     version_to_json,

@@ -20,6 +20,7 @@ pub(crate) mod paced;
 pub(crate) mod proposer;
 pub(crate) mod quarantine;
 pub(crate) mod reader;
+pub(crate) mod restart;
 pub(crate) mod settings;
 pub(crate) mod shrink;
 pub(crate) mod snapshots;

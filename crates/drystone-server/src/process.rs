@@ -124,7 +124,7 @@ fn run_server(config: Config, repairs: RepairConfig, runtimes: [Runtime; 2]) -> 
         Ok(StopReason::Removed) => ExitCode::SUCCESS,
         Ok(StopReason::Signal(signal)) => die_by(signal),
         Ok(StopReason::Repair) => {
-            repair::restart::restart();
+            crate::member::restart::restart();
             ExitCode::FAILURE
         }
         Err(_) => ExitCode::FAILURE,
@@ -156,7 +156,7 @@ async fn run_until_stopped(
             tracing::info!(signal = name, "received signal; shutting down");
             StopReason::Signal(signal)
         }
-        () = repair::running::until_wanted(&server, repairs) => StopReason::Repair,
+        () = repair::running::until_wanted(server.cluster(), repairs, async || server.hand_over().await) => StopReason::Repair,
         () = server.removed() => {
             tracing::info!("removed from the cluster; shutting down");
             StopReason::Removed

@@ -6,7 +6,6 @@
 
 pub(crate) mod proof;
 mod records;
-pub(crate) mod restart;
 mod room;
 pub(crate) mod running;
 mod scan;

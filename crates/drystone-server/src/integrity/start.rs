@@ -63,7 +63,7 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
         tracing::error!(%member, hash, revision, "found different hash values from remote peer");
     }
     let is_outvoted = verdict.differ.len() > reader.cluster.membership().members().count() / 2;
-    if is_outvoted && crate::repair::restart::is_allowed() {
+    if is_outvoted && crate::member::restart::is_allowed() {
         // In quarantine it keeps its vote until its repair is proved safe.
         reader.cluster.quarantine.begin(recheck.store, own.revision);
         return Ok(None);

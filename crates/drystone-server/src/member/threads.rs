@@ -33,7 +33,7 @@ use tokio::sync::oneshot;
 /// [`fatal`] for an error of the store. If it is damaged, the process restarts for a repair instead.
 fn store_failed(cluster: &Cluster, what: &str, error: &MachineError) -> ! {
     if error.is_damage() {
-        crate::repair::restart::after_damage(cluster, error);
+        crate::member::restart::after_damage(cluster, error);
     }
     fatal(what, error)
 }

@@ -4,10 +4,10 @@ use super::survey::{ANSWER_MAX, Survey, explain, is_allowed};
 use super::{records, scan};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
-use crate::serve::Server;
 use drystone_config::RepairConfig;
 use drystone_member::health::{Health, Obstacle, Step};
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -18,8 +18,11 @@ const PROOF_PAUSE_MAX: Duration = Duration::from_secs(30);
 const LOG_PAUSE: Duration = Duration::from_secs(60);
 
 /// Looks for damage. Returns when the member is to stop, and to restart for its repair.
-pub(crate) async fn until_wanted(server: &Server, repair: RepairConfig) {
-    let cluster = server.cluster();
+pub(crate) async fn until_wanted(
+    cluster: &Arc<Cluster>,
+    repair: RepairConfig,
+    hand_over: impl AsyncFn(),
+) {
     let survey = Survey {
         fetch: cluster.fetch.with_timeout(ANSWER_MAX),
         config: &cluster.config,
@@ -29,15 +32,14 @@ pub(crate) async fn until_wanted(server: &Server, repair: RepairConfig) {
     };
     let scans = !repair.scan_interval.is_zero();
     tokio::select! {
-        () = until_proved(server, &survey), if is_allowed(&cluster.config, repair) => {}
+        () = until_proved(cluster, &survey, hand_over), if is_allowed(&cluster.config, repair) => {}
         never = scan::periodically(cluster, repair.scan_interval), if scans => match never {},
         never = records::keep(cluster) => match never {},
         never = find_peers(cluster, &survey) => match never {},
     }
 }
 
-async fn until_proved(server: &Server, survey: &Survey<'_>) {
-    let cluster = server.cluster();
+async fn until_proved(cluster: &Cluster, survey: &Survey<'_>, hand_over: impl AsyncFn()) {
     let mut pause = INTERVAL;
     let mut logged = None;
     loop {
@@ -54,7 +56,7 @@ async fn until_proved(server: &Server, survey: &Survey<'_>) {
         let obstacle = match survey.next_step(health).await {
             Step::BeginRepair | Step::Exit => return,
             Step::HandOver => {
-                server.hand_over().await;
+                hand_over().await;
                 continue;
             }
             Step::Keep(obstacle) => obstacle,

@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Finishes an interrupted repair, and repairs a member that is quarantined.
 pub(crate) async fn before_start(config: &Config, repair: RepairConfig) -> anyhow::Result<()> {
     if is_allowed(config, repair) {
-        super::restart::allow();
+        crate::member::restart::allow();
     }
     let Some(member) = Stopped::lock(config, repair) else { return Ok(()) };
     let health = Health::of(Findings {

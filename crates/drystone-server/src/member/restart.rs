@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 static IS_ALLOWED: AtomicBool = AtomicBool::new(false);
 
 /// Call this before the member's threads start, since applying the log again may meet damage.
-pub(super) fn allow() {
+pub(crate) fn allow() {
     IS_ALLOWED.store(true, Ordering::Release);
 }
 
