@@ -96,7 +96,9 @@ impl World {
                 ("members of two histories refuse each other", is_refused || !differs)
             }
             None => {
-                let is_refused = self.history_of(to).as_ref().is_some_and(refuses);
+                // A late message may name a history id that the cluster has replaced since. It may be lost.
+                let both = self.history_of(to).zip(self.history_of(from));
+                let is_refused = both.is_some_and(|(own, now)| own.refuses(Some(&now)).is_some());
                 ("members of one history accept each other", !is_refused)
             }
         };
