@@ -4,6 +4,7 @@ use crate::auth::access::{Authority, split};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::settings::settings;
+use crate::member::transport::parse_urls;
 use crate::membership::version::{set_downgrade, set_version};
 use crate::migration::agreement::Comparer;
 use crate::migration::programs::{FOUNDED_WITH_ETCD, program};
@@ -19,7 +20,6 @@ use drystone_peer::{ApiVersion, Program};
 use drystone_types::MemberId;
 use drystone_types::etcd::{MINOR_MAX, MINOR_MIN};
 use std::sync::Arc;
-use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
 type Answer = Result<Response<MigrationStatus>, Status>;
@@ -88,21 +88,20 @@ impl MigrationService {
         Ok(etcds)
     }
 
-    /// Waits until every member has applied the opening, and so has dropped the old history id. One that
-    /// still had it would refuse the members with the next id.
-    async fn all_are_open(&self, membership: &Membership) -> Result<(), Status> {
-        let deadline = Instant::now() + self.cluster.config.request_timeout();
-        for member in membership.members().filter(|it| it.member_id() != self.cluster.member) {
-            let is_open = Some(Program::Drystone { is_open_to_etcd: true });
-            while program(&self.cluster.fetch, &member.peer_urls).await != is_open {
-                if Instant::now() >= deadline {
-                    let id = member.member_id();
-                    return refuse(format!(
-                        "member {id} has not caught up: try again, or remove it"
-                    ));
+    /// Fails unless every member has caught up, and so has dropped any earlier history id. One that still
+    /// had one would refuse the members with the next id.
+    async fn all_have_caught_up(&self, membership: &Membership) -> Result<(), Status> {
+        'members: for member in
+            membership.members().filter(|it| it.member_id() != self.cluster.member)
+        {
+            for url in parse_urls(&member.peer_urls) {
+                // A member answers this after a linearizable read.
+                if self.cluster.fetch.downgrade_enabled(&url).await.is_ok() {
+                    continue 'members;
                 }
-                tokio::time::sleep(self.cluster.config.heartbeat_interval).await;
             }
+            let id = member.member_id();
+            return refuse(format!("member {id} has not caught up: try again, or remove it"));
         }
         Ok(())
     }
@@ -141,7 +140,7 @@ impl migration_server::Migration for MigrationService {
             if let Some((id, version)) = self.etcds(&membership).await?.first() {
                 return refuse(format!("member {id} runs etcd {version}: replace or remove it"));
             }
-            self.all_are_open(&membership).await?;
+            self.all_have_caught_up(&membership).await?;
             let mut extension = Migration::finish(membership.members().map(Member::member_id));
             extension.extend(HistoryId(rand::random()).set_first());
             self.switch(&authority, extension, false).await?;

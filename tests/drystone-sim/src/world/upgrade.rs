@@ -38,10 +38,10 @@ impl World {
             return;
         }
         let membership = process.apply.machine().membership();
-        // The server closes the cluster only when every member has applied its opening.
+        // The server closes the cluster only when every member has caught up.
         let mut running = self.hosts.iter().filter_map(|host| host.process.as_ref());
-        let all_are_open = running.all(|it| it.apply.machine().membership().is_open_to_etcd());
-        if membership.is_open_to_etcd() && !all_are_open {
+        let all_have_caught_up = running.all(|other| other.applied >= process.applied);
+        if membership.is_open_to_etcd() && !all_have_caught_up {
             return;
         }
         let mut data = self.own_attributes(m, 0).encode_to_vec();
