@@ -103,6 +103,8 @@ impl World {
             }
             Phase::Leases if waited > LEASES_END => self.enter(Phase::Even),
             Phase::Leases => self.disarm(),
+            // They elect each other in turn, and each writes an entry.
+            Phase::Quiet(_) if self.are_all_voters_quarantined() => return self.without_majority(),
             Phase::Quiet(applied) if applied != self.applied_by_all() => {
                 self.enter(Phase::Quiet(self.applied_by_all()));
             }
@@ -137,6 +139,13 @@ impl World {
             }
         }
         self.settle_in(PAUSE_MS);
+    }
+
+    fn are_all_voters_quarantined(&self) -> bool {
+        self.checkers.raft.memberships.newest().voters().all(|id| {
+            let disks = self.numbers.get(&id).and_then(|m| self.hosts[*m].disks.as_ref());
+            disks.is_none_or(|disks| disks.is_quarantined)
+        })
     }
 
     fn enter(&mut self, phase: Phase) {
