@@ -38,9 +38,9 @@ impl World {
             return;
         }
         let membership = process.apply.machine().membership();
-        // The server closes the cluster only when every member has caught up.
+        // The server closes the cluster only when every member has caught up, the proposer too.
         let mut running = self.hosts.iter().filter_map(|host| host.process.as_ref());
-        let all_have_caught_up = running.all(|other| other.applied >= process.applied);
+        let all_have_caught_up = running.all(|other| other.applied == process.applied);
         if membership.is_open_to_etcd() && !all_have_caught_up {
             return;
         }
