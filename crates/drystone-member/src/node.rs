@@ -162,14 +162,16 @@ impl<R> Node<R> {
     /// [`StepError`]; log a warning with the sender. After [`StepError::SecondProcess`] and
     /// [`StepError::UnknownLeader`] the member must end.
     pub fn receive(&mut self, message: Message) -> Result<(), StepError> {
-        use MessageKind::{AppendResponse, HeartbeatResponse, VoteResponse};
+        use MessageKind::{Append, AppendResponse, Heartbeat, HeartbeatResponse, VoteResponse};
         let (from, kind) = (message.from, message.kind);
         self.replica.step(message)?;
         // Raft takes responses only from members, so their number is bounded.
         if matches!(kind, AppendResponse | HeartbeatResponse | VoteResponse) {
             self.connected.responded(from);
         }
-        if self.replica.leader() == Some(from) {
+        // A follower that does not campaign goes on naming its last leader. If that one has restarted, it
+        // asks for votes, and that must not count as a sign of a leader.
+        if matches!(kind, Append | Heartbeat) && self.replica.leader() == Some(from) {
             self.saw_leader();
         }
         Ok(())

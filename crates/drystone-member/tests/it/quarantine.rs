@@ -1,9 +1,10 @@
 //! A quarantined member leads only when no other can, and only to hand over.
 
 use crate::ELECTION_TICKS;
-use crate::bench::ELECTION;
+use crate::bench::{Bench, ELECTION, ME, TWO};
 use crate::cluster::Cluster;
-use drystone_types::MemberId;
+use drystone_raft::{Message, MessageKind};
+use drystone_types::{MemberId, Term};
 use drystone_wal::testing::CrashMode;
 
 /// Of three members, a quarantined one has `entries` more than a sound one that has just restarted. The
@@ -46,6 +47,31 @@ fn a_quarantined_member_with_the_newest_entries_passes_them_on_and_hands_over() 
         assert!(cluster.put(sound, 9, "k"));
         cluster.settle();
         assert_eq!(cluster.answers[&9], 5, "after the three writes that only it had");
+    }
+}
+
+#[test]
+fn a_quarantined_member_campaigns_whatever_else_its_former_leader_sends() {
+    use MessageKind::{
+        AppendResponse, Heartbeat, HeartbeatResponse, PreVote, PreVoteResponse, Vote,
+    };
+    for (kind, term, campaigns) in [
+        (Heartbeat, 1, false),
+        (PreVote, 2, true),
+        (PreVoteResponse, 2, true),
+        (Vote, 1, true),
+        (AppendResponse, 1, true),
+        (HeartbeatResponse, 1, true),
+    ] {
+        let mut bench = Bench::follower();
+        bench.node.set_quarantined(true);
+        for _ in 0..6 * ELECTION {
+            if bench.sent(PreVote) == 0 {
+                let _ = bench.node.receive(Message::new(kind, TWO, ME, Term(term)));
+                bench.tick();
+            }
+        }
+        assert_eq!(bench.sent(PreVote) > 0, campaigns, "{kind:?}");
     }
 }
 
