@@ -9,6 +9,10 @@ use program::{mutants, one, repeat};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+/// With the system's allocator, a run spends a sixth of its time allocating.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Runs whole clusters in simulation, each from one seed, and checks everything they do.
 #[derive(Parser)]
 #[command(
