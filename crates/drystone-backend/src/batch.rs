@@ -81,6 +81,32 @@ impl Batch {
         self.bytes += later.bytes;
     }
 
+    /// Removes the puts to [`Table::Key`] and the summaries from `first_summary` on, and returns them as a
+    /// part for [`Backend::write_part`](crate::Backend::write_part). Their keys must ascend, and be above
+    /// all that the store has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn take_records(&mut self, first_summary: &[u8]) -> Self {
+        let whole = std::mem::take(self);
+        self.applied = whole.applied;
+        let mut part = Self::new();
+        for change in whole.changes {
+            match change {
+                Change::Put { table: Table::Key, key, value } => part.put(Table::Key, key, value),
+                Change::Put { table, key, value } => self.put(table, key, value),
+                Change::Delete { table, key } => self.delete(table, key),
+            }
+        }
+        for (key, value) in whole.summaries {
+            if key >= first_summary {
+                part.set_summary(key, value);
+            } else {
+                self.set_summary(key, value);
+            }
+        }
+        part
+    }
+
     /// Declares that the batch holds the effects of every entry up to and including `applied`.
     pub fn set_applied(&mut self, applied: Applied) {
         self.applied = Some(applied);

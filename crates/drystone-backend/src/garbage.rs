@@ -12,7 +12,8 @@ pub struct Garbage {
     start: Vec<u8>,
     end: Vec<u8>,
     bytes: u64,
-    test: Box<Test>,
+    /// `None` if the records are deleted already.
+    test: Option<Box<Test>>,
 }
 
 impl Garbage {
@@ -24,7 +25,21 @@ impl Garbage {
         bytes: u64,
         test: impl Fn(&[u8]) -> bool + Send + Sync + 'static,
     ) -> Self {
-        Self { start, end, bytes, test: Box::new(test) }
+        Self { start, end, bytes, test: Some(Box::new(test)) }
+    }
+
+    /// Records from `start` up to `end` that are deleted already, and only take space.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deleted(start: Vec<u8>, end: Vec<u8>, bytes: u64) -> Self {
+        Self { start, end, bytes, test: None }
+    }
+
+    /// Whether it was made by [`Garbage::deleted`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_deleted(&self) -> bool {
+        self.test.is_none()
     }
 
     /// The first key that may be garbage.
@@ -55,7 +70,8 @@ impl Garbage {
     /// then, so that the test can count removed records.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
-        RangeBounds::<[u8]>::contains(&self.bounds(), key) && (self.test)(key)
+        let is_inside = RangeBounds::<[u8]>::contains(&self.bounds(), key);
+        is_inside && self.test.as_ref().is_some_and(|test| test(key))
     }
 }
 

@@ -53,6 +53,8 @@ struct Inner {
     /// `visible`.
     unflushed: VecDeque<Arc<State>>,
     durable: Arc<State>,
+    /// The parts of the next batch.
+    parts: Batch,
     poisoned: bool,
     fail_write_after: Option<usize>,
     fail_flush_after: Option<usize>,
@@ -102,6 +104,7 @@ impl MemBackend {
             visible: Arc::clone(&state),
             unflushed: VecDeque::new(),
             durable: state,
+            parts: Batch::new(),
             poisoned: false,
             fail_write_after: None,
             fail_flush_after: None,
@@ -314,7 +317,7 @@ impl Backend for MemBackend {
         if let Some(batch) = batch.applied().filter(|batch| *batch < store) {
             return Err(BackendError::AppliedBackwards { store, batch });
         }
-        if batch.is_empty() {
+        if batch.is_empty() && inner.parts.is_empty() {
             return Ok(());
         }
         if fault_due(&mut inner.fail_write_after) {
@@ -326,11 +329,17 @@ impl Backend for MemBackend {
             inner.flush()?;
         }
         let mut state = State::clone(&inner.visible);
+        state.apply(&std::mem::take(&mut inner.parts));
         state.apply(batch);
         inner.visible = Arc::new(state);
         let newest = Arc::clone(&inner.visible);
         inner.unflushed.push_back(newest);
         Ok(())
+    }
+
+    fn write_part(&self, part: &Batch) -> bool {
+        self.lock().parts.append(part);
+        true
     }
 
     /// Looks at two of every three records only, so that tests meet the gaps that a purge may leave.

@@ -49,6 +49,25 @@ pub trait Read: Send + Sync + Debug {
     }
 }
 
+/// Frees the space of deleted records in the background, in an engine whose deletes free none.
+///
+/// `live_bytes` are the keys and values that [`Table::Key`] has now. No method waits for the disk.
+#[doc(hidden)]
+pub trait Reclaimer {
+    /// Frees the space if much of the store is deleted records. That finds what no
+    /// [`Backend::purge`] has named, and what a restart has interrupted.
+    fn compacted(&self, live_bytes: u64);
+
+    /// Frees nearly all of the space, at full speed. It waits for views that can read the records.
+    fn defragment(&self, live_bytes: u64);
+
+    /// True until every [`Reclaimer::defragment`] has ended.
+    fn is_defragmenting(&self) -> bool;
+
+    /// Lets the current [`Backend::purge`] run at full speed, because somebody waits for it.
+    fn hurry_purge(&self);
+}
+
 /// An ordered byte store with atomic batches.
 ///
 /// It keeps no log of its own: the replicated log is the log. A write is visible when it
@@ -75,6 +94,17 @@ pub trait Backend: Read {
     /// and of the batch nothing becomes visible.
     fn write(&self, batch: &Batch) -> Result<(), BackendError>;
 
+    /// Takes a part of a batch that is too large for memory: see [`Batch::take_records`]. The parts and
+    /// the next [`Backend::write`] are one atomic change for a crash, a view and a checkpoint. Reads of
+    /// the store itself may see a part at once.
+    ///
+    /// Returns false if the store has not taken it. The caller then puts it into the batch. If the reason
+    /// is a failure, the next write reports it.
+    #[doc(hidden)]
+    fn write_part(&self, _part: &Batch) -> bool {
+        false
+    }
+
     /// Whether the store writes [`Batch::summaries`]: one more ordered map, for what can be computed from
     /// [`Table::Key`] but is much smaller. It differs between members, and is in no hash and no export.
     fn keeps_summaries(&self) -> bool {
@@ -95,6 +125,12 @@ pub trait Backend: Read {
     /// True while the last [`Backend::purge`] may still remove records.
     fn is_purging(&self) -> bool {
         false
+    }
+
+    /// `None` if deletes free their space at once.
+    #[doc(hidden)]
+    fn reclaimer(&self) -> Option<&dyn Reclaimer> {
+        None
     }
 
     /// The first [`BackendError::Corrupt`] that a read of the store or of a view has returned, if the

@@ -343,6 +343,13 @@ impl Machine {
         self.store.is_sweeping()
     }
 
+    /// What decides how fast [`Machine::sweep`] must go.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sweep_backlog(&self) -> drystone_mvcc::SweepBacklog {
+        self.store.sweep_backlog()
+    }
+
     /// Makes this member the primary lessor: see [`Lessor::promote`].
     pub fn promote(&mut self, now: Duration, extend: Duration) {
         self.lessor.promote(now, extend);

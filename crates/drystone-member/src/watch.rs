@@ -60,7 +60,8 @@ impl Feed {
     /// when nothing changed. Too many events are dropped, all of them: the hub then reads them from
     /// the store.
     pub fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) -> bool {
-        if events.is_empty() && compacted == self.compacted {
+        // A very large delete comes without its events.
+        if events.is_empty() && (revision, compacted) == self.position() {
             return false;
         }
         self.revision = revision;
@@ -166,6 +167,10 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
 
     fn value_at(&self, revision: Revision) -> Result<Option<Bytes>, HistoryError> {
         self.snapshot().value_at(revision).map_err(history_error)
+    }
+
+    fn values_at(&self, revisions: &[Revision]) -> Result<Vec<Option<Bytes>>, HistoryError> {
+        self.snapshot().values_at(revisions).map_err(history_error)
     }
 
     fn revision(&self) -> i64 {

@@ -12,6 +12,11 @@ pub struct Config {
     pub count_log_bytes: usize,
     /// The size of a stored block of records without their values. Tests make it small.
     pub summary_block_bytes: usize,
+    /// When the deletes since the last [`Store::publish`](crate::Store::publish) hold about so much memory,
+    /// their records go to the backend ahead of their batch. That `publish` then returns no events of these
+    /// revisions: they are read with [`Snapshot::changes`](crate::Snapshot::changes). No limit by default.
+    #[doc(hidden)]
+    pub delete_bytes_max: usize,
 }
 
 impl Default for Config {
@@ -20,11 +25,20 @@ impl Default for Config {
             value_cache_bytes: 128 << 20,
             count_log_bytes: 8 << 20,
             summary_block_bytes: 4 << 10,
+            delete_bytes_max: usize::MAX,
         }
     }
 }
 
 impl Config {
+    /// This config with another bound on the memory of deletes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_delete_bytes_max(mut self, bytes: usize) -> Self {
+        self.delete_bytes_max = bytes;
+        self
+    }
+
     /// This config with another size of the blocks of summaries.
     #[must_use]
     pub fn with_summary_block_bytes(mut self, bytes: usize) -> Self {

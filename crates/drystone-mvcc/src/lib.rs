@@ -91,6 +91,8 @@ pub use request::{
     Txn,
 };
 pub use snapshot::{Reader, Snapshot};
+#[doc(hidden)]
+pub use store::sweep::SweepBacklog;
 pub use store::{Leases, NoLeases, Store};
 pub use times::RevisionTimes;
 pub use usage::{Space, Usage, UsageCounter};

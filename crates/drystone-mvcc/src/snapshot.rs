@@ -233,6 +233,15 @@ impl Snapshot {
         Ok(self.view().values.find(revision)?)
     }
 
+    /// [`Snapshot::value_at`] for several revisions, which the backend reads together.
+    ///
+    /// # Errors
+    /// [`OpError::Store`] only.
+    #[doc(hidden)]
+    pub fn values_at(&self, revisions: &[Revision]) -> Result<Vec<Option<Bytes>>, OpError> {
+        Ok(self.view().values.find_many(revisions)?)
+    }
+
     /// The digest of history up to `revision`, 0 for the current one. At a recently compacted
     /// revision it is the one taken by that compaction, while that is kept.
     ///

@@ -69,6 +69,10 @@ pub struct Store {
     pub(crate) live_bytes: u64,
     /// The sum of the digests of all revisions since the store was opened.
     pub(crate) digest: u64,
+    /// Since the store was opened.
+    pub(crate) records_written: u64,
+    /// [`Config::delete_bytes_max`].
+    pub(crate) delete_bytes_max: usize,
 }
 
 /// Changes that readers do not see yet.
@@ -84,6 +88,8 @@ pub(crate) struct Staged {
     pub(crate) events: Vec<RevisionEvents>,
     /// The digests up to each new revision.
     pub(crate) marks: Vec<DigestMark>,
+    /// About the memory that deletes hold here and in the batch.
+    pub(crate) delete_bytes: usize,
     /// True when there is anything to publish.
     pub(crate) any: bool,
 }
@@ -216,6 +222,7 @@ impl Store {
         if !std::mem::take(&mut staged.any) {
             return Vec::new();
         }
+        staged.delete_bytes = 0;
         let cache = &self.shared.cache;
         for (revision, pair) in staged.pairs.drain(..) {
             cache.insert(revision, pair);

@@ -47,6 +47,25 @@ impl Values<'_> {
         Ok(self.backend.get(Table::Key, &revision.to_key(false))?)
     }
 
+    /// [`Values::find`] for each revision.
+    pub(crate) fn find_many(&self, revisions: &[Revision]) -> Result<Vec<Option<Bytes>>, Error> {
+        let mut pairs = self.cache.get_many(revisions);
+        let mut keys = Vec::new();
+        for (pair, revision) in pairs.iter_mut().zip(revisions) {
+            *pair = self.staged_at(*revision).or(pair.take());
+            if pair.is_none() {
+                keys.push(Bytes::from(revision.to_key(false)));
+            }
+        }
+        if !keys.is_empty() {
+            let stored = self.backend.get_many(Table::Key, &keys)?;
+            for (pair, stored) in pairs.iter_mut().filter(|pair| pair.is_none()).zip(stored) {
+                *pair = stored;
+            }
+        }
+        Ok(pairs)
+    }
+
     /// The pair of `revision`, which exists according to the index.
     pub(crate) fn get(&self, revision: Revision) -> Result<Bytes, Error> {
         self.get_one(revision, false)

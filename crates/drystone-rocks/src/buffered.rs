@@ -6,7 +6,7 @@
 use crate::pace::CHECK_INTERVAL;
 use bytes::Bytes;
 use drystone_backend::{
-    Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Size, Table, Visit,
+    Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
 };
 use drystone_types::Applied;
 use std::path::Path;
@@ -41,6 +41,9 @@ struct Buffers {
     /// The earlier batches, until the engine has them.
     writing: Option<Arc<Batch>>,
     applied: Applied,
+    /// Whether the engine has parts of the next batch. That batch must not wait here, because
+    /// checkpoints wait for it.
+    has_parts: bool,
     /// When the thread was last woken.
     woken: Option<Instant>,
     /// What the next write returns.
@@ -70,6 +73,7 @@ impl Buffers {
         let changes = self.waiting.changes().last().into_iter().chain(batch.changes());
         let mut keys = changes.map(|change| Some(revision(change)?.0));
         self.failure.is_none()
+            && !self.has_parts
             && self.waiting.bytes() < WAITING_BYTES_MAX
             && batch.applied() >= Some(self.applied)
             && keys.try_fold(&[][..], |last, key| key.filter(|key| *key > last)).is_some()
@@ -181,7 +185,9 @@ impl Backend for BufferedBackend {
         if !buffers.accepts(batch) {
             drop(buffers);
             self.change(|engine| engine.write(batch))?;
-            lock(&self.shared.buffers).applied = self.shared.engine.applied();
+            let mut buffers = lock(&self.shared.buffers);
+            buffers.applied = self.shared.engine.applied();
+            buffers.has_parts = false;
             return Ok(());
         }
         let before = buffers.waiting.bytes();
@@ -201,6 +207,11 @@ impl Backend for BufferedBackend {
         Ok(())
     }
 
+    fn write_part(&self, part: &Batch) -> bool {
+        lock(&self.shared.buffers).has_parts = true;
+        self.drained().is_ok_and(|engine| engine.write_part(part))
+    }
+
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
         self.drained()?.view()
     }
@@ -215,6 +226,10 @@ impl Backend for BufferedBackend {
 
     fn is_purging(&self) -> bool {
         self.shared.engine.is_purging()
+    }
+
+    fn reclaimer(&self) -> Option<&dyn Reclaimer> {
+        self.shared.engine.reclaimer()
     }
 
     fn damage(&self) -> Option<BackendError> {

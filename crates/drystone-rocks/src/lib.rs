@@ -62,6 +62,7 @@
 //! # Invariants
 //! * No RocksDB type is visible outside this crate.
 //! * The mark in table meta is part of the batch it describes, in memory and in the files.
+//! * No view, checkpoint or reopened store has a part of a batch without the rest.
 //! * A store is created only in an empty directory, and opened for writing only if it is whole.
 //! * An error about a checkpoint is damage only if the store's own files are damaged.
 //! * A directory can be open only once; a second opening fails with
@@ -76,11 +77,13 @@ mod merge;
 mod metrics;
 mod options;
 mod pace;
-mod purge;
+mod parts;
 mod read;
 mod read_only;
+mod rewriter;
 mod store;
 mod view;
+mod waste;
 
 pub use buffered::BufferedBackend;
 pub use config::Config;

@@ -5,7 +5,7 @@
 //! limiter would slow flushes down too, so this is a compaction filter. It drops nothing but the
 //! garbage of a purge.
 
-use crate::purge::Gate;
+use crate::rewriter::Queue;
 use drystone_backend::Garbage;
 use rocksdb::compaction_filter::{CompactionFilter, Decision};
 use rocksdb::compaction_filter_factory::{CompactionFilterContext, CompactionFilterFactory};
@@ -40,7 +40,7 @@ struct Check {
 #[derive(Clone, Default)]
 pub(crate) struct CompactionThrottle {
     check: Arc<Mutex<Option<Check>>>,
-    pub(crate) gate: Gate,
+    pub(crate) queue: Queue,
     keeps_all: bool,
 }
 
@@ -63,7 +63,7 @@ impl CompactionThrottle {
     fn should_pause(&self, now: Instant) -> bool {
         self.last_check()
             .is_some_and(|check| !check.is_behind && now < check.at + 2 * CHECK_INTERVAL)
-            && !self.gate.is_urgent()
+            && !self.queue.lock().is_urgent(now)
     }
 
     fn last_check(&self) -> Option<Check> {
@@ -75,12 +75,13 @@ impl CompactionFilterFactory for CompactionThrottle {
     type Filter = PacedCompaction;
 
     fn create(&mut self, context: CompactionFilterContext) -> PacedCompaction {
-        let purges = context.is_manual_compaction && !self.keeps_all;
-        let garbage = if purges { self.gate.garbage() } else { None };
-        // Somebody waits for any other manual compaction.
-        let is_awaited = context.is_manual_compaction && garbage.is_none();
+        let is_manual = context.is_manual_compaction;
+        let purges = is_manual && !self.keeps_all;
+        let garbage = if purges { self.queue.lock().take_garbage() } else { None };
+        // Somebody waits for a manual compaction that is not the rewriter's.
+        let is_awaited = is_manual && !self.queue.lock().is_working();
         let pace = if is_awaited { CompactionThrottle::default() } else { self.clone() };
-        PacedCompaction { pace, garbage, bytes: 0 }
+        PacedCompaction { pace, garbage, is_manual, step_bytes: 0, read_bytes: 0 }
     }
 
     fn name(&self) -> &CStr {
@@ -91,19 +92,34 @@ impl CompactionFilterFactory for CompactionThrottle {
 pub(crate) struct PacedCompaction {
     pace: CompactionThrottle,
     garbage: Option<Arc<Garbage>>,
-    /// Bytes of the current step.
-    bytes: usize,
+    /// Whether it is a job of the rewriter.
+    is_manual: bool,
+    /// The work of the current step, and all that it has read.
+    step_bytes: usize,
+    read_bytes: u64,
+}
+
+impl PacedCompaction {
+    fn end_step(&mut self) {
+        self.step_bytes = 0;
+        let read_bytes = std::mem::take(&mut self.read_bytes);
+        if self.is_manual {
+            self.pace.queue.lock().count_read(read_bytes);
+        }
+        if self.pace.should_pause(Instant::now()) {
+            std::thread::sleep(PAUSE);
+        }
+    }
 }
 
 impl CompactionFilter for PacedCompaction {
     fn filter(&mut self, _: u32, key: &[u8], value: &[u8]) -> Decision {
         let is_garbage = self.garbage.as_ref().is_some_and(|garbage| garbage.contains(key));
-        self.bytes += (key.len() + value.len()) / if is_garbage { DROPPED_PER_KEPT } else { 1 };
-        if self.bytes >= STEP_BYTES {
-            self.bytes = 0;
-            if self.pace.should_pause(Instant::now()) {
-                std::thread::sleep(PAUSE);
-            }
+        let bytes = key.len() + value.len();
+        self.read_bytes += bytes as u64;
+        self.step_bytes += bytes / if is_garbage { DROPPED_PER_KEPT } else { 1 };
+        if self.step_bytes >= STEP_BYTES {
+            self.end_step();
         }
         if is_garbage { Decision::Remove } else { Decision::Keep }
     }

@@ -4,20 +4,26 @@ use crate::error::from_engine;
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Table, Visit, bounds_are_empty};
 use rocksdb::{ColumnFamily, DB, DBRawIterator, ReadOptions};
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 
 /// Earlier releases open this column family and ignore it. They would refuse a store with a new one.
 pub(crate) const SUMMARIES: &str = "default";
+/// Sorts after all summaries, and is none: see [`crate::parts`].
+pub(crate) const MARKER: &[u8] = b"\xff\xffunfinished";
 
 /// The size of the reads of a scan from the first record on.
 const READAHEAD_BYTES: usize = 256 << 10;
 
+pub(crate) fn named<'db>(db: &'db DB, name: &str) -> &'db ColumnFamily {
+    db.cf_handle(name).expect("every column family was opened with the database")
+}
+
 pub(crate) fn column_family(db: &DB, table: Table) -> &ColumnFamily {
-    db.cf_handle(table.name()).expect("every table's column family was opened with the database")
+    named(db, table.name())
 }
 
 pub(crate) fn summaries(db: &DB) -> &ColumnFamily {
-    db.cf_handle(SUMMARIES).expect("it was opened with the database")
+    named(db, SUMMARIES)
 }
 
 pub(crate) fn column_families(db: &DB) -> impl Iterator<Item = &ColumnFamily> {
@@ -99,7 +105,9 @@ pub(crate) fn scan_summaries(
     options.fill_cache(false);
     let mut pairs = db.raw_iterator_cf_opt(summaries(db), options);
     pairs.seek(from);
-    visit_all(db, pairs, visit)
+    visit_all(db, pairs, &mut |key, value| {
+        if key == MARKER { ControlFlow::Continue(()) } else { visit(key, value) }
+    })
 }
 
 fn visit_all(

@@ -12,6 +12,7 @@
 //!   are then from a flush or a compaction that a crash has interrupted, or were replaced.
 
 use crate::error::{from_engine, from_file, from_opening};
+use crate::parts::Unfinished;
 use crate::{flushed, read};
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit, applied_of};
@@ -28,6 +29,7 @@ const CHECKS_MAX: usize = 4;
 pub struct ReadOnlyStore {
     db: DB,
     applied: Applied,
+    unfinished: Unfinished,
 }
 
 impl ReadOnlyStore {
@@ -79,8 +81,9 @@ impl ReadOnlyStore {
             }
             Err(error) => return Err(from_opening(dir, &error)),
         };
-        let mut store = Self { db, applied: Applied::default() };
+        let mut store = Self { db, applied: Applied::default(), unfinished: Unfinished::default() };
         store.check_data_files()?;
+        store.unfinished = Unfinished::read(&store.db, &ReadOptions::default())?;
         store.applied = applied_of(&store)?;
         if let Some(flushed) = flushed.filter(|flushed| *flushed > store.applied.index) {
             let reason = format!(
@@ -118,6 +121,11 @@ impl ReadOnlyStore {
         self.applied
     }
 
+    /// Whether the files have parts of a batch without the rest. Reads ignore them.
+    pub(crate) fn has_unfinished_batch(&self) -> bool {
+        self.unfinished.exists()
+    }
+
     /// Reads every record, and so checks all checksums.
     pub(crate) fn read_all(&self) -> Result<(), BackendError> {
         for family in read::column_families(&self.db) {
@@ -152,6 +160,9 @@ fn precedes_current(name: &str) -> bool {
 
 impl Read for ReadOnlyStore {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
+        if self.unfinished.hides(Some(table), key) {
+            return Ok(None);
+        }
         read::get(&self.db, &ReadOptions::default(), table, key)
     }
 
@@ -161,10 +172,12 @@ impl Read for ReadOnlyStore {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
+        let visit = &mut self.unfinished.before(Some(table), visit);
         read::scan(&self.db, ReadOptions::default(), table, bounds, visit)
     }
 
     fn scan_summaries(&self, from: &[u8], visit: &mut Visit<'_>) -> Result<(), BackendError> {
+        let visit = &mut self.unfinished.before(None, visit);
         read::scan_summaries(&self.db, ReadOptions::default(), from, visit)
     }
 }

@@ -1,201 +1,181 @@
-//! Removes garbage by rewriting its files through the compaction filter.
+//! The thread that rewrites files: to remove garbage, to free the space of deleted records, and to merge
+//! small files.
 //!
-//! Deletes would go through the memory tables, and each flushed file would then reach from the oldest
-//! revision to the newest. RocksDB would rewrite the same records again and again.
+//! A *purge* removes records through the compaction filter. Deletes would go through the memory tables,
+//! and each flushed file would then reach from the oldest revision to the newest. RocksDB would rewrite
+//! the same records again and again. This is why a purge is safe:
 //!
-//! A compaction filter ignores snapshots, but a view must not change. So files are rewritten a few at
-//! a time, and only while there is no view. A new view waits until those few are done.
+//! * Rewritten files are durable at once, so it first flushes the batches that made the garbage.
+//! * A compaction filter ignores snapshots, but a view must not change. So files are rewritten a few at
+//!   a time, and the filter gets the garbage only while there is no view. A new view waits until those few
+//!   are done.
+//! * The filter cannot tell one manual compaction from another, so this thread runs them all, in turn.
+//!
+//! A purge gives up when views stay for long, and the caller deletes the rest. Freeing the space of deleted
+//! records changes no read, and never gives up.
+
+mod jobs;
 
 use crate::merge::Merge;
+use crate::waste::{Stored, Waste};
 use crate::{flush, read};
-use drystone_backend::{Garbage, Table};
+use drystone_backend::{BackendError, Garbage, Reclaimer};
+use jobs::{Jobs, Next, Part, Search, Task};
 use rocksdb::{CompactOptions, DB};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-/// Less garbage is not worth a flush and a rewrite.
-const GARBAGE_BYTES_MIN: u64 = 8 << 20;
 /// So many bytes of files are rewritten at a time, and the files that overlap them. The log's syncs
 /// wait while the disk syncs the new files and discards the old ones.
 const PART_BYTES: usize = 2 << 20;
-/// A purge ends early when it has waited so long, in all, for views to be dropped.
-const WAIT_MAX: Duration = Duration::from_secs(2);
-/// A purge makes no more pauses after this time, so that it keeps up with any rate of writes.
-const PACED_MAX: Duration = Duration::from_secs(60);
 
-#[derive(Default)]
-struct State {
-    /// Set while a part is rewritten, with the time at which the purge began.
-    garbage: Option<(Arc<Garbage>, Instant)>,
-    /// Whether a filter has been given that garbage.
-    is_dropping: bool,
-    /// The number of [`Hold`]s.
-    holds: usize,
-    is_merging: bool,
-    is_closing: bool,
-}
-
-/// Keeps purges and views apart. Shared with the compaction filters.
+/// The jobs, shared by the store, its views, the compaction filters and the thread.
 #[derive(Clone, Default)]
-pub(crate) struct Gate(Arc<(Mutex<State>, Condvar)>);
+pub(crate) struct Queue(Arc<(Mutex<Jobs>, Condvar)>);
 
 /// No records are purged while this exists.
-pub(crate) struct Hold(Gate);
+pub(crate) struct Hold {
+    queue: Queue,
+    view: u64,
+}
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        self.0.change(|state| state.holds -= 1);
+        self.queue.change(|jobs| jobs.drop_view(self.view));
     }
 }
 
-impl Gate {
-    fn lock(&self) -> MutexGuard<'_, State> {
+impl Queue {
+    pub(crate) fn lock(&self) -> MutexGuard<'_, Jobs> {
         self.0.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change(&self, change: impl FnOnce(&mut State)) {
+    /// A change that the thread or a new view may be waiting for.
+    fn change(&self, change: impl FnOnce(&mut Jobs)) {
         change(&mut self.lock());
         self.0.1.notify_all();
     }
 
     /// Waits for the part that is being purged, if any.
     pub(crate) fn hold(&self) -> Hold {
-        let mut state = self.lock();
-        state.holds += 1;
-        drop(self.0.1.wait_while(state, |state| state.is_dropping));
-        Hold(self.clone())
+        let mut jobs = self.lock();
+        let view = jobs.add_view();
+        drop(self.0.1.wait_while(jobs, |jobs| jobs.is_dropping()));
+        Hold { queue: self.clone(), view }
     }
 
-    /// What the filter of a manual compaction that begins now may drop.
-    pub(crate) fn garbage(&self) -> Option<Arc<Garbage>> {
-        let mut state = self.lock();
-        let (garbage, _) = state.garbage.clone().filter(|_| state.holds == 0)?;
-        state.is_dropping = true;
-        Some(garbage)
-    }
-
-    /// Whether the purge must end soon. Then no compaction may pause, since RocksDB runs them all
-    /// on one thread.
-    pub(crate) fn is_urgent(&self) -> bool {
-        let state = self.lock();
-        let Some((_, began)) = &state.garbage else { return false };
-        state.holds > 0 || state.is_closing || began.elapsed() >= PACED_MAX
-    }
-
-    /// Waits until nothing is held, and takes that time from `patience`. False if the purge is to end.
-    fn await_turn(&self, patience: &mut Duration) -> bool {
-        let began = Instant::now();
-        let is_held = |state: &mut State| state.holds > 0 && !state.is_closing;
-        let waited = self.0.1.wait_timeout_while(self.lock(), *patience, is_held);
-        let (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        *patience = patience.saturating_sub(began.elapsed());
-        state.holds == 0 && !state.is_closing
-    }
-}
-
-/// Runs one purge or merge at a time, because the filter cannot tell their compactions apart. Dropping
-/// it ends them after the current part.
-pub(crate) struct Purger {
-    pub(crate) gate: Gate,
-    threads: Mutex<Threads>,
-}
-
-#[derive(Default)]
-struct Threads {
-    purge: Option<JoinHandle<()>>,
-    merge: Option<JoinHandle<()>>,
-}
-
-impl Purger {
-    pub(crate) fn new(gate: Gate) -> Self {
-        Self { gate, threads: Mutex::default() }
-    }
-
-    fn threads(&self) -> MutexGuard<'_, Threads> {
-        self.threads.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(crate) fn start(&self, db: &Arc<DB>, garbage: Garbage) {
-        let mut threads = self.threads();
-        if garbage.bytes() < GARBAGE_BYTES_MIN || is_running(threads.purge.as_ref()) {
-            return;
+    /// `None` when the store closes.
+    fn next_task(&self) -> Option<Task> {
+        let mut jobs = self.lock();
+        loop {
+            jobs = match jobs.next(Instant::now()) {
+                Next::Run(task) => return Some(task),
+                Next::Close => return None,
+                Next::Wait => self.0.1.wait(jobs).unwrap_or_else(PoisonError::into_inner),
+                Next::WaitAtMost(time) => {
+                    self.0.1.wait_timeout(jobs, time).unwrap_or_else(PoisonError::into_inner).0
+                }
+            };
         }
-        let (db, gate) = (db.clone(), self.gate.clone());
-        threads.purge = spawn("purge", move || {
-            drop(gate.0.1.wait_while(gate.lock(), |state| state.is_merging));
-            purge(&db, &gate, &Arc::new(garbage));
-        });
-    }
-
-    pub(crate) fn merge_small_files(&self, db: &Arc<DB>) {
-        let mut threads = self.threads();
-        if is_running(threads.purge.as_ref()) || is_running(threads.merge.as_ref()) {
-            return;
-        }
-        let (db, gate) = (db.clone(), self.gate.clone());
-        // Held until the flag is set, so that the thread cannot clear it before.
-        let mut state = self.gate.lock();
-        threads.merge = spawn("merge", move || {
-            let merges = Merge::find(&db).into_iter();
-            merges.take_while(|_| !gate.lock().is_closing).for_each(|merge| merge.run(&db));
-            gate.change(|state| state.is_merging = false);
-        });
-        state.is_merging = threads.merge.is_some();
-    }
-
-    pub(crate) fn is_running(&self) -> bool {
-        is_running(self.threads().purge.as_ref())
     }
 }
 
-/// Without a thread nothing is purged or merged, which is allowed.
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Option<JoinHandle<()>> {
-    std::thread::Builder::new().name(name.to_owned()).spawn(work).ok()
+/// Owns the thread. Dropping it ends the thread after the current part.
+pub(crate) struct Rewriter {
+    pub(crate) queue: Queue,
+    thread: Option<JoinHandle<()>>,
 }
 
-fn is_running(thread: Option<&JoinHandle<()>>) -> bool {
-    thread.is_some_and(|thread| !thread.is_finished())
+impl Rewriter {
+    pub(crate) fn start(db: Arc<DB>, queue: Queue) -> Result<Self, BackendError> {
+        let jobs = queue.clone();
+        let thread = std::thread::Builder::new()
+            .name("rewrite".to_owned())
+            .spawn(move || run(&db, &jobs))
+            .map_err(|error| BackendError::io("start the thread that rewrites files", error))?;
+        Ok(Self { queue, thread: Some(thread) })
+    }
+
+    pub(crate) fn purge(&self, garbage: Garbage) {
+        self.queue.change(|jobs| jobs.add_garbage(garbage));
+    }
+
+    pub(crate) fn merge_small_files(&self) {
+        self.queue.change(Jobs::add_merge);
+    }
 }
 
-impl Drop for Purger {
+impl Reclaimer for Rewriter {
+    fn compacted(&self, live_bytes: u64) {
+        self.queue.change(|jobs| jobs.add_search(live_bytes));
+    }
+
+    fn defragment(&self, live_bytes: u64) {
+        self.queue.change(|jobs| jobs.add_defragmentation(live_bytes));
+    }
+
+    fn is_defragmenting(&self) -> bool {
+        self.queue.lock().is_defragmenting()
+    }
+
+    fn hurry_purge(&self) {
+        self.queue.lock().hurry_purge();
+    }
+}
+
+impl Drop for Rewriter {
     fn drop(&mut self) {
-        self.gate.change(|state| state.is_closing = true);
-        let Threads { purge, merge } = std::mem::take(&mut *self.threads());
-        for thread in purge.into_iter().chain(merge) {
+        self.queue.change(Jobs::close);
+        if let Some(thread) = self.thread.take() {
             let _ = thread.join();
         }
     }
 }
 
 /// RocksDB counts a failed flush or compaction as a background error, which the next write finds.
-fn purge(db: &DB, gate: &Gate, garbage: &Arc<Garbage>) {
-    // Rewritten files are durable at once. So the batches that made the garbage must be durable first.
-    if flush::flush(db).is_err() {
-        return;
-    }
-    let mut options = CompactOptions::default();
-    options.set_exclusive_manual_compaction(false);
-    let (began, mut patience) = (Instant::now(), WAIT_MAX);
-    let mut first = garbage.start().to_vec();
-    while first.as_slice() < garbage.end() && gate.await_turn(&mut patience) {
-        let last = end_of_part(db, &first, garbage);
-        gate.change(|state| state.garbage = Some((garbage.clone(), began)));
-        let family = read::column_family(db, Table::Key);
-        db.compact_range_cf_opt(family, Some(&first), Some(&last), &options);
-        gate.change(|state| (state.garbage, state.is_dropping) = (None, false));
-        first = read::after(&last);
+fn run(db: &DB, queue: &Queue) {
+    while let Some(task) = queue.next_task() {
+        match task {
+            Task::Flush(job) => {
+                let is_flushed = flush::flush(db).is_ok();
+                queue.change(|jobs| jobs.flushed(job, is_flushed));
+            }
+            Task::Rewrite(part) => {
+                let last = rewrite(db, &part);
+                queue.change(|jobs| jobs.rewritten(part.job, &last));
+            }
+            Task::Search(search) => {
+                let found = find_waste(db, queue, search);
+                queue.change(|jobs| jobs.searched(search, found));
+            }
+            Task::Merge => {
+                // One at a time, so that other jobs get their turns.
+                if Merge::find(db).is_some_and(|merge| merge.run(db)) {
+                    queue.change(Jobs::merged);
+                }
+            }
+        }
     }
 }
 
-/// The last key of the part that begins at `first`: the end of a file, or that of the garbage. It is
-/// chosen anew each time, because earlier parts and other compactions merge files.
-fn end_of_part(db: &DB, first: &[u8], garbage: &Garbage) -> Vec<u8> {
+/// Rewrites the next files of a job, and returns the last key that it has covered.
+fn rewrite(db: &DB, part: &Part) -> Vec<u8> {
+    let last = end_of_part(db, part);
+    let mut options = CompactOptions::default();
+    options.set_exclusive_manual_compaction(false);
+    db.compact_range_cf_opt(read::named(db, part.family), Some(&part.first), Some(&last), &options);
+    last
+}
+
+/// The end of a file, or that of the job. It is chosen anew each time, because earlier parts and other
+/// compactions merge files.
+fn end_of_part(db: &DB, part: &Part) -> Vec<u8> {
     let files = db.live_files().unwrap_or_default().into_iter();
     let mut ends: Vec<_> = files
-        .filter(|file| file.column_family_name == Table::Key.name())
+        .filter(|file| file.column_family_name == part.family)
         .filter_map(|file| Some((file.end_key?, file.size)))
-        .filter(|(end, _)| (first..garbage.end()).contains(&end.as_slice()))
+        .filter(|(end, _)| (&part.first..&part.end).contains(&end))
         .collect();
     ends.sort_unstable();
     let mut bytes = 0;
@@ -203,5 +183,20 @@ fn end_of_part(db: &DB, first: &[u8], garbage: &Garbage) -> Vec<u8> {
         bytes += size;
         bytes >= PART_BYTES
     });
-    last.map_or_else(|| garbage.end().to_vec(), |(end, _)| end)
+    last.map_or_else(|| part.end.clone(), |(end, _)| end)
+}
+
+/// The column families that are worth rewriting as a whole.
+fn find_waste(db: &DB, queue: &Queue, search: Search) -> Vec<Waste> {
+    let find = || {
+        // Measured first: a write in between then makes the waste look smaller, not larger.
+        let stored = Stored::measure(db);
+        let accounted_bytes = queue.lock().accounted_bytes(search);
+        stored.above(accounted_bytes, search.waste_bytes_min())
+    };
+    // The memory tables make the first answer too large, and only a flush makes it exact.
+    if find().is_empty() || flush::flush(db).is_err() {
+        return Vec::new();
+    }
+    find()
 }

@@ -4,13 +4,14 @@ use crate::error::{Damage, from_background, from_engine, from_opening};
 use crate::flush::flush;
 use crate::flushed::FlushedFile;
 use crate::pace::{Backlog, CompactionThrottle};
-use crate::purge::Purger;
+use crate::parts::Unfinished;
+use crate::rewriter::Rewriter;
 use crate::view::View;
 use crate::{Config, Metrics, ReadOnlyStore, merge, options, read};
 use bytes::Bytes;
 use drystone_backend::{
     APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, BackendError, Batch, Change, Garbage, KeyBounds,
-    Read, Size, Table, Visit, applied_of,
+    Read, Reclaimer, Size, Table, Visit, applied_of,
 };
 use drystone_types::Applied;
 use rocksdb::checkpoint::Checkpoint;
@@ -22,11 +23,19 @@ use std::fmt;
 use std::fs::{self, File};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Interval of checks whether the engine accepts writes again.
 const STOPPED_PAUSE: Duration = Duration::from_millis(1);
+
+/// The rate of writes while the space of compacted revisions is not freed fast enough. It is the rate
+/// that RocksDB allows when its own compactions are behind.
+const SLOWED_BYTES_PER_SECOND: u32 = 16 << 20;
+/// The longest pause for one write, far below the time after which a disk counts as hung.
+const SLOWED_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// How long a checkpoint waits for a batch that is being written in parts.
+const PARTS_WAIT_MAX: Duration = Duration::from_secs(120);
 
 /// The action in errors of a checkpoint.
 const CHECKPOINT: &str = "write a checkpoint";
@@ -45,14 +54,30 @@ pub struct RocksBackend {
     /// The same, but a write fails where the engine would make it wait.
     at_once: WriteOptions,
     /// Held while a batch is written: one writer at a time.
-    writer: Mutex<()>,
+    writer: Mutex<Parts>,
     marks: Mutex<Marks>,
     flushed: FlushedFile,
     poisoned: AtomicBool,
     damage: Damage,
     pace: CompactionThrottle,
-    purger: Purger,
+    rewriter: Rewriter,
     flushes: AtomicUsize,
+}
+
+/// The parts of the next batch.
+enum Parts {
+    None,
+    Written,
+    /// The next write returns this.
+    Failed(BackendError),
+}
+
+/// What a write does to the marker of [`crate::parts`].
+#[derive(Clone, Copy)]
+enum Marker<'a> {
+    Keep,
+    Set(&'a [u8]),
+    Delete,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -92,21 +117,25 @@ impl RocksBackend {
         write_options.disable_wal(true);
         at_once.disable_wal(true);
         at_once.set_no_slowdown(true);
+        Unfinished::read(&db, &ReadOptions::default())?
+            .discard(&db, &write_options)
+            .map_err(|error| from_opening(dir, &error))?;
+        let db = Arc::new(db);
         let mut uncached = ReadOptions::default();
         uncached.fill_cache(false);
         let mut store = Self {
             uncached,
-            db: Arc::new(db),
+            rewriter: Rewriter::start(db.clone(), pace.queue.clone())?,
+            db,
             cache,
             read_options: ReadOptions::default(),
             write_options,
             at_once,
-            writer: Mutex::new(()),
+            writer: Mutex::new(Parts::None),
             marks: Mutex::new(Marks { applied: Applied::default(), durable: Applied::default() }),
             flushed: FlushedFile::open(dir)?,
             poisoned: AtomicBool::new(false),
             damage: Damage::default(),
-            purger: Purger::new(pace.gate.clone()),
             pace,
             flushes: AtomicUsize::new(0),
         };
@@ -121,6 +150,8 @@ impl RocksBackend {
     #[must_use]
     pub fn metrics(&self) -> Metrics {
         let number = |name| self.db.property_int_value(name).ok().flatten().unwrap_or(0);
+        let slowed_by_engine = number(properties::ACTUAL_DELAYED_WRITE_RATE);
+        let is_slowed_here = slowed_by_engine == 0 && self.rewriter.queue.lock().is_behind();
         Metrics {
             memory_table_bytes: self.sum(properties::SIZE_ALL_MEM_TABLES),
             file_bytes: self.sum(properties::TOTAL_SST_FILES_SIZE),
@@ -129,7 +160,11 @@ impl RocksBackend {
             compaction_backlog_bytes: self.sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
             compactions_running: number(properties::NUM_RUNNING_COMPACTIONS),
             flushes_running: number(properties::NUM_RUNNING_FLUSHES),
-            slowed_to_bytes_per_second: number(properties::ACTUAL_DELAYED_WRITE_RATE),
+            slowed_to_bytes_per_second: if is_slowed_here {
+                SLOWED_BYTES_PER_SECOND.into()
+            } else {
+                slowed_by_engine
+            },
             writes_stopped: number(properties::IS_WRITE_STOPPED) != 0,
             background_errors: number(properties::BACKGROUND_ERRORS),
             views: number(properties::NUM_SNAPSHOTS),
@@ -143,7 +178,7 @@ impl RocksBackend {
     /// Any error is final: the store is poisoned.
     pub fn rewrite(&self) -> Result<(), BackendError> {
         // The filter cannot tell this compaction from that of a purge.
-        let _hold = self.purger.gate.hold();
+        let _hold = self.rewriter.queue.hold();
         self.flush()?;
         let mut options = CompactOptions::default();
         options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
@@ -213,15 +248,15 @@ impl RocksBackend {
 
     /// Writes a batch, and waits where the engine requires it. The engine must not wait by itself:
     /// with a full disk it would do so until there is space, and the writer would get no error.
-    fn write_out(&self, batch: &Batch) -> Result<(), BackendError> {
+    fn write_out(&self, batch: &Batch, marker: Marker<'_>) -> Result<(), BackendError> {
         loop {
-            match self.db.write_opt(self.encode(batch), &self.at_once) {
+            match self.db.write_opt(self.encode(batch, marker), &self.at_once) {
                 Err(error) if error.kind() == ErrorKind::Incomplete => {}
                 done => return done.map_err(|error| self.poison("write a batch", &error)),
             }
             if !self.is_stopped() {
                 // The engine only throttles now, and determines the delay itself.
-                let done = self.db.write_opt(self.encode(batch), &self.write_options);
+                let done = self.db.write_opt(self.encode(batch, marker), &self.write_options);
                 return done.map_err(|error| self.poison("write a batch", &error));
             }
             while self.is_stopped() {
@@ -229,6 +264,28 @@ impl RocksBackend {
                 std::thread::sleep(STOPPED_PAUSE);
             }
         }
+    }
+
+    /// Tells the background work of a write, and waits if that work is behind.
+    fn keep_pace(&self, batch: &Batch) {
+        self.pace.wrote(Instant::now(), || self.backlog());
+        let record_bytes = batch.changes().iter().map(|change| match change {
+            Change::Put { table: Table::Key, key, value } => (key.len() + value.len()) as u64,
+            _ => 0,
+        });
+        let record_bytes: u64 = record_bytes.sum();
+        let mut jobs = self.rewriter.queue.lock();
+        jobs.count_written(record_bytes);
+        let is_behind = jobs.is_behind();
+        drop(jobs);
+        if is_behind {
+            let pause = Duration::from_secs(record_bytes) / SLOWED_BYTES_PER_SECOND;
+            std::thread::sleep(pause.min(SLOWED_PAUSE_MAX));
+        }
+    }
+
+    fn writer(&self) -> MutexGuard<'_, Parts> {
+        self.writer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The mark in the files, ignoring the memory tables.
@@ -239,22 +296,47 @@ impl RocksBackend {
     /// Makes a checkpoint and reads all of it, so that damage is not passed on to another member or a
     /// backup. Returns its own mark: batches that were written meanwhile may or may not be in it.
     fn write_checkpoint(&self, dir: &Path) -> Result<Applied, BackendError> {
-        let failed = |error| from_engine(CHECKPOINT, dir, &error);
-        // Flushes first, all tables at one moment, so that the copy needs no log; then links the
-        // files and syncs the directory.
-        Checkpoint::new(&self.db).and_then(|copy| copy.create_checkpoint(dir)).map_err(failed)?;
+        let failed =
+            |error| BackendError::io(CHECKPOINT, format_args!("{}: {error}", dir.display()));
+        let deadline = Instant::now() + PARTS_WAIT_MAX;
+        let copy = loop {
+            let copy = self.link_files(dir)?;
+            if !copy.has_unfinished_batch() {
+                break copy;
+            }
+            // Its receiver may be of a release that does not know parts.
+            drop(copy);
+            fs::remove_dir_all(dir).map_err(failed)?;
+            self.await_whole_batch(deadline)?;
+        };
         let parent = match dir.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,
             _ => Path::new("."),
         };
-        File::open(parent).and_then(|parent| parent.sync_all()).map_err(|error| {
-            BackendError::io(CHECKPOINT, format_args!("{}: {error}", dir.display()))
-        })?;
-        let Some(copy) = ReadOnlyStore::open(dir)? else {
-            return Err(BackendError::io(CHECKPOINT, format_args!("{} is gone", dir.display())));
-        };
+        File::open(parent).and_then(|parent| parent.sync_all()).map_err(failed)?;
         copy.read_all()?;
         Ok(copy.applied())
+    }
+
+    /// Flushes, all tables at one moment, so that the copy needs no log. Then links the files into `dir`,
+    /// syncs it and opens it.
+    fn link_files(&self, dir: &Path) -> Result<ReadOnlyStore, BackendError> {
+        Checkpoint::new(&self.db)
+            .and_then(|copy| copy.create_checkpoint(dir))
+            .map_err(|error| from_engine(CHECKPOINT, dir, &error))?;
+        let is_gone = || BackendError::io(CHECKPOINT, format_args!("{} is gone", dir.display()));
+        ReadOnlyStore::open(dir)?.ok_or_else(is_gone)
+    }
+
+    fn await_whole_batch(&self, deadline: Instant) -> Result<(), BackendError> {
+        while Instant::now() < deadline {
+            self.check_sound()?;
+            if matches!(*self.writer(), Parts::None) {
+                return Ok(());
+            }
+            std::thread::sleep(STOPPED_PAUSE);
+        }
+        Err(BackendError::io(CHECKPOINT, "a large delete is still being written"))
     }
 
     /// The error for a checkpoint that has failed. Its directory may have been removed meanwhile, or be
@@ -283,7 +365,7 @@ impl RocksBackend {
         checked
     }
 
-    fn encode(&self, batch: &Batch) -> WriteBatch {
+    fn encode(&self, batch: &Batch, marker: Marker<'_>) -> WriteBatch {
         let families = Table::ALL.map(|table| read::column_family(&self.db, table));
         let family = |table: Table| -> &ColumnFamily { families[table.position()] };
         let mut out =
@@ -299,6 +381,11 @@ impl RocksBackend {
                 Some(value) => out.put_cf(read::summaries(&self.db), key, value),
                 None => out.delete_cf(read::summaries(&self.db), key),
             }
+        }
+        match marker {
+            Marker::Keep => {}
+            Marker::Set(key) => out.put_cf(read::summaries(&self.db), read::MARKER, key),
+            Marker::Delete => out.delete_cf(read::summaries(&self.db), read::MARKER),
         }
         if let Some(applied) = batch.applied() {
             let meta = family(Table::Meta);
@@ -338,35 +425,66 @@ impl Backend for RocksBackend {
     }
 
     fn view(&self) -> Result<Arc<dyn Read>, BackendError> {
-        Ok(Arc::new(View::of(&self.db, self.purger.gate.hold(), self.damage.clone())))
+        Ok(Arc::new(View::of(&self.db, self.rewriter.queue.hold(), self.damage.clone())?))
     }
 
     fn write(&self, batch: &Batch) -> Result<(), BackendError> {
-        let _writer = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut parts = self.writer();
+        let marker = match &mut *parts {
+            Parts::None => Marker::Keep,
+            Parts::Written => Marker::Delete,
+            Parts::Failed(error) => return Err(std::mem::replace(error, BackendError::Poisoned)),
+        };
         self.check_sound()?;
         let store = self.marks().applied;
         if let Some(batch) = batch.applied().filter(|batch| *batch < store) {
             return Err(BackendError::AppliedBackwards { store, batch });
         }
-        if batch.is_empty() {
+        if batch.is_empty() && matches!(marker, Marker::Keep) {
             return Ok(());
         }
-        self.write_out(batch)?;
-        self.pace.wrote(Instant::now(), || self.backlog());
+        self.write_out(batch, marker)?;
+        *parts = Parts::None;
         if let Some(applied) = batch.applied() {
             self.marks.lock().unwrap_or_else(PoisonError::into_inner).applied = applied;
         }
+        self.keep_pace(batch);
         Ok(())
+    }
+
+    fn write_part(&self, part: &Batch) -> bool {
+        let Some(Change::Put { table: Table::Key, key: first_key, .. }) = part.changes().first()
+        else {
+            return false;
+        };
+        assert!(part.applied().is_none(), "only the whole batch applies entries");
+        let mut parts = self.writer();
+        let marker = match &*parts {
+            Parts::None => Marker::Set(first_key),
+            Parts::Written => Marker::Keep,
+            Parts::Failed(_) => return false,
+        };
+        if let Err(error) = self.check_sound().and_then(|()| self.write_out(part, marker)) {
+            *parts = Parts::Failed(error);
+            return false;
+        }
+        *parts = Parts::Written;
+        self.keep_pace(part);
+        true
     }
 
     fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
         self.check_sound()?;
-        self.purger.start(&self.db, garbage);
+        self.rewriter.purge(garbage);
         Ok(())
     }
 
     fn is_purging(&self) -> bool {
-        self.purger.is_running()
+        self.rewriter.queue.lock().is_purging()
+    }
+
+    fn reclaimer(&self) -> Option<&dyn Reclaimer> {
+        Some(&self.rewriter)
     }
 
     fn damage(&self) -> Option<BackendError> {
@@ -403,8 +521,8 @@ impl Backend for RocksBackend {
         self.check_sound()?;
         flush(&self.db).map_err(|error| self.poison("flush", &error))?;
         self.check_sound()?;
-        if self.flushes.fetch_add(1, Ordering::Relaxed).is_multiple_of(merge::FILES_MIN) {
-            self.purger.merge_small_files(&self.db);
+        if self.flushes.fetch_add(1, Ordering::Relaxed).is_multiple_of(merge::FLUSHES_PER_SEARCH) {
+            self.rewriter.merge_small_files();
         }
         Ok(self.durable())
     }

@@ -1,8 +1,9 @@
 //! A frozen state of the store.
 
 use crate::error::Damage;
-use crate::purge::Hold;
+use crate::parts::Unfinished;
 use crate::read;
+use crate::rewriter::Hold;
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit};
 use rocksdb::{DB, ReadOptions, Snapshot};
@@ -15,6 +16,7 @@ struct Frozen<'db> {
     snapshot: Snapshot<'db>,
     /// Read options that use `snapshot`.
     options: ReadOptions,
+    unfinished: Unfinished,
     damage: Damage,
     _hold: Hold,
 }
@@ -29,14 +31,15 @@ self_cell!(
 );
 
 impl View {
-    pub(crate) fn of(db: &Arc<DB>, hold: Hold, damage: Damage) -> Self {
-        Self::new(Arc::clone(db), |db| {
+    pub(crate) fn of(db: &Arc<DB>, hold: Hold, damage: Damage) -> Result<Self, BackendError> {
+        Self::try_new(Arc::clone(db), |db| {
             let snapshot = db.snapshot();
             let mut options = ReadOptions::default();
             options.set_snapshot(&snapshot);
             // Views serve long lists, whose blocks would replace all others in the cache.
             options.fill_cache(false);
-            Frozen { db, snapshot, options, damage, _hold: hold }
+            let unfinished = damage.note(Unfinished::read(db, &options))?;
+            Ok(Frozen { db, snapshot, options, unfinished, damage, _hold: hold })
         })
     }
 }
@@ -46,16 +49,23 @@ impl Read for View {
         let frozen = self.borrow_dependent();
         let mut options = ReadOptions::default();
         options.set_snapshot(&frozen.snapshot);
+        let visit = &mut frozen.unfinished.before(None, visit);
         frozen.damage.note(read::scan_summaries(frozen.db, options, from, visit))
     }
 
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Bytes>, BackendError> {
         let frozen = self.borrow_dependent();
+        if frozen.unfinished.hides(Some(table), key) {
+            return Ok(None);
+        }
         frozen.damage.note(read::get(frozen.db, &frozen.options, table, key))
     }
 
     fn get_many(&self, table: Table, keys: &[Bytes]) -> Result<Vec<Option<Bytes>>, BackendError> {
         let frozen = self.borrow_dependent();
+        if frozen.unfinished.exists() {
+            return keys.iter().map(|key| self.get(table, key)).collect();
+        }
         frozen.damage.note(read::get_many(frozen.db, &frozen.options, table, keys))
     }
 
@@ -68,6 +78,7 @@ impl Read for View {
         let frozen = self.borrow_dependent();
         let mut options = ReadOptions::default();
         options.set_snapshot(&frozen.snapshot);
+        let visit = &mut frozen.unfinished.before(Some(table), visit);
         frozen.damage.note(read::scan(frozen.db, options, table, bounds, visit))
     }
 }

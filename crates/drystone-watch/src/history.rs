@@ -40,6 +40,19 @@ pub trait History {
     /// [`HistoryError::Compacted`] is treated like `None`.
     fn value_at(&self, revision: Revision) -> Result<Option<Bytes>, HistoryError>;
 
+    /// [`History::value_at`] for each revision. A store may read them faster than one by one.
+    ///
+    /// # Errors
+    /// Those of [`History::value_at`], except [`HistoryError::Compacted`].
+    #[doc(hidden)]
+    fn values_at(&self, revisions: &[Revision]) -> Result<Vec<Option<Bytes>>, HistoryError> {
+        let read = |revision: &Revision| match self.value_at(*revision) {
+            Err(HistoryError::Compacted { .. }) => Ok(None),
+            pair => pair,
+        };
+        revisions.iter().map(read).collect()
+    }
+
     /// The newest main revision in the view.
     fn revision(&self) -> i64;
 

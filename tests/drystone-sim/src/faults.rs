@@ -450,6 +450,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: pairs are not the model's",
     ),
     mutant(
+        "mvcc.large_delete_published_in_part",
+        None,
+        "Of a delete that is written in parts, watchers get the events of the last part only.",
+        "watch: events are missing",
+    ),
+    mutant(
         "mvcc.limit_before_sort",
         None,
         "A sorted read is cut before it is sorted.",

@@ -49,6 +49,7 @@ pub struct Knobs {
     pub wal_buffer_bytes_max: usize,
     pub unflushed_batches_max: usize,
     pub value_cache_bytes: usize,
+    pub delete_bytes_max: usize,
     pub compaction_batch_revisions: usize,
     pub compaction_sleep_ms: u64,
     // Leases.
@@ -232,6 +233,7 @@ impl Knobs {
             auto_join: rng.percent(60),
             incidents: rng.pick(&[0, 0, 1, 3]),
             quiet_end: rng.percent(40),
+            delete_bytes_max: rng.pick(&[0, 1 << 10, 4 << 10, 128 << 20]),
         }
     }
 
@@ -277,6 +279,7 @@ impl Default for Knobs {
             wal_buffer_bytes_max: 64 << 10,
             unflushed_batches_max: 4_096,
             value_cache_bytes: 1 << 20,
+            delete_bytes_max: 128 << 20,
             compaction_batch_revisions: 1_000,
             compaction_sleep_ms: 10,
             ttl_seconds_min: drystone_judge::TTL_SECONDS_MIN,

@@ -196,6 +196,7 @@ fn usual_groups() -> [fn(&mut Knobs, &Knobs); 5] {
             knobs.wal_buffer_bytes_max = usual.wal_buffer_bytes_max;
             knobs.unflushed_batches_max = usual.unflushed_batches_max;
             knobs.value_cache_bytes = usual.value_cache_bytes;
+            knobs.delete_bytes_max = usual.delete_bytes_max;
             knobs.compaction_batch_revisions = usual.compaction_batch_revisions;
             knobs.compaction_sleep_ms = usual.compaction_sleep_ms;
             knobs.flush_entries = usual.flush_entries;

@@ -1,6 +1,7 @@
 //! The apply loop: committed entries into the store, answers and events out of it.
 
 mod input;
+mod sweep_pace;
 
 pub use input::ApplyInput;
 
@@ -11,13 +12,16 @@ use crate::node::Work;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseLeasesRequest;
 use drystone_backend::Backend;
-use drystone_machine::{Answer, Call, Machine, MachineError, Renewed, TimeToLive, TokenChange};
+use drystone_machine::{
+    Alarm, Answer, Call, Machine, MachineError, Renewed, TimeToLive, TokenChange,
+};
 use drystone_probe::mark;
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, MemberId, RevisionEvents};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
+use sweep_pace::SweepPace;
 
 /// How often the leader looks for leases that ran out. Often and a few at a time, so that ends of
 /// leases come between clients' writes and do not hold them up (etcd: 500 every 500 ms).
@@ -34,9 +38,10 @@ pub struct ApplyLoopConfig {
     /// Entries that are applied at once. Progress is reported after each batch, and a leader that
     /// sees none gives up its leadership.
     pub batch_entries_max: usize,
-    /// Revisions that one step of a compaction looks at.
+    /// Revisions that one step of a compaction looks at. Under many writes it looks at more.
     pub sweep_revisions: usize,
-    /// Pause between two steps of a compaction, in which entries are applied.
+    /// Pause between two steps of a compaction, in which entries are applied. There is none while the
+    /// compaction is behind, or a caller waits for it.
     pub sweep_pause: Duration,
 }
 
@@ -198,7 +203,7 @@ pub struct ApplyLoop<C: Replies> {
     membership_since: LogIndex,
     next_leases: Duration,
     is_sweeping: bool,
-    next_sweep: Duration,
+    sweep_pace: SweepPace,
     swept_waiters: Vec<C::Reply<()>>,
 }
 
@@ -207,15 +212,21 @@ impl<C: Replies> ApplyLoop<C> {
     #[must_use]
     pub fn new(config: ApplyLoopConfig, applier: Applier<Read<C>>, now: Duration) -> Self {
         Self {
+            sweep_pace: SweepPace::new(config.sweep_revisions, config.sweep_pause, now),
             config,
             work: VecDeque::new(),
             membership_since: applier.machine().applied().index,
             next_leases: now + LEASE_TICK,
             is_sweeping: applier.machine().is_sweeping(),
-            next_sweep: now,
             swept_waiters: Vec::new(),
             applier,
         }
+    }
+
+    /// Makes a compaction pause also while a caller waits for it, as long as it keeps up.
+    #[doc(hidden)]
+    pub fn keep_sweep_pauses(&mut self) {
+        self.sweep_pace.keep_pauses();
     }
 
     /// The machine, for reading.
@@ -373,6 +384,7 @@ impl<C: Replies> ApplyLoop<C> {
         // One of the entries may have been a compaction.
         if self.machine().is_sweeping() {
             self.begin_sweeping(now);
+            self.sweep_pace.applied(self.machine().sweep_backlog(), now);
         }
         let snapshot = self.machine().reader().snapshot();
         let (revision, compacted) = (snapshot.revision(), snapshot.compacted());
@@ -409,7 +421,7 @@ impl<C: Replies> ApplyLoop<C> {
     #[must_use]
     pub fn wait(&self, now: Duration) -> Duration {
         let next = if self.applier.times_leases() { self.next_leases } else { now + IDLE_TICK };
-        let next = if self.is_sweeping { next.min(self.next_sweep) } else { next };
+        let next = if self.is_sweeping { next.min(self.sweep_pace.next_step()) } else { next };
         next.saturating_sub(now)
     }
 
@@ -426,14 +438,14 @@ impl<C: Replies> ApplyLoop<C> {
     fn begin_sweeping(&mut self, now: Duration) {
         if !self.is_sweeping {
             self.is_sweeping = true;
-            self.next_sweep = now + self.config.sweep_pause;
+            self.sweep_pace.begin(self.machine().sweep_backlog(), now);
         }
     }
 
     /// Whether the next step of a compaction is due.
     #[must_use]
     pub fn is_sweep_due(&self, now: Duration) -> bool {
-        self.is_sweeping && now >= self.next_sweep
+        self.is_sweeping && now >= self.sweep_pace.next_step()
     }
 
     /// Takes one step of a compaction; returns the waiting callers after the last one. `clock` is
@@ -445,12 +457,31 @@ impl<C: Replies> ApplyLoop<C> {
         &mut self,
         clock: impl FnOnce() -> Duration,
     ) -> Result<Option<Swept<C>>, MachineError> {
-        self.applier.machine_mut().sweep(self.config.sweep_revisions)?;
-        // While a reader uses old revisions or the store purges, a step may remove nothing and
-        // more must follow.
+        // While a reader uses old revisions or the store purges, a step removes nothing.
+        let mut has_worked = true;
+        for revisions in self.sweep_pace.take_budget() {
+            has_worked = self.applier.machine_mut().sweep(revisions)?;
+            if !has_worked {
+                break;
+            }
+        }
         self.is_sweeping = self.machine().is_sweeping();
         if self.is_sweeping {
-            self.next_sweep = clock() + self.config.sweep_pause;
+            let machine = self.applier.machine();
+            // Under this alarm, all writers wait for the space.
+            let is_awaited =
+                !self.swept_waiters.is_empty() || machine.alarms().is_set(Alarm::NoSpace);
+            let backlog = machine.sweep_backlog();
+            if let Some(reclaimer) = machine.backend().reclaimer()
+                && (is_awaited || backlog.compactions_waiting > 0)
+            {
+                reclaimer.hurry_purge();
+            }
+            if has_worked {
+                self.sweep_pace.worked(backlog, is_awaited, clock());
+            } else {
+                self.sweep_pace.blocked(clock());
+            }
             return Ok(None);
         }
         let revision = self.machine().reader().snapshot().compacted();

@@ -1,7 +1,9 @@
 //! The loops of one member, driven by hand.
 
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{InternalRaftRequest, PutRequest, RequestHeader};
+use drystone_api::etcdserverpb::{
+    CompactionRequest, InternalRaftRequest, PutRequest, RequestHeader,
+};
 use drystone_backend::MemBackend;
 use drystone_machine::{Answer, Change, Member, TokenChange};
 use drystone_member::drive::{
@@ -56,16 +58,19 @@ fn consensus(names: &[&str]) -> ConsensusLoop<ByNumber> {
     ConsensusLoop::new(ConsensusLoopConfig::new(TICK), node, TICK)
 }
 
-fn apply(batch_entries_max: usize) -> ApplyLoop<ByNumber> {
-    let config = ApplierConfig {
+fn applier_config() -> ApplierConfig {
+    ApplierConfig {
         machine: drystone_machine::MachineConfig::default(),
         flush_entries: 10_000,
         flush_bytes: u64::MAX,
         lease_extend: Duration::from_secs(1),
         expiries_max: 500,
         checkpoints_max: 1_000,
-    };
-    let applier = Applier::open(Arc::new(MemBackend::new()), config).unwrap();
+    }
+}
+
+fn apply(batch_entries_max: usize) -> ApplyLoop<ByNumber> {
+    let applier = Applier::open(Arc::new(MemBackend::new()), applier_config()).unwrap();
     let config = ApplyLoopConfig { batch_entries_max, ..ApplyLoopConfig::default() };
     ApplyLoop::new(config, applier, Duration::ZERO)
 }
@@ -352,5 +357,42 @@ fn a_quarantined_member_that_is_elected_times_no_leases() {
         });
         assert!(is_elected);
         assert_eq!(recorder.times_leases, !is_quarantined);
+    }
+}
+
+fn entry(index: u64, request: InternalRaftRequest) -> Entry {
+    Entry { data: request.encode_to_vec().into(), ..put(index) }
+}
+
+/// No time passes, so no pause ends: only the writes can make the compactions go on.
+#[test]
+fn compactions_keep_up_with_writers_that_never_pause() {
+    // Few keys leave the garbage in the newest blocks. Many scatter it over all blocks.
+    for (keys, per_batch) in [(10, 1), (10, 500), (5_000, 100)] {
+        let applier = Applier::open(Arc::new(MemBackend::new()), applier_config()).unwrap();
+        let config = ApplyLoopConfig { sweep_revisions: 10, ..ApplyLoopConfig::default() };
+        let mut apply = ApplyLoop::new(config, applier, Duration::ZERO);
+        let mut index = 0;
+        for round in 0..16_u64 {
+            let revision = apply.machine().reader().revision();
+            let compaction = Some(CompactionRequest { revision, physical: false });
+            index += 1;
+            let compact = entry(index, InternalRaftRequest { compaction, ..Default::default() });
+            applied(&mut apply, vec![compact]);
+            for _ in 0..1_000 / per_batch {
+                let puts = (0..per_batch).map(|_| {
+                    index += 1;
+                    let key = format!("{:05}", index * index % 1_000_003 % keys).into();
+                    let put = Some(PutRequest { key, ..Default::default() });
+                    entry(index, InternalRaftRequest { put, ..Default::default() })
+                });
+                applied(&mut apply, puts.collect());
+                if apply.is_sweep_due(Duration::ZERO) {
+                    apply.sweep(|| Duration::ZERO).unwrap();
+                }
+            }
+            let waiting = apply.machine().sweep_backlog().compactions_waiting;
+            assert!(waiting <= 2, "{keys} keys, {per_batch}: {waiting} wait in round {round}");
+        }
     }
 }

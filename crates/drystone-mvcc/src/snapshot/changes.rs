@@ -23,7 +23,18 @@ const SKIPPED_PER_REVISION: usize = 64;
 /// Values that are fetched at once.
 const GROUP: usize = 16;
 
-/// Versions in order, each with its key. They are all of the range before the main revision `end`.
+/// The changes that a caller asks for.
+#[derive(Clone, Copy)]
+struct Wanted<'a> {
+    range: &'a KeyRange,
+    /// False for deletions only.
+    puts: bool,
+    revisions_max: usize,
+    /// The search ends here too. What it finds beyond would be found again for each piece.
+    bytes_max: usize,
+}
+
+/// Versions in order, each with its key. They are all that are wanted before the main revision `end`.
 struct Found {
     versions: Vec<(Version, Vec<u8>)>,
     end: i64,
@@ -37,13 +48,12 @@ pub(super) fn read(
     revisions_max: usize,
     bytes_max: usize,
 ) -> Result<Changes, Error> {
-    let Found { mut versions, end } = match in_index(snapshot, range, mains.clone(), revisions_max)
-    {
+    let wanted = Wanted { range, puts, revisions_max, bytes_max };
+    let Found { mut versions, end } = match in_index(snapshot, wanted, mains.clone()) {
         Some(found) => found,
-        None => in_summaries(snapshot, range, mains, revisions_max)?,
+        None => in_summaries(snapshot, wanted, mains)?,
     };
-    versions
-        .retain(|(version, key)| (puts || version.tombstone) && is_event(snapshot, *version, key));
+    versions.retain(|(version, key)| is_event(snapshot, *version, key));
     let (mut changes, mut bytes) = (Changes { revisions: Vec::new(), next: end }, 0);
     let mut pairs = Vec::new().into_iter();
     for (at, (version, key)) in versions.iter().enumerate() {
@@ -79,10 +89,10 @@ pub(super) fn read(
 /// `None` if too many keys have changed.
 fn in_index<'a>(
     snapshot: &'a Snapshot,
-    range: &KeyRange,
+    wanted: Wanted<'_>,
     mut mains: Range<i64>,
-    revisions_max: usize,
 ) -> Option<Found> {
+    let Wanted { range, revisions_max, .. } = wanted;
     let from = mains.start + i64::from(mutant!("mvcc.history_misses_its_first_key"));
     let (mut found, mut left) = (Vec::new(), revisions_max.saturating_mul(INDEXED_PER_REVISION));
     if is_busy(snapshot, range, &mains, left) {
@@ -115,11 +125,22 @@ fn in_index<'a>(
     if let Some(beyond) = found.chunk_by(|a, b| a.0.main == b.0.main).nth(revisions_max) {
         mains.end = mains.end.min(beyond[0].0.main);
     }
-    let inside = found.into_iter().take_while(|(version, _)| version.main < mains.end);
-    Some(Found {
-        versions: inside.map(|(version, key)| (version, key.to_vec())).collect(),
-        end: mains.end,
-    })
+    let mut versions = Vec::new();
+    let mut key_bytes = 0;
+    for revision in found.chunk_by(|a, b| a.0.main == b.0.main) {
+        let main = revision[0].0.main;
+        // The index does not have the sizes of old values, but no event is shorter than its key.
+        if main >= mains.end || key_bytes >= wanted.bytes_max.max(1) {
+            mains.end = mains.end.min(main);
+            break;
+        }
+        for (version, key) in revision.iter().filter(|(it, _)| wanted.puts || it.tombstone) {
+            let key = key.to_vec();
+            key_bytes += if main > snapshot.compacted() { key.len() } else { 0 };
+            versions.push((*version, key));
+        }
+    }
+    Some(Found { versions, end: mains.end })
 }
 
 /// Whether the range plainly has `versions` or more. It reads no key's older versions, which is what makes
@@ -141,23 +162,32 @@ fn is_busy(snapshot: &Snapshot, range: &KeyRange, mains: &Range<i64>, versions: 
 
 fn in_summaries(
     snapshot: &Snapshot,
-    range: &KeyRange,
+    wanted: Wanted<'_>,
     mains: Range<i64>,
-    revisions_max: usize,
 ) -> Result<Found, Error> {
     mark!("mvcc.history_from_summaries");
     let mut found = Found { versions: Vec::new(), end: mains.end };
-    let (mut revisions, mut skipped, mut last) = (0, 0, 0);
+    let mut revisions = 0;
+    let mut bytes = 0;
+    let mut skipped = 0;
+    let mut last = 0;
     summary::scan(snapshot.reads(), Revision::first(mains.start), |record| {
         let main = record.version.main;
-        let is_full = revisions.max(skipped / SKIPPED_PER_REVISION) >= revisions_max;
+        let is_full = revisions.max(skipped / SKIPPED_PER_REVISION) >= wanted.revisions_max
+            || bytes >= wanted.bytes_max.max(1);
         if main >= mains.end || is_full && main > last {
             found.end = found.end.min(main);
             return ControlFlow::Break(());
         }
         last = main;
-        if range.contains(record.key) {
+        let is_deletion = record.version.tombstone;
+        if wanted.range.contains(record.key) && (wanted.puts || is_deletion) {
             revisions += usize::from(found.versions.last().is_none_or(|(it, _)| it.main < main));
+            // Some records of the compacted revision are no events, and may or may not be swept.
+            if main > snapshot.compacted() {
+                bytes +=
+                    if is_deletion { codec::chunk_length(record.key) } else { record.length() };
+            }
             found.versions.push((record.version, record.key.to_vec()));
         } else {
             skipped += 1;

@@ -47,6 +47,8 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         newest_block,
         live_bytes,
         digest: 0,
+        records_written: 0,
+        delete_bytes_max: config.delete_bytes_max,
     })
 }
 

@@ -18,7 +18,7 @@ use dead::Dead;
 use drystone_backend::{Batch, Table};
 use drystone_probe::mark;
 use drystone_types::Revision;
-use records::Records;
+use records::{Records, is_worth_purging};
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
@@ -126,7 +126,28 @@ impl Compaction {
     }
 }
 
+/// What decides how fast [`Store::sweep`] must go.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct SweepBacklog {
+    /// Records that were written since the store was opened.
+    pub records_written: u64,
+    /// Compactions that wait behind the one that is being swept.
+    pub compactions_waiting: usize,
+}
+
 impl Store {
+    /// See [`SweepBacklog`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sweep_backlog(&self) -> SweepBacklog {
+        let compactions = usize::from(self.sweeper.running.is_some()) + self.sweeper.waiting.len();
+        SweepBacklog {
+            records_written: self.records_written,
+            compactions_waiting: compactions.saturating_sub(1),
+        }
+    }
+
     /// The last compaction whose removal is complete, -1 for none. A compaction at R has taken
     /// physical effect when this is at least R and the last batch that the sweep returned is
     /// written.
@@ -179,7 +200,9 @@ impl Store {
                     Some(next) => Part::Index { next, dead, new_dead },
                     None => {
                         self.sweeper.changed_from = revisions.0.max(revision);
-                        Part::Records(Records::new(previous, revision, dead, new_dead, budget))
+                        let new = self.blocks.records_in(previous + 1..=revision);
+                        let purges = is_worth_purging(new, new_dead, budget);
+                        Part::Records(Records::new(previous, revision, dead, purges))
                     }
                 }
             }
@@ -221,6 +244,9 @@ impl Store {
         self.sweeper.finished = compaction.revision;
         if compaction.hashes {
             self.shared.hashes.lock().push(hasher.finish());
+        }
+        if let Some(reclaimer) = self.shared.backend.reclaimer() {
+            reclaimer.compacted(self.live_bytes);
         }
     }
 }

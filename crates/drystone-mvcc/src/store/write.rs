@@ -13,17 +13,26 @@ use crate::summary::Summary;
 use crate::view::{View, fields};
 use bytes::{Bytes, BytesMut};
 use drystone_backend::{Batch, Table};
-use drystone_probe::mutant;
+use drystone_probe::{mark, mutant};
 use drystone_types::{Event, EventKind, KeyRange, LeaseId, RangeEnd, Revision, RevisionEvents};
+use std::ops::ControlFlow;
 
 const KEYS_BYTES: usize = 2 << 10;
+/// A range delete looks up so many bytes of keys at a time.
+const LOOKED_UP_BYTES_MAX: usize = 64 << 10;
+/// Until its batch is written, a delete holds so many copies of its key, and so many other bytes.
+const COPIES_PER_DELETE: usize = 6;
+const BYTES_PER_DELETE: usize = 500;
 
 /// Changes that share one main revision.
 #[derive(Debug)]
 pub(crate) struct Change<'s> {
     store: &'s mut Store,
     out: &'s mut Batch,
-    events: Vec<Event>,
+    /// The number of changes so far.
+    count: u32,
+    /// `None` once they have become too many to keep.
+    events: Option<Vec<Event>>,
     lease_changes: Vec<LeaseChange>,
     records: RecordsDigest,
 }
@@ -31,16 +40,16 @@ pub(crate) struct Change<'s> {
 impl<'s> Change<'s> {
     pub(crate) fn new(store: &'s mut Store, out: &'s mut Batch) -> Self {
         let records = RecordsDigest::default();
-        Self { store, out, events: Vec::new(), lease_changes: Vec::new(), records }
+        Self { store, out, count: 0, events: Some(Vec::new()), lease_changes: Vec::new(), records }
     }
 
     /// The store's revision at this point: the one of these changes as soon as there is one.
     pub(crate) fn revision(&self) -> i64 {
-        self.store.revision + i64::from(!self.events.is_empty())
+        self.store.revision + i64::from(!self.is_empty())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        self.events.is_empty()
+        self.count == 0
     }
 
     pub(crate) fn view(&self) -> View<'_> {
@@ -53,16 +62,20 @@ impl<'s> Change<'s> {
 
     /// Ends the changes: the store's revision after them, and the attachments that changed.
     pub(crate) fn finish(self) -> (i64, Vec<LeaseChange>) {
-        let Self { store, mut events, lease_changes, records, .. } = self;
-        if mutant!("mvcc.events_in_key_order") {
+        let Self { store, count, mut events, lease_changes, records, .. } = self;
+        if let Some(events) = &mut events
+            && mutant!("mvcc.events_in_key_order")
+        {
             events.sort_by(|left, right| left.key.cmp(&right.key));
         }
-        if !events.is_empty() {
+        if count > 0 {
             store.revision += 1;
             store.digest = store.digest.wrapping_add(records.at(store.revision));
             let mark = DigestMark { revision: store.revision, sum: store.digest };
             store.staged.marks.push(mark);
-            store.staged.events.push(RevisionEvents { revision: store.revision, events });
+            if let Some(events) = events {
+                store.staged.events.push(RevisionEvents { revision: store.revision, events });
+            }
             store.staged.any = true;
         }
         (store.revision, lease_changes)
@@ -70,8 +83,17 @@ impl<'s> Change<'s> {
 
     /// The revision of the next change.
     fn next(&self) -> Version {
-        let sub = u32::try_from(self.events.len()).expect("changes in memory are fewer than 2^32");
-        Version { main: self.store.revision + 1, sub, tombstone: false }
+        Version { main: self.store.revision + 1, sub: self.count, tombstone: false }
+    }
+
+    fn push_event(&mut self, event: Event) {
+        self.count = self.count.checked_add(1).expect("an entry changes fewer than 2^32 keys");
+        let Some(events) = &mut self.events else { return };
+        if events.is_empty() {
+            // Most revisions have one event.
+            events.reserve_exact(1);
+        }
+        events.push(event);
     }
 
     /// Writes a key whose preconditions hold; returns the pair it replaced if `put` requests it.
@@ -105,11 +127,7 @@ impl<'s> Change<'s> {
         };
 
         self.note_lease(&put.key, before.map_or(0, |(_, numbers)| numbers.lease), numbers.lease);
-        if self.events.is_empty() {
-            // Most revisions have one event.
-            self.events.reserve_exact(1);
-        }
-        self.events.push(Event {
+        self.push_event(Event {
             kind: EventKind::Put,
             key: codec::shared_key(&pair, &put.key),
             revision: next.revision(),
@@ -141,21 +159,28 @@ impl<'s> Change<'s> {
         &mut self,
         delete: &DeleteRange,
     ) -> Result<(i64, Vec<Bytes>), crate::OpError> {
-        let mut keys = self.view().live_keys(&delete.range);
-        if let RangeEnd::Before(end) = &delete.range.end
-            && mutant!("mvcc.delete_takes_the_end")
-        {
-            keys.extend(self.view().live_keys(&KeyRange::key(end.clone())));
+        let mut deleted = 0;
+        let mut prevs = Vec::new();
+        let mut rest = delete.range.clone();
+        loop {
+            let (mut keys, next) = self.view().first_live_keys(&rest);
+            if let RangeEnd::Before(end) = &delete.range.end
+                && mutant!("mvcc.delete_takes_the_end")
+            {
+                keys.extend(self.view().first_live_keys(&KeyRange::key(end.clone())).0);
+            }
+            if delete.prev_kv {
+                let revisions = keys.iter().map(|(_, revision)| *revision);
+                prevs.extend(self.view().values.get_many(revisions, false)?);
+            }
+            for (key, _) in &keys {
+                deleted += i64::from(self.delete(key));
+            }
+            match next {
+                Some(next) => rest.start = next,
+                None => return Ok((deleted, prevs)),
+            }
         }
-        let prevs = if delete.prev_kv {
-            self.view().values.get_many(keys.iter().map(|(_, revision)| *revision), false)?
-        } else {
-            Vec::new()
-        };
-        for (key, _) in &keys {
-            self.delete(key);
-        }
-        Ok((i64::try_from(keys.len()).unwrap_or(i64::MAX), prevs))
     }
 
     /// Deletes one key; false when it does not exist.
@@ -172,7 +197,7 @@ impl<'s> Change<'s> {
         if !mutant!("mvcc.delete_keeps_lease") {
             self.note_lease(key, lease, 0);
         }
-        self.events.push(Event {
+        self.push_event(Event {
             kind: EventKind::Delete,
             key: codec::shared_key(&event_pair, key),
             revision: next.revision(),
@@ -184,7 +209,33 @@ impl<'s> Change<'s> {
         staged.replaced.push(newest);
         staged.deltas.push(delta(next.main, false, key));
         self.store.tree.set(key, |before| Entry::delete(before, next.main, next.sub));
+        self.store.staged.delete_bytes += COPIES_PER_DELETE * key.len() + BYTES_PER_DELETE;
+        if self.store.staged.delete_bytes > self.store.delete_bytes_max {
+            self.release_memory();
+        }
         true
+    }
+
+    /// Lets go of what the deletes so far hold. One short entry can delete any number of keys, and a member
+    /// that ran out of memory for it would do so again at each start, as would all others.
+    fn release_memory(&mut self) {
+        mark!("mvcc.delete_written_in_parts");
+        let Store { shared, staged, .. } = &mut *self.store;
+        staged.delete_bytes = 0;
+        // With all blocks of summaries so far, because readers take them for complete up to the last.
+        let first_block = Revision::default().to_key(false);
+        let part = self.out.take_records(&first_block);
+        if !shared.backend.write_part(&part) {
+            self.out.append(&part);
+        }
+        // Readers ignore deltas above their revision, and the cache changes no answer.
+        shared.deltas.extend(std::mem::take(&mut staged.deltas).into_iter());
+        // A pair that is not published yet enters the cache later, and must still be marked then.
+        let published = shared.published.load().revision;
+        shared.cache.replaced(staged.replaced.extract_if(.., |(it, _)| it.main <= published));
+        // Watchers read whole revisions from the store when the published ones leave a gap.
+        staged.events = Vec::new();
+        self.events = mutant!("mvcc.large_delete_published_in_part").then(Vec::new);
     }
 
     fn record(&mut self, version: Version, key: &[u8], numbers: Numbers, value: Bytes) {
@@ -197,6 +248,7 @@ impl<'s> Change<'s> {
         let stored_key = keys.split().freeze();
         let checksum = Checksum::of(&stored_key, &value);
         self.store.live_bytes += checksum.bytes;
+        self.store.records_written += 1;
         self.records.add(checksum);
         self.out.put(Table::Key, stored_key, value);
         let lease = if mutant!("mvcc.summary_without_lease") { 0 } else { numbers.lease };
@@ -238,13 +290,21 @@ fn delta(main: i64, born: bool, key: &[u8]) -> Delta {
 }
 
 impl View<'_> {
-    /// The live keys of `range` with their newest revisions.
-    fn live_keys(&self, range: &KeyRange) -> Vec<(Vec<u8>, Revision)> {
+    /// The first live keys of `range` with their newest revisions, and the key to continue with.
+    fn first_live_keys(&self, range: &KeyRange) -> (Vec<(Vec<u8>, Revision)>, Option<Bytes>) {
         let mut keys = Vec::new();
+        let mut bytes = 0;
+        let mut next = None;
         self.each(range, true, &mut |key, entry| {
-            keys.push((key.to_vec(), entry.newest().revision()));
-            std::ops::ControlFlow::Continue(())
+            let key = key.to_vec();
+            if bytes >= LOOKED_UP_BYTES_MAX {
+                next = Some(key.into());
+                return ControlFlow::Break(());
+            }
+            bytes += key.len();
+            keys.push((key, entry.newest().revision()));
+            ControlFlow::Continue(())
         });
-        keys
+        (keys, next)
     }
 }

@@ -8,7 +8,7 @@ use drystone_backend::{Backend, Batch, Read};
 use drystone_probe::{mark, mutant};
 use drystone_types::Revision;
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 /// Sorts before all blocks.
 const HEADER_KEY: &[u8] = &[0];
@@ -164,6 +164,12 @@ impl Blocks {
     /// The first block that ends at `revision` or later.
     pub(crate) fn from(&self, revision: Revision) -> Option<Block> {
         self.by_last.range(revision..).next().map(|(_, block)| *block)
+    }
+
+    /// The records of the blocks that end within these main revisions.
+    pub(crate) fn records_in(&self, mains: RangeInclusive<i64>) -> usize {
+        let blocks = self.by_last.range(Revision::first(*mains.start())..).map(|(_, block)| block);
+        blocks.take_while(|block| block.last.main <= *mains.end()).map(|block| block.records).sum()
     }
 
     pub(crate) fn before(&self, block: &Block) -> Option<Block> {

@@ -5,6 +5,7 @@ mod compaction;
 mod estimate;
 mod hashes;
 mod history;
+mod large_delete;
 mod ledger;
 mod model;
 mod reference;

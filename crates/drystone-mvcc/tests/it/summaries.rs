@@ -243,3 +243,34 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn a_history_of_large_revisions_is_read_once_in_pieces_of_any_size() {
+    for bytes_max in [1, 4 << 10, 64 << 10, 1 << 30] {
+        let (mut rig, counted) = open(MemBackend::new(), true, 1024);
+        for round in 0..100 {
+            let keys =
+                Vec::from_iter((0..100).map(|key| Bytes::from(format!("{round}/{key:030}"))));
+            let puts =
+                keys.iter().map(|key| drystone_mvcc::Op::Put(Put::new(key.clone(), "value")));
+            rig.txn(&crate::rig::then(puts.collect())).unwrap();
+            rig.delete_keys(&keys);
+        }
+        rig.snapshot().hash_kv_as_written(0, &|| true).unwrap();
+        let (_, all_blocks) = counted.reads();
+        for puts in [true, false] {
+            let (mut next, mut events) = (1, 0);
+            while next <= rig.store.revision() {
+                let all = KeyRange::all();
+                let piece = rig.snapshot().changes_of(&all, puts, next, i64::MAX, 1_000, bytes_max);
+                let piece = piece.unwrap();
+                events += piece.revisions.iter().map(|it| it.events.len()).sum::<usize>();
+                next = piece.next;
+            }
+            assert_eq!(events, if puts { 20_000 } else { 10_000 });
+            // A piece may begin in the block in which the one before it has ended.
+            let (_, blocks) = counted.reads();
+            assert!(blocks <= all_blocks + 2 * 200, "{bytes_max}: {blocks} of {all_blocks}");
+        }
+    }
+}

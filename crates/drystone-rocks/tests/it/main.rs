@@ -9,6 +9,8 @@ mod full;
 #[cfg(test)]
 mod kill;
 #[cfg(test)]
+mod parts;
+#[cfg(test)]
 mod promises;
 #[cfg(test)]
 mod purge;

@@ -154,3 +154,97 @@ fn files_that_were_merged_meanwhile_are_not_rewritten_for_each_part() {
     let questions = questions.try_iter().count() as u64;
     assert!(questions <= 2 * RECORDS, "{questions} records were rewritten");
 }
+
+/// Deletes the records for which [`is_kept`] is false, and returns the live bytes.
+fn delete_most(store: &RocksBackend) -> u64 {
+    let mut batch = Batch::new();
+    for number in (1..=RECORDS).filter(|number| !is_kept(number)) {
+        batch.delete(Table::Key, number.to_be_bytes().to_vec());
+    }
+    store.write(&batch).unwrap();
+    (RECORDS - batch.changes().len() as u64) * (8 + (16 << 10))
+}
+
+fn await_space(store: &RocksBackend) {
+    let began = std::time::Instant::now();
+    while store.size().allocated_bytes > 10 << 20 {
+        assert!(began.elapsed() < PATIENCE, "{:?}", store.metrics());
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+fn defragment(store: &RocksBackend, live_bytes: u64) {
+    let (reclaimer, began) = (store.reclaimer().unwrap(), std::time::Instant::now());
+    reclaimer.defragment(live_bytes);
+    while reclaimer.is_defragmenting() {
+        assert!(began.elapsed() < PATIENCE, "the defragmentation does not end");
+        std::thread::sleep(Duration::from_millis(5));
+    }
+}
+
+#[test]
+fn the_space_of_deleted_records_is_freed_when_the_last_older_view_ends() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    let older = store.view().unwrap();
+    delete_most(&store);
+    store.purge(Garbage::deleted(vec![0], vec![1], 40 << 20)).unwrap();
+    // This one gives up, which shows that the other has had to wait as long.
+    store.purge(garbage(40 << 20, || ())).unwrap();
+    await_purge(&store);
+    assert_eq!(numbers(&*older).len() as u64, RECORDS);
+    let newer = store.view().unwrap();
+    drop(older);
+    await_space(&store);
+    assert_eq!(numbers(&*newer), Vec::from_iter((1..=RECORDS).filter(is_kept)));
+}
+
+#[test]
+fn the_next_compaction_finds_the_space_that_a_restart_has_left() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = filled(dir.path());
+    // Below a view, RocksDB's own compactions keep the records too.
+    let view = store.view().unwrap();
+    let live_bytes = delete_most(&store);
+    store.flush().unwrap();
+    drop((store, view));
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    store.reclaimer().unwrap().compacted(live_bytes);
+    await_space(&store);
+}
+
+#[test]
+fn a_defragmentation_rewrites_files_only_if_they_have_deleted_records_or_summaries() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let files = || {
+        let names = dir.path().read_dir().unwrap().map(|it| it.unwrap().file_name());
+        let tables = names.filter(|name| name.to_str().unwrap().ends_with(".sst"));
+        std::collections::BTreeSet::from_iter(tables)
+    };
+    // Large summaries, as with long keys. The values compress, so the files are smaller than the live bytes.
+    let mut batch = Batch::new();
+    for number in 0..1_000_u64 {
+        batch.put(Table::Key, number.to_be_bytes().to_vec(), vec![0; 10_000]);
+        batch.set_summary(number.to_be_bytes().to_vec(), Some(vec![0; 10_000].into()));
+    }
+    store.write(&batch).unwrap();
+    store.flush().unwrap();
+    let (whole, whole_bytes) = (files(), store.metrics().file_bytes);
+    defragment(&store, 1_000 * 10_008);
+    assert_eq!(files(), whole);
+
+    batch.clear();
+    for number in 0..200_u64 {
+        batch.delete(Table::Key, number.to_be_bytes().to_vec());
+        batch.set_summary(number.to_be_bytes().to_vec(), None);
+    }
+    store.write(&batch).unwrap();
+    store.flush().unwrap();
+    defragment(&store, 800 * 10_008);
+    let left_bytes = store.metrics().file_bytes;
+    assert!(left_bytes < whole_bytes * 17 / 20, "{left_bytes} of {whole_bytes}");
+    let rewritten = files();
+    defragment(&store, 800 * 10_008);
+    assert!(files().is_subset(&rewritten));
+}

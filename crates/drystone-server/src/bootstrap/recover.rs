@@ -62,6 +62,8 @@ const FLUSH_BYTES: usize = 32 << 20;
 /// Bytes of applied entries in memory.
 const LOG_BYTES_MAX: usize = 64 << 20;
 const COUNT_LOG_BYTES: usize = 8 << 20;
+/// Memory for the deletes of one batch of entries: about 150,000 keys.
+const DELETE_BYTES_MAX: usize = 128 << 20;
 
 const MISMATCH: &str = "the log and the store in the data directory do not match: restore the whole \
     directory, or remove the member and add a new one";
@@ -380,6 +382,7 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
         machine: MachineConfig {
             store: drystone_mvcc::Config::default()
                 .with_count_log_bytes(scaled(COUNT_LOG_BYTES))
+                .with_delete_bytes_max(scaled(DELETE_BYTES_MAX))
                 .with_value_cache_bytes(config.value_cache_bytes),
             lease: drystone_lease::Config {
                 ttl_seconds_min: crate::member::settings::settings(config, level).ttl_seconds_min,

@@ -17,7 +17,7 @@ use drystone_api::etcdserverpb::{
     InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, SnapshotResponse,
     StatusRequest, StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
-use drystone_backend::{Backend, BackendError, Garbage, Table};
+use drystone_backend::{Backend, BackendError, Reclaimer, Table};
 use drystone_machine::{Answer, ClusterOrigin};
 use drystone_member::health::Health;
 use drystone_types::MemberId;
@@ -27,12 +27,8 @@ use std::time::Duration;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-/// How often `Defragment` looks whether a purge has ended.
-const PURGE_POLL: Duration = Duration::from_millis(20);
-/// `Defragment` leaves less than this. The empty write buffers take half of it.
-const UNUSED_BYTES_MIN: u64 = 1 << 20;
-/// `Defragment` does not rewrite more than so many live bytes to free one.
-const LIVE_PER_UNUSED_MAX: u64 = 20;
+/// How often `Defragment` looks whether it has ended.
+const DEFRAGMENT_POLL: Duration = Duration::from_millis(20);
 /// For how long `Status` says nothing about data that cannot be compared with a majority.
 const UNCONFIRMED_MAX: Duration = Duration::from_secs(300);
 /// Keys of the table `meta` that differ between members and are not hashed.
@@ -88,23 +84,21 @@ impl MaintenanceService {
     }
 }
 
-/// Frees the space of deleted revisions, if there is much. The member serves meanwhile, and the
-/// purge goes on if the caller gives up.
-async fn defragment(cluster: &Cluster) -> Result<(), BackendError> {
+/// Frees the space of deleted revisions, if there is much. The member serves meanwhile, and the work
+/// goes on if the caller gives up. As in etcd, it waits for a snapshot that is being downloaded.
+async fn defragment(cluster: &Cluster) -> anyhow::Result<()> {
     // Not held, because a snapshot of the leader may replace the store.
     let backend = || cluster.view().backend(&Authority::of_this_member()).clone();
-    let purged = async || {
-        while backend().is_purging() {
-            tokio::time::sleep(PURGE_POLL).await;
-        }
-    };
-    purged().await;
-    let (allocated_bytes, live_bytes) = cluster.db_bytes();
-    if allocated_bytes - live_bytes >= UNUSED_BYTES_MIN.max(live_bytes / LIVE_PER_UNUSED_MAX) {
-        // The largest size, so that the engine does not find it too small.
-        backend().purge(Garbage::new(Vec::new(), vec![u8::MAX], u64::MAX, |_| false))?;
-        purged().await;
+    let (allocated_bytes, _) = cluster.db_bytes();
+    if let Some(reclaimer) = backend().reclaimer() {
+        reclaimer.defragment(cluster.status.live_bytes());
     }
+    while backend().reclaimer().is_some_and(Reclaimer::is_defragmenting) {
+        tokio::time::sleep(DEFRAGMENT_POLL).await;
+    }
+    // This fails if rewriting the files has failed, for example on a full disk.
+    let store = backend();
+    tokio::task::spawn_blocking(move || store.flush()).await??;
     tracing::info!(
         "previous-db-size-bytes" = allocated_bytes,
         "current-db-size-bytes" = cluster.db_bytes().0,

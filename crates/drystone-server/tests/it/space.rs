@@ -6,7 +6,8 @@ use super::{READY_MAX, put, start};
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::{
-    CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, StatusRequest,
+    CompactionRequest, DefragmentRequest, DeleteRangeRequest, PutRequest, SnapshotRequest,
+    StatusRequest,
 };
 use rand::RngCore as _;
 use std::time::Duration;
@@ -43,6 +44,15 @@ async fn size(channel: &Channel) -> i64 {
     status.unwrap().into_inner().db_size
 }
 
+async fn await_space(channel: &Channel) {
+    let freed = async {
+        while size(channel).await > EMPTY_BYTES_MAX {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(READY_MAX, freed).await.unwrap();
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_compaction_frees_the_space_of_a_few_large_values() {
     let folder = tempfile::tempdir().unwrap();
@@ -53,24 +63,58 @@ async fn a_compaction_frees_the_space_of_a_few_large_values() {
             compact(&channel).await;
         }
         delete_and_compact(&channel).await;
-        let freed = async {
-            while size(&channel).await > EMPTY_BYTES_MAX {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        };
-        tokio::time::timeout(READY_MAX, freed).await.unwrap();
+        await_space(&channel).await;
     }
     server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn defragmenting_frees_what_small_compactions_have_left() {
+async fn what_small_compactions_leave_is_freed_when_it_adds_up() {
     let folder = tempfile::tempdir().unwrap();
     let (server, channel) = start(folder.path()).await;
     for _ in 0..2 {
         fill(&channel, 5).await;
         delete_and_compact(&channel).await;
     }
+    await_space(&channel).await;
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_snapshot_download_delays_the_freeing_of_space_but_no_compaction() {
+    for defragments in [false, true] {
+        let folder = tempfile::tempdir().unwrap();
+        let (server, channel) = start(folder.path()).await;
+        fill(&channel, 40).await;
+        let mut maintenance = MaintenanceClient::new(channel.clone());
+        let mut download = maintenance.snapshot(SnapshotRequest {}).await.unwrap().into_inner();
+        download.message().await.unwrap().unwrap();
+        delete_and_compact(&channel).await;
+        compact(&channel).await;
+        let defragmented = async {
+            if defragments {
+                maintenance.defragment(DefragmentRequest {}).await.unwrap();
+            } else {
+                await_space(&channel).await;
+            }
+            size(&channel).await
+        };
+        let downloaded = async {
+            assert!(size(&channel).await > 10 * EMPTY_BYTES_MAX);
+            while download.message().await.unwrap().is_some() {}
+        };
+        let (left, ()) = tokio::join!(defragmented, downloaded);
+        assert!(left <= EMPTY_BYTES_MAX, "{left}");
+        server.stop().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn defragmenting_frees_what_a_small_compaction_has_left() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, channel) = start(folder.path()).await;
+    fill(&channel, 5).await;
+    delete_and_compact(&channel).await;
     assert!(size(&channel).await > EMPTY_BYTES_MAX);
     MaintenanceClient::new(channel.clone()).defragment(DefragmentRequest {}).await.unwrap();
     let left = size(&channel).await;

@@ -114,3 +114,69 @@ fn a_failing_store_is_reported_and_compaction_is_not() {
         assert_eq!(history.asked.get(), 1);
     }
 }
+
+#[test]
+fn an_event_with_its_replaced_pair_is_not_also_encoded_without_it() {
+    let change = batch(vec![event(EventKind::Put, 9, 0, Some(Revision::first(4)))]);
+    let mut encoder = Encoder::default();
+    encoder.begin(1);
+    encoder.event(&change, 0, true, -1, &One::new(Ok(Some("old".into())))).unwrap();
+    assert!(encoder.forms[0].plain.is_none());
+}
+
+/// Records how many pairs each read asks for.
+struct Reads(crate::MemoryHistory, std::cell::RefCell<Vec<usize>>);
+
+impl History for Reads {
+    fn changes(&self, a: i64, b: i64, c: usize, d: usize) -> Result<Changes, HistoryError> {
+        self.0.changes(a, b, c, d)
+    }
+    fn value_at(&self, revision: Revision) -> Result<Option<Bytes>, HistoryError> {
+        self.1.borrow_mut().push(1);
+        self.0.value_at(revision)
+    }
+    fn values_at(&self, revisions: &[Revision]) -> Result<Vec<Option<Bytes>>, HistoryError> {
+        self.1.borrow_mut().push(revisions.len());
+        revisions.iter().map(|revision| self.0.value_at(*revision)).collect()
+    }
+    fn revision(&self) -> i64 {
+        self.0.revision()
+    }
+    fn compacted(&self) -> i64 {
+        self.0.compacted()
+    }
+}
+
+#[test]
+fn replaced_pairs_are_read_together_and_only_those_that_are_watched() {
+    use crate::{Config, Create, Hub};
+    for is_live in [true, false] {
+        let mut store = Reads(crate::MemoryHistory::new(), Default::default());
+        for n in 0..180 {
+            store.0.put_one(format!("{}/{}", n % 3, n % 90), format!("value {n}"));
+        }
+        let mut hub = Hub::new(Config::default(), 7, if is_live { 91 } else { 181 }, -1);
+        let stream = hub.open_stream(Default::default());
+        for prefix in ["0/", "1/"] {
+            let create = Create::new(drystone_types::KeyRange::prefix(prefix.as_bytes()));
+            hub.create(stream, Create { prev_kv: true, start_revision: 92, ..create });
+        }
+        hub.publish(&store.0.changes(92, 181, 100, usize::MAX).unwrap().batches, &store);
+        while hub.catch_up(&store, 1_000).unwrap() {}
+        let reads = store.1.take();
+        assert!(reads.len() <= 4 && reads.iter().sum::<usize>() == 60, "{reads:?}");
+        let mut expected = Vec::new();
+        for batch in store.0.changes(92, 181, 100, usize::MAX).unwrap().batches {
+            let event = &batch.events[0];
+            if !event.key.starts_with(b"2/") {
+                let prev = store.0.value_at(event.prev.unwrap()).unwrap();
+                expected.push(encode(event, Some(&prev.unwrap())));
+            }
+        }
+        let mut sent =
+            Vec::from_iter(hub.drain(stream, 1 << 20).into_iter().flat_map(|it| it.events));
+        sent.sort();
+        expected.sort();
+        assert_eq!(sent, expected);
+    }
+}

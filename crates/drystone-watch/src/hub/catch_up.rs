@@ -195,7 +195,8 @@ impl Hub {
     ) -> Result<(), HistoryError> {
         let Self { watchers, index, encoder, compacted, .. } = self;
         let mut outcome = Ok(());
-        for batch in &piece.batches {
+        for (number, batch) in piece.batches.iter().enumerate() {
+            let batches = &piece.batches[number..];
             encoder.begin(batch.events.len());
             for (place, event) in batch.events.iter().enumerate() {
                 let mut take = |slot: Slot, in_range: bool| {
@@ -205,6 +206,7 @@ impl Hub {
                     if outcome.is_err() || !catches {
                         return;
                     }
+                    encoder.read_ahead(batches, place, watcher, *compacted, history);
                     let prev_kv = watcher.wants.prev_kv;
                     match encoder.event(batch, place, prev_kv, *compacted, history) {
                         Ok(event) => watcher.pending.push(batch.revision, event),
@@ -224,6 +226,7 @@ impl Hub {
                 break;
             }
         }
+        encoder.end();
         outcome
     }
 }

@@ -41,7 +41,7 @@ impl Hub {
     /// Revisions that were published before are ignored. Skipped revisions are read from history.
     pub fn publish(&mut self, batches: &[RevisionEvents], history: &dyn History) {
         let mut run = Run::default();
-        for (later, batch) in (0..batches.len()).rev().zip(batches) {
+        for (number, batch) in batches.iter().enumerate() {
             if batch.revision <= self.revision {
                 continue;
             }
@@ -52,13 +52,13 @@ impl Hub {
             }
             self.revision = batch.revision;
             self.reach_futures();
-            let expected = later.min(RUN_REVISIONS_MAX - 1 - run.revisions);
-            self.match_batch(batch, &mut run, expected, history);
+            self.match_batch(&batches[number..], &mut run, history);
             if run.is_full(&self.config) {
                 self.end_run(&mut run);
             }
         }
         self.end_run(&mut run);
+        self.encoder.end();
     }
 
     /// The store is at `revision` now and the changes up to it were not published (a member was
@@ -104,15 +104,11 @@ impl Hub {
         }
     }
 
-    /// Adds a revision's events to the pending ones of their watchers, and to `run`. `expected` is the
-    /// number of revisions that may follow in the run.
-    fn match_batch(
-        &mut self,
-        batch: &RevisionEvents,
-        run: &mut Run,
-        expected: usize,
-        history: &dyn History,
-    ) {
+    /// Adds the events of the first batch to the pending ones of their watchers, and to `run`.
+    fn match_batch(&mut self, batches: &[RevisionEvents], run: &mut Run, history: &dyn History) {
+        let batch = &batches[0];
+        // The revisions that may follow in the run.
+        let expected = (batches.len() - 1).min(RUN_REVISIONS_MAX - 1 - run.revisions);
         let Self { watchers, index, encoder, compacted, touched, .. } = self;
         encoder.begin(batch.events.len());
         for (place, event) in batch.events.iter().enumerate() {
@@ -139,6 +135,7 @@ impl Hub {
                     bytes = bytes.max(event.len());
                     return watcher.pending.push(batch.revision, event.clone());
                 }
+                encoder.read_ahead(batches, place, watcher, *compacted, history);
                 match encoder.event(batch, place, true, *compacted, history) {
                     Ok(event) => {
                         bytes = bytes.max(event.len());

@@ -360,7 +360,8 @@ impl World {
             machine: MachineConfig {
                 store: drystone_mvcc::Config::default()
                     .with_value_cache_bytes(knobs.value_cache_bytes)
-                    .with_summary_block_bytes(64),
+                    .with_summary_block_bytes(64)
+                    .with_delete_bytes_max(knobs.delete_bytes_max),
                 lease: LeaseConfig {
                     ttl_seconds_min: flags.ttl_seconds_min,
                     expiry_retry: Duration::from_millis(knobs.expiry_retry_ms),

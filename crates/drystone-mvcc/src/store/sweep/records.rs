@@ -24,7 +24,8 @@ use drystone_types::Revision;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// A compaction purges only if its new revisions fill at least so many steps.
+/// A compaction purges only if it has so many new records, or they fill at least so many steps.
+const PURGED_RECORDS_MIN: usize = 1_000;
 const PURGED_STEPS_MIN: usize = 10;
 /// Deleted records are purged if they have at least so many bytes.
 const DELETED_BYTES_MIN: u64 = 8 << 20;
@@ -73,11 +74,10 @@ impl Deleted {
         self.bytes >= DELETED_BYTES_MIN.max(self.kept_bytes / KEPT_PER_DELETED_MAX)
     }
 
-    /// The range, with no garbage but what is deleted already.
     fn garbage(&self) -> Garbage {
         let (first, last) = self.range.unwrap_or_default();
         let [start, end] = [first, last + 1].map(|main| Revision::first(main).to_key(false));
-        Garbage::new(start, end, self.bytes, |_| false)
+        Garbage::deleted(start, end, self.bytes)
     }
 }
 
@@ -106,19 +106,17 @@ struct Step<'a> {
     batch: &'a mut Batch,
 }
 
+/// Whether a compaction that removes `dead` of the `new` records since the previous one, in steps of `budget`
+/// records, leaves them to a purge.
+pub(super) fn is_worth_purging(new: usize, dead: usize, budget: usize) -> bool {
+    let are_many = new >= PURGED_RECORDS_MIN || new / PURGED_STEPS_MIN >= budget;
+    are_many && dead >= new.div_ceil(2)
+}
+
 impl Records {
-    /// For the compaction at `revision`, in steps of about `budget` records.
-    pub(super) fn new(
-        previous: i64,
-        revision: i64,
-        dead: Dead,
-        new_dead: usize,
-        budget: usize,
-    ) -> Self {
-        let first_new = previous.max(0) + 1;
-        let new = usize::try_from(revision - previous.max(0)).unwrap_or(0);
-        let purges = new / PURGED_STEPS_MIN >= budget && new_dead >= new.div_ceil(2);
-        let purged_from = if purges { first_new } else { i64::MAX };
+    /// For the compaction at `revision`.
+    pub(super) fn new(previous: i64, revision: i64, dead: Dead, purges: bool) -> Self {
+        let purged_from = if purges { previous.max(0) + 1 } else { i64::MAX };
         Self {
             revision,
             previous,

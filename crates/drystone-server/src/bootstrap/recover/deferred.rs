@@ -3,7 +3,7 @@
 use crate::bootstrap::error::StartError;
 use bytes::Bytes;
 use drystone_backend::{
-    Backend, BackendError, Batch, Garbage, KeyBounds, Read, Size, Table, Visit,
+    Backend, BackendError, Batch, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
 };
 use drystone_types::Applied;
 use parking_lot::Mutex;
@@ -101,6 +101,10 @@ impl Backend for DeferredStore {
         self.writable()?.write(batch)
     }
 
+    fn write_part(&self, part: &Batch) -> bool {
+        self.writable().is_ok_and(|store| store.write_part(part))
+    }
+
     fn keeps_summaries(&self) -> bool {
         self.opened.get().map_or(self.keeps_summaries, |store| store.keeps_summaries())
     }
@@ -111,6 +115,10 @@ impl Backend for DeferredStore {
 
     fn is_purging(&self) -> bool {
         self.opened.get().is_some_and(|store| store.is_purging())
+    }
+
+    fn reclaimer(&self) -> Option<&dyn Reclaimer> {
+        self.opened.get()?.reclaimer()
     }
 
     fn damage(&self) -> Option<BackendError> {

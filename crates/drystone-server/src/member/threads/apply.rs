@@ -90,8 +90,13 @@ impl ApplyThread {
             ..ApplyLoopConfig::default()
         };
         let now = cluster.now();
+        let mut apply = ApplyLoop::new(config, applier, now);
+        // An operator who has lengthened the pause wants slow compactions.
+        if cluster.config.compaction_sleep > ApplyLoopConfig::default().sweep_pause {
+            apply.keep_sweep_pauses();
+        }
         Self {
-            apply: ApplyLoop::new(config, applier, now),
+            apply,
             inputs,
             links,
             compaction_began: None,

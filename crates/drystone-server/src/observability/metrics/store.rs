@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use drystone_backend::{
-    Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Size, Table, Visit,
+    Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
 };
 use drystone_metrics::{Counter, Histogram, Registry, metric};
 use drystone_types::Applied;
@@ -114,7 +114,14 @@ impl Backend for MeasuredStore {
         Ok(())
     }
 
+    fn write_part(&self, part: &Batch) -> bool {
+        self.store.write_part(part)
+    }
+
     fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
+        if garbage.is_deleted() {
+            return self.store.purge(garbage);
+        }
         let (start, end) = (garbage.start().to_vec(), garbage.end().to_vec());
         let compacted = self.handles.compacted.clone();
         self.store.purge(Garbage::new(start, end, garbage.bytes(), move |key| {
@@ -126,6 +133,10 @@ impl Backend for MeasuredStore {
 
     fn is_purging(&self) -> bool {
         self.store.is_purging()
+    }
+
+    fn reclaimer(&self) -> Option<&dyn Reclaimer> {
+        self.store.reclaimer()
     }
 
     fn damage(&self) -> Option<BackendError> {
