@@ -18,6 +18,8 @@ const WEB_IDENTITY: &str = "AWS_WEB_IDENTITY_TOKEN_FILE";
 const CONTAINER: [&str; 2] =
     ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI"];
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
+/// What the general addresses of stores often begin with.
+const STORE_LABELS: [&str; 6] = ["s3", "minio", "rgw", "ceph", "garage", "seaweedfs"];
 const REGIONS: [&str; 2] = ["AWS_REGION", "AWS_DEFAULT_REGION"];
 
 pub(super) fn open(bucket: &str, mut env: Env) -> Result<Adaptive, Error> {
@@ -52,15 +54,25 @@ fn is_on(variable: &Variable) -> bool {
 /// that gets such a request at its general address takes the prefix for the name of the bucket.
 fn check_names_bucket(endpoint: &Variable, bucket: &str) -> Result<(), Error> {
     let url = Url::parse(&endpoint.endpoint()?).map_err(|_| endpoint.invalid("is not a URL"))?;
-    let host = format!("{}.", url.host_str().unwrap_or_default());
-    let is_in_host = host.starts_with(&format!("{}.", bucket.to_ascii_lowercase()));
+    let is_in_host =
+        url.domain().is_some_and(|host| is_host_of(&bucket.to_ascii_lowercase(), host));
     if is_in_host || url.path().ends_with(&format!("/{bucket}")) {
         return Ok(());
     }
     Err(endpoint.invalid(format!(
-        "does not name the bucket, which AWS_VIRTUAL_HOSTED_STYLE_REQUEST needs: begin its host \
-         with \"{bucket}.\", or unset that variable"
+        "does not name the bucket, which AWS_VIRTUAL_HOSTED_STYLE_REQUEST needs: put \
+         \"{bucket}.\" before the store's host, or unset that variable"
     )))
+}
+
+/// Whether `host` is the bucket's name before the host of a store, or a domain that is named like the
+/// bucket. The text cannot prove it, but `minio.example.com` is far more likely a store than a bucket.
+fn is_host_of(bucket: &str, host: &str) -> bool {
+    if host == bucket {
+        return bucket.contains('.');
+    }
+    let Some(store) = host.strip_prefix(&format!("{bucket}.")) else { return false };
+    !STORE_LABELS.contains(&bucket) || store.split('.').any(|label| STORE_LABELS.contains(&label))
 }
 
 /// Everything but the credentials.
@@ -70,7 +82,7 @@ fn settings<'a>(bucket: &str, env: &'a Env) -> Result<Vec<(Key, &'a Variable, St
     if let Some(endpoint) = endpoint {
         settings.push((Key::Endpoint, endpoint, endpoint.endpoint()?));
     }
-    let is_express = env.get("AWS_S3_EXPRESS").is_some();
+    let is_express = env.get("AWS_S3_EXPRESS").is_some_and(is_on);
     let is_amazon = endpoint.is_none() || is_express;
     if let Some(region) = env.first(&REGIONS) {
         // Only Amazon has the region in host names. Ceph's may have a colon.
@@ -85,7 +97,9 @@ fn settings<'a>(bucket: &str, env: &'a Env) -> Result<Vec<(Key, &'a Variable, St
             check_names_bucket(endpoint, bucket)?;
         }
         match key {
-            Key::VirtualHostedStyleRequest | Key::S3Express if is_amazon && !is_label(bucket) => {
+            Key::VirtualHostedStyleRequest | Key::S3Express
+                if is_amazon && is_on(variable) && !is_label(bucket) =>
+            {
                 return Err(variable.invalid("needs a bucket whose name can be in a host name"));
             }
             Key::VirtualHostedStyleRequest

@@ -68,6 +68,34 @@ async fn a_virtual_hosted_endpoint_must_name_the_bucket() {
 }
 
 #[tokio::test]
+async fn the_general_address_of_a_store_does_not_name_a_bucket_of_the_same_name() {
+    let mut fixture = Fixture::new();
+    fixture.set("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "true");
+    for (bucket, host, is_named) in [
+        ("minio", "minio.example.invalid", false),
+        ("minio", "minio:9000", false),
+        ("store", "store:9000", false),
+        ("127", "127.0.0.1:1", false),
+        ("minio", "minio.minio.example.invalid", true),
+        ("minio", "minio.s3.invalid", true),
+        ("backup.example.invalid", "backup.example.invalid", true),
+    ] {
+        fixture.set("AWS_ENDPOINT_URL", &format!("https://{host}"));
+        let opened = fixture.open(&format!("s3://{bucket}"));
+        assert_eq!(opened.is_ok(), is_named, "{bucket} at {host}");
+    }
+}
+
+#[tokio::test]
+async fn an_option_that_is_false_demands_nothing_of_the_bucket_or_the_region() {
+    let mut fixture = Fixture::new();
+    fixture.set("AWS_S3_EXPRESS", "false").set("AWS_VIRTUAL_HOSTED_STYLE_REQUEST", "false");
+    fixture.set("AWS_REGION", "zone:place").open("s3://Old_Bucket").unwrap();
+    fixture.set("AWS_REGION", "us-east-1").set("AWS_ENDPOINT_URL", "");
+    fixture.open("s3://Old_Bucket").unwrap();
+}
+
+#[tokio::test]
 async fn the_error_for_a_wrong_region_names_the_right_one() {
     let fixture = Fixture::of(Mock::start(|_| Answer::Moved("eu-north-1")));
     assert_has(fixture.put(S3).await.unwrap_err(), "the bucket is in the region eu-north-1");
