@@ -21,8 +21,9 @@ pub(crate) type Received = Arc<Mutex<BTreeMap<LogIndex, PathBuf>>>;
 
 /// The disk space that another copy of the data may take.
 pub(crate) fn room(layout: &Layout) -> std::io::Result<u64> {
-    let found = rustix::fs::statvfs(layout.member())?;
-    Ok(found.f_bavail.saturating_mul(found.f_frsize).saturating_sub(LOG_ROOM_BYTES))
+    let free =
+        drystone_datadir::space::free_bytes(layout.member()).map_err(std::io::Error::other)?;
+    Ok(free.saturating_sub(LOG_ROOM_BYTES))
 }
 
 /// The path of a checkpoint while it is sent to a member.

@@ -1,24 +1,24 @@
 //! The disk space for a repair, which keeps the old log and the old store beside the new ones.
 
 use crate::member::snapshots::room;
+use drystone_datadir::space::free_bytes;
 use drystone_datadir::{Layout, SEGMENT_BYTES};
+use std::fs;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
-use std::{fs, io};
 
 /// The new log takes a segment, and prepares the next one.
 const NEW_LOG_BYTES: u64 = 2 * SEGMENT_BYTES as u64;
 
 /// The space that would be left for a new store, once a repair has removed the files of the one before it
 /// and has made its log. It is 0 if the log does not fit.
-pub(super) fn room_bytes(layout: &Layout) -> io::Result<u64> {
+pub(super) fn room_bytes(layout: &Layout) -> anyhow::Result<u64> {
     let [old_stores, old_log] = layout.damaged().map(|folder| allocated_bytes(&folder));
     let for_store = room(layout)? + old_stores;
     if fs::metadata(layout.wal())?.dev() == fs::metadata(layout.member())?.dev() {
         return Ok((for_store + old_log).saturating_sub(NEW_LOG_BYTES));
     }
-    let log_disk = rustix::fs::statvfs(layout.wal())?;
-    let for_log = log_disk.f_bavail.saturating_mul(log_disk.f_frsize) + old_log;
+    let for_log = free_bytes(layout.wal())? + old_log;
     Ok(if for_log < NEW_LOG_BYTES { 0 } else { for_store })
 }
 
@@ -37,7 +37,7 @@ fn allocated_bytes(folder: &Path) -> u64 {
 pub(super) fn explain(needed_bytes: u64, layout: &Layout) -> String {
     let found = match room_bytes(layout) {
         Ok(room_bytes) => format!("after reserves for the log there are {room_bytes}"),
-        Err(error) => format!("the free space cannot be read ({error})"),
+        Err(error) => format!("the free space cannot be read ({error:#})"),
     };
     format!(
         "a new store needs {needed_bytes} bytes in {} and a new log {NEW_LOG_BYTES} in {}, beside the \
