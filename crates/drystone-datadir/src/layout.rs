@@ -14,6 +14,7 @@
 //! member/wal/                   the log
 //! member/store/CURRENT          name of the store in use
 //! member/store/quarantine.json  mark of a store that differs from the majority's
+//! member/store/terms.json       what was committed in the newest terms
 //! member/store/revision-times   when revisions were applied
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
 //! member/snap/                  start scripts for etcd take it as the sign of data
@@ -39,6 +40,8 @@ use std::sync::Arc;
 const UNFINISHED: &str = "unfinished";
 const CURRENT: &str = "CURRENT";
 const STORE_PREFIX: &str = "db-";
+/// More than the first two records of a segment of etcd take.
+const ETCD_HEAD_BYTES: u64 = 4096;
 /// Only the server's user may read the data.
 const DIR_MODE: u32 = 0o700;
 
@@ -160,11 +163,12 @@ impl Layout {
         self.member.join("snap").join("db")
     }
 
-    /// Fails if this is a data directory of etcd, or has a snapshot in the place of etcd's database.
+    /// Fails if this is a data directory of etcd, or has etcd's log, or has a snapshot in the place of etcd's
+    /// database.
     pub fn refuse_etcd(&self) -> anyhow::Result<()> {
         let database = self.etcd_database();
         if !database.exists() || self.identity()?.is_some() {
-            return Ok(());
+            return self.refuse_etcd_log();
         }
         let dir = self.data_dir().display();
         let import = format!("drystone utl import --from-data-dir {dir} --data-dir NEW");
@@ -180,6 +184,23 @@ impl Layout {
              a data directory. If etcd had a --wal-dir, give the server that flag, or use `{import} --from-wal-dir DIR`",
             database.display()
         )
+    }
+
+    /// Fails if the log is etcd's, and the data directory is not. Reading it as a log of Drystone would
+    /// create a lock file there, and report damage.
+    fn refuse_etcd_log(&self) -> anyhow::Result<()> {
+        let names = FsDisk.list(&self.wal).unwrap_or_default();
+        let mut segments = names.iter().filter(|name| name.ends_with(".wal"));
+        if segments.any(|name| is_etcd_segment(&self.wal.join(name))) {
+            bail!(
+                "{} has a log of etcd, but {} is not a data directory of etcd. To convert that \
+                 member, give the --data-dir that etcd used with this log; its database is \
+                 member/snap/db there. Else give another directory as --wal-dir",
+                self.wal.display(),
+                self.data_dir().display()
+            );
+        }
+        Ok(())
     }
 
     /// The source of a restore or an import that has not ended, if there is one.
@@ -311,6 +332,13 @@ impl Layout {
         }
         Ok(())
     }
+}
+
+/// Whether a file begins with two valid records of etcd, as each of its segments does.
+fn is_etcd_segment(path: &Path) -> bool {
+    let Ok(file) = File::open(path) else { return false };
+    let records = drystone_etcd::Records::new(file, ETCD_HEAD_BYTES, 0, false);
+    records.take(2).flatten().count() == 2
 }
 
 /// A mode in the notation of `ls`.

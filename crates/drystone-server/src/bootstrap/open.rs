@@ -41,6 +41,10 @@ pub(crate) async fn open(
     seed: u64,
 ) -> Result<Opened, StartError> {
     layout.refuse_unfinished()?;
+    // Taking the lock would create the directory.
+    if !config.data_dir.exists() {
+        layout.refuse_etcd()?;
+    }
     // Held until there is a log, which has a lock of its own.
     let is_used = || format!("{} is in use by another process", config.data_dir.display());
     let _lock = layout.lock()?.with_context(is_used)?;

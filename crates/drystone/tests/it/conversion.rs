@@ -154,3 +154,21 @@ fn commands_of_etcdutl_name_that_program_for_a_directory_of_etcd() {
         changes_nothing(folder.path(), &line, "etcd's own etcdutl");
     }
 }
+
+#[test]
+fn a_log_of_etcd_without_its_data_directory_is_named_and_left_alone() {
+    let folder = tempfile::tempdir().unwrap();
+    let folder = folder.path();
+    succeeds(folder, "mkdir empty && cp -r $FROM/member/wal log");
+    succeeds(folder, "drystone utl import --from-data-dir $FROM --data-dir own");
+    succeeds(folder, "mkdir -p part/member && cp -r log part/member/wal");
+    for line in [
+        &server("--data-dir empty --wal-dir log"),
+        &server("--data-dir missing --wal-dir log"),
+        &server("--data-dir own --wal-dir log"),
+        &server("--data-dir part"),
+        "drystone utl export s.db --data-dir own --wal-dir log",
+    ] {
+        changes_nothing(folder, line, "has a log of etcd");
+    }
+}
