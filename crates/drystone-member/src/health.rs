@@ -9,17 +9,20 @@
 //!   asked, and has synced and applied it, under one leader that is among them. So their disks work,
 //!   they have every committed entry, and they can elect a leader again.
 //! * **Ownership.** They have the history id of this member. Members that were restored or founded
-//!   again with the same flags have its other ids, but not its data.
+//!   again with the same flags have its other ids, but not its data. Old copies have that id too, so
+//!   their committed entries must not contradict its own.
 //! * **Agreement.** They have equal hashes. Otherwise the copy would decide which of them is right.
 //! * **Room.** The leader's store fits beside the files that are moved away.
 //!
 //! A fact that is missing is never taken as fine: the member keeps its data, and asks again.
 
 mod history;
+mod terms;
 #[cfg(test)]
 mod tests;
 
 pub use history::{History, Mismatch};
+pub use terms::CommittedTerms;
 
 use crate::repair::{self, REPAIRS_MAX};
 use crate::start::Loss;
@@ -125,6 +128,8 @@ pub struct Situation {
     pub may_rejoin: bool,
     /// The id of its data's history; [`HistoryId::NONE`] if that is unknown.
     pub history: HistoryId,
+    /// What it has committed.
+    pub terms: CommittedTerms,
     /// Whether it knows a term that it has never exceeded ([`TermLimit`](crate::TermLimit)).
     pub knows_term: bool,
     /// Its repairs within the last [`PERIOD`](repair::PERIOD).
@@ -144,6 +149,8 @@ pub struct Peer {
     pub commit: Option<Commit>,
     /// Its hash at a revision that is the same for all peers.
     pub hash: Option<HashKv>,
+    /// What it has committed.
+    pub terms: CommittedTerms,
 }
 
 /// A member has synced and applied an entry that it proposed after it was asked.
@@ -191,6 +198,8 @@ pub enum Obstacle {
     UnknownHistory,
     /// They have another history, so its data may be the only copy.
     OtherHistory,
+    /// They have committed other entries than this member, so it may have the only copy of its own.
+    Forked,
     /// Their hashes differ, or could not be compared.
     NoAgreement,
     /// A new store needs so much disk space.
@@ -198,6 +207,26 @@ pub enum Obstacle {
         /// The size of the largest store of the others, and a tenth more.
         needed_bytes: u64,
     },
+}
+
+/// Checks that a member may give up its data for that of a peer, as far as their histories show.
+///
+/// # Errors
+/// Why its data may be the only copy.
+pub fn check_same_history(
+    (own_id, own_terms): (HistoryId, &CommittedTerms),
+    (peer_id, peer_terms): (HistoryId, &CommittedTerms),
+) -> Result<(), Obstacle> {
+    if own_id == HistoryId::NONE || peer_id == HistoryId::NONE {
+        return Err(Obstacle::UnknownHistory);
+    }
+    if own_id != peer_id && !mutant!("member.repaired_from_other_history") {
+        return Err(Obstacle::OtherHistory);
+    }
+    if own_terms.contradicts(peer_terms) {
+        return Err(Obstacle::Forked);
+    }
+    Ok(())
 }
 
 impl Situation {
@@ -210,6 +239,7 @@ impl Situation {
             may_repair: false,
             may_rejoin: false,
             history: HistoryId::NONE,
+            terms: CommittedTerms::default(),
             knows_term: false,
             repairs: 0,
             room_bytes: None,
@@ -289,13 +319,10 @@ impl Situation {
     }
 
     fn check_history(&self) -> Result<(), Obstacle> {
-        let is_unknown = |commit: Commit| commit.history == HistoryId::NONE;
-        if self.history == HistoryId::NONE || self.commits().any(is_unknown) {
-            return Err(Obstacle::UnknownHistory);
-        }
-        let is_other = self.commits().any(|commit| commit.history != self.history);
-        if is_other && !mutant!("member.repaired_from_other_history") {
-            return Err(Obstacle::OtherHistory);
+        for peer in self.peers.values() {
+            if let Some(commit) = peer.commit {
+                check_same_history((self.history, &self.terms), (commit.history, &peer.terms))?;
+            }
         }
         Ok(())
     }

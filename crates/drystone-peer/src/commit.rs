@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// A member has synced and applied an entry that it proposed after it was asked.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct CommitProof {
     /// The member.
@@ -17,4 +17,7 @@ pub struct CommitProof {
     pub revision: i64,
     /// The size of its store.
     pub store_bytes: u64,
+    /// What it has committed in its newest terms; empty from earlier releases.
+    #[serde(default)]
+    pub terms: String,
 }

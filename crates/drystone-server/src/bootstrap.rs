@@ -4,6 +4,7 @@ pub(crate) mod create;
 pub(crate) mod error;
 pub(crate) mod founding;
 pub(crate) mod join;
+mod leftovers;
 pub(crate) mod lost;
 pub(crate) mod memory_lock;
 pub(crate) mod open;

@@ -4,3 +4,4 @@ pub(crate) mod corrupt;
 pub(crate) mod damage;
 pub(crate) mod digest;
 pub(crate) mod start;
+pub(crate) mod terms;

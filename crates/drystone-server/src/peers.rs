@@ -193,7 +193,7 @@ impl Answers for PeerHandler {
     }
 
     fn history(&self) -> Option<String> {
-        Some(self.services().ok()?.cluster.history().to_string())
+        Some(self.services().ok()?.cluster.history_text())
     }
 
     fn set_peer_history(&self, peer: MemberId, history: PeerHistory<'_>) {

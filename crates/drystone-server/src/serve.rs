@@ -13,7 +13,7 @@ use crate::bootstrap::error::StartError;
 use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
-use crate::integrity::{corrupt, damage, digest, start};
+use crate::integrity::{corrupt, damage, digest, start, terms};
 use crate::limits::admission::Admission;
 use crate::limits::connection::{Accept, Connection};
 use crate::member::auto_compact::auto_compact;
@@ -270,6 +270,7 @@ impl Server {
             tokio::spawn(corrupt::check_periodically(proposer.clone(), stop())),
             tokio::spawn(corrupt::check_compactions(proposer.clone(), stop())),
             tokio::spawn(digest::compare_periodically(cluster.clone(), stop())),
+            tokio::spawn(terms::save_periodically(cluster.clone(), stop())),
             tokio::spawn(self.services.comparer.clone().run(stop())),
             tokio::spawn(follow_peers(registry, peers, stop())),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),

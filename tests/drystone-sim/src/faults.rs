@@ -241,6 +241,12 @@ pub const MUTANTS: &[Mutant] = &[
          after a power cut",
     ),
     mutant(
+        "member.fork_in_one_term_accepted",
+        None,
+        "Members take entries with equal index and term for equal, also those of old copies.",
+        "history: a fork is not found",
+    ),
+    mutant(
         "member.install_before_log",
         None,
         "A snapshot is installed before the log names it.",

@@ -10,7 +10,7 @@ use drystone_member::drive::{
     self, AppliedBatch, ApplyLoop, ConsensusLoop, HubPause, Inbox, LogInput, LogLoop, Replies,
     WatchLoop,
 };
-use drystone_member::health::History;
+use drystone_member::health::{CommittedTerms, History};
 use drystone_member::{Feed, Leadership, LogReader, Quarantine, QuarantineRecord, start};
 use drystone_mvcc::Snapshot;
 use drystone_types::{HardState, LogIndex, MemberId, Term};
@@ -43,6 +43,8 @@ pub(crate) struct Disks {
     pub(crate) is_damaged: bool,
     /// The history id that the member has stored for its repair.
     pub(crate) history: HistoryId,
+    /// The committed terms that it has stored.
+    pub(crate) terms: CommittedTerms,
 }
 
 impl Disks {
@@ -114,6 +116,13 @@ pub(crate) struct Restored {
     pub(crate) history: History,
     pub(crate) is_founded_again: bool,
     pub(crate) until: Micros,
+}
+
+/// What copies of the disks of a majority would commit, had they been made at a member's start.
+#[derive(Debug)]
+pub(crate) struct Fork {
+    pub(crate) terms: CommittedTerms,
+    pub(crate) last: LogIndex,
 }
 
 /// The history that comes with a message, and what the checker knows of its sender.
@@ -245,6 +254,9 @@ pub(crate) struct Process {
     pub(crate) proofs: BTreeMap<u64, bool>,
     /// Whether its log had entries at its start.
     pub(crate) had_log: bool,
+    pub(crate) terms: CommittedTerms,
+    /// Until this member has committed as many entries.
+    pub(crate) fork: Option<Fork>,
     /// What its proposals carry; `None` while it runs the release that knew no feature levels.
     pub(crate) settings: Option<EntrySettings>,
     pub(crate) quarantine: Quarantine,

@@ -4,6 +4,7 @@ mod apply;
 mod birth;
 mod client;
 mod fault;
+mod fork;
 mod life;
 mod live;
 mod load;

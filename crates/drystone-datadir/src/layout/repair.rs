@@ -4,6 +4,7 @@ use super::records::{INCOMPLETE, hex, read, remove, write};
 use super::{Layout, make_room, move_folder};
 use anyhow::Context as _;
 use drystone_machine::HistoryId;
+use drystone_member::health::CommittedTerms;
 use drystone_member::start::Origin;
 use drystone_types::HardState;
 use drystone_wal::{Disk as _, FsDisk, Identity, Wal};
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 const PEERS: &str = "peers.json";
 const HISTORY: &str = "history.json";
+const TERMS: &str = "terms.json";
 const REPAIRS: &str = "repairs.json";
 const REPAIRING: &str = "repairing.json";
 
@@ -44,6 +46,27 @@ impl Layout {
     pub fn set_history(&self, owner: Identity, id: HistoryId) -> anyhow::Result<()> {
         let json = json!({"member": owner.member.to_string(), "id": id.to_string()});
         write(&self.member, HISTORY, &json)
+    }
+
+    /// What this member has committed in `history`. Nothing is known if the file is missing or damaged, or
+    /// is of another history.
+    #[doc(hidden)]
+    pub fn committed_terms(&self, history: HistoryId) -> CommittedTerms {
+        let terms = read(&self.stores().join(TERMS), |json| {
+            let terms = CommittedTerms::parse(json["terms"].as_str()?);
+            (*json == terms_record(history, &terms)).then_some(terms)
+        });
+        terms.ok().flatten().unwrap_or_default()
+    }
+
+    /// Stores that.
+    #[doc(hidden)]
+    pub fn set_committed_terms(
+        &self,
+        history: HistoryId,
+        terms: &CommittedTerms,
+    ) -> anyhow::Result<()> {
+        write(&self.stores(), TERMS, &terms_record(history, terms))
     }
 
     /// The file with [`Layout::repairs`].
@@ -124,10 +147,31 @@ impl Layout {
     }
 }
 
+/// With a checksum, because a changed digit would look like a fork.
+fn terms_record(history: HistoryId, terms: &CommittedTerms) -> Value {
+    let terms = terms.to_string();
+    let checksum = crc32c::crc32c(terms.as_bytes());
+    json!({"history": history.to_string(), "terms": terms, "checksum": checksum})
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use drystone_types::{ClusterId, MemberId};
+
+    #[test]
+    fn committed_terms_are_ignored_if_they_are_damaged_or_of_another_history() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path(), None);
+        layout.create().unwrap();
+        let terms = CommittedTerms::parse("terms=2:4:9");
+        layout.set_committed_terms(HistoryId(1), &terms).unwrap();
+        assert_eq!(layout.committed_terms(HistoryId(1)), terms);
+        assert_eq!(layout.committed_terms(HistoryId(2)), CommittedTerms::default());
+        let path = layout.stores().join(TERMS);
+        fs::write(&path, fs::read_to_string(&path).unwrap().replace(":9", ":8")).unwrap();
+        assert_eq!(layout.committed_terms(HistoryId(1)), CommittedTerms::default());
+    }
 
     #[test]
     fn a_repair_can_be_finished_twice_and_is_no_source_of_data_until_it_has_caught_up() {

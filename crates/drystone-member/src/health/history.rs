@@ -37,6 +37,8 @@ pub enum Mismatch {
     StartedTwice,
     /// This member was restored, and the peer has not shown that it was too.
     NotShownRestored,
+    /// Their data began alike, but their [`CommittedTerms`](super::CommittedTerms) contradict each other.
+    Forked,
 }
 
 impl History {

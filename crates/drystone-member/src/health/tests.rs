@@ -11,6 +11,7 @@ fn proved(health: Health) -> Situation {
         members: ConfState { voters: vec![OWN, LEADER, THIRD], learners: Vec::new() },
         commit: Some(Commit { leader: LEADER, history: HistoryId(5), store_bytes: 1_000 }),
         hash: Some(HASH),
+        terms: CommittedTerms::parse("terms=2:4:9"),
     };
     Situation {
         may_repair: true,
@@ -36,7 +37,7 @@ fn a_repair_begins_only_with_every_proof() {
     use {Obstacle::*, Step::*};
     type Change = fn(&mut Situation);
     let no_room = Keep(NoRoom { needed_bytes: 1_100 });
-    let cases: [(Change, Step); 17] = [
+    let cases: [(Change, Step); 19] = [
         (|_| {}, BeginRepair),
         (|it| it.may_repair = false, Keep(NotAllowed)),
         (|it| it.knows_term = false, Keep(UnknownTerm)),
@@ -51,6 +52,8 @@ fn a_repair_begins_only_with_every_proof() {
             Keep(UnknownHistory),
         ),
         (|it| it.history = HistoryId(6), Keep(OtherHistory)),
+        (|it| it.terms = CommittedTerms::parse("terms=1:1:3"), BeginRepair),
+        (|it| it.terms = CommittedTerms::parse("terms=1:1:4"), Keep(Forked)),
         (|it| third(it).hash = None, Keep(NoAgreement)),
         (|it| third(it).hash = Some(HashKv { hash: 8, ..HASH }), Keep(NoAgreement)),
         (|it| third(it).hash = Some(HashKv { compact_revision: 4, ..HASH }), Keep(NoAgreement)),

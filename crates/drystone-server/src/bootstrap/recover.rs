@@ -23,6 +23,7 @@ use drystone_config::{Config, scaled};
 use drystone_datadir::Layout;
 use drystone_datadir::{OpenLog, wal_config};
 use drystone_machine::{EntrySettings, FeatureLevel, MachineConfig, Membership};
+use drystone_member::health::CommittedTerms;
 use drystone_member::start::{self, OnDisk, ResumeError, Start};
 use drystone_member::{
     Applier, ApplierConfig, ForcedFrom, LogWriter, Node, NodeConfig, TermLimit, force_alone,
@@ -75,6 +76,7 @@ pub(crate) struct Parts {
     pub(crate) applier: Applier<ReadToken>,
     /// The membership after the whole log is applied: the members to connect to.
     pub(crate) expected: Membership,
+    pub(crate) terms: CommittedTerms,
 }
 
 /// What the data directory holds.
@@ -268,7 +270,7 @@ fn begin(
     let term = recovered.hard_state.term.max(recovered.last.term);
     let limit = TermLimit::open(&*layout.log_disk(), layout.wal(), identity.owner, term)?;
     let log = LogWriter::new(wal).with_term_limit(limit);
-    Ok(assemble(config, seed, identity.owner, log, recovered, applier)?)
+    Ok(assemble(config, layout, seed, identity.owner, log, recovered, applier)?)
 }
 
 /// Fails if another process uses the data directory. Reading the log checks that too, but the store
@@ -306,6 +308,7 @@ impl Store {
 
 fn assemble(
     config: &Config,
+    layout: &Layout,
     seed: u64,
     identity: Identity,
     log: LogWriter,
@@ -326,6 +329,8 @@ fn assemble(
     let unapplied = recovered.entries.iter().filter(|entry| entry.index > applied.index);
     let expected = membership.after(unapplied, applier.machine().fallback_settings().learners_max);
     let expected = expected.unwrap_or_else(|_| membership.clone());
+    let recovered = for_raft(recovered, &membership, applied);
+    let terms = layout.committed_terms(membership.history()).resume(&recovered);
     let in_flight = scaled(IN_FLIGHT_MAX).max(IN_FLIGHT_MAX / 4);
     let replica = Replica::new(
         drystone_raft::Config {
@@ -338,7 +343,7 @@ fn assemble(
             inflight_messages_max: in_flight,
             ..drystone_raft::Config::new(identity.member)
         },
-        for_raft(recovered, &membership, applied),
+        recovered,
         Box::new(rand::rngs::StdRng::seed_from_u64(seed)),
     )
     .context(MISMATCH)?;
@@ -362,6 +367,7 @@ fn assemble(
         log,
         applier,
         expected,
+        terms,
     })
 }
 

@@ -4,14 +4,15 @@
 //! Its progress is written to the data directory before each step, so that it continues after a
 //! crash:
 //!
-//! 1. It asks the running members for its old entry, creates a new id, and writes both down
-//!    ([`Stage::Replacing`]).
+//! 1. It asks the running members for its old entry, and checks that they have the history of any data that
+//!    is left. It creates a new id, and writes both ids down ([`Stage::Replacing`]).
 //! 2. It asks the leader to replace the old entry by a learner with the new id. This is idempotent.
 //! 3. It writes down that it starts under the new id ([`Stage::Learning`]), and creates its log. If
 //!    the log is lost again after this, it needs another id.
 //! 4. It runs, catches up, and asks to be promoted until it is a voter. Then the note is removed.
 
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
+use crate::bootstrap::leftovers;
 use crate::bootstrap::lost::{lost_its_data, was_started};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
@@ -108,6 +109,9 @@ pub(crate) async fn rejoin(
             "this member lost its data, and --auto-join does not work while members run etcd; {}",
             crate::bootstrap::lost::commands(note.old, config)
         );
+    }
+    if let Some(owner) = ran_as {
+        leftovers::check(&fetch, config, layout, owner, until).await?;
     }
     layout.create()?;
     layout.set_rejoining(&note)?;

@@ -2,11 +2,12 @@
 
 use super::answers::{self, method_not_allowed, text};
 use crate::auth::access::Authority;
+use crate::member::histories::FORKED;
 use crate::member::reader::Reader;
 use crate::range::read_error;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::RangeRequest;
-use drystone_machine::{Alarm, convert};
+use drystone_machine::{Alarm, Member, convert};
 use futures::future::join_all;
 use http::request::Parts;
 use http::{Method, Response, StatusCode};
@@ -18,13 +19,13 @@ use tonic::body::Body;
 /// A single health check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {
-    /// No CORRUPT alarm is active, and this member is not quarantined.
+    /// No CORRUPT alarm is active, and this member is neither quarantined nor in the minority of a fork.
     DataCorruption,
     /// This member serves serializable reads.
     SerializableRead,
     /// This member serves linearizable reads.
     LinearizableRead,
-    /// This member is not a learner.
+    /// This member is a voter.
     NonLearner,
 }
 
@@ -66,17 +67,30 @@ impl Check {
                 Err(format!("alarm activated: {}", Alarm::Corrupt.name()))
             }
             Self::DataCorruption if is_quarantined => Err("the member is quarantined".to_owned()),
+            Self::DataCorruption if reader.cluster.is_in_minority_of_fork() => {
+                Err(format!("forked: {FORKED}"))
+            }
             Self::DataCorruption => Ok(()),
             // This check alone decides on `/livez`. A restart would not help a quarantined member,
             // and the cluster would lose its vote meanwhile.
             Self::SerializableRead if is_quarantined => Ok(()),
             Self::SerializableRead => read(reader, true).await,
             Self::LinearizableRead => read(reader, false).await,
-            Self::NonLearner if reader.cluster.status.is_learner() => {
-                Err("not supported for learner".to_owned())
+            Self::NonLearner => {
+                let membership = reader.cluster.membership();
+                check_voter(membership.member(reader.cluster.member))
             }
-            Self::NonLearner => Ok(()),
         }
+    }
+}
+
+/// A member that joins does not know its role until it has applied its own addition. The checks of one
+/// request run together, so the others may pass after that.
+fn check_voter(own: Option<&Member>) -> Result<(), String> {
+    match own {
+        Some(own) if own.is_learner => Err("not supported for learner".to_owned()),
+        Some(_) => Ok(()),
+        None => Err("the member is not known to be a voter".to_owned()),
     }
 }
 
@@ -214,4 +228,17 @@ async fn unhealthy_reason(
     }
     let error = read(reader, serializable).await.err()?;
     Some(format!("RANGE ERROR:{error}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_does_not_know_its_role_does_not_pass_for_a_voter() {
+        let member = |is_learner| Member { is_learner, ..Member::default() };
+        assert_eq!(check_voter(Some(&member(false))), Ok(()));
+        assert!(check_voter(Some(&member(true))).is_err());
+        assert!(check_voter(None).is_err());
+    }
 }

@@ -14,7 +14,7 @@ use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::{FeatureLevel, Machine, Member, Membership, Migration};
 use drystone_member::Position;
-use drystone_member::health::{Findings, Health, History, Mismatch};
+use drystone_member::health::{CommittedTerms, Findings, Health, History, Mismatch};
 use drystone_peer::{Fetch, PeerUrl, Transport};
 use drystone_types::{ClusterId, MemberId};
 use drystone_wal::Identity;
@@ -44,6 +44,8 @@ pub(crate) struct Status {
     pub(super) has_fast_failover: AtomicBool,
     /// This member withholds its vote.
     pub(super) has_lost_entries: AtomicBool,
+    /// Clients are accepted before this member is ready, only to learn of a fork from its status.
+    pub(crate) serves_only_status: AtomicBool,
     /// A scan has found that this member could not start from its log.
     pub(crate) is_log_damaged: AtomicBool,
     /// The term of the last entry whose caller was answered.
@@ -74,7 +76,7 @@ macro_rules! getters {
 impl Status {
     getters!(u64: term, committed, applied, applied_term, flushed, live_bytes);
     getters!(bool: is_leader, is_learner, has_migrated, has_fast_failover);
-    getters!(bool: has_lost_entries, is_log_damaged);
+    getters!(bool: has_lost_entries, is_log_damaged, serves_only_status);
 
     pub(crate) fn position(&self) -> Position {
         *self.position.lock()
@@ -93,6 +95,7 @@ pub(crate) struct Resumed<'a> {
     pub(crate) machine: &'a Machine,
     /// The membership after the whole log is applied.
     pub(crate) expected: &'a Membership,
+    pub(crate) terms: CommittedTerms,
 }
 
 /// What a member knows of itself and of its cluster.
@@ -117,6 +120,8 @@ pub(crate) struct Cluster {
     /// Whether this member must not serve clients, because its data differs from the majority's.
     pub(crate) quarantine: QuarantineState,
     pub(crate) peer_histories: PeerHistories,
+    /// What this member has committed. The rounds of consensus write it.
+    pub(crate) terms: RwLock<CommittedTerms>,
     /// The voters after the log of its start; none if it had no entries.
     first_voters: Vec<MemberId>,
     /// Whether it had not caught up after a repair when it started.
@@ -138,7 +143,7 @@ impl Cluster {
         config: Config,
         layout: Layout,
         metrics: Arc<Metrics>,
-        Resumed { machine, expected }: Resumed<'_>,
+        Resumed { machine, expected, terms }: Resumed<'_>,
         fetch: Fetch,
     ) -> anyhow::Result<Self> {
         let applied = machine.applied();
@@ -159,6 +164,7 @@ impl Cluster {
             quarantine: QuarantineState::open(&layout)?,
             times: Arc::new(Times::open(&layout)),
             peer_histories: PeerHistories::default(),
+            terms: RwLock::new(terms),
             first_voters: expected.conf_state().voters,
             was_incomplete: layout.is_incomplete(),
             id,
@@ -231,9 +237,17 @@ impl Cluster {
         History::of(self.member, &self.membership(), has_log, self.is_replaying())
     }
 
+    /// Its history and its committed terms, as it names them to peers.
+    pub(crate) fn history_text(&self) -> String {
+        let history = self.history();
+        format!("{history} {}", self.terms.read())
+    }
+
     /// Why this member drops the messages of `peer`.
     pub(crate) fn refuses(&self, peer: MemberId) -> Option<Mismatch> {
-        let mismatch = self.history().refuses(self.peer_histories.get(peer).as_ref())?;
+        let mismatch = self.history().refuses(self.peer_histories.get(peer).as_ref());
+        let is_forked = || self.peer_histories.contradicts(peer, &self.terms.read());
+        let mismatch = mismatch.or_else(|| is_forked().then_some(Mismatch::Forked))?;
         // A removed member must learn that it was removed. A member that began alone must get the
         // message of the real leader, at which it exits: else it would go on serving beside them.
         let is_alone = self.first_voters == [self.member] && self.is_only_voter();
@@ -248,9 +262,23 @@ impl Cluster {
         named.filter_map(|id| self.refuses(id)).collect()
     }
 
+    /// The members that have committed other entries than this one.
+    pub(crate) fn forked_members(&self) -> Vec<MemberId> {
+        let membership = self.membership();
+        let members = membership.members().map(Member::member_id);
+        members.filter(|id| self.refuses(*id) == Some(Mismatch::Forked)).collect()
+    }
+
+    /// Whether a fork leaves no quorum on this member's side.
+    pub(crate) fn is_in_minority_of_fork(&self) -> bool {
+        let voters = self.membership().conf_state().voters;
+        let forked = self.forked_members().into_iter().filter(|id| voters.contains(id)).count();
+        forked > 0 && 2 * forked >= voters.len()
+    }
+
     /// For comparisons of data, which members with another history refuse.
     pub(crate) fn fetch_in_history(&self) -> Fetch {
-        self.fetch.sent_by(self.member, &self.history().to_string())
+        self.fetch.sent_by(self.member, &self.history_text())
     }
 
     /// Time since the server's own origin.

@@ -41,12 +41,14 @@ impl Prover {
         if cluster.status.term() != term || !cluster.can_be_counted_on() {
             return Err("the leader or the state of this member has changed".to_owned());
         }
+        let terms = cluster.terms.read().to_string();
         Ok(CommitProof {
             member: cluster.member.0,
             leader: leader.0,
             history: cluster.history().id().0,
             revision: cluster.revision(),
             store_bytes: cluster.store_size().allocated_bytes,
+            terms,
         })
     }
 

@@ -123,7 +123,8 @@ impl<'a> Stopped<'a> {
         }
         let began = Instant::now();
         loop {
-            let obstacle = match survey.next_step(health).await {
+            let terms = layout.committed_terms(layout.history(self.owner));
+            let obstacle = match survey.next_step(health, terms).await {
                 Step::BeginRepair => {
                     layout.begin_repair(&[recent_repairs(layout), vec![now_seconds()]].concat())?;
                     return self.finish().map(|()| None);

@@ -7,7 +7,7 @@ use drystone_config::{Config, RepairConfig};
 use drystone_datadir::Layout;
 use drystone_machine::HistoryId;
 use drystone_member::TermLimit;
-use drystone_member::health::{Commit, Health, Obstacle, Peer, Situation, Step};
+use drystone_member::health::{Commit, CommittedTerms, Health, Obstacle, Peer, Situation, Step};
 use drystone_member::repair::{PERIOD, REPAIRS_MAX};
 use drystone_peer::{ClusterInfo, Fetch, MemberInfo, PeerUrl};
 use drystone_types::text::with_sources;
@@ -62,10 +62,11 @@ pub(super) struct SoundMember {
 
 impl Survey<'_> {
     /// What a member in this state does next. The others are asked only as much as the decision needs.
-    pub(super) async fn next_step(&self, health: Health) -> Step {
+    pub(super) async fn next_step(&self, health: Health, terms: CommittedTerms) -> Step {
         let mut situation = Situation {
             may_repair: is_allowed(self.config, self.repair),
             history: self.layout.history(self.own),
+            terms,
             knows_term: TermLimit::read(&FsDisk, self.layout.wal()).is_some(),
             repairs: recent_repairs(self.layout).len(),
             ..Situation::new(self.own.member, health)
@@ -76,7 +77,8 @@ impl Survey<'_> {
         let sound = self.sound_members().await;
         for (id, member) in &sound {
             let members = conf_state(&member.cluster.members);
-            situation.peers.insert(*id, Peer { members, commit: None, hash: None });
+            let peer = Peer { members, commit: None, hash: None, terms: CommittedTerms::default() };
+            situation.peers.insert(*id, peer);
         }
         if situation.next_step() != Step::Keep(Obstacle::NoCommit) {
             return situation.next_step();
@@ -137,6 +139,7 @@ impl Survey<'_> {
         let proofs: Vec<_> = join_all(proofs).await.into_iter().flatten().collect();
         for proof in &proofs {
             if let Some(peer) = situation.peers.get_mut(&MemberId(proof.member)) {
+                peer.terms = CommittedTerms::parse(&proof.terms);
                 peer.commit = Some(Commit {
                     leader: MemberId(proof.leader),
                     history: HistoryId(proof.history),
@@ -195,6 +198,7 @@ pub(super) fn explain(obstacle: Obstacle, layout: &Layout) -> String {
             "the other members were restored or founded again, so this member may have the only copy of \
              its data. If that data is not wanted, replace it"
         }
+        Obstacle::Forked => crate::member::histories::FORKED,
         Obstacle::NoAgreement => {
             "the hashes of the other members differ, or cannot be compared. Compare them with `endpoint \
              hashkv`"

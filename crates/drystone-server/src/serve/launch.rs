@@ -52,10 +52,10 @@ pub(super) fn launch(
     peer_runtime: &Handle,
     dialer: Arc<dyn Dial>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
-    let Parts { cluster, member, node, log, applier, expected } = parts;
+    let Parts { cluster, member, node, log, applier, expected, terms } = parts;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
-    let resumed = Resumed { machine, expected: &expected };
+    let resumed = Resumed { machine, expected: &expected, terms };
     let cluster =
         Cluster::open(Identity { cluster, member }, config, layout, metrics, resumed, fetch)?;
     if machine.membership().is_removed(member) {

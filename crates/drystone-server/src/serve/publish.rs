@@ -13,6 +13,7 @@ use crate::services::Services;
 use drystone_go::format_duration;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -25,7 +26,7 @@ const WAITING_LOG_PAUSE: Duration = Duration::from_secs(10);
 /// Publishes this member's name and client URLs to the cluster, then serves clients.
 pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     services: Arc<Services>,
-    listeners: Vec<Listener<A>>,
+    mut listeners: Vec<Listener<A>>,
     admission: Arc<Admission>,
     recheck: Option<Recheck>,
     mut stop: watch::Receiver<bool>,
@@ -41,8 +42,22 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         }
         crate::membership::version::decided(&services.proposer).await;
     };
+    // A set aborts its tasks when it is dropped: aborting this task aborts them too.
+    let mut served = JoinSet::new();
+    let stop_serving = stop.clone();
+    let mut serve = || {
+        for Listener { traffic, at, incoming } in listeners.drain(..) {
+            let endpoint = Endpoint::new(services.clone(), traffic);
+            let stop = stop_serving.clone();
+            served.spawn(crate::http::serve(endpoint, incoming, admission.clone(), stop));
+            if let Some(at) = at {
+                at.log_serving(traffic.name());
+            }
+        }
+    };
     tokio::select! {
         () = prepared => {}
+        never = report_fork(&services.cluster, &mut serve) => match never {},
         never = log_waiting(&services.cluster) => match never {},
         _ = stop.changed() => return,
     }
@@ -62,16 +77,20 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
     );
     services.cluster.times.record(services.cluster.revision(), Times::now_ms());
     services.cluster.ready.send_replace(true);
-    // A set aborts its tasks when it is dropped: aborting this task aborts them too.
-    let mut served = JoinSet::new();
-    for Listener { traffic, at, incoming } in listeners {
-        let endpoint = Endpoint::new(services.clone(), traffic);
-        served.spawn(crate::http::serve(endpoint, incoming, admission.clone(), stop.clone()));
-        if let Some(at) = at {
-            at.log_serving(traffic.name());
-        }
-    }
+    services.cluster.status.serves_only_status.store(false, Ordering::Release);
+    serve();
     while served.join_next().await.is_some() {}
+}
+
+/// In the minority of a fork a member does not become ready. It accepts clients all the same, so that
+/// `endpoint status` and `/readyz` can say why.
+async fn report_fork(cluster: &Cluster, serve: impl FnOnce()) -> Infallible {
+    while !cluster.is_in_minority_of_fork() {
+        tokio::time::sleep(PUBLISH_PAUSE).await;
+    }
+    cluster.status.serves_only_status.store(true, Ordering::Release);
+    serve();
+    std::future::pending().await
 }
 
 /// Logs from time to time why clients are not served yet.

@@ -64,9 +64,10 @@ impl CallRules {
     /// # Errors
     /// Why the member does not serve the call now. With [`EtcdError::NoLeader`] the call may wait.
     pub(crate) fn check(self, cluster: &Cluster) -> Result<(), EtcdError> {
+        let is_withheld = cluster.quarantine.get().is_some() || cluster.status.serves_only_status();
         if !self.is_for_learners && cluster.status.is_learner() {
             Err(EtcdError::NotSupportedForLearner)
-        } else if !self.reports_member_state && cluster.quarantine.get().is_some() {
+        } else if !self.reports_member_state && is_withheld {
             Err(EtcdError::Corrupt)
         } else if !self.has_valid_version {
             Err(EtcdError::InvalidClientAPIVersion)

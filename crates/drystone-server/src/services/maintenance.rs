@@ -71,6 +71,10 @@ impl MaintenanceService {
                 quarantine.revision
             ));
         }
+        for member in self.cluster.forked_members() {
+            errors
+                .push(format!("forked from member {member}: {}", crate::member::histories::FORKED));
+        }
         if self.cluster.health() == Health::Degraded {
             errors.push("degraded: its log is damaged".to_owned());
         }

@@ -2,6 +2,7 @@
 //! each way in which a member comes or goes.
 
 mod backup;
+mod forks;
 mod histories;
 mod site;
 
@@ -70,6 +71,7 @@ fn members_come_and_go(mut site: Site) {
     has_old_key(&site, 2);
 
     for (n, lost) in [(1, "m1/member/store"), (2, "m2/member/wal"), (0, "m0")] {
+        site.wait_for_history_id(n);
         site.kill(n);
         site.remove(lost);
         site.start(n, ALL, &["--auto-join"]);
@@ -225,6 +227,30 @@ fn auto_join_keeps_a_store_if_the_others_have_founded_the_cluster_again() {
     run(&["utl", "export", "--data-dir", &site.text("m2"), &file]).unwrap();
     let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
     assert!(status.contains("\"Keys\" : 1\n"), "{status}");
+}
+
+#[test]
+fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    site.ask(2, "put old v");
+    site.wait_for_history_id(2);
+    site.terminate_all(ALL);
+    site.copy("m2", "first");
+    // The second cluster has the same ids, and has seen member 2 run.
+    ALL.iter().for_each(|n| site.remove(&format!("m{n}")));
+    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    site.ask(2, "get old");
+    site.kill(2);
+    site.remove("m2");
+    site.copy("first", "m2");
+    site.remove("m2/member/wal");
+    site.start(2, ALL, &["--auto-join"]);
+    assert!(site.refusal(2).contains("restored or founded again"));
+    std::fs::remove_file(site.path("m2/member/history.json")).unwrap();
+    site.start(2, ALL, &["--auto-join"]);
+    assert!(site.refusal(2).contains("has no history id"));
+    assert_eq!(site.exported_keys(2), "1");
 }
 
 #[test]

@@ -128,6 +128,7 @@ impl World {
             is_quarantined: false,
             is_damaged: false,
             history: HistoryId::NONE,
+            terms: Default::default(),
         });
     }
 
@@ -240,6 +241,7 @@ impl World {
         self.checkers.expiry.started(m);
         let quarantine = Quarantine::recover(disks.store_index, disks.quarantine);
         let disk = disks.log.clone();
+        let stored_terms = disks.terms.clone();
         let (store, log) = (Arc::new(disks.store.clone()), (&mut wal, &mut recovered));
         let applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
         if self.hosts[m].is_forced {
@@ -249,6 +251,14 @@ impl World {
         let limit = TermLimit::open(&disk, Path::new(LOG_DIR), self.identity(m), term)?;
         let applied = applier.machine().applied();
         let had_log = !recovered.entries.is_empty();
+        let recovered = Recovered {
+            hard_state: recovered.hard_state,
+            conf_state: applier.machine().membership().conf_state(),
+            start: Applied { index: recovered.before.index, term: recovered.before.term },
+            entries: recovered.entries,
+            applied: applied.index,
+        };
+        let terms = stored_terms.resume(&recovered);
         let replica = Replica::new(
             drystone_raft::Config {
                 election_ticks: self.knobs.election_ticks,
@@ -260,15 +270,10 @@ impl World {
                 committed_bytes_max_per_ready: self.knobs.committed_bytes_max_per_ready,
                 ..drystone_raft::Config::new(self.hosts[m].id)
             },
-            Recovered {
-                hard_state: recovered.hard_state,
-                conf_state: applier.machine().membership().conf_state(),
-                start: Applied { index: recovered.before.index, term: recovered.before.term },
-                entries: recovered.entries,
-                applied: applied.index,
-            },
+            recovered,
             Box::new(StdRng::seed_from_u64(election_seed)),
         )?;
+        let fork = self.fork_at_start(m, &terms, &replica);
         let node_config = NodeConfig {
             catchup_entries: self.knobs.catchup_entries,
             reads_max: self.knobs.reads_max,
@@ -300,6 +305,8 @@ impl World {
             own_change: None,
             proofs: BTreeMap::new(),
             had_log,
+            terms,
+            fork,
             settings: (!is_earlier_release).then_some(flags),
             quarantine,
             leaderless_ticks: 0,

@@ -91,6 +91,7 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
                 if let Work::Entries(entries) = item {
                     world.checkers.raft.handed_out(world.now, m, entries);
                 }
+                world.note_committed(m, item);
             }
             world.follow_members();
         }

@@ -116,6 +116,7 @@ impl World {
             members: self.founding_voters(),
             commit: Some(Commit { leader, history: OTHER_HISTORY, store_bytes: 0 }),
             hash: Some(HashKv { hash: 0, compact_revision: -1, revision: 1 }),
+            terms: Default::default(),
         };
         ids.iter().map(|id| (*id, peer(ids[0]))).collect()
     }

@@ -102,10 +102,12 @@ impl World {
     /// keeps its data, as with `--auto-repair=false`.
     pub(super) fn keep_health(&mut self, m: usize) {
         let id = self.history_of(m).map(|history| history.id());
+        let terms = self.terms_of(m);
         if let (Some(id), Some(disks)) = (id, &mut self.hosts[m].disks)
             && id != HistoryId::NONE
         {
             disks.history = id;
+            disks.terms = terms;
         }
         let is_damaged = matches!(self.health(m), Health::Degraded | Health::Quarantined);
         let may_repair = !self.seed.is_multiple_of(3) && !self.settle.has_begun();
@@ -136,6 +138,7 @@ impl World {
         let situation = Situation {
             may_repair: true,
             history,
+            terms: self.terms_of(m),
             knows_term: limit.is_some(),
             room_bytes: Some(u64::MAX),
             peers: self.answers(m),
@@ -200,7 +203,8 @@ impl World {
             let machine = process.apply.machine();
             let hash = revision.and_then(|at| machine.reader().snapshot().hash_kv(at).ok());
             let members = machine.membership().conf_state();
-            peers.insert(id, Peer { members, commit, hash: commit.and(hash) });
+            let terms = process.terms.clone();
+            peers.insert(id, Peer { members, commit, hash: commit.and(hash), terms });
         }
         peers
     }

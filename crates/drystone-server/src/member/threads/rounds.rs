@@ -269,6 +269,11 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     }
 
     fn apply(&mut self, input: ApplyInput) {
+        // Before the entries are applied, so that no peer compares their effects and misses a fork.
+        if let ApplyInput::Work(work) = &input {
+            let mut terms = self.consensus.cluster.terms.write();
+            work.iter().for_each(|work| terms.add_work(work));
+        }
         // This fails only during a stop. The next start applies the entries from the log.
         let _ = self.consensus.apply.send(input);
     }

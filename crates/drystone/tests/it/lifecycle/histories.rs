@@ -38,14 +38,18 @@ impl Site {
         }
     }
 
-    fn all_keys(&self, n: usize, consistency: &str) -> String {
+    pub(super) fn all_keys(&self, n: usize, consistency: &str) -> String {
         let keys = self.ask(n, &format!("get a z --keys-only --consistency={consistency}"));
         keys.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 
     /// Stops a member, and counts the keys in its data directory.
-    fn stored_keys(&mut self, n: usize) -> String {
+    pub(super) fn stored_keys(&mut self, n: usize) -> String {
         self.terminate(n);
+        self.exported_keys(n)
+    }
+
+    pub(super) fn exported_keys(&self, n: usize) -> String {
         let (dir, file) = (self.text(&format!("m{n}")), self.text("exported.db"));
         run(&["utl", "export", "--data-dir", &dir, &file]).unwrap();
         let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
@@ -158,10 +162,7 @@ fn the_members_of_a_cluster_that_was_forced_twice_from_one_copy_refuse_each_othe
     site.terminate(0);
     std::fs::rename(site.path("m0"), site.path("copy")).unwrap();
     for (added, key) in [(1, "first"), (2, "second")] {
-        let mut copy = Command::new("cp");
-        assert!(
-            copy.args(["-aT", &site.text("copy"), &site.text("m0")]).status().unwrap().success()
-        );
+        site.copy("copy", "m0");
         site.start(0, &[0], &["--force-new-cluster"]);
         site.add_learner(added);
         site.start(added, &[0, added], &[EXISTING]);

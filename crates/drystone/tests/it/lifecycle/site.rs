@@ -2,6 +2,8 @@
 
 use crate::drystone;
 use std::fs::{self, File};
+use std::io::Write as _;
+use std::net::TcpStream;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::process::{Child, Command};
@@ -40,6 +42,11 @@ impl Site {
 
     pub(super) fn remove(&self, name: &str) {
         fs::remove_dir_all(self.path(name)).unwrap();
+    }
+
+    pub(super) fn copy(&self, from: &str, to: &str) {
+        let copied = Command::new("cp").args(["-aT", &self.text(from), &self.text(to)]).status();
+        assert!(copied.unwrap().success());
     }
 
     pub(super) fn peer(&self, n: usize) -> String {
@@ -153,6 +160,13 @@ impl Site {
         let endpoint = self.client(n);
         let args = ["ctl", "--endpoints", &endpoint].into_iter().chain(words.split(' '));
         run(&args.collect::<Vec<_>>())
+    }
+
+    /// The response to `GET /readyz`, with its head.
+    pub(super) fn readyz(&self, n: usize) -> String {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.ports[2 * n + 1])).unwrap();
+        stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n").unwrap();
+        std::io::read_to_string(stream).unwrap()
     }
 
     /// Repeats a command until it succeeds.

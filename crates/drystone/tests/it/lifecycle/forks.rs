@@ -1,0 +1,86 @@
+//! An operator starts a majority from old copies of their data directories.
+
+use super::ALL;
+use super::site::Site;
+
+const COPIED: &[usize] = &[0, 1];
+const FORKED: &str = "committed different entries";
+/// The log is truncated after a few entries, so that a member that lags gets a snapshot.
+const SHORT_LOG: &[&str] = &["--snapshot-count=2", "--snapshot-catchup-entries=4"];
+
+impl Site {
+    /// All have the key `old`. Members 0 and 1 are copied, and all take `current` keys more. Then the
+    /// copies run alone, and take `later` others. Member 2 is stopped.
+    fn forked(current: usize, later: usize, flags: &[&str]) -> Self {
+        let mut site = Self::new();
+        ALL.iter().for_each(|n| site.start(*n, ALL, flags));
+        site.ask(0, "put old v");
+        ALL.iter().for_each(|n| site.wait_for_history_id(*n));
+        site.terminate_all(COPIED);
+        for n in COPIED {
+            site.copy(&format!("m{n}"), &format!("copy{n}"));
+            site.start(*n, ALL, flags);
+        }
+        for key in 0..current {
+            site.ask(2, &format!("put current{key} v"));
+        }
+        site.terminate_all(ALL);
+        for n in COPIED {
+            site.remove(&format!("m{n}"));
+            site.copy(&format!("copy{n}"), &format!("m{n}"));
+            site.start(*n, ALL, flags);
+        }
+        for key in 0..later {
+            site.ask(0, &format!("put later{key} v"));
+        }
+        site
+    }
+}
+
+#[test]
+fn a_current_member_and_old_copies_of_the_others_refuse_each_other() {
+    for (current, later, flags) in [(6, 1, &[][..]), (4, 12, SHORT_LOG)] {
+        let mut site = Site::forked(current, later, flags);
+        site.start(2, ALL, flags);
+        for n in ALL {
+            site.wait_for_log(*n, FORKED);
+            site.awaited(|| {
+                let status = site.ctl(*n, "endpoint status")?;
+                if status.contains("forked from member") { Ok(()) } else { Err(status) }
+            });
+        }
+        for consistency in ["l", "s"] {
+            let refusal = site.ctl(2, &format!("get old --consistency={consistency}")).unwrap_err();
+            assert!(refusal.contains("corrupt cluster"), "{refusal}");
+        }
+        site.ask(0, "put other v");
+        assert!(!site.all_keys(1, "l").contains("current"));
+        assert_eq!(site.stored_keys(2), (current + 1).to_string(), "{}", site.log(2));
+    }
+}
+
+#[test]
+fn the_current_member_of_a_fork_says_what_to_do_and_can_become_the_cluster() {
+    let mut site = Site::forked(1, 1, &[]);
+    site.start(2, ALL, &[]);
+    site.wait_for_log(2, "serving client traffic");
+    let answer = site.readyz(2);
+    for part in [" 503 ", FORKED, "--force-new-cluster"] {
+        assert!(answer.contains(part), "{answer}");
+    }
+    site.terminate_all(ALL);
+    site.start(2, ALL, &["--force-new-cluster"]);
+    assert_eq!(site.all_keys(2, "l"), "current0 old");
+}
+
+#[test]
+fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies() {
+    let mut site = Site::forked(1, 1, &[]);
+    site.damage_log(2);
+    site.start(2, ALL, &[]);
+    assert!(site.refusal(2).contains(FORKED));
+    site.remove("m2/member/wal");
+    site.start(2, ALL, &["--auto-join"]);
+    assert!(site.refusal(2).contains(FORKED));
+    assert_eq!(site.exported_keys(2), "2");
+}
