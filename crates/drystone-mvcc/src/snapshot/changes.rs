@@ -66,12 +66,11 @@ pub(super) fn read(
             changes.revisions.push(RevisionEvents { revision: version.main, events: Vec::new() });
         }
         if !version.tombstone && pairs.len() == 0 {
-            // No more than will fit, if they are like those so far.
+            // The rest of this revision, and no more than will fit if they are like those so far.
+            let rest = versions[at..].iter().take(GROUP).filter(|(it, _)| it.main == version.main);
             let fitting = bytes_max.saturating_sub(bytes).saturating_mul(at) / bytes.max(1);
-            let puts = versions[at..]
-                .iter()
-                .take(fitting.min(at).clamp(1, GROUP))
-                .filter(|(it, _)| !it.tombstone);
+            let count = fitting.min(at).clamp(rest.count(), GROUP);
+            let puts = versions[at..].iter().take(count).filter(|(it, _)| !it.tombstone);
             let puts = Vec::from_iter(puts.map(|(version, _)| version.revision()));
             pairs = snapshot.view().values.get_many(puts.into_iter(), false)?.into_iter();
         }
