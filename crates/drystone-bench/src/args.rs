@@ -40,6 +40,53 @@ pub enum Work {
     Watch(WatchArgs),
     /// Guarded updates, reads and pages while ranges are watched, as in a Kubernetes cluster.
     Mix(MixArgs),
+    /// The load of a large Kubernetes cluster, with real pods; --keys is their number.
+    Pods(PodsArgs),
+}
+
+/// Options of [`Work::Pods`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Args)]
+#[non_exhaustive]
+pub struct PodsArgs {
+    /// What to measure.
+    #[arg(value_enum, default_value_t = Phase::Update)]
+    pub phase: Phase,
+    /// The number of nodes. Each renews its lease every 10 s during updates.
+    #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u32).range(1..=1_000_000))]
+    pub nodes: u32,
+    /// Do not renew the leases of the nodes.
+    #[arg(long)]
+    pub no_leases: bool,
+    /// The number of API servers. Each watches pods, leases and a prefix without writes.
+    #[arg(long, default_value_t = 3)]
+    pub watchers: u16,
+    /// Compact the history of the whole store at this interval, for example 5m. The last interval
+    /// is kept.
+    #[arg(long, value_parser = parse_interval)]
+    pub compact_every: Option<Duration>,
+    /// Compactions keep at least this many updates of pods.
+    #[arg(long, default_value_t = 0, requires = "compact_every")]
+    pub history: u32,
+}
+
+/// What [`Work::Pods`] measures.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[non_exhaustive]
+pub enum Phase {
+    /// Create the pods that are missing.
+    Fill,
+    /// Update pods and leases while they are watched, and check the events.
+    Update,
+    /// Read all pods with RangeStream; once, unless --total or --duration is set.
+    List,
+}
+
+fn parse_interval(text: &str) -> Result<Duration, String> {
+    let interval = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    if !(Duration::from_millis(10)..=Duration::from_secs(86_400)).contains(&interval) {
+        return Err("it must be between 10ms and 24h".to_owned());
+    }
+    Ok(interval)
 }
 
 /// Options of [`Work::Mix`].
@@ -164,6 +211,7 @@ impl Work {
             Work::Count => "count",
             Work::Watch(_) => "watch",
             Work::Mix(_) => "mix",
+            Work::Pods(_) => "pods",
         }
     }
 
@@ -172,6 +220,8 @@ impl Work {
         match self {
             Work::Range | Work::List | Work::Page { .. } | Work::Count | Work::Mix(_) => true,
             Work::Put | Work::Txn | Work::Watch(_) => false,
+            // It creates its own keys.
+            Work::Pods(_) => false,
         }
     }
 }
@@ -206,6 +256,9 @@ mod tests {
         assert_eq!(parse("bench put").unwrap().common.total(), 10_000);
         let watch = parse("bench watch --scope key --endpoints a:1,b:2").unwrap();
         assert_eq!(watch.common.endpoints, ["a:1", "b:2"]);
+        for line in ["bench pods --compact-every 0s", "bench pods --history 5", "bench pods fly"] {
+            assert!(parse(line).is_err(), "{line}");
+        }
         for line in ["bench", "bench fly", "bench put --clients 0", "bench put --page-size 2"] {
             assert!(parse(line).is_err(), "{line}");
         }

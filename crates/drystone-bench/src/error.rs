@@ -23,6 +23,12 @@ pub enum Error {
         /// The process.
         pid: u32,
     },
+    /// `--keys` is too high for pods.
+    #[error("--keys must be at most {max} for pods")]
+    TooManyPods {
+        /// The limit.
+        max: u64,
+    },
 }
 
 impl Error {

@@ -82,15 +82,20 @@ impl Keys {
 
     /// The range of all keys with the prefix, including those of other runs.
     pub(crate) fn under_prefix(&self) -> (Bytes, Bytes) {
-        let mut end = self.prefix.clone();
-        while end.pop_if(|last| *last == u8::MAX).is_some() {}
-        match end.last_mut() {
-            Some(last) => *last += 1,
-            None => end.push(0),
-        }
-        let start = if self.prefix.is_empty() { vec![0] } else { self.prefix.clone() };
-        (start.into(), end.into())
+        under(&self.prefix)
     }
+}
+
+/// The range of all keys with a prefix.
+pub(crate) fn under(prefix: &[u8]) -> (Bytes, Bytes) {
+    let mut end = prefix.to_vec();
+    while end.pop_if(|last| *last == u8::MAX).is_some() {}
+    match end.last_mut() {
+        Some(last) => *last += 1,
+        None => end.push(0),
+    }
+    let start = if prefix.is_empty() { vec![0] } else { prefix.to_vec() };
+    (start.into(), end.into())
 }
 
 fn decimal_digits(number: u64) -> usize {

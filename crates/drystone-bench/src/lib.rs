@@ -6,7 +6,8 @@
 //! processor time.
 //!
 //! # What it is not
-//! It does not check responses; the conformance and simulation crates do. It does not support TLS.
+//! It checks no responses but the events of pods; the conformance and simulation crates do. It does
+//! not support TLS.
 //!
 //! # Model
 //! A number of clients share a number of connections; each takes a turn from a common budget
@@ -31,12 +32,14 @@
 //!
 //! # Invariants
 //! * At most `--clients` requests are in progress at once.
-//! * The options alone determine which keys and values are sent.
+//! * The options alone determine which keys and values are sent, apart from their time stamps.
 
 mod args;
 mod error;
 mod keys;
 mod load;
+mod metrics;
+mod pods;
 mod process;
 mod progress;
 mod report;
@@ -45,8 +48,8 @@ mod scan;
 mod wire;
 mod work;
 
-pub use args::{Bench, Common, MixArgs, Scope, WatchArgs, Work};
+pub use args::{Bench, Common, MixArgs, Phase, PodsArgs, Scope, WatchArgs, Work};
 pub use error::Error;
 pub use process::ServerUse;
-pub use report::{Latency, Load, Report};
+pub use report::{Compactions, Latency, Load, Report, Updates};
 pub use run::{run, run_process};

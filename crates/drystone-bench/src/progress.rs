@@ -1,5 +1,6 @@
 //! A progress bar on the terminal.
 
+use std::io::Write as _;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use crate::load::Recorder;
 
 const TICK: Duration = Duration::from_millis(200);
+const LINE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Shows a recorder's count until it is dropped; shows nothing when standard error is not a
 /// terminal.
@@ -41,6 +43,23 @@ impl Progress {
             }
         });
         Progress { bar, task }
+    }
+
+    /// The same for a long run: without a terminal, it prints a line each minute.
+    pub(crate) fn with_lines(what: &'static str, total: u64, recorder: Arc<Recorder>) -> Progress {
+        let mut progress = Progress::start(what, total, recorder.clone());
+        if progress.bar.is_hidden() {
+            progress.task = tokio::spawn(async move {
+                for minute in 1_u64.. {
+                    tokio::time::sleep(LINE_INTERVAL).await;
+                    let done = recorder.done.load(Ordering::Relaxed);
+                    let errors = recorder.failed();
+                    let line = format!("{what}: {done} requests in {minute} min, {errors} errors");
+                    let _ = writeln!(std::io::stderr(), "{line}");
+                }
+            });
+        }
+        progress
     }
 }
 

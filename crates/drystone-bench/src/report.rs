@@ -35,6 +35,12 @@ pub struct Report {
     /// Events that were not received.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub events_missing: Option<u64>,
+    /// What happened beside the updates of pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub updates: Option<Updates>,
+    /// Whether pods were listed in pages, because the server has no RangeStream.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub paged: Option<bool>,
     /// Processor time of this process, in seconds.
     pub generator_cpu_seconds: f64,
     /// The resources that the given servers used.
@@ -43,6 +49,38 @@ pub struct Report {
     /// Failed requests by error.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub error_texts: BTreeMap<String, u64>,
+}
+
+/// What happened beside the updates of pods.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Updates {
+    /// The renewals of the nodes' leases.
+    pub leases: Load,
+    /// The events of all watchers, timed from their writes. Wrong events and ended watches are errors.
+    pub events: Load,
+    /// Watchers that lacked an event a second after its write was acknowledged.
+    pub watchers_behind: u64,
+    /// The compactions, if any were asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub compactions: Option<Compactions>,
+}
+
+/// Compactions, and their effect on the updates of pods. Times and rates are `None` if the first
+/// endpoint does not serve `/metrics`.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+#[non_exhaustive]
+pub struct Compactions {
+    /// Successful requests.
+    pub done: u64,
+    /// Failed requests.
+    pub errors: u64,
+    /// The time in which a compaction was running, in seconds.
+    pub seconds: Option<f64>,
+    /// Updates per second in that time.
+    pub per_second_during: Option<f64>,
+    /// Updates per second in the rest of the run.
+    pub per_second_outside: Option<f64>,
 }
 
 /// Counts, throughput and latency.
@@ -57,10 +95,10 @@ pub struct Load {
     pub seconds: f64,
     /// Successful requests per second.
     pub per_second: f64,
-    /// Received key-value pairs, where responses contain them.
+    /// Received key-value pairs, where responses contain them; or written pods.
     #[serde(skip_serializing_if = "is_zero")]
     pub items: u64,
-    /// Bytes of responses, where they contain pairs.
+    /// Bytes of responses, where they contain pairs; or of written pods.
     #[serde(skip_serializing_if = "is_zero")]
     pub bytes: u64,
     /// Latencies of the successful requests.
@@ -84,6 +122,15 @@ pub struct Latency {
 
 fn is_zero(number: &u64) -> bool {
     *number == 0
+}
+
+impl Report {
+    /// Whether no request succeeded, or the events of pods were wrong or incomplete.
+    pub(crate) fn has_failed(&self) -> bool {
+        let has_faults = |it: &Updates| it.events.errors > 0 || self.events_missing != Some(0);
+        (self.load.done == 0 && self.load.errors > 0)
+            || self.updates.as_ref().is_some_and(has_faults)
+    }
 }
 
 impl Load {
@@ -152,6 +199,12 @@ impl fmt::Display for Report {
             writeln!(f, "walks: {}", walks.done)?;
             walks.write(f, "walks/s")?;
         }
+        if let Some(updates) = &self.updates {
+            updates.write(f)?;
+        }
+        if self.paged == Some(true) {
+            writeln!(f, "  listed in pages: the server has no RangeStream")?;
+        }
         if let Some(conflicts) = self.conflicts {
             writeln!(f, "  conflicts   {conflicts}")?;
         }
@@ -175,6 +228,30 @@ impl fmt::Display for Report {
             writeln!(f, "  error       {count} x {text}")?;
         }
         Ok(())
+    }
+}
+
+impl Updates {
+    fn write(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Updates { leases, events, watchers_behind, compactions } = self;
+        writeln!(f, "leases: {}, {} errors", leases.done, leases.errors)?;
+        leases.write(f, "renewals/s")?;
+        writeln!(
+            f,
+            "events: {}, {} errors, {watchers_behind} watchers fell behind",
+            events.done, events.errors
+        )?;
+        events.write(f, "events/s")?;
+        let Some(compactions) = compactions else { return Ok(()) };
+        let known = |figure: Option<f64>| figure.map_or("unknown".into(), |it| format!("{it:.1}"));
+        writeln!(f, "compactions: {}, {} errors", compactions.done, compactions.errors)?;
+        writeln!(f, "  seconds     {}", known(compactions.seconds))?;
+        writeln!(
+            f,
+            "  updates/s   {} during them, {} outside",
+            known(compactions.per_second_during),
+            known(compactions.per_second_outside)
+        )
     }
 }
 

@@ -9,8 +9,9 @@ use clap::Parser as _;
 use drystone_client::Endpoint;
 
 use crate::Error;
-use crate::args::{Bench, Common};
+use crate::args::{Bench, Common, Work};
 use crate::keys::Keys;
+use crate::pods::Pods;
 use crate::process::{self, ServerUse};
 use crate::report::Report;
 use crate::wire::Wire;
@@ -26,8 +27,15 @@ pub async fn run(bench: &Bench) -> Result<Report, Error> {
     if bench.work.reads() && !bench.common.no_fill {
         work::fill(&env).await?;
     }
+    let pods = match bench.work {
+        Work::Pods(args) => Some(Pods::prepare(&env, args).await?),
+        _ => None,
+    };
     let before = cpu(&bench.common)?;
-    let outcome = work::run(&bench.work, &env).await?;
+    let outcome = match &pods {
+        Some(pods) => pods.run().await?,
+        None => work::run(&bench.work, &env).await?,
+    };
     let after = cpu(&bench.common)?;
     if bench.common.clean {
         work::clean(&env).await?;
@@ -46,12 +54,14 @@ pub async fn run(bench: &Bench) -> Result<Report, Error> {
         connections: bench.common.connections,
         generator_cpu_seconds: spent(0),
         servers: pids.iter().enumerate().map(server).collect(),
-        error_texts: outcome.recorder.errors(),
+        error_texts: outcome.error_texts(),
         load: outcome.load,
         puts: outcome.puts,
         walks: outcome.walks,
         conflicts: outcome.conflicts,
         events_missing: outcome.events_missing,
+        updates: outcome.updates,
+        paged: outcome.paged,
     })
 }
 
@@ -108,8 +118,7 @@ pub fn run_process(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let (text, code) = match result {
         Ok(report) => {
             let text = if bench.common.json { json(&report) } else { report.to_string() };
-            let failed = report.load.done == 0 && report.load.errors > 0;
-            (text, ExitCode::from(u8::from(failed)))
+            (text, ExitCode::from(u8::from(report.has_failed())))
         }
         Err(error) => {
             let _ = writeln!(std::io::stderr(), "Error: {error}");

@@ -44,7 +44,17 @@ pub(crate) struct Range {
     pub(crate) last_key: Bytes,
     /// The last pair's modification revision.
     pub(crate) last_modified: i64,
+    /// The last pair's version.
+    pub(crate) last_version: u64,
 }
+
+/// A message of RangeStream.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Chunk(pub(crate) Range);
+
+/// A response without large values, which is decoded after all.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Decoded<M>(pub(crate) M);
 
 /// A transaction's response: what the guarded update needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -53,6 +63,8 @@ pub(crate) struct Txn {
     pub(crate) succeeded: bool,
     /// The modification revision in the result of the reading branch; 0 for no key.
     pub(crate) seen: i64,
+    /// The version in that result.
+    pub(crate) seen_version: u64,
 }
 
 /// A watch response.
@@ -96,11 +108,29 @@ impl Scan for Range {
                 match field? {
                     (1, Value::Bytes(key)) => self.last_key = Bytes::copy_from_slice(key),
                     (3, Value::Number(modified)) => self.last_modified = modified.cast_signed(),
+                    (4, Value::Number(version)) => self.last_version = version,
                     _ => {}
                 }
             }
         }
         Some(())
+    }
+}
+
+impl Scan for Chunk {
+    fn merge(&mut self, fields: &[u8]) -> Option<()> {
+        for field in Fields(fields) {
+            if let (1, Value::Bytes(range)) = field? {
+                self.0.merge(range)?;
+            }
+        }
+        Some(())
+    }
+}
+
+impl<M: prost::Message + Default + 'static> Scan for Decoded<M> {
+    fn merge(&mut self, fields: &[u8]) -> Option<()> {
+        self.0.merge(fields).ok()
     }
 }
 
@@ -113,7 +143,9 @@ impl Scan for Txn {
                 (3, Value::Bytes(operation)) => {
                     for field in Fields(operation) {
                         if let (1, Value::Bytes(range)) = field? {
-                            self.seen = Range::scan(range)?.last_modified;
+                            let range = Range::scan(range)?;
+                            self.seen = range.last_modified;
+                            self.seen_version = range.last_version;
                         }
                     }
                 }
@@ -194,6 +226,7 @@ mod tests {
             key: key.to_owned().into(),
             mod_revision,
             value: value.into(),
+            version: 2,
             lease: -1,
             ..Default::default()
         }
@@ -221,7 +254,7 @@ mod tests {
 
         let op = pb::ResponseOp { response: Some(Response::ResponseRange(range)) };
         let txn = pb::TxnResponse { header: header(8), succeeded: false, responses: vec![op] };
-        let expected = Txn { revision: 8, succeeded: false, seen: 5 };
+        let expected = Txn { revision: 8, succeeded: false, seen: 5, seen_version: 2 };
         assert_eq!(Txn::scan(&txn.encode_to_vec()), Some(expected));
 
         let event = |value| mvccpb::Event { kv: Some(kv("a", 1, value)), ..Default::default() };
@@ -239,6 +272,7 @@ mod tests {
         #[test]
         fn any_bytes_end(bytes: Vec<u8>) {
             let _ = (Range::scan(&bytes), Txn::scan(&bytes), Watch::scan(&bytes));
+            let _ = Chunk::scan(&bytes);
         }
 
         #[test]

@@ -19,8 +19,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
 use tonic::Status;
 
-use crate::Error;
 use crate::scan::{Scan, whole_fields_len};
+use crate::{Error, metrics};
 
 /// Methods, by their index in [`PATHS`].
 #[derive(Clone, Copy, Debug)]
@@ -30,14 +30,18 @@ pub(crate) enum Call {
     Txn,
     DeleteRange,
     Watch,
+    RangeStream,
+    Compact,
 }
 
-const PATHS: [&str; 5] = [
+const PATHS: [&str; 7] = [
     "/etcdserverpb.KV/Range",
     "/etcdserverpb.KV/Put",
     "/etcdserverpb.KV/Txn",
     "/etcdserverpb.KV/DeleteRange",
     "/etcdserverpb.Watch/Watch",
+    "/etcdserverpb.KV/RangeStream",
+    "/etcdserverpb.KV/Compact",
 ];
 
 /// Large enough that lists do not wait for window updates.
@@ -71,6 +75,16 @@ impl Wire {
         Wire { endpoint: endpoint.clone(), uris: PATHS.map(uri), timeout, live: Mutex::new(None) }
     }
 
+    /// Another connection to the same server.
+    pub(crate) fn another(&self) -> Wire {
+        Wire::new(&self.endpoint, self.timeout)
+    }
+
+    /// The value of one of the server's metrics, if it serves them on this port.
+    pub(crate) async fn metric(&self, name: &str) -> Option<f64> {
+        tokio::time::timeout(self.timeout, metrics::read(&self.endpoint, name)).await.ok()?
+    }
+
     /// Opens the connection.
     pub(crate) async fn connect(&self) -> Result<(), Error> {
         self.sender().await.map(drop).map_err(Error::step("connecting"))
@@ -91,16 +105,38 @@ impl Wire {
                 }
             }
         };
-        match tokio::time::timeout(self.timeout, answered).await {
+        self.in_time(answered).await
+    }
+
+    /// One call with a stream of responses. The timeout is that of each response.
+    pub(crate) async fn stream<R: Scan>(
+        &self,
+        call: Call,
+        request: &impl Message,
+        mut each: impl FnMut(R),
+    ) -> Result<(), Status> {
+        let mut answer = self.in_time(self.send(call, request)).await?;
+        while let Some(message) = self.in_time(answer.next()).await? {
+            each(message);
+        }
+        Ok(())
+    }
+
+    async fn in_time<T>(&self, step: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+        match tokio::time::timeout(self.timeout, step).await {
             Ok(answer) => answer,
             Err(_) => Err(Status::deadline_exceeded("the request took too long")),
         }
     }
 
-    async fn exchange<R: Scan>(&self, call: Call, request: &impl Message) -> Result<R, Status> {
+    async fn send(&self, call: Call, request: &impl Message) -> Result<Messages, Status> {
         let (response, mut body) = self.begin(call).await?;
         body.send_data(frame(request), true).map_err(|error| self.broken(error))?;
-        let mut answer = Messages::new(response.await.map_err(|error| self.broken(error))?)?;
+        Messages::new(response.await.map_err(|error| self.broken(error))?)
+    }
+
+    async fn exchange<R: Scan>(&self, call: Call, request: &impl Message) -> Result<R, Status> {
+        let mut answer = self.send(call, request).await?;
         let Some(message) = answer.next::<R>().await? else {
             return Err(Status::internal("the response is empty"));
         };
@@ -121,7 +157,7 @@ impl Wire {
             body.send_data(frame(&request), false).map_err(|error| self.broken(error))?;
         }
         let response = response.await.map_err(|error| self.broken(error))?;
-        Ok(Watching { answers: Messages::new(response)?, _requests: body })
+        Ok(Watching { answers: Messages::new(response)?, requests: Requests(body) })
     }
 
     async fn begin(&self, call: Call) -> Result<(ResponseFuture, SendStream<Bytes>), Status> {
@@ -207,8 +243,17 @@ fn frame(message: &impl Message) -> Bytes {
 #[derive(Debug)]
 pub(crate) struct Watching {
     answers: Messages,
-    /// Dropping it would end the stream.
-    _requests: SendStream<Bytes>,
+    requests: Requests,
+}
+
+/// The sending half of a watch stream. Dropping it ends the stream.
+#[derive(Debug)]
+pub(crate) struct Requests(SendStream<Bytes>);
+
+impl Requests {
+    pub(crate) fn send(&mut self, request: &impl Message) -> Result<(), Status> {
+        self.0.send_data(frame(request), false).map_err(lost)
+    }
 }
 
 impl Watching {
@@ -216,11 +261,15 @@ impl Watching {
     pub(crate) async fn next<R: Scan>(&mut self) -> Result<Option<R>, Status> {
         self.answers.next().await
     }
+
+    pub(crate) fn split(self) -> (Requests, Messages) {
+        (self.requests, self.answers)
+    }
 }
 
 /// The messages of a response's body.
 #[derive(Debug)]
-struct Messages {
+pub(crate) struct Messages {
     body: RecvStream,
     /// Received bytes that are not read yet.
     buffer: Bytes,
@@ -237,7 +286,8 @@ impl Messages {
         Ok(Messages { body, buffer: Bytes::new() })
     }
 
-    async fn next<R: Scan>(&mut self) -> Result<Option<R>, Status> {
+    /// Reads the prefix of the next message, and returns its length; `None` at the end.
+    async fn next_len(&mut self) -> Result<Option<usize>, Status> {
         if self.buffer.is_empty() && !self.more().await? {
             let trailers = self.body.trailers().await.map_err(lost)?;
             check(&trailers.unwrap_or_default())?;
@@ -251,14 +301,26 @@ impl Messages {
             return Err(Status::internal("the response is compressed"));
         }
         self.buffer.advance(PREFIX_BYTES);
-        let (mut scanned, mut left) = (R::default(), u32::from_be_bytes([a, b, c, d]) as usize);
+        Ok(Some(u32::from_be_bytes([a, b, c, d]) as usize))
+    }
+
+    /// Decodes the next message. Its keys and values are not copied.
+    pub(crate) async fn next_whole<M: Message + Default>(&mut self) -> Result<Option<M>, Status> {
+        let Some(len) = self.next_len().await? else { return Ok(None) };
+        self.fill(len).await?;
+        M::decode(self.buffer.split_to(len)).map(Some).map_err(|_| not_a_message())
+    }
+
+    async fn next<R: Scan>(&mut self) -> Result<Option<R>, Status> {
+        let Some(mut left) = self.next_len().await? else { return Ok(None) };
+        let mut scanned = R::default();
         // A long message is scanned in parts. A buffer for a whole list is new memory, and on a
         // virtual machine its page faults take several times as long as the list.
         while left > 0 {
             self.fill(left.min(self.buffer.len() + PART_BYTES)).await?;
             let len = if self.buffer.len() < left { whole_fields_len(&self.buffer) } else { left };
             let merged = scanned.merge(&self.buffer[..len]);
-            merged.ok_or_else(|| Status::internal("the response is not a message"))?;
+            merged.ok_or_else(not_a_message)?;
             self.buffer.advance(len);
             left -= len;
         }
@@ -312,6 +374,10 @@ fn is_leader_change(status: &Status) -> bool {
 
 fn lost(error: h2::Error) -> Status {
     Status::unavailable(error.to_string())
+}
+
+fn not_a_message() -> Status {
+    Status::internal("the response is not a message")
 }
 
 fn cut_off() -> Status {

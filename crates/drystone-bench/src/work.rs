@@ -7,7 +7,9 @@ mod pages;
 mod watch;
 
 pub(crate) use fill::{clean, fill};
+pub(crate) use kv::compare_and_swap;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -16,7 +18,7 @@ use crate::args::{Common, Work};
 use crate::keys::Keys;
 use crate::load::{Budget, Recorder};
 use crate::progress::Progress;
-use crate::report::Load;
+use crate::report::{Load, Updates};
 use crate::wire::Wire;
 
 /// The input of every kind of load.
@@ -36,6 +38,10 @@ pub(crate) struct Outcome {
     pub(crate) walks: Option<Load>,
     pub(crate) conflicts: Option<u64>,
     pub(crate) events_missing: Option<u64>,
+    pub(crate) updates: Option<Updates>,
+    pub(crate) paged: Option<bool>,
+    /// Further recorders, whose errors are reported too.
+    pub(crate) others: Vec<Arc<Recorder>>,
 }
 
 impl Env {
@@ -50,13 +56,32 @@ impl Env {
 }
 
 impl Outcome {
-    fn new(recorder: Arc<Recorder>, begun: Instant) -> Outcome {
+    pub(crate) fn new(recorder: Arc<Recorder>, begun: Instant) -> Outcome {
         let load = Load::new(&recorder, begun.elapsed());
-        Outcome { recorder, load, puts: None, walks: None, conflicts: None, events_missing: None }
+        Outcome {
+            recorder,
+            load,
+            puts: None,
+            walks: None,
+            conflicts: None,
+            events_missing: None,
+            updates: None,
+            paged: None,
+            others: Vec::new(),
+        }
+    }
+
+    /// The failed requests of all recorders, by error.
+    pub(crate) fn error_texts(&self) -> BTreeMap<String, u64> {
+        let mut texts = self.recorder.errors();
+        for (text, count) in self.others.iter().flat_map(|other| other.errors()) {
+            *texts.entry(text).or_default() += count;
+        }
+        texts
     }
 }
 
-/// Runs the load.
+/// Runs a load on the keys of [`Keys`].
 pub(crate) async fn run(work: &Work, env: &Arc<Env>) -> Result<Outcome, Error> {
     let recorder = Arc::new(Recorder::new());
     let total = env.common.total();
@@ -69,5 +94,6 @@ pub(crate) async fn run(work: &Work, env: &Arc<Env>) -> Result<Outcome, Error> {
         Work::Page { page_size } => pages::page(env, *page_size, budget, recorder).await,
         Work::Mix(args) => return mix::mix(env, *args, recorder).await,
         Work::Watch(args) => return watch::watch(env, *args, recorder).await,
+        Work::Pods(_) => unreachable!("pods have their own keys, and are run by `Pods`"),
     })
 }

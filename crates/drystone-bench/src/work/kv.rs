@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Instant;
 
+use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::request_op::Request;
@@ -91,7 +92,11 @@ pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
 }
 
 pub(super) fn guarded(env: &Env, place: u64, request: u64, seen: i64) -> pb::TxnRequest {
-    let key = env.keys.key(place);
+    compare_and_swap(env.keys.key(place), env.keys.value(request), seen)
+}
+
+/// Puts if the key was last changed at the revision `seen`, else reads it.
+pub(crate) fn compare_and_swap(key: Bytes, value: Bytes, seen: i64) -> pb::TxnRequest {
     let compare = pb::Compare {
         result: CompareResult::Equal.into(),
         target: CompareTarget::Mod.into(),
@@ -99,7 +104,6 @@ pub(super) fn guarded(env: &Env, place: u64, request: u64, seen: i64) -> pb::Txn
         target_union: Some(TargetUnion::ModRevision(seen)),
         ..Default::default()
     };
-    let value = env.keys.value(request);
     let put = pb::PutRequest { key: key.clone(), value, ..Default::default() };
     let get = pb::RangeRequest { key, ..Default::default() };
     let op = |request| vec![pb::RequestOp { request: Some(request) }];

@@ -23,6 +23,8 @@ use tonic::{Request, Response, Status, Streaming};
 pub(crate) struct Fake {
     state: Arc<Mutex<State>>,
     failing: bool,
+    /// It has no RangeStream.
+    is_old: bool,
 }
 
 #[derive(Default)]
@@ -33,6 +35,8 @@ struct State {
     /// So many of the next reads and puts fail with "leader changed".
     interruptions: u32,
     watchers: Vec<(i64, Bytes, Bytes, Out)>,
+    compactions: Vec<i64>,
+    omits_prev_kv: bool,
 }
 
 type Out = mpsc::Sender<Result<pb::WatchResponse, Status>>;
@@ -44,8 +48,20 @@ impl Fake {
         Fake { failing: true, ..Fake::default() }
     }
 
+    pub(crate) fn old() -> Fake {
+        Fake { is_old: true, ..Fake::default() }
+    }
+
     pub(crate) fn interrupt(&self, calls: u32) {
         self.state.lock().unwrap().interruptions = calls;
+    }
+
+    pub(crate) fn omit_prev_kv(&self) {
+        self.state.lock().unwrap().omits_prev_kv = true;
+    }
+
+    pub(crate) fn compactions(&self) -> Vec<i64> {
+        self.state.lock().unwrap().compactions.clone()
     }
 
     pub(crate) async fn serve(&self) -> SocketAddr {
@@ -91,7 +107,10 @@ impl State {
     }
 
     fn store(&mut self, put: pb::PutRequest, mod_revision: i64) {
+        let previous = self.pairs.get(&put.key);
+        let prev_kv = previous.filter(|_| !self.omits_prev_kv);
         let kv = mvccpb::KeyValue {
+            version: previous.map_or(0, |it| it.version) + 1,
             key: put.key.clone(),
             value: put.value,
             mod_revision,
@@ -99,13 +118,18 @@ impl State {
         };
         for (watch_id, key, end, out) in &self.watchers {
             if put.key == *key || (put.key > *key && put.key < *end) {
-                let event = mvccpb::Event { kv: Some(kv.clone()), ..Default::default() };
+                let event = mvccpb::Event {
+                    kv: Some(kv.clone()),
+                    prev_kv: prev_kv.cloned(),
+                    ..Default::default()
+                };
                 let response = pb::WatchResponse {
                     watch_id: *watch_id,
                     events: vec![event],
                     ..Default::default()
                 };
-                out.try_send(Ok(response)).unwrap();
+                // The watcher of an earlier run may not be removed yet.
+                assert!(out.try_send(Ok(response)).is_ok() || out.is_closed());
             }
         }
         self.pairs.insert(put.key, kv);
@@ -198,12 +222,26 @@ impl Kv for Fake {
 
     type RangeStreamStream = Boxed<pb::RangeStreamResponse>;
 
-    async fn range_stream(&self, _: Request<pb::RangeRequest>) -> Answer<Self::RangeStreamStream> {
-        Err(Status::unimplemented("range_stream"))
+    async fn range_stream(
+        &self,
+        request: Request<pb::RangeRequest>,
+    ) -> Answer<Self::RangeStreamStream> {
+        if self.is_old {
+            return Err(Status::unimplemented("range_stream"));
+        }
+        let mut last = self.state.lock().unwrap().range(request.get_ref());
+        let kvs = last.kvs.drain(..last.kvs.len() / 2).collect();
+        let chunks = [pb::RangeResponse { kvs, ..Default::default() }, last];
+        let chunks = chunks.map(|it| Ok(pb::RangeStreamResponse { range_response: Some(it) }));
+        Ok(Response::new(Box::pin(tokio_stream::iter(chunks))))
     }
 
-    async fn compact(&self, _: Request<pb::CompactionRequest>) -> Answer<pb::CompactionResponse> {
-        Err(Status::unimplemented("compact"))
+    async fn compact(
+        &self,
+        request: Request<pb::CompactionRequest>,
+    ) -> Answer<pb::CompactionResponse> {
+        self.state.lock().unwrap().compactions.push(request.get_ref().revision);
+        Ok(Response::new(pb::CompactionResponse::default()))
     }
 }
 

@@ -98,6 +98,50 @@ async fn watchers() {
 }
 
 #[tokio::test]
+async fn pods_are_created_once_and_listed() {
+    for (fake, paged) in [(Fake::default(), false), (Fake::old(), true)] {
+        assert_eq!(bench(&fake, "pods fill --keys 20 --nodes 5").await.load.done, 20);
+        assert_eq!(bench(&fake, "pods fill --keys 30 --nodes 5").await.load.done, 10);
+        let report = bench(&fake, "pods list --keys 30 --nodes 5").await;
+        assert_eq!((report.load.done, report.load.items, report.paged), (1, 30, Some(paged)));
+        assert!(report.load.bytes > 30 * 10_000);
+        assert_eq!((fake.pairs().len(), fake.revision()), (35, 36));
+        assert!(fake.pairs().iter().all(|kv| kv.key.starts_with(b"bench/")));
+    }
+}
+
+#[tokio::test]
+async fn each_watcher_gets_each_update_of_pods_and_leases() {
+    let fake = Fake::default();
+    // The second run finds the revisions and values of the first.
+    for _ in 0..2 {
+        let report = bench(&fake, "pods --keys 10 --nodes 50 --total 40 --watchers 2").await;
+        assert_eq!(report.error_texts, [].into());
+        assert_eq!(
+            (report.load.done, report.conflicts, report.events_missing),
+            (40, Some(0), Some(0))
+        );
+        let updates = report.updates.unwrap();
+        assert!(updates.leases.done > 0);
+        assert_eq!(updates.events.done, 2 * (40 + updates.leases.done));
+    }
+    assert_eq!(fake.compactions(), [0; 0]);
+    fake.omit_prev_kv();
+    let report = bench(&fake, "pods --keys 10 --nodes 50 --total 5 --no-leases").await;
+    assert_eq!(report.error_texts, [("DataLoss: an event has no prev_kv".to_owned(), 15)].into());
+}
+
+#[tokio::test]
+async fn without_metrics_the_time_of_compactions_is_unknown() {
+    let fake = Fake::default();
+    let line = "pods --keys 10 --nodes 1 --no-leases --total 200 --rate 200 --compact-every 10ms";
+    let compactions = bench(&fake, line).await.updates.unwrap().compactions.unwrap();
+    assert_eq!(fake.compactions()[0], 12, "the revision before the first update");
+    assert!(fake.compactions().is_sorted());
+    assert_eq!((compactions.seconds, compactions.per_second_during), (None, None));
+}
+
+#[tokio::test]
 async fn errors_are_reported() {
     let fake = Fake::failing();
     let report = bench(&fake, "put --total 9 --keys 1").await;

@@ -1,0 +1,101 @@
+//! The load of a large Kubernetes cluster: pods and the leases of their nodes.
+
+mod compactor;
+mod list;
+mod objects;
+mod resource;
+mod trailer;
+mod update;
+mod watchers;
+
+use std::sync::Arc;
+use std::time::Instant;
+
+use tonic::Status;
+
+use crate::Error;
+use crate::args::{Common, Phase, PodsArgs};
+use crate::load::{Budget, Recorder, drive};
+use crate::progress::Progress;
+use crate::work::{Env, Outcome};
+use objects::Objects;
+use resource::Resource;
+
+/// With more, two pods could have the same name.
+const PODS_MAX: u64 = 10_000_000;
+
+/// The objects in the store, ready for the measured load.
+#[derive(Debug)]
+pub(crate) struct Pods {
+    env: Arc<Env>,
+    args: PodsArgs,
+    pods: Arc<Resource>,
+    leases: Arc<Resource>,
+}
+
+impl Pods {
+    /// Reads the revisions of the objects, and creates those that the load needs.
+    pub(crate) async fn prepare(env: &Arc<Env>, args: PodsArgs) -> Result<Pods, Error> {
+        let common = &env.common;
+        if common.keys > PODS_MAX {
+            return Err(Error::TooManyPods { max: PODS_MAX });
+        }
+        let nodes = u64::from(args.nodes);
+        let (pods, leases) = Objects::load(common.seed, nodes);
+        let pods = Arc::new(Resource::new(env, "pods/", pods, common.keys));
+        let leases = Arc::new(Resource::new(env, "leases/", leases, nodes));
+        let prepared = Pods { env: env.clone(), args, pods, leases };
+        if args.phase == Phase::List && common.no_fill {
+            return Ok(prepared);
+        }
+        for resource in [&prepared.leases, &prepared.pods] {
+            resource.read_revisions().await.map_err(Error::step("reading keys"))?;
+        }
+        if !common.no_fill {
+            prepared.complete(&prepared.leases).await?;
+            if args.phase != Phase::Fill {
+                prepared.complete(&prepared.pods).await?;
+            }
+        }
+        Ok(prepared)
+    }
+
+    /// Runs the measured load.
+    pub(crate) async fn run(&self) -> Result<Outcome, Error> {
+        match self.args.phase {
+            Phase::Fill => Ok(create(&self.pods, &self.env.common).await),
+            Phase::Update => update::run(self).await,
+            Phase::List => Ok(list::run(&self.env, &self.pods).await),
+        }
+    }
+
+    /// Creates the missing objects at full speed, and fails at the first error.
+    async fn complete(&self, resource: &Arc<Resource>) -> Result<(), Error> {
+        let common = self.env.common.clone();
+        let common = Common { total: None, duration: None, rate: 0, errors_max: 0, ..common };
+        match create(resource, &common).await.recorder.errors().into_keys().next() {
+            Some(text) => Err(Error::step("writing keys")(Status::unknown(text))),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Creates the missing objects, one in each transaction.
+async fn create(resource: &Arc<Resource>, common: &Common) -> Outcome {
+    let missing: Arc<[u64]> = resource.missing().await.into();
+    let total = common.total.unwrap_or(u64::MAX).min(missing.len() as u64);
+    let recorder = Arc::new(Recorder::new());
+    let _progress = Progress::with_lines("fill", total, recorder.clone());
+    let begun = Instant::now();
+    let budget = Arc::new(Budget::new(total, common));
+    let resource = resource.clone();
+    let shared = recorder.clone();
+    drive(common.clients as usize, &budget, &recorder, common.errors_max, move |worker, turn| {
+        let index = missing[usize::try_from(turn.request).expect("it is below a length")];
+        let resource = resource.clone();
+        let recorder = shared.clone();
+        async move { resource.write(worker, index, &recorder).await }
+    })
+    .await;
+    Outcome::new(recorder, begun)
+}

@@ -1,0 +1,92 @@
+//! Updates pods and renews leases, while they are watched and their history is compacted.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Instant;
+
+use super::Pods;
+use super::compactor::Compactor;
+use super::resource::Resource;
+use super::watchers::Watchers;
+use crate::Error;
+use crate::args::Common;
+use crate::load::{Budget, Recorder, drive};
+use crate::progress::Progress;
+use crate::report::{Load, Updates};
+use crate::work::Outcome;
+
+/// A kubelet renews its lease so often.
+const RENEWAL_SECONDS: u32 = 10;
+
+pub(super) async fn run(load: &Pods) -> Result<Outcome, Error> {
+    let Pods { env, args, pods, leases } = load;
+    let common = &env.common;
+    let updates = Arc::new(Recorder::new());
+    let renewals = Arc::new(Recorder::new());
+    let compacted = Arc::new(AtomicI64::new(0));
+    let watchers = Watchers::open(env, args.watchers, [pods, leases], &compacted).await;
+    let watchers = watchers.map_err(Error::step("watching"))?;
+    let mut compactor = Compactor::new(env, *args, &updates, &compacted).await?;
+
+    let _progress = Progress::with_lines("update", common.total(), updates.clone());
+    let begun = Instant::now();
+    let renewal_rate = args.nodes.div_ceil(RENEWAL_SECONDS);
+    let renewal_total = if args.no_leases { 0 } else { u64::MAX };
+    let renewal_budget =
+        Budget::new(renewal_total, &Common { rate: renewal_rate, ..common.clone() });
+    let renewal_budget = Arc::new(renewal_budget);
+    let update = async {
+        let budget = Arc::new(Budget::new(common.total(), common));
+        let shared = env.clone();
+        let pick = move |request| shared.keys.pick(request);
+        write(pods, common, common.clients, &budget, &updates, pick).await;
+        renewal_budget.stop();
+        Outcome::new(updates.clone(), begun)
+    };
+    let renew = async {
+        // A client waits for its turn before it sees the end of the run: about a second at most.
+        let clients = renewal_rate.min(common.clients);
+        let nodes = u64::from(args.nodes);
+        let pick = move |request| request % nodes;
+        write(leases, common, clients, &renewal_budget, &renewals, pick).await;
+        Load::new(&renewals, begun.elapsed())
+    };
+    let (mut outcome, renewed) = tokio::select! {
+        both = async { tokio::join!(update, renew) } => both,
+        never = compactor.run() => match never {},
+        never = watchers.observe() => match never {},
+    };
+    let compactions = compactor.report(&outcome.load);
+    let watched = watchers.finish([outcome.load.done, renewed.done]).await;
+
+    let conflicts = [pods, leases].map(|it| it.conflicts.load(Ordering::Relaxed));
+    outcome.conflicts = Some(conflicts.iter().sum());
+    outcome.events_missing = Some(watched.missing);
+    outcome.updates = Some(Updates {
+        leases: renewed,
+        events: Load::new(&watched.events, begun.elapsed()),
+        watchers_behind: watched.behind,
+        compactions,
+    });
+    outcome.others = vec![renewals, watched.events, compactor.requests];
+    Ok(outcome)
+}
+
+async fn write(
+    resource: &Arc<Resource>,
+    common: &Common,
+    clients: u32,
+    budget: &Arc<Budget>,
+    recorder: &Arc<Recorder>,
+    pick: impl Fn(u64) -> u64 + Clone + Send + Sync + 'static,
+) {
+    let resource = resource.clone();
+    let shared = recorder.clone();
+    drive(clients as usize, budget, recorder, common.errors_max, move |worker, turn| {
+        let index = pick(turn.request);
+        let resource = resource.clone();
+        let recorder = shared.clone();
+        async move { resource.write(worker, index, &recorder).await }
+    })
+    .await;
+}

@@ -1,0 +1,120 @@
+//go:build linux
+
+// Pods writes the objects of `drystone bench pods`: what a real kube-apiserver stores for one running pod
+// of each workload in workloads.yaml, and for the lease of their node. It needs drystone, kube-apiserver
+// and kube-controller-manager in PATH, and uses ports 31300 to 31302. After a failure the logs are kept.
+package main
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"drystone/load/internal/kube"
+	"drystone/load/internal/process"
+)
+
+const endpoint = "http://127.0.0.1:31300"
+
+var (
+	output = flag.String("o", "../../../crates/drystone-bench/src/pods/objects.pb.gz", "the file to write")
+	api    = kube.Server{Port: 31302}
+)
+
+type object = map[string]any
+
+func main() {
+	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
+	flag.Parse()
+	path := must(filepath.Abs(*output))
+	dir := must(os.MkdirTemp("", "drystone-pods-"))
+	check(os.Chdir(dir))
+	log.Print("logs are in ", dir)
+	var file bytes.Buffer
+	writer := must(gzip.NewWriterLevel(&file, gzip.BestCompression))
+	must(writer.Write(run()))
+	check(writer.Close())
+	check(os.WriteFile(path, file.Bytes(), 0o644))
+	check(os.RemoveAll(dir))
+	log.Printf("wrote %d bytes to %s", file.Len(), path)
+}
+
+// run returns the message Objects of crates/drystone-bench/src/pods/objects.rs.
+func run() (objects []byte) {
+	defer func() {
+		for _, p := range process.All {
+			p.Kill()
+		}
+	}()
+	workloads := readWorkloads()
+	startControlPlane()
+	store := must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	defer store.Close()
+	read := func(key string) *template {
+		found := must(store.Get(context.Background(), "/registry/"+key)).Kvs
+		expect(len(found) == 1, key, " is not stored")
+		log.Printf("%6d bytes in %s", len(found[0].Value), key)
+		return newTemplate(key, found[0].Value)
+	}
+
+	registerNode()
+	for _, w := range workloads {
+		w.create()
+	}
+	var pods []*pod
+	for _, w := range workloads {
+		pods = append(pods, schedule(w))
+	}
+	// The times of an update are told from those of a pod's creation by being later.
+	time.Sleep(2 * time.Second)
+	started := time.Now()
+	for _, p := range pods {
+		p.start()
+		stored := read("pods/" + p.Metadata.Namespace + "/" + p.Metadata.Name)
+		stored.markPod(p, started)
+		objects = appendBytes(objects, 1, stored.encode())
+	}
+	renewLease()
+	stored := read("leases/kube-node-lease/" + nodeName)
+	stored.markLease(started)
+	return appendBytes(objects, 2, stored.encode())
+}
+
+func startControlPlane() {
+	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
+		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31301")
+	process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+		"--etcd-servers="+endpoint, "--advertise-address=127.0.0.1", "--disable-admission-plugins=TaintNodesByCondition",
+		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
+	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
+	process.Start("controllers", "kube-controller-manager", "--kubeconfig="+kube.Config,
+		"--leader-elect=false", "--secure-port=0", "--controllers=deployment,replicaset,statefulset,daemonset,job")
+}
+
+func send(method, path string, body object, answer any) {
+	if err := api.Call(method, path, string(must(json.Marshal(body))), answer); err != nil {
+		log.Panic(fmt.Errorf("%s %s: %w", method, path, err))
+	}
+}
+
+func expect(holds bool, message ...any) {
+	if !holds {
+		log.Panic(message...)
+	}
+}
+
+func check(err error) { expect(err == nil, err) }
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
