@@ -21,6 +21,12 @@ pub fn memory(pid: i32) -> Memory {
     Memory { now: kib(&status, "VmRSS:"), peak: kib(&status, "VmHWM:") }
 }
 
+/// The resident bytes of a process that belong to no file; `None` once it is gone.
+pub fn anonymous_bytes(pid: i32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    Some(number(&status, "RssAnon:")? * 1024)
+}
+
 fn kib(status: &str, name: &str) -> u64 {
     number(status, name).unwrap_or(0) * 1024
 }

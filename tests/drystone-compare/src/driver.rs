@@ -28,12 +28,24 @@ pub(super) struct Measure {
 
 /// Runs a program to its end, and returns its standard output.
 pub(super) async fn output(command: &mut Command, limit: Duration) -> anyhow::Result<String> {
+    output_with(command, Stdio::piped(), limit).await
+}
+
+async fn output_with(
+    command: &mut Command,
+    errors: Stdio,
+    limit: Duration,
+) -> anyhow::Result<String> {
     let name = command.as_std().get_program().display().to_string();
-    let output =
-        tokio::time::timeout(limit, command.stdin(Stdio::null()).kill_on_drop(true).output())
-            .await
-            .with_context(|| format!("{name} did not end within {limit:?}"))?
-            .with_context(|| format!("cannot start {name}"))?;
+    let child = command
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .stderr(errors)
+        .kill_on_drop(true)
+        .spawn();
+    let child = child.with_context(|| format!("cannot start {name}"))?;
+    let output = tokio::time::timeout(limit, child.wait_with_output()).await;
+    let output = output.with_context(|| format!("{name} did not end within {limit:?}"))??;
     let [text, errors] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     ensure!(output.status.success(), "{name} failed ({}): {text}{errors}", output.status);
     Ok(text.into_owned())
@@ -44,6 +56,11 @@ pub(super) fn pid(cluster: &Cluster, n: usize) -> anyhow::Result<i32> {
     cluster.members()[n].pid().context("a member without a process")
 }
 
+/// A number in a report.
+pub(super) fn number(report: &Value, path: &str) -> anyhow::Result<f64> {
+    report.pointer(path).and_then(Value::as_f64).with_context(|| format!("no {path} in the report"))
+}
+
 impl Driver {
     /// Runs it, and returns its report.
     pub(super) async fn report(
@@ -52,13 +69,30 @@ impl Driver {
         args: &str,
         limit: Duration,
     ) -> anyhow::Result<Value> {
+        parse(&output(&mut self.command(endpoints, args)?, limit).await?)
+    }
+
+    /// The same for a long run, whose progress is shown.
+    pub(super) async fn report_with_progress(
+        &self,
+        endpoints: &[String],
+        args: &str,
+        limit: Duration,
+    ) -> anyhow::Result<Value> {
+        parse(&output_with(&mut self.command(endpoints, args)?, Stdio::inherit(), limit).await?)
+    }
+
+    /// Whether it has the load `pods`, which older generators lack.
+    pub(super) async fn has_pods(&self) -> anyhow::Result<bool> {
+        Ok(output(&mut self.command(&[], "pods --help")?, RUN_MAX).await.is_ok())
+    }
+
+    fn command(&self, endpoints: &[String], args: &str) -> anyhow::Result<Command> {
         let (name, first) = self.0.split_first().context("no driver")?;
         let mut command = Command::new(name);
         command.args(first).args(args.split_whitespace());
-        let text =
-            output(command.args(["--json", "--endpoints", &endpoints.join(",")]), limit).await?;
-        let line = text.lines().rev().find(|line| line.starts_with('{')).unwrap_or_default();
-        serde_json::from_str(line).with_context(|| format!("not JSON: {text}"))
+        command.args(["--json", "--endpoints", &endpoints.join(",")]);
+        Ok(command)
     }
 
     /// Runs it on all members.
@@ -84,6 +118,11 @@ impl Driver {
     }
 }
 
+fn parse(text: &str) -> anyhow::Result<Value> {
+    let line = text.lines().rev().find(|line| line.starts_with('{')).unwrap_or_default();
+    serde_json::from_str(line).with_context(|| format!("not JSON: {text}"))
+}
+
 impl Measure {
     /// A single figure.
     pub(super) fn of(cost: f64) -> Measure {
@@ -91,9 +130,7 @@ impl Measure {
     }
 
     pub(super) fn read(json: &Value, members: usize) -> anyhow::Result<Measure> {
-        let number = |path: &str| {
-            json.pointer(path).and_then(Value::as_f64).with_context(|| format!("no {path} in it"))
-        };
+        let number = |path: &str| number(json, path);
         let done = number("/load/done")?;
         let missing = number("/events_missing").unwrap_or(0.0);
         ensure!(missing == 0.0, "{missing} events did not come");

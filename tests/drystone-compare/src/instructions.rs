@@ -1,20 +1,61 @@
-//! Compares two commits by the instructions that the server executes, as valgrind counts them.
+//! Counts the instructions that the server executes for an operation, with valgrind.
 //!
-//! Other programs on the machine change these only through the sizes of batches. The kernel's work and
-//! cache misses are not counted.
+//! Each load has one client, so that the sizes of batches do not depend on the speed of the machine.
+//! The kernel's work and cache misses are not counted.
 
 use super::driver::{Driver, RUN_MAX, output};
 use super::launch;
 use anyhow::{Context as _, ensure};
-use drystone_cluster::{Cluster, Program, Stop};
+use drystone_api::etcdserverpb::{CompactionRequest, StatusRequest};
+use drystone_cluster::{Cluster, Limits, Program, Stop};
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 
-/// The driver's arguments, and the number of operations.
-const LOADS: [(&str, u32); 4] =
-    [("put", 10_000), ("range", 10_000), ("txn", 10_000), ("page", 1_000)];
+/// What a server holds, as the driver's arguments, and the operations that are counted on it.
+struct Store {
+    fill: &'static str,
+    operations: &'static [Operation],
+}
+
+struct Operation {
+    name: &'static str,
+    action: Action,
+    /// The count is divided by this: requests, events, listed pods or removed revisions.
+    units: u32,
+}
+
+#[derive(Clone, Copy)]
+enum Action {
+    /// The driver's arguments.
+    Load(&'static str),
+    Compact,
+}
+
+const fn load(name: &'static str, args: &'static str, units: u32) -> Operation {
+    Operation { name, action: Action::Load(args), units }
+}
+
+const STORES: [Store; 2] = [
+    Store {
+        fill: "count --keys 2000 --total 1",
+        operations: &[
+            load("put", "put --keys 2000 --total 3000", 3_000),
+            load("range", "range --keys 2000 --total 10000", 10_000),
+            load("txn", "txn --prefix new/ --sequential --total 3000", 3_000),
+            load("page", "page --keys 2000 --total 1000", 1_000),
+            load("event", "watch --keys 2000 --watchers 500 --total 400 --rate 20", 500 * 400),
+        ],
+    },
+    Store {
+        fill: "pods --keys 2000 --nodes 100 --total 8000 --watchers 0 --no-leases",
+        operations: &[
+            load("list", "pods list --total 10", 10 * 2_000),
+            Operation { name: "compaction", action: Action::Compact, units: 8_000 },
+        ],
+    },
+];
 
 /// Runs `server` in its folder under valgrind, which writes `counts` there.
 const SCRIPT: &str = "#!/bin/sh\nhere=$(dirname \"$0\")\nexec valgrind --tool=cachegrind \
@@ -26,25 +67,33 @@ pub(super) async fn compare(
     debug: bool,
     driver: &Driver,
 ) -> anyhow::Result<String> {
-    let valgrind = output(Command::new("valgrind").arg("--version"), RUN_MAX).await;
-    valgrind.context("install valgrind, which counts the instructions")?;
-    let theirs = build(revision, debug).await?;
+    let now = count_all(ours, driver).await?;
+    let before = count_all(&build(revision, debug).await?, driver).await?;
     let mut table =
         format!("| instructions per operation | now | {revision} | ratio |\n|---|---|---|---|\n");
-    let programs = [ours, &theirs];
-    // The start, the creation of the keys and the stop are subtracted.
-    let idle = [count(ours, driver, None).await?, count(&theirs, driver, None).await?];
-    for (load, total) in LOADS {
-        eprintln!("bench: {load}");
-        let (args, mut each) = (format!("{load} --total {total}"), [0.0; 2]);
-        for side in 0..2 {
-            let all = count(programs[side], driver, Some(&args)).await?;
-            each[side] = (all - idle[side]) / f64::from(total);
-        }
-        table +=
-            &format!("| {load} | {:.0} | {:.0} | {:.2} |\n", each[0], each[1], each[0] / each[1]);
+    for ((name, now), (_, before)) in now.into_iter().zip(before) {
+        table += &format!("| {name} | {now:.0} | {before:.0} | {:.2} |\n", now / before);
     }
     Ok(table)
+}
+
+/// The instructions for each operation, by its name.
+pub(super) async fn count_all(
+    program: &Program,
+    driver: &Driver,
+) -> anyhow::Result<Vec<(&'static str, f64)>> {
+    let valgrind = output(Command::new("valgrind").arg("--version"), RUN_MAX).await;
+    valgrind.context("install valgrind, which counts the instructions")?;
+    let mut counts = Vec::new();
+    for Store { fill, operations } in STORES {
+        let start_and_stop = count(program, driver, fill, None).await?;
+        for Operation { name, action, units } in operations {
+            eprintln!("bench: {name}");
+            let all = count(program, driver, fill, Some(*action)).await.context(*name)?;
+            counts.push((*name, (all - start_and_stop) / f64::from(*units)));
+        }
+    }
+    Ok(counts)
 }
 
 /// Builds the server of a commit in a clone below `target/`, which the next run uses again.
@@ -86,8 +135,13 @@ fn rocksdb_of(lock: &str) -> Option<PathBuf> {
     })
 }
 
-/// All instructions of a server that gets its keys and then this load.
-async fn count(program: &Program, driver: &Driver, load: Option<&str>) -> anyhow::Result<f64> {
+/// All instructions of a server that starts with a filled store, does this, and stops.
+async fn count(
+    program: &Program,
+    driver: &Driver,
+    fill: &str,
+    action: Option<Action>,
+) -> anyhow::Result<f64> {
     let folder = tempfile::tempdir()?;
     let [script, server, counts] = ["run", "server", "counts"].map(|name| folder.path().join(name));
     std::os::unix::fs::symlink(program.path().canonicalize()?, server)?;
@@ -96,13 +150,33 @@ async fn count(program: &Program, driver: &Driver, load: Option<&str>) -> anyhow
     let counted = Program::at("Drystone", script)?;
     // These are the counts of `--version`.
     fs::remove_file(&counts)?;
-    let mut cluster = Cluster::start(&counted, &launch(1)).await?;
-    for load in ["count --total 1"].into_iter().chain(load) {
-        let measure = driver.measure(&cluster, &format!("{load} --keys 2000")).await?;
-        ensure!(measure.errors == 0.0, "{load}: {} requests failed", measure.errors);
+    let mut launch = launch(1);
+    launch.limits = Limits { start: RUN_MAX, call: RUN_MAX, command: RUN_MAX, stop: RUN_MAX };
+    let mut cluster = Cluster::start(program, &launch).await?;
+    run_load(&cluster, driver, fill).await?;
+    let member = cluster.member_mut(0);
+    member.replace(&counted, member.data_dir().to_owned());
+    member.restart(Stop::Terminate).await?;
+    match action {
+        Some(Action::Load(args)) => {
+            run_load(&cluster, driver, &format!("{args} --no-fill")).await?
+        }
+        Some(Action::Compact) => {
+            let client = cluster.client();
+            let revision =
+                client.status(StatusRequest {}).await?.header.unwrap_or_default().revision;
+            client.compact(CompactionRequest { revision, physical: true }).await?;
+        }
+        None => {}
     }
     cluster.member_mut(0).stop(Stop::Terminate).await?;
     let counts = fs::read_to_string(counts).context("valgrind wrote no counts")?;
     let summary = counts.lines().find_map(|line| line.strip_prefix("summary:"));
     Ok(summary.context("valgrind wrote no summary")?.trim().parse()?)
+}
+
+async fn run_load(cluster: &Cluster, driver: &Driver, args: &str) -> anyhow::Result<()> {
+    let measure = driver.measure(cluster, &format!("{args} --clients 1 --connections 1")).await?;
+    ensure!(measure.errors == 0.0, "{args}: {} requests failed", measure.errors);
+    Ok(())
 }

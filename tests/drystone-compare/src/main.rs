@@ -12,9 +12,11 @@ mod compaction;
 mod driver;
 mod failover;
 mod instructions;
-mod kubernetes;
+mod large;
 mod latencies;
 mod low_load;
+mod pods;
+mod recorded;
 mod soak;
 mod table;
 mod tls;
@@ -47,6 +49,17 @@ struct Args {
     /// Instead, run Kubernetes' mix on three members with compactions, a restart and a snapshot.
     #[arg(long, conflicts_with_all = ["against", "against_rev"], value_parser = clap::value_parser!(u32).range(1..=10_000))]
     soak_minutes: Option<u32>,
+    /// Instead, count instructions per operation, and check them against the recorded counts or
+    /// record them. Needs valgrind.
+    #[arg(long, value_enum, conflicts_with_all = ["against", "against_rev", "soak_minutes", "delay", "debug"])]
+    instructions: Option<recorded::Action>,
+    /// Instead, update the pods of one large member for so long, with eleven compactions; compare it
+    /// with a member of a tenth of its size, and restore its snapshot.
+    #[arg(long, conflicts_with_all = ["against", "against_rev", "soak_minutes", "instructions"], value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    large_minutes: Option<u32>,
+    /// The pods of that member. It keeps as many old versions. The default is 15 GB of each.
+    #[arg(long, requires = "large_minutes", default_value_t = 10 * pods::PODS, value_parser = clap::value_parser!(u32).range(1_000..=4_000_000))]
+    large_pods: u32,
     /// Delay in each direction between members, and between clients and members, such as 2ms.
     #[arg(long, value_parser = parse_delay, default_value = "0ms", conflicts_with = "against_rev")]
     delay: Duration,
@@ -70,6 +83,8 @@ struct Args {
 /// The quota of all servers. No workload reaches it.
 const QUOTA: &str = "--quota-backend-bytes=34359738368";
 
+const NO_PODS: &str = "the load generator has no `pods`: name a newer one with --driver";
+
 fn launch(members: usize) -> Launch {
     Launch { flags: vec![QUOTA.to_owned()], ..Launch::of(members) }
 }
@@ -86,6 +101,15 @@ async fn run(args: Args) -> anyhow::Result<String> {
         Some(command) => command.split_whitespace().map(str::to_owned).collect(),
         None => vec![ours.path().display().to_string(), "bench".to_owned()],
     });
+    let needs_pods =
+        args.against_rev.is_some() || args.instructions.is_some() || args.large_minutes.is_some();
+    ensure!(!needs_pods || driver.has_pods().await?, NO_PODS);
+    if let Some(action) = args.instructions {
+        return recorded::run(action, &ours, &driver).await;
+    }
+    if let Some(minutes) = args.large_minutes {
+        return large::run(&ours, args.large_pods, minutes, &driver).await;
+    }
     if let Some(revision) = &args.against_rev {
         return instructions::compare(&ours, revision, args.debug, &driver).await;
     }
@@ -102,12 +126,16 @@ async fn run(args: Args) -> anyhow::Result<String> {
     }
     let mut table = Table::new(ours.title(), theirs.title(), args.quick);
     let mut selected = workloads::all(args.quick);
-    selected.retain(|workload| workload.targets.iter().any(|it| it.name.contains(&args.only)));
+    selected.retain(|workload| workload.is_named(&args.only));
     ensure!(!selected.is_empty(), "no workload has {:?} in its name", args.only);
     for workload in selected {
         let name = workload.targets[0].name;
         if workload.needs_go() && drystone_cluster::built().is_none() {
             eprintln!("bench: {name} is left out, because it needs Go");
+            continue;
+        }
+        if workload.needs_pods() && !driver.has_pods().await? {
+            eprintln!("bench: {name} is left out, because {NO_PODS}");
             continue;
         }
         let mut rounds = Vec::new();

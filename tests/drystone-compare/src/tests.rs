@@ -110,10 +110,49 @@ fn without_histograms_the_p99_of_several_turns_is_the_highest() {
 }
 
 #[test]
-fn a_cluster_keeps_up_with_the_whole_rate_in_time_and_without_errors() {
-    let good = Measure { per_second: 1_095.0, p99_us: 50e3, ..Measure::default() };
-    assert!(kubernetes::keeps_up(&good, 10_000));
-    assert!(!kubernetes::keeps_up(&good, 11_000));
-    assert!(!kubernetes::keeps_up(&Measure { p99_us: 2e6, ..good }, 10_000));
-    assert!(!kubernetes::keeps_up(&Measure { errors: 1.0, ..good }, 10_000));
+fn the_cost_of_pods_has_leases_and_later_work() {
+    let mut report = json(1_000, [0.5, 0.0]);
+    report["load"]["bytes"] = 9_000_000.into();
+    report["updates"] = serde_json::json!({ "leases": { "bytes": 1_000_000, "errors": 1 } });
+    let measure = pods::per_megabyte(&report, Duration::from_millis(250)).unwrap();
+    assert_eq!((measure.cost, measure.errors), (75.0, 3.0));
+}
+
+#[test]
+fn the_names_of_replaced_rows_select_the_pods() {
+    for name in ["pods", "mix", "nodes", "Kubernetes", "Kubernetes, 100,000 nodes"] {
+        let mut all = workloads::all(true);
+        all.retain(|workload| workload.is_named(name));
+        assert!(all.len() == 1 && all[0].needs_pods(), "{name}");
+    }
+}
+
+#[test]
+fn each_limit_of_the_large_run_is_checked() {
+    use large::{Figures, missed};
+    let small = Figures {
+        event_p99_ms: 10.0,
+        watchers_behind: 0.0,
+        per_second_during: 450.0,
+        per_second_outside: 500.0,
+        errors: 0.0,
+    };
+    assert_eq!(missed(&small, &Figures { event_p99_ms: 20.0, ..small }), [] as [&str; 0]);
+    for large in [
+        Figures { event_p99_ms: 21.0, ..small },
+        Figures { watchers_behind: 1.0, ..small },
+        Figures { per_second_during: 440.0, ..small },
+        Figures { errors: 1.0, ..small },
+    ] {
+        assert_eq!(missed(&small, &large).len(), 1, "{large:?}");
+    }
+}
+
+#[test]
+fn a_count_may_rise_by_five_percent_and_must_be_recorded() {
+    let recorded = "# A comment.\nput 1000\nrange 200\n";
+    let check = |put| recorded::check(recorded, &[("put", put), ("range", 100.0)]);
+    assert!(check(1_050.0).unwrap().contains("| put | 1050 | 1000 | 1.050 |"));
+    assert!(check(1_051.0).unwrap_err().to_string().contains("above the recorded count: put."));
+    assert!(recorded::check(recorded, &[("list", 1.0)]).is_err());
 }

@@ -1,17 +1,36 @@
 //! What the members use during a load. The load generator reports only clock ticks of processes.
 
 use super::driver::{Driver, Measure, RUN_MAX, pid};
-use anyhow::Context as _;
+use anyhow::{Context as _, ensure};
 use drystone_cluster::Cluster;
 use drystone_cluster::process::{self, Thread};
 use serde_json::Value;
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::time::{Duration, Instant};
+
+/// A server is idle if it uses less than 2 % of a core for so long.
+const IDLE_PERIOD: Duration = Duration::from_secs(2);
 
 /// The processor time of all members so far.
 pub(super) fn cpu_time(cluster: &Cluster) -> anyhow::Result<Duration> {
     let member = |n| process::cpu_time(pid(cluster, n)?).context("a member has ended");
     (0..cluster.members().len()).map(member).sum()
+}
+
+/// Waits until the members have done their background work, and returns the time that it took them.
+pub(super) async fn settle(cluster: &Cluster) -> anyhow::Result<Duration> {
+    let begun = Instant::now();
+    let mut work = Duration::ZERO;
+    loop {
+        let before = cpu_time(cluster)?;
+        tokio::time::sleep(IDLE_PERIOD).await;
+        let used = cpu_time(cluster)? - before;
+        work += used;
+        if used < IDLE_PERIOD / 50 {
+            return Ok(work);
+        }
+        ensure!(begun.elapsed() < RUN_MAX, "the server is still busy after {RUN_MAX:?}");
+    }
 }
 
 fn threads(cluster: &Cluster) -> BTreeMap<u64, Thread> {

@@ -3,7 +3,7 @@
 use super::driver::{Driver, Measure, pid};
 use super::latencies::Turns;
 use super::table::Target;
-use super::{busiest_thread, bytes_read, compaction, kubernetes, launch, low_load, tls};
+use super::{busiest_thread, bytes_read, compaction, launch, low_load, pods, tls};
 use anyhow::Context as _;
 use drystone_cluster::{Cluster, Program, Stop, process};
 use std::time::{Duration, Instant};
@@ -15,6 +15,8 @@ const TURNS: usize = 5;
 const MANY_TURNS: usize = 11;
 /// One stall of a shared machine decides the p99 of a whole compaction.
 const COMPACTIONS: usize = 3;
+/// `--only` still takes the names of the rows that the pods have replaced.
+const FORMER_NAMES_OF_PODS: [&str; 2] = ["Kubernetes' mix", "Kubernetes, 100,000 nodes: p99"];
 
 /// A run on a new cluster, and the rows that it gives.
 #[derive(Debug)]
@@ -53,8 +55,8 @@ enum Kind {
     BytesRead {
         mib: u32,
     },
-    Kubernetes {
-        nodes: u32,
+    Pods {
+        pods: u32,
     },
 }
 
@@ -77,6 +79,18 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
     };
     let watch = "watch --watchers 1000 --clients 4 --connections 16 --total 2000 --streams";
     vec![
+        workload(
+            Kind::Pods { pods: if quick { pods::PODS / 40 } else { pods::PODS } },
+            &[
+                other("pods: fill", "CPU ms/MB", 0.33, 0.15),
+                other("pods: updates and watches", "CPU ms/MB", 0.3, 0.15),
+                other("pods: list", "CPU ms/MB", 0.4, 0.15),
+                other("pods: space on disk", "MB", 0.25, 0.1),
+                other("pods: anonymous memory", "MB", 1.0, 0.5),
+                cpu("pods: compaction", 1.0, 0.2),
+                cpu("compaction of one small key", 1.0, 0.2),
+            ],
+        ),
         loads(1, &[(cpu("put", 0.3, 0.2), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("put, one client", 1.0, 0.5), "put --clients 1 --connections 1")]),
         loads(3, &[(cpu("put, three members", 0.2, 0.1), &format!("put {CROWD}"))]),
@@ -99,7 +113,6 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
             ],
         )
         .turns(many_turns),
-        loads(1, &[(cpu("Kubernetes' mix", 0.3, 0.15), "mix --val-size 1024 --connections 16")]),
         workload(
             Kind::Tls { is_grpc_only: false, total: keys / 5 },
             &[cpu("put, TLS", 0.15, 0.12), cpu("point read, TLS", 0.1, 0.07)],
@@ -151,19 +164,22 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
             ],
         ),
         workload(Kind::BusiestThread, &[cpu("put, busiest thread", 0.04, 0.015)]),
-        workload(
-            Kind::Kubernetes { nodes: keys },
-            &[
-                cpu("Kubernetes, 100,000 nodes", 0.25, 0.1),
-                other("Kubernetes, 100,000 nodes: p99", "ms", 0.5, 0.2),
-            ],
-        ),
     ]
 }
 
 impl Workload {
     fn turns(self, turns: usize) -> Self {
         Self { turns, ..self }
+    }
+
+    /// Whether `--only` with this text selects it.
+    pub(super) fn is_named(&self, part: &str) -> bool {
+        let former = if self.needs_pods() { &FORMER_NAMES_OF_PODS[..] } else { &[] };
+        self.targets.iter().map(|it| &it.name).chain(former).any(|name| name.contains(part))
+    }
+
+    pub(super) fn needs_pods(&self) -> bool {
+        matches!(self.kind, Kind::Pods { .. })
     }
 
     pub(super) fn needs_go(&self) -> bool {
@@ -198,18 +214,14 @@ impl Workload {
                 vec![busiest_thread::run(&clusters, &puts, self.turns, driver, notes).await?]
             }
             Kind::BytesRead { mib } => bytes_read::run(programs[0], *mib, driver).await?,
-            Kind::Kubernetes { nodes } => {
-                kubernetes::run(programs, *nodes, 2 * self.seconds, driver, notes).await?
+            Kind::Pods { pods } => {
+                let one =
+                    async |program| pods::run(program, *pods, 2 * period, driver, notes).await;
+                return one_after_the_other(programs, round, one).await;
             }
             Kind::ManyKeys { keys } => {
-                let mut measures = [Vec::new(), Vec::new()];
-                // The order alternates, so that neither server always finds the warmer disk.
-                for side in [round % 2, 1 - round % 2] {
-                    let measured = run.many_keys(programs[side], *keys).await;
-                    measures[side] =
-                        measured.with_context(|| format!("on {}", programs[side].title()))?;
-                }
-                return Ok(measures);
+                let one = async |program| run.many_keys(program, *keys).await;
+                return one_after_the_other(programs, round, one).await;
             }
         };
         Ok([0, 1].map(|side| rows.iter().map(|row| row[side]).collect()))
@@ -300,6 +312,20 @@ impl Run<'_> {
         }
         Ok(Measure::median_turn(turns))
     }
+}
+
+/// The order alternates between rounds, so that neither server always finds the warmer disk.
+async fn one_after_the_other<'a>(
+    programs: [&'a Program; 2],
+    round: usize,
+    mut measure: impl AsyncFnMut(&'a Program) -> anyhow::Result<Vec<Measure>>,
+) -> anyhow::Result<[Vec<Measure>; 2]> {
+    let mut measures = [Vec::new(), Vec::new()];
+    for side in [round % 2, 1 - round % 2] {
+        let measured = measure(programs[side]).await;
+        measures[side] = measured.with_context(|| format!("on {}", programs[side].title()))?;
+    }
+    Ok(measures)
 }
 
 async fn start_both(programs: [&Program; 2], members: usize) -> anyhow::Result<[Cluster; 2]> {
