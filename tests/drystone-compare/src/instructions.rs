@@ -5,6 +5,7 @@
 
 use super::driver::{Driver, RUN_MAX, output};
 use super::launch;
+use super::usage::settle;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb::{CompactionRequest, StatusRequest};
 use drystone_cluster::{Cluster, Limits, Program, Stop};
@@ -154,6 +155,7 @@ async fn count(
     launch.limits = Limits { start: RUN_MAX, call: RUN_MAX, command: RUN_MAX, stop: RUN_MAX };
     let mut cluster = Cluster::start(program, &launch).await?;
     run_load(&cluster, driver, fill).await?;
+    settle(&cluster).await?;
     let member = cluster.member_mut(0);
     member.replace(&counted, member.data_dir().to_owned());
     member.restart(Stop::Terminate).await?;
@@ -169,6 +171,8 @@ async fn count(
         }
         None => {}
     }
+    // A stop would cut the background work off, at a point that depends on the machine.
+    settle(&cluster).await?;
     cluster.member_mut(0).stop(Stop::Terminate).await?;
     let counts = fs::read_to_string(counts).context("valgrind wrote no counts")?;
     let summary = counts.lines().find_map(|line| line.strip_prefix("summary:"));
