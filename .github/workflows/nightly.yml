@@ -100,6 +100,54 @@ jobs:
       - if: failure()
         run: sudo sh -c 'tail -n 50 /tmp/drystone-chart-*/*.log'
 
+  instructions:
+    runs-on: ubuntu-24.04
+    # The counts depend on the compilers and the C library: these are the ones they were recorded with.
+    container: rust:1.95-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - name: Cache RocksDB
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/drystone
+          key: instructions-${{ hashFiles('Cargo.lock') }}
+          restore-keys: instructions-
+      - run: apt-get update && apt-get install --yes --no-install-recommends libclang-dev valgrind
+      - run: cargo xtask bench --instructions check
+
+  kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    env:
+      KUBERNETES: 1.37.2
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: tests/drystone-cluster/go/go.mod
+          cache-dependency-path: tests/drystone-cluster/go/go.sum
+      - name: Cache etcd and Kubernetes
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/drystone
+          key: kubernetes-${{ env.KUBERNETES }}-${{ hashFiles('tests/drystone-cluster/go/*') }}
+      - name: Build the server, etcd and Kubernetes
+        run: |
+          rustup toolchain install 1.95 --profile minimal
+          cargo +1.95 build --locked --release --package drystone
+          etcd=$(tests/drystone-cluster/go/build)
+          kubernetes=~/.cache/drystone/kubernetes
+          [ -x "$kubernetes/kube-controller-manager" ] || tests/drystone-cluster/go/build-kubernetes \
+            "$KUBERNETES" "$kubernetes" kube-apiserver kube-controller-manager
+          printf '%s\n' "$PWD/target/release" "$etcd" "$kubernetes" >> "$GITHUB_PATH"
+      - name: Migrate under load, and list through RangeStream
+        run: go run -C tests/drystone-cluster/go ./kubernetes -range-stream
+      - name: Revert the deletion of a namespace
+        run: go run -C tests/drystone-cluster/go ./undo -only revert
+      - if: failure()
+        run: tail -n 50 /tmp/drystone-{kubernetes,undo}-*/*.log
+
   advisories:
     runs-on: ubuntu-24.04
     steps:

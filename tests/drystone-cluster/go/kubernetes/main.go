@@ -23,6 +23,7 @@ var (
 	storeMiB = flag.Int("store-mib", 32, "MiB of values in the store")
 	keepLogs = flag.Bool("keep-logs", false, "keep the logs after a success too")
 	mlock    = flag.Bool("etcd-mlock", false, "run etcd with --memory-mlock, for a machine that evicts its page cache")
+	streams  = flag.Bool("range-stream", false, "check that the API server lists through RangeStream; needs 1.37 or later")
 
 	api       = kube.Server{Port: 31100}
 	steps     []step
@@ -69,10 +70,11 @@ func run() {
 
 	begin("start Kubernetes")
 	cluster.clientsBegan = time.Now()
-	server := process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+	flags := append(must(api.Prepare()),
 		"--etcd-servers="+strings.Join(endpoints(), ","), "--etcd-compaction-interval=1m",
 		"--event-ttl="+eventTTL.String(), "--advertise-address=127.0.0.1",
-		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
+		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")
+	server := process.Start("kube-apiserver", "kube-apiserver", flags...)
 	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
 	controllers := process.Start("kube-controller-manager", "kube-controller-manager",
 		"--kubeconfig="+kube.Config, "--leader-elect", "--secure-port=0",
@@ -82,7 +84,7 @@ func run() {
 	begin("load on etcd")
 	load := startLoad(store)
 	time.Sleep(10 * time.Second)
-	attempt(func() { migrate(cluster) })
+	attempt(func() { migrate(cluster, flags) })
 
 	begin("final checks")
 	load.stop()
@@ -95,7 +97,7 @@ func run() {
 	cluster.checkHashes(revision)
 }
 
-func migrate(c *cluster) {
+func migrate(c *cluster, apiFlags []string) {
 	c.migrateCheck()
 	begin("snapshot save")
 	must(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").clientURL()))
@@ -106,6 +108,9 @@ func migrate(c *cluster) {
 	must(ctl("migrate", "finish", "--endpoints", c.members[0].clientURL()))
 	expect(!c.settle().IsOpen, "the cluster is still open")
 	time.Sleep(10 * time.Second)
+	if *streams {
+		checkRangeStream(apiFlags)
+	}
 
 	begin("migrate reopen")
 	minor := regexp.MustCompile(`3\.\d+`).Find(must(process.Output("etcd", "--version")))

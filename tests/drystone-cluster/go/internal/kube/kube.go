@@ -81,6 +81,17 @@ func (s Server) Watch(path string, version int64) (io.ReadCloser, error) {
 	return s.open("GET", fmt.Sprint(path, "?watch=1&timeoutSeconds=86400&resourceVersion=", version), "", 0)
 }
 
+// Metrics returns the server's metrics in Prometheus' text format.
+func (s Server) Metrics() (string, error) {
+	response, err := s.open("GET", "/metrics", "", 30*time.Second)
+	if err != nil {
+		return "", err
+	}
+	defer response.Close()
+	text, err := io.ReadAll(response)
+	return string(text), err
+}
+
 // Call decodes the response into answer, unless that is nil. A relative path is in the default namespace.
 func (s Server) Call(method, path, body string, answer any) error {
 	response, err := s.open(method, path, body, 30*time.Second)
