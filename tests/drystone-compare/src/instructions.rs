@@ -3,7 +3,7 @@
 //! Each load has one client, so that the sizes of batches do not depend on the speed of the machine.
 //! The kernel's work and cache misses are not counted.
 
-use super::driver::{Driver, RUN_MAX, output};
+use super::driver::{Driver, Measure, RUN_MAX, output};
 use super::launch;
 use super::usage::settle;
 use anyhow::{Context as _, ensure};
@@ -57,6 +57,11 @@ const STORES: [Store; 2] = [
         ],
     },
 ];
+
+/// Under valgrind on a busy machine, requests must neither time out nor be logged as slow. The time
+/// limit of a request follows from the election timeout.
+const FLAGS: [&str; 3] =
+    ["--log-level=error", "--heartbeat-interval=1000", "--election-timeout=20000"];
 
 /// Runs `server` in its folder under valgrind, which writes `counts` there.
 const SCRIPT: &str = "#!/bin/sh\nhere=$(dirname \"$0\")\nexec valgrind --tool=cachegrind \
@@ -152,6 +157,7 @@ async fn count(
     // These are the counts of `--version`.
     fs::remove_file(&counts)?;
     let mut launch = launch(1);
+    launch.flags.extend(FLAGS.map(str::to_owned));
     launch.limits = Limits { start: RUN_MAX, call: RUN_MAX, command: RUN_MAX, stop: RUN_MAX };
     let mut cluster = Cluster::start(program, &launch).await?;
     run_load(&cluster, driver, fill).await?;
@@ -180,7 +186,9 @@ async fn count(
 }
 
 async fn run_load(cluster: &Cluster, driver: &Driver, args: &str) -> anyhow::Result<()> {
-    let measure = driver.measure(cluster, &format!("{args} --clients 1 --connections 1")).await?;
-    ensure!(measure.errors == 0.0, "{args}: {} requests failed", measure.errors);
+    let args = format!("{args} --clients 1 --connections 1");
+    let report = driver.report(&cluster.endpoints(), &args, RUN_MAX).await?;
+    let measure = Measure::read(&report, 0)?;
+    ensure!(measure.errors == 0.0, "{args}: requests failed: {}", report["error_texts"]);
     Ok(())
 }
