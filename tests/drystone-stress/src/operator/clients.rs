@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 /// Limit on one call.
-const CALL_MAX: Duration = Duration::from_secs(5);
+pub(super) const CALL_MAX: Duration = Duration::from_secs(5);
 /// Pause between two reads of a member.
 const READ_PAUSE: Duration = Duration::from_secs(1);
 /// Pause after a write that failed.

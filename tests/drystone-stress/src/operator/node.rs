@@ -20,7 +20,7 @@ pub(super) enum Data {
     Repairable,
     /// It has other damage, or the directory is empty or old. The member may stay down.
     Harmed,
-    /// The directory comes from a backup.
+    /// The directory comes from a backup, or is an old copy as those of a majority.
     Restored,
 }
 

@@ -99,6 +99,8 @@ pub(super) enum Step {
     CopyDirectory(Who),
     /// Replaces the data directory by the copy.
     PutCopyBack(Who),
+    /// Starts all other members from old copies, and this one after they have taken a request.
+    ForkByCopies(Who),
     /// Replaces the data directory by one of another cluster.
     ForeignDirectory(Who),
     /// Restores so many members, from this one on, while the others run.
@@ -134,6 +136,7 @@ impl Step {
             | Step::Wipe(who)
             | Step::CopyDirectory(who)
             | Step::PutCopyBack(who)
+            | Step::ForkByCopies(who)
             | Step::ForeignDirectory(who)
             | Step::RestoreSome(who, ..) => Some(who),
         }
@@ -306,6 +309,7 @@ impl Draw {
             (vec![Step::Damage(who, self.damage())], 14),
             (vec![Step::Wipe(who)], others),
             (vec![Step::CopyDirectory(member), age, Step::PutCopyBack(member)], others),
+            (vec![Step::ForkByCopies(who)], others),
             (vec![Step::ForeignDirectory(who)], others),
             (vec![Step::RestoreSome(who, restored, self.source())], 4 * others),
         ];

@@ -4,6 +4,7 @@
 //! makes a member forget entries is done only when all others are intact and have those entries, and is
 //! left out otherwise. Damage that a checksum shows, and restores, need no such care.
 
+use super::clients::CALL_MAX;
 use super::cluster::Operator;
 use super::files;
 use super::node::{Data, MissingFile};
@@ -86,6 +87,7 @@ impl Operator {
             Step::Wipe(_) => self.roll_back(n, Operator::wipe).await,
             Step::CopyDirectory(_) => self.copy_directory(n).await,
             Step::PutCopyBack(_) => self.roll_back(n, Operator::put_copy_back).await,
+            Step::ForkByCopies(_) => self.fork_by_copies(n).await,
             Step::ForeignDirectory(_) => self.foreign_directory(n).await,
             Step::RestoreSome(_, count, source) => self.restore_some(n, count, source).await,
             Step::Drill(time) => self.drill(time).await,
@@ -101,6 +103,7 @@ impl Operator {
                 Some("there is no etcd")
             }
             Step::Replace(_) if is_alone => Some("there is no other member"),
+            Step::ForkByCopies(_) if self.intact() != self.members() => Some("a member is harmed"),
             Step::Damage(..) | Step::Wipe(_) | Step::CopyDirectory(_) | Step::PutCopyBack(_)
                 if self.nodes[n].data != Data::Intact =>
             {
@@ -263,6 +266,33 @@ impl Operator {
     pub(super) fn put_copy_back(&mut self, n: usize) -> anyhow::Result<()> {
         self.harm(n, Data::Harmed);
         files::replace(&self.nodes[n].beside("copy"), &self.nodes[n].data_dir())
+    }
+
+    async fn fork_by_copies(&mut self, current: usize) -> anyhow::Result<()> {
+        let copied = self.others(current);
+        for n in self.members() {
+            self.resume(n).await?;
+        }
+        for n in &copied {
+            self.copy_directory(*n).await?;
+        }
+        let write =
+            async |it: &mut Operator| it.clients.write(current, &it.clients.of(current)).await;
+        self.until("a write that the copies lack", write).await?;
+        self.nodes[current].stop(Stop::Terminate).await?;
+        self.kill_at_once(&copied).await?;
+        for n in &copied {
+            self.put_copy_back(*n)?;
+            self.harm(*n, Data::Restored);
+        }
+        // The ledger has one history, so none of its writes may reach the copies. They get a lease.
+        self.wait(CALL_MAX).await?;
+        copied.iter().try_for_each(|n| self.start(*n))?;
+        let request = pb::LeaseGrantRequest { ttl: 60, id: 0 };
+        let grant =
+            async |it: &mut Operator| Ok(it.clients.of(copied[0]).lease_grant(request).await?);
+        self.until("a lease from the copies", grant).await?;
+        self.start(current)
     }
 
     async fn foreign_directory(&mut self, n: usize) -> anyhow::Result<()> {

@@ -21,5 +21,5 @@ fn plans_have_every_step_and_every_fault_of_every_file_and_end_with_a_recovery()
             }
         }
     }
-    assert_eq!((steps.len(), damages.len()), (22, 5 * 4));
+    assert_eq!((steps.len(), damages.len()), (23, 5 * 4));
 }
