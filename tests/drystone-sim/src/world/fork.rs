@@ -5,7 +5,7 @@
 //! and must never report a fork.
 
 use super::World;
-use crate::host::Fork;
+use crate::host::{Fork, Process};
 use drystone_member::Work;
 use drystone_member::health::CommittedTerms;
 use drystone_raft::Replica;
@@ -43,22 +43,12 @@ impl World {
     /// Raft has handed out `work` to be applied.
     pub(super) fn note_committed(&mut self, m: usize, work: &Work) {
         let Some(process) = &mut self.hosts[m].process else { return };
-        process.terms.add_work(work);
-        let passed = match work {
-            Work::Entries(entries) => {
-                process.fork.take_if(|fork| entries.iter().any(|entry| entry.index == fork.last))
-            }
-            // It does not see the entries that a snapshot covers.
-            Work::Install { .. } => {
-                process.fork = None;
-                None
-            }
-        };
-        let own = self.terms_of(m);
-        if let Some(fork) = passed.filter(|fork| !own.contradicts(&fork.terms)) {
-            let text = format!("m{m} ({own}) and copies ({}) at {} us", fork.terms, self.now);
+        if let Some(text) = missed_fork(process, work) {
+            let text = format!("m{m} at {} us: {text}", self.now);
             self.checkers.add_violation("history", "a fork is found", text);
         }
+        process.terms.add_work(work);
+        let own = self.terms_of(m);
         for (n, host) in self.hosts.iter().enumerate().filter(|(_, host)| !host.is_retired) {
             if let Some(other) = host.process.as_ref().filter(|it| own.contradicts(&it.terms)) {
                 let text = format!("m{m} ({own}) and m{n} ({}) at {} us", other.terms, self.now);
@@ -66,4 +56,18 @@ impl World {
             }
         }
     }
+}
+
+/// Compares at the last entry of the fork, if `work` has that. The rest of it may span more terms than are kept.
+fn missed_fork(process: &mut Process, work: &Work) -> Option<String> {
+    let fork = process.fork.take()?;
+    // The member does not see the entries that a snapshot covers.
+    let Work::Entries(entries) = work else { return None };
+    let Some(end) = entries.iter().position(|entry| entry.index == fork.last) else {
+        process.fork = Some(fork);
+        return None;
+    };
+    let mut own = process.terms.clone();
+    own.add_work(&Work::Entries(entries[..=end].to_vec()));
+    (!own.contradicts(&fork.terms)).then(|| format!("it has {own}, and the copies {}", fork.terms))
 }
