@@ -10,6 +10,7 @@
 //! member/repairing.json         mark of a repair that is moving files
 //! member/incomplete.json        mark of a repaired member that has not caught up
 //! member/damaged/               the stores before the last repair; its log is in wal/damaged/
+//! member/replaced-<id>/         a store that --auto-join has kept, as a data directory
 //! member/unfinished             source of a restore or an import that has not ended
 //! member/wal/                   the log
 //! member/store/CURRENT          name of the store in use

@@ -92,6 +92,20 @@ impl Layout {
         entries.any(|entry| entry.path().is_dir() && self.has_store(&entry.path()))
     }
 
+    /// Moves the stores into a data directory of their own, which nothing removes, and returns that.
+    #[doc(hidden)]
+    pub fn keep_stores(&self, owner: Identity) -> anyhow::Result<PathBuf> {
+        let dir = self.member.join(format!("replaced-{}", owner.member));
+        let kept = Layout::new(&dir, None);
+        let shown = dir.display();
+        anyhow::ensure!(!kept.has_any_store(), "{shown} has an earlier store: move it away");
+        FsDisk.create_dir_all(kept.member()).with_context(|| format!("cannot create {shown}"))?;
+        kept.set_identity(owner, Origin::Unknown)?;
+        move_folder(&self.stores(), &kept.stores())
+            .with_context(|| format!("cannot move the store to {shown}"))?;
+        Ok(dir)
+    }
+
     /// Removes what an earlier repair has moved away, and decides for [`Layout::finish_repair`], durably.
     pub fn begin_repair(&self, repairs: &[u64]) -> anyhow::Result<()> {
         for folder in self.damaged() {

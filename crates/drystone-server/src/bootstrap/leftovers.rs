@@ -1,8 +1,9 @@
-//! Whether `--auto-join` may remove what is left of a member's data.
+//! What `--auto-join` does with the rest of a member's data.
 //!
 //! A cluster that was founded or restored again, or started from old copies, has this member's ids and may
-//! list it as started. What is left here may then be the only copy of the earlier data. So it is removed
-//! only after a member that commits entries has shown the same history.
+//! list it as started. What is left here may then be the only copy of the earlier data. So a store is removed
+//! only after a member that commits entries has shown the same history. Some clusters cannot show that, such
+//! as one that is open to etcd. Then the member returns, and its store is kept beside the new one.
 
 use crate::bootstrap::join::other_urls;
 use crate::bootstrap::lost::commands;
@@ -18,38 +19,50 @@ use drystone_wal::Identity;
 use futures::future::join_all;
 use std::time::{Duration, Instant};
 
+/// For how long the others are asked. They may be electing a leader.
+const WAIT_MAX: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Asks the others until the time `until`. Changes no file.
+/// What is known about the history of the data that is left.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Leftovers {
+    OfSameHistory,
+    NotCompared,
+}
+
+/// Compares the history of the data of `owner` with that of the others. Changes no file.
 ///
 /// # Errors
-/// The data of `owner` must stay; why, and what to do.
-pub(super) async fn check(
+/// They differ, so the member must not return; and what to do.
+pub(super) async fn compare(
     fetch: &Fetch,
     config: &Config,
     layout: &Layout,
     owner: Identity,
-    until: Instant,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Leftovers> {
     let history = layout.history(owner);
-    let verdict = if history != HistoryId::NONE {
-        let proofs = await_proofs(fetch, config, owner.cluster, until).await;
-        compare(history, &layout.committed_terms(history), &proofs)
-    } else if layout.has_any_store() && layout.rejoining()?.is_none() {
-        Err(Obstacle::UnknownHistory)
-    } else {
-        // No data can be restored from a log alone. A member that was rejoining has only a copy.
-        Ok(())
-    };
-    let reason = match verdict {
-        Ok(()) => return Ok(()),
-        Err(Obstacle::Forked) => FORKED,
-        Err(Obstacle::OtherHistory) => "the other members were restored or founded again",
-        Err(Obstacle::NoCommit) => {
-            "no other member has shown its history. That needs a quorum, and a cluster that is \
-             upgraded and not open to etcd"
+    if history == HistoryId::NONE {
+        return Ok(Leftovers::NotCompared);
+    }
+    let terms = layout.committed_terms(history);
+    let mut leftovers = Leftovers::NotCompared;
+    for proof in await_proofs(fetch, config, owner.cluster).await {
+        let peer_terms = CommittedTerms::parse(&proof.terms);
+        let verdict =
+            check_same_history((history, &terms), (HistoryId(proof.history), &peer_terms));
+        match verdict {
+            Ok(()) => leftovers = Leftovers::OfSameHistory,
+            Err(Obstacle::UnknownHistory) => {}
+            Err(obstacle) => return refuse(obstacle, config, owner),
         }
-        Err(_) => "this member or the cluster has no history id, so they cannot be compared",
+    }
+    Ok(leftovers)
+}
+
+fn refuse(obstacle: Obstacle, config: &Config, owner: Identity) -> anyhow::Result<Leftovers> {
+    let reason = match obstacle {
+        Obstacle::Forked => FORKED,
+        _ => "the other members were restored or founded again",
     };
     bail!(
         "a part of this member's data is missing, and --auto-join keeps the rest, which may be the only \
@@ -60,41 +73,29 @@ pub(super) async fn check(
     )
 }
 
-fn compare(
-    history: HistoryId,
-    terms: &CommittedTerms,
-    proofs: &[CommitProof],
-) -> Result<(), Obstacle> {
-    if proofs.is_empty() {
-        return Err(Obstacle::NoCommit);
-    }
-    proofs.iter().try_for_each(|proof| {
-        let peer_terms = CommittedTerms::parse(&proof.terms);
-        check_same_history((history, terms), (HistoryId(proof.history), &peer_terms))
-    })
-}
-
 /// Empty if no member has given a proof in time.
-async fn await_proofs(
-    fetch: &Fetch,
-    config: &Config,
-    cluster: ClusterId,
-    until: Instant,
-) -> Vec<CommitProof> {
+async fn await_proofs(fetch: &Fetch, config: &Config, cluster: ClusterId) -> Vec<CommitProof> {
     let urls = other_urls(config);
-    let mut is_logged = false;
+    let until = Instant::now() + WAIT_MAX;
     loop {
         let answers = join_all(urls.iter().map(|url| fetch.prove_commit(url, cluster))).await;
         let proofs: Vec<_> = answers.into_iter().flatten().collect();
         if !proofs.is_empty() || Instant::now() >= until {
             return proofs;
         }
-        if !std::mem::replace(&mut is_logged, true) {
-            tracing::warn!(
-                "this member keeps what is left of its data until another one has shown the same \
-                 history. That needs a quorum, and a cluster that is upgraded and not open to etcd"
-            );
-        }
         tokio::time::sleep(PAUSE).await;
     }
+}
+
+/// Moves the store of `owner`, if it has one, to where the new member does not remove it.
+pub(super) fn keep_store(layout: &Layout, owner: Identity) -> anyhow::Result<()> {
+    if layout.has_any_store() {
+        let kept = layout.keep_stores(owner)?;
+        tracing::warn!(
+            kept = %kept.display(),
+            "kept the old store of this member, because its history could not be compared with the \
+             cluster's. `drystone utl export --data-dir` reads it. Remove it if the cluster has your data"
+        );
+    }
+    Ok(())
 }

@@ -4,7 +4,7 @@
 //! Its progress is written to the data directory before each step, so that it continues after a
 //! crash:
 //!
-//! 1. It asks the running members for its old entry, and checks that they have the history of any data that
+//! 1. It asks the running members for its old entry, and compares their history with that of any data that
 //!    is left. It creates a new id, and writes both ids down ([`Stage::Replacing`]).
 //! 2. It asks the leader to replace the old entry by a learner with the new id. This is idempotent.
 //! 3. It writes down that it starts under the new id ([`Stage::Learning`]), and creates its log. If
@@ -12,7 +12,7 @@
 //! 4. It runs, catches up, and asks to be promoted until it is a voter. Then the note is removed.
 
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
-use crate::bootstrap::leftovers;
+use crate::bootstrap::leftovers::{self, Leftovers};
 use crate::bootstrap::lost::{lost_its_data, was_started};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
@@ -110,9 +110,10 @@ pub(crate) async fn rejoin(
             crate::bootstrap::lost::commands(note.old, config)
         );
     }
-    if let Some(owner) = ran_as {
-        leftovers::check(&fetch, config, layout, owner, until).await?;
-    }
+    let leftovers = match ran_as {
+        Some(owner) => Some((owner, leftovers::compare(&fetch, config, layout, owner).await?)),
+        None => None,
+    };
     layout.create()?;
     layout.set_rejoining(&note)?;
     tracing::warn!(
@@ -121,6 +122,9 @@ pub(crate) async fn rejoin(
         "this member lost its data: rejoining the cluster as a new member"
     );
     let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
+    if let Some((owner, Leftovers::NotCompared)) = leftovers {
+        leftovers::keep_store(layout, owner)?;
+    }
     layout.set_rejoining(&Note { stage: Stage::Learning, ..note })?;
     Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new, &programs)))
 }

@@ -71,7 +71,6 @@ fn members_come_and_go(mut site: Site) {
     has_old_key(&site, 2);
 
     for (n, lost) in [(1, "m1/member/store"), (2, "m2/member/wal"), (0, "m0")] {
-        site.wait_for_history_id(n);
         site.kill(n);
         site.remove(lost);
         site.start(n, ALL, &["--auto-join"]);
@@ -241,6 +240,7 @@ fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
     ALL.iter().for_each(|n| site.remove(&format!("m{n}")));
     ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
     site.ask(2, "get old");
+    ALL.iter().for_each(|n| site.wait_for_history_id(*n));
     site.kill(2);
     site.remove("m2");
     site.copy("first", "m2");
@@ -248,9 +248,24 @@ fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
     site.start(2, ALL, &["--auto-join"]);
     assert!(site.refusal(2).contains("restored or founded again"));
     std::fs::remove_file(site.path("m2/member/history.json")).unwrap();
+    let (old, _) = site.entry(0, 2).unwrap();
     site.start(2, ALL, &["--auto-join"]);
-    assert!(site.refusal(2).contains("has no history id"));
-    assert_eq!(site.exported_keys(2), "1");
+    assert_eq!(site.ask(2, "get old"), "");
+    assert_eq!(site.exported_keys(&format!("m2/member/replaced-{old}")), "1");
+}
+
+#[test]
+fn auto_join_removes_a_store_of_the_history_of_the_others() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    site.ask(2, "put old v");
+    site.wait_for_history_id(2);
+    let (old, _) = site.entry(0, 2).unwrap();
+    site.terminate(2);
+    site.remove("m2/member/wal");
+    site.start(2, ALL, &["--auto-join"]);
+    assert_eq!(site.ask(2, "get old"), "old\nv\n");
+    assert!(!site.path(&format!("m2/member/replaced-{old}")).exists());
 }
 
 #[test]

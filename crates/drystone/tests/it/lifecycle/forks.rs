@@ -82,5 +82,5 @@ fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies
     site.remove("m2/member/wal");
     site.start(2, ALL, &["--auto-join"]);
     assert!(site.refusal(2).contains(FORKED));
-    assert_eq!(site.exported_keys(2), "2");
+    assert_eq!(site.exported_keys("m2"), "2");
 }

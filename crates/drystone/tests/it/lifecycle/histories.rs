@@ -46,11 +46,11 @@ impl Site {
     /// Stops a member, and counts the keys in its data directory.
     pub(super) fn stored_keys(&mut self, n: usize) -> String {
         self.terminate(n);
-        self.exported_keys(n)
+        self.exported_keys(&format!("m{n}"))
     }
 
-    pub(super) fn exported_keys(&self, n: usize) -> String {
-        let (dir, file) = (self.text(&format!("m{n}")), self.text("exported.db"));
+    pub(super) fn exported_keys(&self, dir: &str) -> String {
+        let (dir, file) = (self.text(dir), self.text("exported.db"));
         run(&["utl", "export", "--data-dir", &dir, &file]).unwrap();
         let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
         status.lines().find_map(|line| line.strip_prefix("\"Keys\" : ")).unwrap().to_owned()
