@@ -52,6 +52,10 @@ pub struct Knobs {
     pub delete_bytes_max: usize,
     pub compaction_batch_revisions: usize,
     pub compaction_sleep_ms: u64,
+    /// No compaction takes a step until the faults end, as while a purge waits for a slow disk.
+    pub are_sweeps_held: bool,
+    /// Bytes of the next segment that an idle log prepares at a time. Some must be left half prepared.
+    pub wal_prepare_bytes: u64,
     // Leases.
     pub ttl_seconds_min: i64,
     pub expiry_retry_ms: u64,
@@ -234,6 +238,9 @@ impl Knobs {
             incidents: rng.pick(&[0, 0, 1, 3]),
             quiet_end: rng.percent(40),
             delete_bytes_max: rng.pick(&[0, 1 << 10, 4 << 10, 128 << 20]),
+            // Rare, and by the seed's number, so that these runs are easy to pick.
+            are_sweeps_held: seed % 50 == 1,
+            wal_prepare_bytes: if seed % 50 == 2 { 64 } else { 16 << 10 },
         }
     }
 
@@ -282,6 +289,8 @@ impl Default for Knobs {
             delete_bytes_max: 128 << 20,
             compaction_batch_revisions: 1_000,
             compaction_sleep_ms: 10,
+            are_sweeps_held: false,
+            wal_prepare_bytes: 16 << 10,
             ttl_seconds_min: drystone_judge::TTL_SECONDS_MIN,
             spread_leases_min: 1_000,
             expiry_retry_ms: 3_000,

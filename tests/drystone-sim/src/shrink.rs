@@ -199,6 +199,8 @@ fn usual_groups() -> [fn(&mut Knobs, &Knobs); 5] {
             knobs.delete_bytes_max = usual.delete_bytes_max;
             knobs.compaction_batch_revisions = usual.compaction_batch_revisions;
             knobs.compaction_sleep_ms = usual.compaction_sleep_ms;
+            knobs.are_sweeps_held = usual.are_sweeps_held;
+            knobs.wal_prepare_bytes = usual.wal_prepare_bytes;
             knobs.flush_entries = usual.flush_entries;
             knobs.flush_bytes = usual.flush_bytes;
             knobs.catchup_entries = usual.catchup_entries;

@@ -12,6 +12,10 @@ use drystone_member::drive::{AppliedBatch, ApplyAnswer, ApplyDriver, ApplyStep, 
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, LogIndex, MemberId, RevisionEvents};
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How often a member looks at a compaction that is held.
+const HELD_SWEEP_PAUSE: Duration = Duration::from_millis(10);
 
 impl ApplyDriver<ByNumber> for Driver<'_> {
     fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
@@ -127,9 +131,15 @@ impl World {
             return self.wake(m, Actor::Apply);
         }
         self.lead_leases(m);
-        self.sweep(m);
+        let is_sweep_held = self.knobs.are_sweeps_held && !self.settle.has_begun();
+        if !is_sweep_held {
+            self.sweep(m);
+        }
         let Some(process) = &self.hosts[m].process else { return };
-        let wait = process.apply.wait(clock);
+        let mut wait = process.apply.wait(clock);
+        if is_sweep_held {
+            wait = wait.max(HELD_SWEEP_PAUSE);
+        }
         if !process.apply_inputs.is_empty() {
             self.wake(m, Actor::Apply);
         }

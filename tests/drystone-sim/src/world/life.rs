@@ -30,9 +30,6 @@ use std::time::Duration;
 
 /// Where every member keeps its log.
 pub(super) const LOG_DIR: &str = "/wal";
-/// Bytes of the next segment that an idle log prepares at a time: segments are small here, and some
-/// must be left half prepared.
-const PREPARE_BYTES: u64 = 16 << 10;
 
 impl Host {
     fn new(id: MemberId, address: u16, clock: Clock) -> Self {
@@ -349,7 +346,7 @@ impl World {
     fn log_config(&self) -> LogLoopConfig {
         LogLoopConfig {
             batch_bytes_max: self.knobs.log_batch_bytes_max,
-            prepare_bytes: PREPARE_BYTES,
+            prepare_bytes: self.knobs.wal_prepare_bytes,
         }
     }
 
