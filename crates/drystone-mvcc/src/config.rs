@@ -13,10 +13,13 @@ pub struct Config {
     /// The size of a stored block of records without their values. Tests make it small.
     pub summary_block_bytes: usize,
     /// When the deletes since the last [`Store::publish`](crate::Store::publish) hold about so much memory,
-    /// their records go to the backend ahead of their batch. That `publish` then returns no events of these
-    /// revisions: they are read with [`Snapshot::changes`](crate::Snapshot::changes). No limit by default.
+    /// their records go to the backend ahead of their batch. No limit by default.
     #[doc(hidden)]
     pub delete_bytes_max: usize,
+    /// If their events then have more than so many bytes, that `publish` returns none up to their revision.
+    /// They are read with [`Snapshot::changes`](crate::Snapshot::changes).
+    #[doc(hidden)]
+    pub delete_event_bytes_max: usize,
 }
 
 impl Default for Config {
@@ -26,6 +29,7 @@ impl Default for Config {
             count_log_bytes: 8 << 20,
             summary_block_bytes: 4 << 10,
             delete_bytes_max: usize::MAX,
+            delete_event_bytes_max: 0,
         }
     }
 }
@@ -36,6 +40,14 @@ impl Config {
     #[must_use]
     pub fn with_delete_bytes_max(mut self, bytes: usize) -> Self {
         self.delete_bytes_max = bytes;
+        self
+    }
+
+    /// This config with another bound on the events of deletes that are written in parts.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_delete_event_bytes_max(mut self, bytes: usize) -> Self {
+        self.delete_event_bytes_max = bytes;
         self
     }
 

@@ -71,8 +71,7 @@ pub struct Store {
     pub(crate) digest: u64,
     /// Since the store was opened.
     pub(crate) records_written: u64,
-    /// [`Config::delete_bytes_max`].
-    pub(crate) delete_bytes_max: usize,
+    pub(crate) config: Config,
 }
 
 /// Changes that readers do not see yet.
@@ -90,6 +89,8 @@ pub(crate) struct Staged {
     pub(crate) marks: Vec<DigestMark>,
     /// About the memory that deletes hold here and in the batch.
     pub(crate) delete_bytes: usize,
+    /// Bytes of their events.
+    pub(crate) delete_event_bytes: usize,
     /// True when there is anything to publish.
     pub(crate) any: bool,
 }
@@ -223,6 +224,7 @@ impl Store {
             return Vec::new();
         }
         staged.delete_bytes = 0;
+        staged.delete_event_bytes = 0;
         let cache = &self.shared.cache;
         for (revision, pair) in staged.pairs.drain(..) {
             cache.insert(revision, pair);

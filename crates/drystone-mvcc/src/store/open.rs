@@ -48,7 +48,7 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         live_bytes,
         digest: 0,
         records_written: 0,
-        delete_bytes_max: config.delete_bytes_max,
+        config,
     })
 }
 

@@ -23,6 +23,8 @@ const LOOKED_UP_BYTES_MAX: usize = 64 << 10;
 /// Until its batch is written, a delete holds so many copies of its key, and so many other bytes.
 const COPIES_PER_DELETE: usize = 6;
 const BYTES_PER_DELETE: usize = 500;
+/// Its event counts as its key twice and so many bytes, which is no more than in the queue to the watchers.
+const BYTES_PER_EVENT: usize = 64;
 
 /// Changes that share one main revision.
 #[derive(Debug)]
@@ -210,7 +212,8 @@ impl<'s> Change<'s> {
         staged.deltas.push(delta(next.main, false, key));
         self.store.tree.set(key, |before| Entry::delete(before, next.main, next.sub));
         self.store.staged.delete_bytes += COPIES_PER_DELETE * key.len() + BYTES_PER_DELETE;
-        if self.store.staged.delete_bytes > self.store.delete_bytes_max {
+        self.store.staged.delete_event_bytes += 2 * key.len() + BYTES_PER_EVENT;
+        if self.store.staged.delete_bytes > self.store.config.delete_bytes_max {
             self.release_memory();
         }
         true
@@ -220,7 +223,7 @@ impl<'s> Change<'s> {
     /// that ran out of memory for it would do so again at each start, as would all others.
     fn release_memory(&mut self) {
         mark!("mvcc.delete_written_in_parts");
-        let Store { shared, staged, .. } = &mut *self.store;
+        let Store { shared, staged, config, .. } = &mut *self.store;
         staged.delete_bytes = 0;
         // With all blocks of summaries so far, because readers take them for complete up to the last.
         let first_block = Revision::default().to_key(false);
@@ -233,9 +236,12 @@ impl<'s> Change<'s> {
         // A pair that is not published yet enters the cache later, and must still be marked then.
         let published = shared.published.load().revision;
         shared.cache.replaced(staged.replaced.extract_if(.., |(it, _)| it.main <= published));
-        // Watchers read whole revisions from the store when the published ones leave a gap.
-        staged.events = Vec::new();
-        self.events = mutant!("mvcc.large_delete_published_in_part").then(Vec::new);
+        // Watchers read whole revisions from the store when the published ones leave a gap. A compaction
+        // that comes first cancels them, so the events are kept for as long as possible.
+        if staged.delete_event_bytes > config.delete_event_bytes_max {
+            staged.events = Vec::new();
+            self.events = mutant!("mvcc.large_delete_published_in_part").then(Vec::new);
+        }
     }
 
     fn record(&mut self, version: Version, key: &[u8], numbers: Numbers, value: Bytes) {

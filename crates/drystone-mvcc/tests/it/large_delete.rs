@@ -13,9 +13,12 @@ fn key(number: usize) -> Bytes {
     format!("k/{number:060}").into()
 }
 
-fn filled(delete_bytes_max: usize) -> Rig {
+fn small() -> Config {
+    Config::default().with_delete_bytes_max(64 << 10).with_delete_event_bytes_max(32 << 10)
+}
+
+fn filled(config: Config) -> Rig {
     let backend = MemBackend::new();
-    let config = Config::default().with_delete_bytes_max(delete_bytes_max);
     let store = Store::open(Arc::new(backend.clone()), config).unwrap();
     let mut rig = Rig { backend, store, index: 0 };
     let mut batch = Batch::new();
@@ -55,7 +58,7 @@ fn delete_all(way: usize, store: &mut Store, batch: &mut Batch) -> String {
 #[test]
 fn a_delete_in_parts_holds_little_and_ends_like_a_whole_one() {
     for way in 0..4 {
-        let (mut whole, mut in_parts) = (filled(usize::MAX), filled(64 << 10));
+        let (mut whole, mut in_parts) = (filled(Config::default()), filled(small()));
         let (mut whole_batch, mut rest) = (Batch::new(), Batch::new());
         let expected = delete_all(way, &mut whole.store, &mut whole_batch);
         assert!(delete_all(way, &mut in_parts.store, &mut rest) == expected, "{way}");
@@ -73,5 +76,18 @@ fn a_delete_in_parts_holds_little_and_ends_like_a_whole_one() {
             let hash = |rig: &Rig| rig.snapshot().hash_kv_as_written(0, &|| true).unwrap();
             assert_eq!(hash(rig), hash(&whole));
         }
+    }
+}
+
+#[test]
+fn a_delete_in_parts_publishes_its_events_as_long_as_they_fit() {
+    for way in 0..4 {
+        let [expected, events] = [Config::default(), small().with_delete_event_bytes_max(1 << 20)]
+            .map(|config| {
+                let (mut rig, mut batch) = (filled(config), Batch::new());
+                delete_all(way, &mut rig.store, &mut batch);
+                rig.commit(batch)
+            });
+        assert!(events == expected, "{way}");
     }
 }

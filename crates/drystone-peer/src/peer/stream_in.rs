@@ -1,5 +1,6 @@
 //! Incoming messages: this member opens the stream, and the peer sends messages on it.
 
+use super::deliver::NotDelivered;
 use super::{Peer, StreamKind};
 use crate::call::{Connection, empty, refusal};
 use crate::codec::{CodecError, FrameDecoder, Item, MsgAppDecoder};
@@ -123,7 +124,7 @@ impl Decoder {
     }
 }
 
-/// Reads until the peer closes the stream, which is no error.
+/// Reads until the peer closes the stream, or is found to have another history.
 async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<(), CallError> {
     let after = peer.shared.config.read_timeout;
     let mut decoder = Decoder::new(peer, kind);
@@ -146,18 +147,21 @@ async fn receive(peer: &Peer, kind: StreamKind, mut body: Incoming) -> Result<()
         peer.health.received(data.len());
         buf.extend_from_slice(&data);
         while let Some(item) = decoder.decode(&mut buf)? {
-            if let Item::Message(message) = item {
-                deliver(peer, message);
+            if let Item::Message(message) = item
+                && let Err(NotDelivered::OtherHistory) = deliver(peer, message)
+            {
+                // The peer may not have noticed. The next dial tells it this member's history as it is now.
+                return Ok(());
             }
         }
     }
 }
 
 /// A stream has no way to respond: a refused message is dropped and counted.
-fn deliver(peer: &Peer, message: Message) {
+fn deliver(peer: &Peer, message: Message) -> Result<(), NotDelivered> {
     let kind = message.kind;
-    if let Err(error) = super::deliver::deliver(&peer.shared, message) {
+    super::deliver::deliver(&peer.shared, message).inspect_err(|error| {
         peer.health.counters.received_failures.add(1);
         tracing::debug!(peer = %peer.id, ?kind, %error, "dropped a message of a peer");
-    }
+    })
 }

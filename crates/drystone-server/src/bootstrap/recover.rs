@@ -389,6 +389,8 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
             store: drystone_mvcc::Config::default()
                 .with_count_log_bytes(scaled(COUNT_LOG_BYTES))
                 .with_delete_bytes_max(scaled(DELETE_BYTES_MAX))
+                // The feed would drop more anyway.
+                .with_delete_event_bytes_max(scaled(crate::member::hub::FEED_BYTES_MAX))
                 .with_value_cache_bytes(config.value_cache_bytes),
             lease: drystone_lease::Config {
                 ttl_seconds_min: crate::member::settings::settings(config, level).ttl_seconds_min,

@@ -68,7 +68,7 @@ pub(crate) async fn rejoin(
     let cluster_info = match (note, ran_as) {
         (Some(_), _) => Some(await_cluster(&fetch, config, until).await?),
         // What is left shows that the cluster is not new, so there is nothing to wait for.
-        (None, Some(_)) => ask_others(&fetch.with_timeout(FIRST_ASK_TIMEOUT), config).await.cluster,
+        (None, Some(_)) => ask_others(&fetch, config).await.cluster,
         (None, None) => cluster_unless_new(&fetch.with_timeout(FIRST_ASK_TIMEOUT), config).await,
     };
     let Some(cluster_info) = cluster_info else { return Ok(None) };

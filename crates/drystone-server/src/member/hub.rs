@@ -47,7 +47,7 @@ const CATCH_UP_REVISIONS: usize = 8;
 const RESPONSE_BYTES_MAX: usize = 2_304 << 10;
 const _: () = assert!(RESPONSE_BYTES_MAX + drystone_api::limits::REQUEST_BYTES_MAX < 4 << 20);
 /// Bytes of events that may wait in the feed.
-const FEED_BYTES_MAX: usize = 64 << 20;
+pub(crate) const FEED_BYTES_MAX: usize = 64 << 20;
 /// Streams in the reply to [`Command::Lags`].
 const LAGS_MAX: usize = 100;
 

@@ -71,6 +71,15 @@ impl Proposer {
         }
     }
 
+    /// Waits until this member has removed all compacted revisions. That can take minutes, so there
+    /// is no timeout but the caller's.
+    pub(crate) async fn swept(&self, _: &Authority) -> Result<(), EtcdError> {
+        let (reply, swept) = oneshot::channel();
+        // If the thread has ended, the reply is dropped.
+        let _ = self.consensus.apply.send(ApplyInput::Swept(reply));
+        swept.await.map_err(|_| EtcdError::Stopped)
+    }
+
     /// Proposes a command and waits until this member has applied it.
     ///
     /// # Errors

@@ -131,7 +131,7 @@ pub(crate) fn run_flusher(consensus: &Consensus, requests: &Receiver<()>) {
 }
 
 /// Consensus learns of the flush at its next tick.
-pub(super) fn flush(cluster: &Cluster) {
+pub(crate) fn flush(cluster: &Cluster) {
     let backend = cluster.view().backend(&Authority::of_this_member()).clone();
     let durable = backend
         .flush()

@@ -7,7 +7,6 @@ pub(crate) mod wire;
 use crate::auth::access::{Authority, Caller, split};
 use crate::member::cluster::Cluster;
 use crate::member::etcd_checks::{check_compaction, check_txn};
-use crate::member::inputs::ApplyInput;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::observability::metrics::Kind;
@@ -29,7 +28,6 @@ use drystone_mvcc::{RangeQuery, Txn, validate};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
-use tokio::sync::oneshot;
 use tokio_stream::Stream;
 use tonic::{Request, Response, Status};
 
@@ -126,15 +124,6 @@ impl KvService {
         wrong: validate::InvalidRequest,
     ) -> Status {
         if self.proposer.has_room(write) { invalid(wrong) } else { EtcdError::NoSpace.into() }
-    }
-
-    /// Waits until this member has removed all compacted revisions. That can take minutes, so there
-    /// is no timeout but the caller's.
-    async fn swept(&self, _: &Authority) -> Result<(), EtcdError> {
-        let (reply, swept) = oneshot::channel();
-        // If the thread has ended, the reply is dropped.
-        let _ = self.proposer.consensus.apply.send(ApplyInput::Swept(reply));
-        swept.await.map_err(|_| EtcdError::Stopped)
     }
 
     pub(crate) async fn serve_put(
@@ -320,7 +309,7 @@ impl Kv for KvService {
         // As in etcd this also waits if the revision is compacted already: scripts that retry after
         // an error then return when the first compaction is done.
         if physical && matches!(answer, Ok(_) | Err(EtcdError::Compacted)) {
-            self.swept(&authority).await?;
+            self.proposer.swept(&authority).await?;
         }
         match answer? {
             Answer::Compaction(mut response) => {

@@ -90,19 +90,24 @@ impl MaintenanceService {
 
 /// Frees the space of deleted revisions, if there is much. The member serves meanwhile, and the work
 /// goes on if the caller gives up. As in etcd, it waits for a snapshot that is being downloaded.
-async fn defragment(cluster: &Cluster) -> anyhow::Result<()> {
+async fn defragment(proposer: &Proposer, authority: &Authority) -> Result<(), EtcdError> {
+    let cluster = &proposer.cluster;
     // Not held, because a snapshot of the leader may replace the store.
     let backend = || cluster.view().backend(&Authority::of_this_member()).clone();
     let (allocated_bytes, _) = cluster.db_bytes();
+    // Scripts compact without `--physical`, and then defragment.
+    proposer.swept(authority).await?;
     if let Some(reclaimer) = backend().reclaimer() {
         reclaimer.defragment(cluster.status.live_bytes());
     }
     while backend().reclaimer().is_some_and(Reclaimer::is_defragmenting) {
         tokio::time::sleep(DEFRAGMENT_POLL).await;
     }
-    // This fails if rewriting the files has failed, for example on a full disk.
-    let store = backend();
-    tokio::task::spawn_blocking(move || store.flush()).await??;
+    // If rewriting the files has failed, as on a full disk, the store takes no more writes. This flush
+    // then ends the member with the cause.
+    let member = cluster.clone();
+    let flushed = tokio::task::spawn_blocking(move || crate::member::threads::flush(&member));
+    flushed.await.map_err(|_| EtcdError::Stopped)?;
     tracing::info!(
         "previous-db-size-bytes" = allocated_bytes,
         "current-db-size-bytes" = cluster.db_bytes().0,
@@ -234,8 +239,8 @@ impl Maintenance for MaintenanceService {
         request: Request<DefragmentRequest>,
     ) -> Result<Response<DefragmentResponse>, Status> {
         let (caller, request) = split(request);
-        self.authorizer.authorize(&caller, request).await?;
-        defragment(&self.cluster).await.map_err(|error| Status::internal(error.to_string()))?;
+        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        defragment(&self.proposer, &authority).await?;
         Ok(Response::new(DefragmentResponse::default()))
     }
 

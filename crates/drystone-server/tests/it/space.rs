@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use super::{READY_MAX, put, start};
+use super::{READY_MAX, config_with, put, start, start_as};
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::{
@@ -116,6 +116,22 @@ async fn defragmenting_frees_what_a_small_compaction_has_left() {
     fill(&channel, 5).await;
     delete_and_compact(&channel).await;
     assert!(size(&channel).await > EMPTY_BYTES_MAX);
+    MaintenanceClient::new(channel.clone()).defragment(DefragmentRequest {}).await.unwrap();
+    let left = size(&channel).await;
+    assert!(left <= EMPTY_BYTES_MAX, "{left}");
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn defragmenting_waits_for_a_compaction_that_is_under_way() {
+    let folder = tempfile::tempdir().unwrap();
+    let slow = ["--compaction-batch-limit=1", "--compaction-sleep-interval=100ms"];
+    let (server, channel) = start_as(config_with(folder.path(), &slow)).await;
+    fill(&channel, 5).await;
+    let mut kv = KvClient::new(channel.clone());
+    let all = DeleteRangeRequest { key: "k".into(), range_end: "l".into(), prev_kv: false };
+    let revision = kv.delete_range(all).await.unwrap().into_inner().header.unwrap().revision;
+    kv.compact(CompactionRequest { revision, physical: false }).await.unwrap();
     MaintenanceClient::new(channel.clone()).defragment(DefragmentRequest {}).await.unwrap();
     let left = size(&channel).await;
     assert!(left <= EMPTY_BYTES_MAX, "{left}");

@@ -187,8 +187,9 @@ impl Consensus {
 fn exit_unless_harmless(consensus: &Consensus, error: &StepError) {
     let StepError::UnknownLeader { leader, .. } = error else {
         fatal(
-            "two processes run from copies of one data directory: keep one of them, and remove the \
-             other with its data",
+            "two processes run from copies of one data directory, or a majority was started from old \
+             copies of theirs. Stop a second process of this member, if there is one. Otherwise keep \
+             all data, start this member again, and look for a fork in `endpoint status`",
             error,
         )
     };
