@@ -33,6 +33,8 @@ pub(crate) struct Seen {
     pub(crate) snapshots: Vec<(MemberId, bool)>,
     pub(crate) removed_from_cluster: usize,
     pub(crate) received: Vec<(Message, PathBuf)>,
+    /// What a peer has named last.
+    pub(crate) history: Option<String>,
 }
 
 /// The programmed behaviour of a member.
@@ -42,6 +44,8 @@ pub(crate) struct Script {
     pub(crate) refuse: Option<StepRefused>,
     pub(crate) source: Vec<drystone_peer::SnapshotFile>,
     pub(crate) room_bytes: Option<u64>,
+    pub(crate) history: Option<String>,
+    pub(crate) refuses_history: bool,
 }
 
 pub(crate) struct Member {
@@ -107,6 +111,20 @@ impl Snapshots for Member {
 }
 
 impl Answers for Member {
+    fn history(&self) -> Option<String> {
+        self.script.lock().unwrap().history.clone()
+    }
+
+    fn set_peer_history(&self, _: MemberId, history: drystone_peer::PeerHistory<'_>) {
+        if let drystone_peer::PeerHistory::Named(text) = history {
+            self.seen.lock().unwrap().history = Some(text.to_owned());
+        }
+    }
+
+    fn refuses_history(&self, _: MemberId) -> Option<&'static str> {
+        self.script.lock().unwrap().refuses_history.then_some("forked")
+    }
+
     fn members(&self) -> Vec<MemberInfo> {
         vec![MemberInfo {
             id: self.id.0,

@@ -317,3 +317,16 @@ async fn a_posted_proposal_is_not_retried_after_a_lost_answer() {
         a.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_begins_to_refuse_a_peer_tells_it_its_history() {
+    for message in [heartbeat(A, B, 1), append(A, B, 1, b"entry")] {
+        let (a, b) = pair().await;
+        let history = Some("newer".to_owned());
+        *b.member.script.lock().unwrap() =
+            Script { history: history.clone(), refuses_history: true, ..Script::default() };
+        a.transport.send(vec![message]);
+        eventually("the history", || a.member.seen.lock().unwrap().history == history).await;
+        assert!(b.messages().is_empty());
+    }
+}
