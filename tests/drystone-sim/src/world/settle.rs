@@ -108,6 +108,11 @@ impl World {
             Phase::Quiet(applied) if applied != self.applied_by_all() => {
                 self.enter(Phase::Quiet(self.applied_by_all()));
             }
+            // A write that was set to fail earlier has ended one of two members while the other was removed.
+            // It does not know that the removal is committed, with or without the power failure.
+            Phase::Quiet(Some(_)) if waited > QUIET && !self.can_recover() => {
+                return self.without_majority();
+            }
             Phase::Quiet(Some(_)) if waited > QUIET && self.is_even() => {
                 let Some(absent) = self.restart_a_majority() else { return self.finish_run() };
                 (self.settle.absent, self.settle.served) = (absent, BTreeSet::new());
