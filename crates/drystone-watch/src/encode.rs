@@ -137,8 +137,8 @@ impl Encoder {
 }
 
 /// The revision of the pair before the whole revision, unless the change created the key or that
-/// pair is compacted. A transaction can change a key more than once; etcd sends the pair before the transaction, also
-/// with the later changes.
+/// pair is compacted. A transaction can change a key more than once; etcd sends the pair before the
+/// transaction, also with the later changes.
 fn replaced(batch: &RevisionEvents, place: usize, compacted: i64) -> Option<Revision> {
     let event = &batch.events[place];
     let prev = event.prev.filter(|_| batch.revision > compacted)?;
