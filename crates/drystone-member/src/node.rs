@@ -30,6 +30,10 @@ use snapshots::Transfer;
 use stall::Stall;
 use std::collections::{BTreeMap, VecDeque};
 
+/// Of the entries that no peer is known to need, this share of [`NodeConfig::log_bytes_max`] stays in
+/// memory. After a change of leader, it spares peers that are a little behind a read from disk.
+const LOG_PER_REPLICATED: u64 = 16;
+
 /// Settings of a [`Node`].
 #[derive(Clone, Debug)]
 pub struct NodeConfig {
@@ -44,8 +48,8 @@ pub struct NodeConfig {
     /// Ticks of silence after which a member that got a snapshot is not waited for any more
     /// (etcd: 30 s). Until it has caught up the log is kept for it.
     pub snapshot_hold_ticks: usize,
-    /// Bytes of applied log that are kept in memory. Older entries are on disk alone, and only for
-    /// as long as a member that gets a snapshot needs them.
+    /// Bytes of applied log that are kept for slow followers, and at most in memory. Older entries stay
+    /// on disk only for as long as a member that gets a snapshot needs them.
     pub log_bytes_max: u64,
 }
 
@@ -302,6 +306,7 @@ impl<R> Node<R> {
     /// likewise).
     pub fn flushed(&mut self, index: LogIndex) {
         self.flushed = self.flushed.max(index);
+        self.replica.release_replicated(self.config.log_bytes_max / LOG_PER_REPLICATED);
         let released = self.replica.release_log(self.config.log_bytes_max);
         if !self.snapshots_under_way.is_empty() {
             mark!("member.log_held_for_snapshot");

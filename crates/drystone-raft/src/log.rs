@@ -33,6 +33,10 @@ pub(crate) struct Log {
     released: u64,
     /// The first of these of each term.
     released_terms: VecDeque<Applied>,
+    /// The sizes of the newest of these, which were released early, and their sum. They still count as
+    /// the tail for slow peers.
+    early_sizes: VecDeque<u64>,
+    early_bytes: u64,
     /// Some of these, in order, as read back from disk.
     read_back: Vec<Entry>,
     /// A read from disk is in progress.
@@ -74,6 +78,8 @@ impl Log {
             start,
             released: 0,
             released_terms: VecDeque::new(),
+            early_sizes: VecDeque::new(),
+            early_bytes: 0,
             read_back: Vec::new(),
             reading: false,
             requested: RefCell::default(),
@@ -192,6 +198,28 @@ impl Log {
         excess.last().map_or(self.released_to(), |entry| entry.index.0)
     }
 
+    /// Shortens the tail to `bytes_max`, as far as it is applied, and returns the entry before it.
+    pub(crate) fn shorten_tail(&mut self, bytes_max: u64) -> u64 {
+        while self.early_bytes + self.bytes > bytes_max
+            && let Some(bytes) = self.early_sizes.pop_front()
+        {
+            self.early_bytes -= bytes;
+        }
+        self.release(self.beyond(bytes_max));
+        self.released_to() - self.early_sizes.len() as u64
+    }
+
+    /// Drops entries up to `index`, which were applied, from memory, but not from the tail.
+    pub(crate) fn release_early(&mut self, index: u64) {
+        let count = index.min(self.applied).saturating_sub(self.released_to());
+        for entry in self.entries.iter().take(usize::try_from(count).unwrap_or(usize::MAX)) {
+            mark!("raft.released_early");
+            self.early_sizes.push_back(entry_bytes(entry));
+            self.early_bytes += entry_bytes(entry);
+        }
+        self.release(index);
+    }
+
     /// Drops entries up to `index`, which were applied, from memory.
     pub(crate) fn release(&mut self, index: u64) {
         let index = index.min(self.applied).min(self.last());
@@ -214,6 +242,9 @@ impl Log {
     /// Removes entries up to `index`, which were applied.
     pub(crate) fn compact(&mut self, index: u64) {
         let index = index.min(self.applied).min(self.last());
+        let kept = usize::try_from(self.released_to().saturating_sub(index)).unwrap_or(usize::MAX);
+        let gone = self.early_sizes.len().saturating_sub(kept);
+        self.early_bytes -= self.early_sizes.drain(..gone).sum::<u64>();
         self.release(index);
         let Some(term) = self.term_of(index).filter(|_| index > self.start.index.0) else { return };
         self.released -= index - self.start.index.0;
@@ -236,6 +267,8 @@ impl Log {
     pub(crate) fn restore(&mut self, start: Applied) {
         self.released = 0;
         self.released_terms.clear();
+        self.early_sizes = VecDeque::new();
+        self.early_bytes = 0;
         self.read_back = Vec::new();
         self.entries = VecDeque::new();
         self.conf_changes.clear();

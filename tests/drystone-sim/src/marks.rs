@@ -131,6 +131,7 @@ pub const MARKS: &[&str] = &[
     "raft.read_held_until_commit",
     "raft.reads_dropped_with_term",
     "raft.rejection_came_late",
+    "raft.released_early",
     "raft.released_entries_read",
     "raft.removed_leader_stepped_down",
     "raft.snapshot_left_behind",

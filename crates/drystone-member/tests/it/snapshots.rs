@@ -10,7 +10,7 @@ use drystone_wal::testing::CrashMode;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// Bytes of applied entries that members hold in memory here.
+/// Bytes of applied entries that members keep for slow followers here.
 const LOG_BYTES_MAX: u64 = 16 << 10;
 /// A put and its place in the log.
 const ENTRY_BYTES_MAX: u64 = 300;
@@ -56,6 +56,30 @@ fn one_snapshot_is_enough_however_much_is_written_while_it_is_on_its_way() {
     cluster.start(away);
     cluster.ticks(20);
     assert_eq!(cluster.installed, 2);
+}
+
+#[test]
+fn entries_leave_memory_unless_the_leader_knows_of_a_peer_that_needs_them() {
+    const REPLICATED_BYTES_MAX: u64 = LOG_BYTES_MAX / 16 + ENTRY_BYTES_MAX;
+    let mut cluster = Cluster::narrow(3, 3, 1_000, LOG_BYTES_MAX);
+    cluster.ticks(ELECTION_TICKS);
+    let leader = cluster.leader().unwrap();
+    let followers = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+    let (away, next) = (followers[0], followers[1]);
+    write(&mut cluster, leader, 1..40);
+    assert!(cluster.log_bytes(leader) <= REPLICATED_BYTES_MAX);
+    cluster.crash(away, CrashMode::Keep);
+    write(&mut cluster, leader, 40..80);
+    assert!(cluster.log_bytes(leader) > 2 * REPLICATED_BYTES_MAX);
+    assert!(cluster.log_bytes(next) <= REPLICATED_BYTES_MAX);
+
+    // The next leader reads them from its disk.
+    cluster.crash(leader, CrashMode::Keep);
+    cluster.start(away);
+    cluster.ticks(4 * ELECTION_TICKS);
+    assert_eq!(cluster.leader(), Some(next));
+    assert_eq!(cluster.digest(away), cluster.digest(next));
+    assert_eq!(cluster.installed, 0);
 }
 
 /// Two of them would take twice the memory.

@@ -120,6 +120,7 @@ enum Op {
     Append { back: u64, count: u64, conf: bool },
     Applied(u64),
     Release(u64),
+    ShortenTail(u64),
     Compact(u64),
     Restore(u64),
 }
@@ -130,6 +131,7 @@ fn op() -> impl Strategy<Value = Op> {
             .prop_map(|(back, count, conf)| Op::Append { back, count, conf }),
         2 => (0..40_u64).prop_map(Op::Applied),
         2 => (0..40_u64).prop_map(Op::Release),
+        2 => (0..1_000_u64).prop_map(Op::ShortenTail),
         2 => (0..40_u64).prop_map(Op::Compact),
         1 => (1..5_u64).prop_map(Op::Restore),
     ]
@@ -141,6 +143,7 @@ proptest! {
         let mut log = empty();
         let (mut all, mut start, mut applied) = (Vec::<Entry>::new(), 0_u64, 0_u64);
         let mut term = 1;
+        let mut before_tail = 0;
         for op in ops {
             let last = start + all.len() as u64;
             match op {
@@ -161,7 +164,18 @@ proptest! {
                     applied = applied.max(to.min(last));
                     log.applied_to(to.min(last));
                 }
-                Op::Release(to) => log.release(to),
+                Op::Release(to) => log.release_early(to),
+                // The tail is the same, whether its entries are in memory or not.
+                Op::ShortenTail(bytes_max) => {
+                    let bytes_after = |index: u64| -> u64 {
+                        all.iter().filter(|entry| entry.index.0 > index).map(entry_bytes).sum()
+                    };
+                    before_tail = before_tail.max(start);
+                    while before_tail < applied && bytes_after(before_tail) > bytes_max {
+                        before_tail += 1;
+                    }
+                    prop_assert_eq!(log.shorten_tail(bytes_max), before_tail);
+                }
                 Op::Compact(to) => {
                     let to = to.min(applied);
                     log.compact(to);

@@ -433,11 +433,22 @@ impl Replica {
     /// Drops the oldest applied entries from memory until the others take no more than `bytes_max`.
     /// They stay on the member's disk: when a peer needs some of them, they are requested
     /// ([`Ready::entries_wanted`](super::Ready::entries_wanted)). Returns the newest entry that is
-    /// not in memory.
+    /// beyond that bound.
     pub fn release_log(&mut self, bytes_max: u64) -> LogIndex {
-        let log = self.raw.mut_store();
-        log.release(log.beyond(bytes_max));
-        LogIndex(log.released_to())
+        LogIndex(self.raw.mut_store().shorten_tail(bytes_max))
+    }
+
+    /// Drops entries from memory that no peer is known to need, until the others take no more than
+    /// `bytes_max`. They still count against the bound of [`Replica::release_log`].
+    #[doc(hidden)]
+    pub fn release_replicated(&mut self, bytes_max: u64) {
+        let raft = &self.raw.raft;
+        // Only what is on this member's disk can be read back.
+        let mut index = self.raw.store().beyond(bytes_max).min(raft.raft_log.persisted);
+        if self.leads() {
+            index = raft.prs().iter().fold(index, |index, (_, peer)| index.min(peer.matched));
+        }
+        self.raw.mut_store().release_early(index);
     }
 
     /// Passes entries that were requested with
