@@ -20,6 +20,12 @@ const SHARDS_MAX: usize = 16;
 /// The share of the budget for pairs that were just replaced, which watchers read as `prev_kv`
 /// some milliseconds later.
 const REPLACED_SHARE: usize = 32;
+/// A pair of this size is a block of its own in the backend, so that reading it there costs little
+/// more than sending it.
+const LARGE_BYTES: usize = 4 << 10;
+/// The share of the budget for large pairs that were written and not read since. Kubernetes reads
+/// its objects from watches, so most never are.
+const UNREAD_SHARE: usize = 8;
 /// Pairs that are looked up together, and the fewest for which that is faster.
 const GROUP_MAX: usize = 32;
 const GROUP_MIN: usize = 8;
@@ -29,15 +35,36 @@ const GROUP_MIN: usize = 8;
 pub(crate) struct Cache {
     /// Their number is a power of two.
     shards: Box<[RwLock<Shard>]>,
-    replaced: Mutex<Replaced>,
-    replaced_bytes_max: usize,
+    /// Pairs that are no longer their keys' newest.
+    replaced: Mutex<Recent>,
+    /// Large pairs that were written.
+    written: Mutex<Recent>,
 }
 
-/// Pairs that are no longer their keys' newest, oldest first, with their sizes.
-#[derive(Debug, Default)]
-struct Replaced {
+/// The newest revisions of some kind, oldest first, with the memory of their pairs.
+#[derive(Debug)]
+struct Recent {
     queue: VecDeque<(Revision, usize)>,
     bytes: usize,
+    bytes_max: usize,
+}
+
+impl Recent {
+    fn new(bytes_max: usize) -> Mutex<Self> {
+        Mutex::new(Self { queue: VecDeque::new(), bytes: 0, bytes_max })
+    }
+
+    /// Adds a revision, and passes on those that no longer fit.
+    fn push(&mut self, revision: Revision, length: usize, mut evicted: impl FnMut(Revision)) {
+        self.bytes += length + PAIR_BYTES;
+        self.queue.push_back((revision, length + PAIR_BYTES));
+        while self.bytes > self.bytes_max
+            && let Some((oldest, bytes)) = self.queue.pop_front()
+        {
+            self.bytes -= bytes;
+            evicted(oldest);
+        }
+    }
 }
 
 impl Cache {
@@ -45,8 +72,8 @@ impl Cache {
         let shards = 1 << (bytes_max / SHARD_BYTES_MIN).clamp(1, SHARDS_MAX).ilog2();
         Self {
             shards: (0..shards).map(|_| RwLock::new(Shard::new(bytes_max / shards))).collect(),
-            replaced: Mutex::default(),
-            replaced_bytes_max: bytes_max / REPLACED_SHARE,
+            replaced: Recent::new(bytes_max / REPLACED_SHARE),
+            written: Recent::new(bytes_max / UNREAD_SHARE),
         }
     }
 
@@ -143,24 +170,24 @@ impl Cache {
         }
     }
 
-    /// Caches the newest pair of a key.
+    /// Caches a pair that was just written.
     pub(crate) fn insert(&self, revision: Revision, pair: Bytes) {
         let (shard, place) = self.locate(revision);
+        let length = pair.len();
         self.shards[shard].write().insert(place, pair);
+        if length >= LARGE_BYTES {
+            self.written.lock().push(revision, length, |old| {
+                let (shard, place) = self.locate(old);
+                self.shards[shard].write().remove_unread(place);
+            });
+        }
     }
 
     /// Marks revisions, with the lengths of their pairs, as no longer their keys' newest.
     pub(crate) fn replaced(&self, pairs: impl IntoIterator<Item = (Revision, usize)>) {
         let (mut replaced, mut old) = (self.replaced.lock(), Vec::new());
         for (revision, length) in pairs {
-            replaced.bytes += length + PAIR_BYTES;
-            replaced.queue.push_back((revision, length + PAIR_BYTES));
-            while replaced.bytes > self.replaced_bytes_max
-                && let Some((oldest, bytes)) = replaced.queue.pop_front()
-            {
-                replaced.bytes -= bytes;
-                old.push(oldest);
-            }
+            replaced.push(revision, length, |oldest| old.push(oldest));
         }
         for group in old.chunks(GROUP_MAX) {
             if group.len() >= GROUP_MIN {

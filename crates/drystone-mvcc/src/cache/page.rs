@@ -47,6 +47,10 @@ impl Page {
         Some(&self.pairs[self.position(slot)])
     }
 
+    pub(super) fn is_read(&mut self, slot: u32) -> bool {
+        *self.read.get_mut() & 1 << slot != 0
+    }
+
     /// The first slot with a pair that was not read.
     pub(super) fn first_unread(&mut self) -> Option<u32> {
         let unread = self.held & !*self.read.get_mut();

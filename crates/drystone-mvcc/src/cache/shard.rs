@@ -115,6 +115,12 @@ impl Shard {
         }
     }
 
+    pub(super) fn remove_unread(&mut self, place: Place) {
+        if self.pages.get_mut(&place.page).is_some_and(|page| !page.is_read(place.slot)) {
+            self.remove(place);
+        }
+    }
+
     pub(super) fn remove(&mut self, place: Place) {
         let Some(page) = self.pages.get_mut(&place.page) else { return };
         let Some(pair) = page.remove(place.slot) else { return };

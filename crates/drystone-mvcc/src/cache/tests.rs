@@ -49,6 +49,18 @@ fn what_is_read_stays_longer() {
 }
 
 #[test]
+fn large_pairs_take_only_a_share_until_they_are_read() {
+    let cache = Cache::new(UNREAD_SHARE * 10 * (LARGE_BYTES + PAIR_BYTES));
+    cache.insert(revision(0), pair(LARGE_BYTES - 1));
+    cache.insert(revision(1), pair(LARGE_BYTES));
+    assert!(cache.get(revision(1)).is_some());
+    (2..50).for_each(|main| cache.insert(revision(main), pair(LARGE_BYTES)));
+    cache.offer(revision(2), &pair(LARGE_BYTES));
+    let cached = Vec::from_iter((0..50).filter(|main| cache.get(revision(*main)).is_some()));
+    assert_eq!(cached, Vec::from_iter([0, 1, 2].into_iter().chain(40..50)));
+}
+
+#[test]
 fn a_full_cache_takes_what_is_read_often_and_survives_a_scan() {
     let cache = cache_of(100);
     let first: Vec<Revision> = (0..100).map(revision).collect();
