@@ -24,7 +24,7 @@
 //! Bounded by [`Config`]: `write_buffer_bytes` for the data of each table that waits to be flushed
 //! (writers block when the disk cannot keep up; nearly all of it is in table key), and
 //! `block_cache_bytes` for blocks, indexes and filters of files. In addition there is the data that
-//! views keep alive, about 20 KiB per open file, and RocksDB's own few MiB.
+//! views keep alive, about 50 KiB per open file, and RocksDB's own few MiB.
 //!
 //! RocksDB could limit writers by the sum over all tables (a write buffer manager with stalls).
 //! This is not used, because such a stall does not end when the flush that it waits for has failed.

@@ -113,6 +113,8 @@ impl RocksBackend {
             db.set_options_cf(family, &[options::REWRITE_DELAY])
                 .map_err(|error| from_opening(dir, &error))?;
         }
+        db.set_options_cf(read::column_family(&db, Table::Key), &[options::DICTIONARY])
+            .map_err(|error| from_opening(dir, &error))?;
         let [mut write_options, mut at_once] = [(); 2].map(|()| WriteOptions::default());
         write_options.disable_wal(true);
         at_once.disable_wal(true);

@@ -30,6 +30,24 @@ fn flush_and_settle(store: &RocksBackend, batch: &Batch) {
 }
 
 #[test]
+fn what_values_have_in_common_is_stored_once_in_each_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let common = incompressible(12 << 10);
+    let value = |n: u32| [&n.to_be_bytes()[..], &common].concat();
+    let mut batch = Batch::new();
+    (0..500_u32).for_each(|n| batch.put(Table::Key, n.to_be_bytes().to_vec(), value(n)));
+    flush_and_settle(&store, &batch);
+    let bytes = store.metrics().file_bytes;
+    assert!(bytes < batch.bytes() as u64 / 10, "{bytes}");
+    drop(store);
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    for n in 0..500_u32 {
+        assert_eq!(store.get(Table::Key, &n.to_be_bytes()).unwrap().unwrap(), value(n));
+    }
+}
+
+#[test]
 fn changes_at_both_ends_leave_most_files_alone() {
     let dir = tempfile::tempdir().unwrap();
     let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
