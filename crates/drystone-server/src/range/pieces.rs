@@ -18,7 +18,7 @@ pub(crate) const FRAME_HEADER_BYTES: usize = 5;
 /// Approximate size of a piece.
 const PIECE_BYTES: usize = 64 << 10;
 /// Pairs of at least this size are sent without copying them into a piece.
-const SHARE_BYTES: usize = 16 << 10;
+const SHARE_BYTES: usize = 8 << 10;
 /// Bytes of the key and the length of a pair that fits into a piece.
 const FIELD_HEADER_BYTES_MAX: usize = 4;
 /// The key of `RangeResponse.kvs`: field 2, length-delimited.
@@ -111,7 +111,9 @@ impl Pieces {
         if self.head.is_none() && self.kvs.len() == 0 {
             return self.tail.take();
         }
-        let room = if self.kvs.len() > 1 { PIECE_BYTES } else { 512 };
+        let copies_many =
+            matches!(self.kvs.as_slice(), [first, _, ..] if first.len() < SHARE_BYTES);
+        let room = if copies_many { PIECE_BYTES } else { 512 };
         let mut piece = Vec::with_capacity(room);
         if let Some(head) = self.head.take() {
             piece.extend_from_slice(&head);
