@@ -100,6 +100,22 @@ jobs:
       - if: failure()
         run: sudo sh -c 'tail -n 50 /tmp/drystone-chart-*/*.log'
 
+  instructions:
+    runs-on: ubuntu-24.04
+    # The counts depend on the compilers and the C library: these are the ones they were recorded with.
+    container: rust:1.95-bookworm
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v4
+      - name: Cache RocksDB
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/drystone
+          key: instructions-${{ hashFiles('Cargo.lock') }}
+          restore-keys: instructions-
+      - run: apt-get update && apt-get install --yes --no-install-recommends libclang-dev valgrind
+      - run: cargo xtask bench --instructions check
+
   kubernetes:
     runs-on: ubuntu-24.04
     timeout-minutes: 120

@@ -33,7 +33,7 @@ pub(crate) fn lint(root: &Path) -> anyhow::Result<()> {
 
 /// Runs the browser tests on the debug binary, which must be built already.
 pub(crate) fn test(root: &Path) -> anyhow::Result<()> {
-    etcd::first(in_browser(root, "test", &up::binary(root, false))?, root).run()
+    etcd::first(in_browser(root, "test", &up::binary(root, "debug"))?, root).run()
 }
 
 fn in_browser(root: &Path, name: &str, binary: &Path) -> anyhow::Result<Step> {

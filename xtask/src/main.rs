@@ -11,6 +11,7 @@ mod image;
 mod layers;
 mod libraries;
 mod modules;
+mod optimize;
 mod package;
 mod prerequisites;
 mod process;
@@ -53,6 +54,8 @@ enum Verb {
     Sim(programs::Arguments),
     /// Test the web console in Chromium; with --screenshot, write docs/console.png.
     Console(console::Args),
+    /// Build target/release/drystone as it is packaged, with profile-guided optimisation.
+    Optimize,
     /// Make the Debian package, with manual pages and completions.
     Package(package::Args),
     /// Check that the Dockerfile installs every shared library that the binary needs.
@@ -85,6 +88,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Conform(args) => programs::conform(&args, &root),
         Verb::Sim(args) => sim::run(&args, &root),
         Verb::Console(args) => console::run(&args, &root),
+        Verb::Optimize => optimize::build(&root).map(drop),
         Verb::Package(args) => package::run(&args, &root),
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),

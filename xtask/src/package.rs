@@ -4,7 +4,7 @@ mod boot;
 mod root;
 
 use crate::process::{Step, is_there};
-use crate::{prerequisites, up};
+use crate::{optimize, prerequisites};
 use anyhow::Context;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
 
 /// Builds the binary, generates manual pages and completions, and packs all of it.
 fn pack(root: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
-    let binary = up::build(root, true)?;
+    let binary = optimize::build(root)?;
     describe(root, &binary, folder)?;
     if !is_there("cargo-deb") {
         Step::cargo(root).args("install --locked").arg(PACKAGER).run()?;

@@ -102,7 +102,11 @@ impl Arguments {
             return step.run();
         }
         prerequisites::build(root)?;
-        let server = up::build(root, !self.has("--debug"))?;
+        let server = if self.has("--instructions") {
+            up::build_quick(root)?
+        } else {
+            up::build(root, !self.has("--debug"))?
+        };
         step.env("DRYSTONE_BIN", &server.to_string_lossy()).run()
     }
 }

@@ -82,14 +82,21 @@ fn start_console(binary: &Path, endpoints: &str) -> anyhow::Result<(Child, Strin
 /// Builds the binary and returns its path.
 pub(crate) fn build(root: &Path, release: bool) -> anyhow::Result<PathBuf> {
     compile(root, &["drystone"], release)?;
-    Ok(binary(root, release))
+    Ok(binary(root, if release { "release" } else { "debug" }))
 }
 
-/// Where cargo puts the binary.
-pub(crate) fn binary(root: &Path, release: bool) -> PathBuf {
+/// Builds the binary whose instructions are counted, and returns its path.
+pub(crate) fn build_quick(root: &Path) -> anyhow::Result<PathBuf> {
+    // The variable overrides the profile, and would change what is inlined.
+    let step = Step::cargo(root).env("CARGO_INCREMENTAL", "1");
+    step.args("build --package drystone --profile quick").run()?;
+    Ok(binary(root, "quick"))
+}
+
+/// Where cargo puts the binary of a profile.
+pub(crate) fn binary(root: &Path, profile: &str) -> PathBuf {
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
-    let profile = if release { "release" } else { "debug" };
     root.join(target).join(profile).join("drystone")
 }
 

@@ -1,7 +1,6 @@
 //! One member with many pods and as much history, against one with a tenth of both.
 
 use super::driver::{Driver, RUN_MAX, number, output, pid};
-use super::pods::RATE;
 use super::usage::settle;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb::HashKvRequest;
@@ -16,6 +15,8 @@ const INTERVALS: u32 = 12;
 const SLOWDOWN_MAX: f64 = 2.0;
 /// The rate of updates during compactions, over that outside them.
 const RATE_KEPT_MIN: f64 = 0.9;
+/// A node renews its lease once in so many seconds.
+const LEASE_SECONDS: u32 = 10;
 const STEP_MAX: Duration = Duration::from_secs(4 * 3600);
 
 /// What a run of updates measured.
@@ -31,11 +32,12 @@ pub(super) struct Figures {
 pub(super) async fn run(
     program: &Program,
     pods: u32,
+    rate: u32,
     minutes: u32,
     driver: &Driver,
 ) -> anyhow::Result<String> {
     let interval = Duration::from_secs(60) * minutes / INTERVALS;
-    let run = Run { program, driver, interval };
+    let run = Run { program, driver, rate, interval };
     let mut text = "| pods | p99 from write to event, ms | watchers behind | updates/s during compactions | outside \
         | errors | anonymous memory, MB | on disk, MB |\n|---|---|---|---|---|---|---|---|\n"
         .to_owned();
@@ -67,6 +69,7 @@ pub(super) fn missed(small: &Figures, large: &Figures) -> Vec<String> {
 struct Run<'a> {
     program: &'a Program,
     driver: &'a Driver,
+    rate: u32,
     interval: Duration,
 }
 
@@ -83,7 +86,7 @@ impl Run<'_> {
         let cluster = Cluster::start(self.program, &launch).await?;
         let phase = async |args: String, limit| {
             eprintln!("bench: pods {args}");
-            let args = format!("pods {args} --keys {pods}");
+            let args = format!("pods {args} --keys {pods} --nodes {}", self.rate * LEASE_SECONDS);
             let report = self.driver.report_with_progress(&cluster.endpoints(), &args, limit).await;
             report.with_context(|| cluster.logs())
         };
@@ -95,7 +98,8 @@ impl Run<'_> {
 
         let duration = self.interval * intervals;
         let args = format!(
-            "update --rate {RATE} --duration {}ms --compact-every {}ms --history {pods}",
+            "update --rate {} --duration {}ms --compact-every {}ms --history {pods}",
+            self.rate,
             duration.as_millis(),
             self.interval.as_millis()
         );

@@ -20,6 +20,7 @@ mod recorded;
 mod soak;
 mod table;
 mod tls;
+mod training;
 mod usage;
 mod workloads;
 
@@ -60,6 +61,12 @@ struct Args {
     /// The pods of that member. It keeps as many old versions. The default is 15 GB of each.
     #[arg(long, requires = "large_minutes", default_value_t = 10 * pods::PODS, value_parser = clap::value_parser!(u32).range(1_000..=4_000_000))]
     large_pods: u32,
+    /// Its updates of pods a second. The leases of its nodes add as many.
+    #[arg(long, requires = "large_minutes", default_value_t = pods::RATE, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    large_rate: u32,
+    /// Instead, run the load from which `cargo xtask optimize` takes its profile.
+    #[arg(long, conflicts_with_all = ["against", "against_rev", "soak_minutes", "instructions", "large_minutes"])]
+    train: bool,
     /// Delay in each direction between members, and between clients and members, such as 2ms.
     #[arg(long, value_parser = parse_delay, default_value = "0ms", conflicts_with = "against_rev")]
     delay: Duration,
@@ -104,11 +111,14 @@ async fn run(args: Args) -> anyhow::Result<String> {
     let needs_pods =
         args.against_rev.is_some() || args.instructions.is_some() || args.large_minutes.is_some();
     ensure!(!needs_pods || driver.has_pods().await?, NO_PODS);
+    if args.train {
+        return training::run(&ours, &driver).await;
+    }
     if let Some(action) = args.instructions {
         return recorded::run(action, &ours, &driver).await;
     }
     if let Some(minutes) = args.large_minutes {
-        return large::run(&ours, args.large_pods, minutes, &driver).await;
+        return large::run(&ours, args.large_pods, args.large_rate, minutes, &driver).await;
     }
     if let Some(revision) = &args.against_rev {
         return instructions::compare(&ours, revision, args.debug, &driver).await;

@@ -23,10 +23,13 @@ pub(super) async fn run(
     program: &Program,
     driver: &Driver,
 ) -> anyhow::Result<String> {
-    let counts = count_all(program, driver).await?;
     match action {
-        Action::Check => check(&fs::read_to_string(FILE).context(FILE)?, &counts),
+        Action::Check => {
+            let recorded = fs::read_to_string(FILE).context(FILE)?;
+            check(&recorded, &count_all(program, driver).await?)
+        }
         Action::Record => {
+            let counts = count_all(program, driver).await?;
             let mut text = format!("# Instructions per operation. Written by `{RECORD}`.\n");
             for (name, count) in counts {
                 text += &format!("{name} {count:.0}\n");

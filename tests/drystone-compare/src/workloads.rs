@@ -91,7 +91,7 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
                 cpu("compaction of one small key", 1.0, 0.2),
             ],
         ),
-        loads(1, &[(cpu("put", 0.3, 0.2), &format!("put {CROWD}"))]),
+        loads(1, &[(cpu("put", 0.19, 0.1), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("put, one client", 1.0, 0.5), "put --clients 1 --connections 1")]),
         loads(3, &[(cpu("put, three members", 0.2, 0.1), &format!("put {CROWD}"))]),
         loads(1, &[(cpu("guarded update", 0.3, 0.2), &format!("txn {CROWD}"))]),
@@ -113,6 +113,7 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
             ],
         )
         .turns(many_turns),
+        loads(1, &[(cpu("event to 500 watchers", 0.12, 0.05), "watch --watchers 500")]),
         workload(
             Kind::Tls { is_grpc_only: false, total: keys / 5 },
             &[cpu("put, TLS", 0.15, 0.12), cpu("point read, TLS", 0.1, 0.07)],
@@ -151,8 +152,8 @@ pub(super) fn all(quick: bool) -> Vec<Workload> {
         workload(
             Kind::LowRate,
             &[
-                cpu("three members, 100 puts a second", 0.45, 0.25),
-                other("three members, 100 puts a second: memory", "MB", 0.8, 0.5),
+                cpu("three members, 100 puts a second", 0.4, 0.25),
+                other("three members, 100 puts a second: memory", "MB", 0.75, 0.5),
             ],
         ),
         workload(
