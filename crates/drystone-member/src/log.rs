@@ -190,7 +190,15 @@ impl LogReader {
     /// they are gone, so that the member that lacks them needs a snapshot.
     pub fn read(&mut self, wanted: &[Applied]) -> Vec<Entry> {
         let wanted: Vec<Marker> = wanted.iter().map(|at| Marker::from(*at)).collect();
-        self.read_at(&wanted)
+        let entries = self.read_at(&wanted);
+        if let Some(first) = wanted.first().filter(|_| entries.is_empty()) {
+            tracing::warn!(
+                index = first.index.0,
+                "an entry that a member lacks is not in the log on disk, so that member gets a \
+                 snapshot. The log was just truncated, or it is damaged"
+            );
+        }
+        entries
     }
 
     /// The first of the committed entries from `first` to `last`; none when they are gone.

@@ -306,7 +306,10 @@ impl<R> Node<R> {
     /// likewise).
     pub fn flushed(&mut self, index: LogIndex) {
         self.flushed = self.flushed.max(index);
-        self.replica.release_replicated(self.config.log_bytes_max / LOG_PER_REPLICATED);
+        // A decision that waits is checked against the entries since it was made, or else dropped.
+        if self.unconfirmed == 0 && self.decided.is_empty() {
+            self.replica.release_replicated(self.config.log_bytes_max / LOG_PER_REPLICATED);
+        }
         let released = self.replica.release_log(self.config.log_bytes_max);
         if !self.snapshots_under_way.is_empty() {
             mark!("member.log_held_for_snapshot");

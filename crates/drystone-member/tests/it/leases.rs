@@ -56,6 +56,22 @@ fn a_lease_ends_only_after_a_quorum_answered_a_round_that_began_after_the_decisi
 }
 
 #[test]
+fn a_lease_ends_although_large_entries_are_applied_while_its_quorum_is_asked() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.answers_heartbeats = false;
+    let command = end(&bench, 7);
+    bench.node.propose_as_leader(command).unwrap();
+    for _ in 0..8 {
+        bench.node.propose(Bytes::from(vec![0; 1 << 20])).unwrap();
+        bench.settle();
+        bench.node.flushed(LogIndex(0));
+    }
+    bench.catch_up();
+    bench.settle();
+    assert_eq!(ended(&bench), [7]);
+}
+
+#[test]
 fn a_leader_that_lost_its_term_while_it_asked_ends_no_lease() {
     let mut bench = Bench::leader(&[ME, TWO, THREE]);
     bench.answers_heartbeats = false;

@@ -438,13 +438,15 @@ impl Replica {
         LogIndex(self.raw.mut_store().shorten_tail(bytes_max))
     }
 
-    /// Drops entries from memory that no peer is known to need, until the others take no more than
-    /// `bytes_max`. They still count against the bound of [`Replica::release_log`].
+    /// Drops entries from memory that no peer is known to need, until the applied ones take no more
+    /// than `bytes_max`. They still count against the bound of [`Replica::release_log`].
     #[doc(hidden)]
     pub fn release_replicated(&mut self, bytes_max: u64) {
         let raft = &self.raw.raft;
+        let log = self.raw.store();
+        let beyond = log.beyond(bytes_max.saturating_add(log.unapplied_bytes()));
         // Only what is on this member's disk can be read back.
-        let mut index = self.raw.store().beyond(bytes_max).min(raft.raft_log.persisted);
+        let mut index = beyond.min(raft.raft_log.persisted);
         if self.leads() {
             index = raft.prs().iter().fold(index, |index, (_, peer)| index.min(peer.matched));
         }
