@@ -139,6 +139,16 @@ pub trait Backend: Read {
         None
     }
 
+    /// Reads again those parts of its files that the engine keeps in memory, and that no scan would find
+    /// damaged. Blocks on the disk.
+    ///
+    /// # Errors
+    /// [`BackendError::Corrupt`], which [`Backend::damage`] has from then on; [`BackendError::Io`].
+    #[doc(hidden)]
+    fn check_files(&self) -> Result<(), BackendError> {
+        Ok(())
+    }
+
     /// The newest entry whose effects are visible; all zero for a new store.
     fn applied(&self) -> Applied;
 

@@ -232,6 +232,10 @@ impl Backend for BufferedBackend {
         self.shared.engine.reclaimer()
     }
 
+    fn check_files(&self) -> Result<(), BackendError> {
+        self.shared.engine.check_files()
+    }
+
     fn damage(&self) -> Option<BackendError> {
         self.shared.engine.damage()
     }

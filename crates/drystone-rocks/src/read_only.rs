@@ -126,6 +126,22 @@ impl ReadOnlyStore {
         self.unfinished.exists()
     }
 
+    /// Reads the first record of each file, which takes its footer, its index and its dictionary.
+    pub(crate) fn read_each_file(&self) -> Result<(), BackendError> {
+        let failed = |error| from_engine("check its files", self.db.path(), &error);
+        for file in self.db.live_files().map_err(failed)? {
+            let Some(first) = file.start_key else { continue };
+            let mut options = ReadOptions::default();
+            options.fill_cache(false);
+            options.set_iterate_upper_bound(read::after(&first));
+            let family = read::named(&self.db, &file.column_family_name);
+            let mut records = self.db.raw_iterator_cf_opt(family, options);
+            records.seek(&first);
+            records.status().map_err(failed)?;
+        }
+        Ok(())
+    }
+
     /// Reads every record, and so checks all checksums.
     pub(crate) fn read_all(&self) -> Result<(), BackendError> {
         for family in read::column_families(&self.db) {

@@ -345,7 +345,8 @@ impl RocksBackend {
     /// on a faulty disk. So only the store's own files can show that the store is damaged.
     fn checkpoint_error(&self, error: BackendError) -> BackendError {
         let is_copy_damaged = matches!(error, BackendError::Corrupt { .. });
-        match (self.check_files(is_copy_damaged), error) {
+        let read = |files: ReadOnlyStore| if is_copy_damaged { files.read_all() } else { Ok(()) };
+        match (self.reopen_files(read), error) {
             (Err(damage @ BackendError::Corrupt { .. }), _) => damage,
             (_, BackendError::Corrupt { place, reason }) => {
                 BackendError::io(CHECKPOINT, format_args!("cannot read back {place}: {reason}"))
@@ -355,14 +356,15 @@ impl RocksBackend {
     }
 
     /// Opens the store's files anew, since it has parts of them in memory.
-    fn check_files(&self, reads_all: bool) -> Result<(), BackendError> {
+    fn reopen_files(
+        &self,
+        read: impl FnOnce(ReadOnlyStore) -> Result<(), BackendError>,
+    ) -> Result<(), BackendError> {
         let failed = |error| from_engine("check its files", self.db.path(), &error);
         // A file that a compaction has replaced must not look like a missing one.
         self.db.disable_file_deletions().map_err(failed)?;
-        let checked = match ReadOnlyStore::open(self.db.path()) {
-            Ok(Some(files)) if reads_all => files.read_all(),
-            opened => opened.map(drop),
-        };
+        let checked =
+            ReadOnlyStore::open(self.db.path()).and_then(|files| files.map_or(Ok(()), read));
         self.db.enable_file_deletions().map_err(failed)?;
         checked
     }
@@ -487,6 +489,10 @@ impl Backend for RocksBackend {
 
     fn reclaimer(&self) -> Option<&dyn Reclaimer> {
         Some(&self.rewriter)
+    }
+
+    fn check_files(&self) -> Result<(), BackendError> {
+        self.damage.note(self.reopen_files(|files| files.read_each_file()))
     }
 
     fn damage(&self) -> Option<BackendError> {

@@ -56,6 +56,27 @@ fn a_flipped_bit_in_a_file_is_found_when_it_is_read() {
 }
 
 #[test]
+fn damage_to_what_an_open_store_has_in_memory_is_found_before_the_next_start() {
+    let dir = tempfile::tempdir().unwrap();
+    filled(dir.path());
+    let file = largest_sst(dir.path());
+    let whole = fs::read(&file).unwrap();
+    // The dictionary is not compressed, and comes after the blocks of pairs.
+    let in_dictionary = whole.windows(8).rposition(|bytes| bytes == b"value 50").unwrap();
+    for place in [in_dictionary, whole.len() - 1] {
+        let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+        store.check_files().unwrap();
+        let mut content = whole.clone();
+        content[place] ^= 1;
+        fs::write(&file, content).unwrap();
+        assert_eq!(store.get(Table::Key, b"k050").unwrap().unwrap(), "value 50");
+        assert!(matches!(store.check_files(), Err(BackendError::Corrupt { .. })), "at {place}");
+        assert!(store.damage().is_some());
+        fs::write(&file, &whole).unwrap();
+    }
+}
+
+#[test]
 fn a_missing_or_cut_file_is_found_at_opening() {
     for cut in [false, true] {
         let dir = tempfile::tempdir().unwrap();

@@ -30,6 +30,7 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
         })
         .await;
         scan_log(cluster).await;
+        check_files(cluster).await;
         scan_revisions(cluster).await;
         for table in Table::ALL.into_iter().filter(|table| *table != Table::Key) {
             let mut from = Vec::new();
@@ -44,6 +45,14 @@ pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infal
                 sleep(PAUSE).await;
             }
         }
+    }
+}
+
+/// Finds damage in indexes and dictionaries, which reads take from memory until the next start.
+async fn check_files(cluster: &Cluster) {
+    let store = cluster.view().backend(&Authority::of_this_member()).clone();
+    if let Ok(Err(error)) = spawn_blocking(move || store.check_files()).await {
+        tracing::warn!(%error, "the scan cannot read the store");
     }
 }
 

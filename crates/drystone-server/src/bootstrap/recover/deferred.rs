@@ -121,6 +121,10 @@ impl Backend for DeferredStore {
         self.opened.get()?.reclaimer()
     }
 
+    fn check_files(&self) -> Result<(), BackendError> {
+        self.opened.get().map_or(Ok(()), |store| store.check_files())
+    }
+
     fn damage(&self) -> Option<BackendError> {
         self.opened.get()?.damage()
     }

@@ -139,6 +139,10 @@ impl Backend for MeasuredStore {
         self.store.reclaimer()
     }
 
+    fn check_files(&self) -> Result<(), BackendError> {
+        self.store.check_files()
+    }
+
     fn damage(&self) -> Option<BackendError> {
         self.store.damage()
     }
