@@ -17,10 +17,12 @@ async fn an_idle_member_returns_its_caches_to_the_system() {
     let (kv, value) = (cluster.client().kv(), vec![7_u8; 64 << 10]);
     for key in 0..2_000 {
         kv.put(key.to_string(), value.clone()).await.unwrap();
+        // A large value that is never read would soon leave the cache.
+        kv.get(key.to_string()).await.unwrap();
     }
     let pid = cluster.members()[0].pid().unwrap();
     let (full, mut tries) = (anonymous_mib(pid), 0..800);
-    // The 125 MiB of values leave the cache after two to four minutes. The newest entries of the log stay.
+    // The 125 MiB of values leave the cache after two to four minutes.
     while anonymous_mib(pid) + 100 > full {
         assert!(tries.next().is_some(), "holds {} of {full} MiB", anonymous_mib(pid));
         tokio::time::sleep(Duration::from_secs(1)).await;
