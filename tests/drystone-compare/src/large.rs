@@ -8,7 +8,8 @@ use drystone_cluster::{Cluster, Launch, Limits, Program, Stop, process};
 use std::time::Duration;
 use tokio::process::Command;
 
-const QUOTA: &str = "--quota-backend-bytes=137438953472";
+/// A snapshot in etcd's format and its restore would need over 60 GB of free space.
+const FLAGS: [&str; 2] = ["--quota-backend-bytes=137438953472", "--native-snapshot"];
 /// The large run has so many intervals between compactions, and the small one a quarter of them.
 const INTERVALS: u32 = 12;
 /// The p99 from a write to its event, over that of the small store.
@@ -82,7 +83,7 @@ impl Run<'_> {
         table: &mut String,
     ) -> anyhow::Result<(Cluster, Figures)> {
         let limits = Limits { start: RUN_MAX, call: RUN_MAX, ..Limits::default() };
-        let launch = Launch { flags: vec![QUOTA.to_owned()], limits, ..Launch::of(1) };
+        let launch = Launch { flags: FLAGS.map(str::to_owned).into(), limits, ..Launch::of(1) };
         let cluster = Cluster::start(self.program, &launch).await?;
         let phase = async |args: String, limit| {
             eprintln!("bench: pods {args}");
