@@ -2,7 +2,7 @@
 
 #![no_main]
 
-use drystone_values::{Secrets, decode};
+use drystone_values::{Reading, Secrets, check_edit, decode, decode_as, is_being_deleted};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|value: &[u8]| {
@@ -13,6 +13,12 @@ fuzz_target!(|value: &[u8]| {
         assert!(is_safe(&hidden.text));
         assert!(hidden.has_hidden_secrets || hidden == shown);
     }
+    for reading in [Reading::Text, Reading::Protobuf, Reading::Hex] {
+        let read = decode_as(b"/key", value, Secrets::Hidden, reading);
+        assert!(read.is_none_or(|read| is_safe(&read.text)));
+    }
+    let (old, new) = value.split_at(value.len() / 2);
+    let _ = (check_edit(old, new), is_being_deleted(value));
 });
 
 fn is_safe(text: &str) -> bool {

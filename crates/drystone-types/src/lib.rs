@@ -30,6 +30,8 @@ pub mod etcd;
 mod event;
 pub mod field;
 mod ids;
+#[doc(hidden)]
+pub mod kubernetes;
 mod log;
 mod quota;
 mod range;

@@ -1,7 +1,9 @@
-//! Keys that are chosen by a prefix and by patterns.
+//! Keys that are chosen by a prefix, by patterns, by name, or by their namespace in Kubernetes.
 
 use crate::KeyRange;
+use crate::kubernetes::{ObjectKey, root_of_prefix};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 
 /// The keys with a prefix that match one of some patterns, or all of them if there is no pattern.
 ///
@@ -10,12 +12,68 @@ use bytes::Bytes;
 pub struct KeySelection {
     prefix: Bytes,
     patterns: Vec<Bytes>,
+    /// They count like patterns without a wildcard.
+    keys: BTreeSet<Bytes>,
+    excluded: BTreeSet<Bytes>,
+    namespace: Option<Namespace>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Namespace {
+    root: Bytes,
+    name: Bytes,
 }
 
 impl KeySelection {
     /// An empty prefix is that of all keys.
     pub fn new(prefix: impl Into<Bytes>, patterns: Vec<Bytes>) -> Self {
-        Self { prefix: prefix.into(), patterns }
+        Self { prefix: prefix.into(), patterns, ..Self::default() }
+    }
+
+    /// Selects these keys, and those that a pattern matches. No byte of them is a wildcard.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_keys(self, keys: impl IntoIterator<Item = Bytes>) -> Self {
+        Self { keys: keys.into_iter().collect(), ..self }
+    }
+
+    /// Leaves these keys out.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without_keys(self, keys: impl IntoIterator<Item = Bytes>) -> Self {
+        Self { excluded: keys.into_iter().collect(), ..self }
+    }
+
+    /// Keeps only a namespace of Kubernetes and its objects. The prefix says where its keys are.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn in_namespace(mut self, name: Bytes) -> Self {
+        let root = Bytes::from(root_of_prefix(&self.prefix));
+        if root.starts_with(&self.prefix) {
+            self.prefix = root.clone();
+        }
+        Self { namespace: Some(Namespace { root, name }), ..self }
+    }
+
+    /// Those of [`KeySelection::with_keys`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keys(&self) -> &BTreeSet<Bytes> {
+        &self.keys
+    }
+
+    /// Those of [`KeySelection::without_keys`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn excluded(&self) -> &BTreeSet<Bytes> {
+        &self.excluded
+    }
+
+    /// That of [`KeySelection::in_namespace`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn namespace(&self) -> Option<&Bytes> {
+        self.namespace.as_ref().map(|namespace| &namespace.name)
     }
 
     /// The prefix.
@@ -39,8 +97,13 @@ impl KeySelection {
     /// Whether a key is selected.
     #[must_use]
     pub fn contains(&self, key: &[u8]) -> bool {
-        key.starts_with(&self.prefix)
-            && (self.patterns.is_empty() || self.patterns.iter().any(|it| matches(it, key)))
+        let is_named = (self.patterns.is_empty() && self.keys.is_empty())
+            || self.keys.contains(key)
+            || self.patterns.iter().any(|pattern| matches(pattern, key));
+        let is_in_namespace = self.namespace.as_ref().is_none_or(|Namespace { root, name }| {
+            ObjectKey::below(root, key).is_some_and(|object| object.belongs_to(name))
+        });
+        key.starts_with(&self.prefix) && is_named && is_in_namespace && !self.excluded.contains(key)
     }
 }
 
@@ -70,6 +133,12 @@ mod tests {
             [b'*', rest @ ..] => (0..=key.len()).any(|at| by_definition(rest, &key[at..])),
             [byte, rest @ ..] => key.first() == Some(byte) && by_definition(rest, &key[1..]),
         }
+    }
+
+    #[test]
+    fn a_star_in_a_named_key_is_no_wildcard() {
+        let selection = KeySelection::new("/dns/", Vec::new()).with_keys(["/dns/*".into()]);
+        assert!(selection.contains(b"/dns/*") && !selection.contains(b"/dns/a"));
     }
 
     proptest! {

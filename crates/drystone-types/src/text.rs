@@ -54,6 +54,40 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, NotText> {
     if odd.is_empty() { Ok(text) } else { Err(invalid(offset)) }
 }
 
+/// Keeps what is printable, doubles backslashes, and writes all other bytes as `\xNN`.
+#[doc(hidden)]
+#[must_use]
+pub fn escape(bytes: &[u8]) -> String {
+    let mut out = String::new();
+    for chunk in bytes.utf8_chunks() {
+        for letter in chunk.valid().chars() {
+            match letter {
+                '\\' => out.push_str(r"\\"),
+                _ if is_printable(letter) => out.push(letter),
+                _ => out += &hex(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+            }
+        }
+        out += &hex(chunk.invalid());
+    }
+    out
+}
+
+fn is_printable(letter: char) -> bool {
+    // Rust escapes a combining mark only at the start of a text.
+    matches!(letter, ' '..='~') || format!("a{letter}").escape_debug().count() == 2
+}
+
+/// Writes each byte as `\xNN`.
+#[doc(hidden)]
+#[must_use]
+pub fn hex(bytes: &[u8]) -> String {
+    use std::fmt::Write as _;
+    bytes.iter().fold(String::new(), |mut out, byte| {
+        let _ = write!(out, r"\x{byte:02x}");
+        out
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

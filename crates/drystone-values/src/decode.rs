@@ -61,6 +61,39 @@ pub fn decode(key: &[u8], value: &[u8], secrets: Secrets) -> Decoded {
     })
 }
 
+/// A way to read a value that a person has chosen.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reading {
+    /// As it is stored, without indentation.
+    Text,
+    /// As a message of protobuf, by the numbers of its fields.
+    Protobuf,
+    /// As a hex dump.
+    Hex,
+}
+
+/// [`decode`] in a chosen way; `None` if the value cannot be read so.
+#[must_use]
+pub fn decode_as(key: &[u8], value: &[u8], secrets: Secrets, reading: Reading) -> Option<Decoded> {
+    let usual = decode(key, value, secrets);
+    let key = String::from_utf8_lossy(key);
+    let input = Input { key: &key, value, hides: secrets == Secrets::Hidden };
+    let decoded = match reading {
+        Reading::Text => finish(Format::Text, "text", printable::as_text(value)?.to_owned(), false),
+        Reading::Hex => finish(Format::Binary, "binary", printable::hex_dump(value), false),
+        Reading::Protobuf => {
+            let tree = kubernetes::read_by_numbers(value).filter(|_| !value.is_empty())?;
+            input.tree(Format::Yaml, "protobuf", tree, yaml::write)
+        }
+    };
+    // Secrets are found only in the usual reading.
+    Some(if usual.has_hidden_secrets {
+        input.hidden(decoded.format, &decoded.label)
+    } else {
+        decoded
+    })
+}
+
 struct Input<'a> {
     key: &'a str,
     value: &'a [u8],
@@ -90,7 +123,7 @@ impl Input<'_> {
     fn json(&self, text: &str) -> Option<Decoded> {
         let tree = json::read_document(text)?;
         // The key of a Kubernetes object ends with its name, which says nothing of the content.
-        if self.hides && names::is_secret(self.key) && tree.string("apiVersion").is_none() {
+        if self.hides && names::is_secret_key(self.key) && tree.string("apiVersion").is_none() {
             return Some(self.hidden(Format::Json, "JSON"));
         }
         Some(self.tree(Format::Json, "JSON", tree, json::indented))
@@ -133,7 +166,7 @@ impl Input<'_> {
     }
 
     fn has_secret_key(&self) -> bool {
-        names::is_secret(self.key) || names::holds_secrets(self.key)
+        names::is_secret_key(self.key) || names::holds_secrets(self.key)
     }
 
     fn hidden(&self, format: Format, label: &str) -> Decoded {

@@ -22,3 +22,23 @@ pub(crate) fn read(value: &[u8]) -> Option<(String, Node<'_>)> {
     entries.push(("kind".into(), Node::String(kind.into())));
     Some((format!("{version} {kind}"), message::sorted(entries)))
 }
+
+pub(crate) fn api_version(value: &[u8]) -> Option<&str> {
+    field(field(value.strip_prefix(MAGIC)?, 1)?, 1).and_then(printable::as_name)
+}
+
+/// In every kind, the object's first field is its `ObjectMeta`.
+pub(crate) fn has_deletion_timestamp(value: &[u8]) -> bool {
+    const RAW_METADATA_DELETION_TIMESTAMP: [usize; 3] = [2, 1, 9];
+    let path = |unknown| RAW_METADATA_DELETION_TIMESTAMP.into_iter().try_fold(unknown, field);
+    value.strip_prefix(MAGIC).and_then(path).is_some()
+}
+
+/// Any message of protobuf, with the numbers of its fields for names.
+pub(crate) fn read_by_numbers(value: &[u8]) -> Option<Node<'_>> {
+    message::Reader::default().entries(&[], value, 0).map(Node::Map)
+}
+
+fn field(message: &[u8], wanted: usize) -> Option<&[u8]> {
+    wire::fields(message)?.find(|(number, _)| *number == wanted)?.1.bytes()
+}

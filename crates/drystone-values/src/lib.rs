@@ -15,11 +15,19 @@
 //! - Of a hidden secret only the length is shown.
 
 mod decode;
+mod edit;
 mod hide;
 mod json;
 mod kubernetes;
+mod object;
 mod printable;
 mod tree;
 mod yaml;
 
 pub use decode::{Decoded, Format, Secrets, decode};
+#[doc(hidden)]
+pub use decode::{Reading, decode_as};
+#[doc(hidden)]
+pub use edit::{check_edit, why_not_editable};
+#[doc(hidden)]
+pub use object::{is_being_deleted, stored_as};

@@ -38,6 +38,9 @@ pub enum Kind {
     Duration,
     /// A line of CSV; repeating appends.
     List,
+    /// Any bytes, commas too; repeating appends.
+    #[doc(hidden)]
+    Repeated,
 }
 
 impl Kind {
@@ -52,6 +55,7 @@ impl Kind {
             Self::Uint32 => "uint32",
             Self::Duration => "duration",
             Self::List => "strings",
+            Self::Repeated => "stringArray",
         }
     }
 }

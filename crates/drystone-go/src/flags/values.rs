@@ -24,6 +24,7 @@ enum Value {
     Int(i64),
     Duration(Duration),
     List(Vec<String>),
+    Repeated(Vec<Vec<u8>>),
 }
 
 impl Values {
@@ -41,7 +42,11 @@ impl Values {
         for (arg, value) in split.flags {
             let flag = flags.iter().find(|flag| arg.get_id() == flag.name);
             let flag = flag.expect("only the table's flags were declared");
-            values.set(flag, &lossy(value)).map_err(|reason| invalid(arg, value, &reason))?;
+            if flag.kind == Kind::Repeated {
+                values.append(flag, value);
+            } else {
+                values.set(flag, &lossy(value)).map_err(|reason| invalid(arg, value, &reason))?;
+            }
             values.changed.insert(flag.name);
         }
         Ok(values)
@@ -67,9 +72,30 @@ impl Values {
                 Value::List([self.list(flag.name), &csv(text)?].concat())
             }
             Kind::List => Value::List(csv(text)?),
+            Kind::Repeated => {
+                self.append(flag, text.as_bytes());
+                return Ok(());
+            }
         };
         self.values.insert(flag.name, value);
         Ok(())
+    }
+
+    fn append(&mut self, flag: &Flag, item: &[u8]) {
+        let value = self.values.entry(flag.name).or_insert(Value::Repeated(Vec::new()));
+        if let Value::Repeated(items) = value {
+            items.push(item.to_vec());
+        }
+    }
+
+    /// The values of a repeated flag.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn repeated(&self, name: &str) -> &[Vec<u8>] {
+        match self.values.get(name) {
+            Some(Value::Repeated(items)) => items,
+            _ => &[],
+        }
     }
 
     /// Whether the flag was on the command line.
@@ -129,6 +155,7 @@ impl Values {
             Some(Value::Int(value)) => value.to_string(),
             Some(Value::Duration(value)) => crate::format_duration(*value),
             Some(Value::List(value)) => format!("[{}]", value.join(",")),
+            Some(Value::Repeated(items)) => format!("[{}]", lossy(&items.join(&b','))),
             None => String::new(),
         }
     }

@@ -17,6 +17,8 @@ enum Scope {
     Public,
     /// Under a name such as `credentials`.
     Named,
+    /// The parameters or headers of a request, where `key` is an API key.
+    Request,
     /// The top of a Kubernetes Secret.
     Secret,
     Metadata,
@@ -34,6 +36,8 @@ impl Scope {
             (Self::Metadata, "annotations") => Self::Annotations,
             (Self::Metadata, _) if name.starts_with('#') => Self::Data,
             (Self::Annotations, _) if name.contains("last-applied") => Self::Data,
+            (Self::Request, "key") => Self::Named,
+            (Self::Public, "query" | "header" | "headers") => Self::Request,
             _ if names::is_secret_field(name, self == Self::Named) => Self::Named,
             _ => Self::Public,
         }
@@ -65,6 +69,8 @@ fn walk(node: &mut Node, mut scope: Scope, level: usize) -> bool {
             }
         }
         Node::List(items) => {
+            // A list of headers has their names and values as fields.
+            let scope = if scope == Scope::Request { Scope::Public } else { scope };
             let mut follows_flag = false;
             for item in items {
                 let flag = secret_flag(item);
@@ -74,6 +80,7 @@ fn walk(node: &mut Node, mut scope: Scope, level: usize) -> bool {
             }
         }
         _ => {
+            let scope = if scope == Scope::Request { Scope::Public } else { scope };
             if let Some(hidden) = scalar(node, scope, level) {
                 (*node, has_hidden) = (Node::String(hidden.into()), true);
             }

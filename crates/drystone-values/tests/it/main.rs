@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod edits;
 mod formats;
 mod kubernetes;
 mod robustness;

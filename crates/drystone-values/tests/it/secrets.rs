@@ -1,7 +1,7 @@
 //! What is hidden, and what is not.
 
 use crate::support::{field, hidden, object, pair, stored};
-use drystone_values::{Secrets, decode};
+use drystone_values::{Reading, Secrets, decode, decode_as};
 
 /// Checks that the output does not depend on the secret, which is `hunter2` in `value`.
 #[track_caller]
@@ -37,6 +37,11 @@ fn secrets_are_hidden_and_their_surroundings_kept() {
         "password = \"\"\"\nhunter2\n\"\"\"\nkept",
         "host=db password='it''s hunter2' user=kept",
         "DB_PASS=hunter2\nMYSQL_PWD=hunter2\nbypass=kept",
+        "SECRET_KEY_BASE=hunter2\nENCRYPTION_KEY=hunter2\nJWT_SIGNING_KEY=hunter2\nA=kept",
+        "STRIPE_KEY: hunter2\nDB_PASSWORD_PROD: hunter2\nPUBLIC_KEY: kept",
+        r#"{"dbPasswordProd":"hunter2","api_token_v2":"hunter2","tls.key":"hunter2","topologyKey":"kept"}"#,
+        r#"{"auths":{"kept.example.com":{"auth":"hunter2"}}}"#,
+        r#"{"headers":{"Cookie":"a=hunter2","Accept":"kept"},"query":{"key":"hunter2"},"query.key":"hunter2"}"#,
         "root:hunter2@tcp(kept:3306)/db",
         "<db><password>hunter2</password><user>kept</user></db>",
         r#"{"Authorization":"Bearer hunter2","Accept":"kept"}"#,
@@ -65,6 +70,17 @@ fn secrets_are_hidden_and_their_surroundings_kept() {
 fn whole_values_are_hidden() {
     assert_eq!(check("/app/db_password", "hunter2"), "<hidden, 7 bytes>");
     check("/app/db/password/value", "hunter2");
+    for key in ["/app/secret/db", "/app/db/password/prod", "/env/STRIPE_KEY", "/app/encryption_key"]
+    {
+        assert_eq!(check(key, "hunter2"), "<hidden, 7 bytes>", "{key}");
+    }
+    for key in ["my-key", "/app/password/ttl", "/registry/things/token/a"] {
+        assert_eq!(decode(key.as_bytes(), b"kept", Secrets::Hidden).text, "kept", "{key}");
+    }
+    for reading in [Reading::Text, Reading::Hex] {
+        let decoded = decode_as(b"/key", br#"{"password":"hunter2"}"#, Secrets::Hidden, reading);
+        assert_eq!(decoded.unwrap().text, "<hidden, 22 bytes>");
+    }
     check("/app/credentials", r#"{"a":"hunter2"}"#);
     check("/app/secrets/a", r#"{"a":"hunter2"}"#);
     check("/registry/secrets/a/b", r#"{"data":{"a":"hunter2"#);

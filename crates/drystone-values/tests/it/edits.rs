@@ -1,0 +1,52 @@
+//! Which edits keep a value readable, and what a revert asks about objects of Kubernetes.
+
+use crate::support::{field, object, stored};
+use drystone_values::{Reading, Secrets, check_edit, decode_as, is_being_deleted, stored_as};
+
+#[test]
+fn an_edit_must_keep_the_format() {
+    let resource = br#"{"apiVersion":"example.com/v1","metadata":{},"spec":1}"#;
+    for (old, new, is_fine) in [
+        (&b"text"[..], &b"{"[..], true),
+        (b"", b"{", true),
+        (br#"{"id":"1"}"#, b"[2]\r\n", true),
+        (br#"{"id":"1"}"#, br#"{"id":"1","#, false),
+        (br#"{"id":"1"}"#, b"", false),
+        (br#"{"id":"1"}"#, b"1", false),
+        (b"a: 1\nb: 2\n", b"a: [1]\n", true),
+        (b"a: 1\nb: 2\n", b"a: [1\nb: 2\n", false),
+        (b"\x0a\x02ab\x10\x01", b"\x0a\x02cd\x10\x01", true),
+        (b"\x0a\x02ab\x10\x01", b"\x0a\x09ab\x10\x01", false),
+        (resource, br#"{"apiVersion":"example.com/v1","metadata":{},"spec":2}"#, true),
+        (resource, br#"{"spec":2}"#, false),
+        (&stored("pod"), &stored("pod"), true),
+        (&stored("pod"), b"kind: Pod\n", false),
+        (b"", b"k8s\0typed", false),
+        (b"k8s:enc:aescbc:v1:a:AAAA", b"k8s:enc:aescbc:v1:a:AAAB", false),
+    ] {
+        assert_eq!(check_edit(old, new).is_ok(), is_fine, "{}", new.escape_ascii());
+    }
+}
+
+#[test]
+fn an_object_says_how_it_is_stored_and_whether_it_is_being_deleted() {
+    assert_eq!(stored_as(&stored("deployment")).unwrap(), "the API version apps/v1");
+    assert_eq!(stored_as(b"k8s:enc:kms:v2:vault:a:b").unwrap(), "the encryption key kms:vault");
+    assert_eq!(
+        stored_as(br#"{"apiVersion":"a.io/v2","metadata":{}}"#).unwrap(),
+        "the API version a.io/v2"
+    );
+    assert_eq!([&b"v"[..], b"{}", b"k8s\0", b"k8s:enc:"].map(stored_as), [None, None, None, None]);
+    assert!(is_being_deleted(&object("Namespace", field(1, field(9, "\x08\x01")))));
+    assert!(is_being_deleted(
+        br#"{"apiVersion":"v1","metadata":{"deletionTimestamp":"2026-01-01T00:00:00Z"}}"#
+    ));
+    assert!(!is_being_deleted(&stored("pod")));
+}
+
+#[test]
+fn any_message_of_protobuf_is_shown_by_its_numbers() {
+    let read = |value| decode_as(b"", value, Secrets::Hidden, Reading::Protobuf).map(|it| it.text);
+    assert_eq!(read(b"\x0a\x02ab\x10\x07").unwrap(), "\"#1\": ab\n\"#2\": 7\n");
+    assert_eq!(read(b"\x0a\x09ab"), None);
+}
