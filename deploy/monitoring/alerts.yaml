@@ -228,6 +228,23 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the store of {{ $labels.instance }} accepts no writes.'
           description: 'Its disk is full, broken or far too slow.'
+      - alert: drystoneAuditFailing
+        expr: |
+          drystone_audit_failing{job=~".*(etcd|drystone).*"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} cannot write its audit trail.'
+          description: 'The disk of --audit-log-path is full, broken or far too slow. Changes go on, and will be a gap in this trail.'
+      - alert: drystoneAuditGap
+        expr: |
+          time() - (drystone_audit_gap_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: the audit trail of {{ $labels.instance }} has got a gap within the last day.'
+          description: 'A line with the operation gap names the entries. Take them from the trail of another member, or from the backup.'
       - alert: drystoneBackupLag
         expr: |
           drystone_backup_lag_seconds{job=~".*(etcd|drystone).*"} > 300

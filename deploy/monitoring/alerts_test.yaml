@@ -75,6 +75,10 @@ tests:
         values: '0+60x120'
       - series: 'drystone_repair_seconds{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_audit_failing{job="etcd",instance="a"}'
+        values: '1x120'
+      - series: 'drystone_audit_gap_seconds{job="etcd",instance="a"}'
+        values: '1x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '1x120'
       - series: 'drystone_apply_lag_entries{job="etcd",instance="a"}'
@@ -126,6 +130,10 @@ tests:
           - labels: '{alertname="drystoneDataUnconfirmed", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneOtherHistory", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneAuditFailing", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneAuditGap", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneRepaired", severity="warning"}'
             value: 1
@@ -203,6 +211,10 @@ tests:
       - series: 'drystone_log_damaged{job="etcd",instance="a"}'
         values: '0x120'
       - series: 'drystone_repair_seconds{job="etcd",instance="a"}'
+        values: '0x120'
+      - series: 'drystone_audit_failing{job="etcd",instance="a"}'
+        values: '0x120'
+      - series: 'drystone_audit_gap_seconds{job="etcd",instance="a"}'
         values: '0x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '0x120'

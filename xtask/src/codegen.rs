@@ -169,7 +169,7 @@ fn with_raw_services_only(mut descriptors: FileDescriptorSet) -> FileDescriptorS
 
 /// Comments serve the generator; the stored descriptors only describe etcd's wire format.
 fn without_source(mut descriptors: FileDescriptorSet) -> FileDescriptorSet {
-    descriptors.file.retain(|file| file.package() != "drystonepb");
+    descriptors.file.retain(|file| !matches!(file.package(), "drystonepb" | "activitypb"));
     for file in &mut descriptors.file {
         file.source_code_info = None;
     }

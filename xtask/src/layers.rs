@@ -19,6 +19,7 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (5, "parts of the server", &["drystone-discovery", "drystone-logging"]),
     (4, "client programs", &["drystone-inspect", "drystone-proxy", "drystone-bench"]),
     (4, "member", &["drystone-member"]),
+    (4, "audit trail", &["drystone-audit"]),
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
     (3, "replicated state", &["drystone-machine"]),
     (3, "replication for other programs", &["drystone-raft-wal"]),

@@ -118,6 +118,12 @@ generated!(
     drystonepb,
     "drystonepb.rs"
 );
+generated!(
+    /// What Drystone's programs ask a member about the recent past. It may change with each release.
+    #[doc(hidden)]
+    activitypb,
+    "activitypb.rs"
+);
 
 mod accessors;
 pub mod errors;

@@ -71,6 +71,8 @@ pub use image::{ImageHeader, ImageWriter};
 pub use listing::{Listing, Point};
 pub use name::{BaseName, LogName};
 pub use plan::{Gap, Object, Plan, Target, Timeline, Unreachable, plan};
+#[doc(hidden)]
+pub use replay::ReplayObserver;
 pub use replay::{Reached, Replay, checksum};
 pub use retention::{Expired, expired};
 pub use seal::Key;

@@ -5,7 +5,7 @@ use crate::chain::{Chain, Link};
 use crate::plan::Target;
 use crate::{Error, ImageHeader, Invalid};
 use drystone_backend::{Backend, Read};
-use drystone_machine::{EntrySettings, Machine, MachineConfig};
+use drystone_machine::{Auditor, EntrySettings, Machine, MachineConfig};
 use drystone_mvcc::DigestMark;
 use drystone_types::{Entry, EntryKind, LogIndex, Term};
 use std::sync::Arc;
@@ -41,6 +41,14 @@ pub struct Replay {
     terms: Vec<(LogIndex, Term)>,
     /// At the last applied entry.
     link: Link,
+    observer: Option<Arc<dyn ReplayObserver>>,
+}
+
+/// Sees the entries of a replay.
+#[doc(hidden)]
+pub trait ReplayObserver: Auditor {
+    /// The archive's time of an entry that is applied soon.
+    fn archived_at(&self, index: LogIndex, time_ms: u64);
 }
 
 impl Replay {
@@ -66,13 +74,31 @@ impl Replay {
         let applied = machine.applied();
         let terms = vec![(applied.index, applied.term)];
         let link = Link::default();
-        Ok(Self { store, machine, settings, target, time_ms: 0, is_done: false, terms, link })
+        Ok(Self {
+            store,
+            machine,
+            settings,
+            target,
+            time_ms: 0,
+            is_done: false,
+            terms,
+            link,
+            observer: None,
+        })
     }
 
     /// Requires that the next batch continues the image with this header, which the store contains.
     #[must_use]
     pub fn after_image(self, header: &ImageHeader) -> Self {
         Self { link: header.link, ..self }
+    }
+
+    /// Shows the entries to `observer`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observed_by(mut self, observer: Arc<dyn ReplayObserver>) -> Self {
+        self.machine.audit_with(observer.clone());
+        Self { observer: Some(observer), ..self }
     }
 
     /// True when the target is reached and later batches are not needed.
@@ -104,6 +130,9 @@ impl Replay {
             // What entries do depends on the settings that the cluster had then.
             self.settings = batch.settings;
             self.machine = open(&self.store, self.settings)?;
+            if let Some(observer) = &self.observer {
+                self.machine.audit_with(observer.clone());
+            }
         }
         let mut waiting: Vec<Entry> = Vec::new();
         let mut waiting_bytes = 0;
@@ -137,6 +166,9 @@ impl Replay {
                 self.terms.push((entry.index, entry.term));
             }
             self.time_ms = time_ms;
+            if let Some(observer) = &self.observer {
+                observer.archived_at(entry.index, time_ms);
+            }
             waiting_bytes += entry.data.len();
             waiting.push(entry);
             if waiting.len() == ENTRIES_MAX || waiting_bytes >= ENTRIES_BYTES_MAX {

@@ -68,6 +68,8 @@ pub use garbage::Garbage;
 pub use marks::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, applied_of, bounds_are_empty};
 pub use mem::{MemBackend, MemConfig};
 #[doc(hidden)]
+pub use store::Barrier;
+#[doc(hidden)]
 pub use store::Reclaimer;
 pub use store::{Backend, Read, Size, Visit};
 pub use table::{KeyBounds, Table};

@@ -2,7 +2,7 @@
 
 use crate::{BackendError, Batch, Garbage, KeyBounds, Table};
 use bytes::Bytes;
-use drystone_types::Applied;
+use drystone_types::{Applied, LogIndex};
 use std::fmt::Debug;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -105,6 +105,11 @@ pub trait Backend: Read {
         false
     }
 
+    /// From now on, no batch that applies entries becomes durable before `barrier` has let it pass. Only
+    /// a store that buffers its writes does this.
+    #[doc(hidden)]
+    fn set_barrier(&self, _barrier: Arc<dyn Barrier>) {}
+
     /// Whether the store writes [`Batch::summaries`]: one more ordered map, for what can be computed from
     /// [`Table::Key`] but is much smaller. It differs between members, and is in no hash and no export.
     fn keeps_summaries(&self) -> bool {
@@ -177,4 +182,12 @@ pub trait Backend: Read {
     /// it is then of no use and may be removed. The store itself goes on unless it was poisoned
     /// by a flush.
     fn checkpoint(&self, dir: &Path) -> Result<Applied, BackendError>;
+}
+
+/// Something that must be durable before the store is, because a restart makes it again only for the
+/// entries that the store has lost.
+#[doc(hidden)]
+pub trait Barrier: Debug + Send + Sync {
+    /// Blocks until it is durable for the entries up to `index`, or has given up on that.
+    fn wait_for(&self, index: LogIndex);
 }

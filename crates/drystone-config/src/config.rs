@@ -38,6 +38,26 @@ pub struct RepairConfig {
     pub scan_interval: Duration,
 }
 
+/// The audit trail of a server.
+#[derive(Clone, Debug)]
+pub struct AuditConfig {
+    /// Its file.
+    pub path: PathBuf,
+    /// The size at which the file is rotated; 0 for never.
+    pub file_bytes_max: u64,
+    /// Rotated files that are kept; 0 for all.
+    pub backups_max: u64,
+}
+
+/// Settings that only a server with a process of its own has.
+#[derive(Clone, Debug, Default)]
+pub struct ProcessConfig {
+    /// What it does about damaged data.
+    pub repair: RepairConfig,
+    /// `None` if the audit trail is off.
+    pub audit: Option<AuditConfig>,
+}
+
 /// All settings of a server.
 #[derive(Clone, Debug)]
 pub struct Config {

@@ -640,6 +640,19 @@ const OWN: &[Flag] = &[
         "1",
         "log one of this many requests in the access log",
     ),
+    used("audit-log-path", Kind::Text, "", "file for the audit trail of all changes; empty is off"),
+    used(
+        "audit-log-maxsize",
+        Kind::Uint,
+        "100",
+        "megabytes after which the audit trail's file is rotated; 0 never rotates it",
+    ),
+    used(
+        "audit-log-maxbackup",
+        Kind::Uint,
+        "10",
+        "rotated files of the audit trail that are kept; 0 keeps all",
+    ),
     used(
         "value-cache-bytes",
         Kind::Uint,

@@ -70,6 +70,8 @@ mod yaml;
 
 pub use backup::Backup;
 pub use bootstrap::{Bootstrap, RegistryConfig, SrvConfig, parse_initial_cluster};
+#[doc(hidden)]
+pub use config::{AuditConfig, ProcessConfig};
 pub use config::{AutoCompaction, ClusterState, Config, RepairConfig};
 pub use describe::describe;
 pub use environment::variables;
@@ -81,6 +83,8 @@ pub use members::{MembersError, check_members, check_unique_urls, format_members
 pub use memory::{memory_limit, scaled};
 pub use note::{Note, NoteLevel};
 pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};
+#[doc(hidden)]
+pub use parse::parse_process;
 pub use parse::{Parsed, Printout, parse, parse_with_repair};
 pub use report::{check_config, check_config_with, report};
 pub use secrets::{is_secret, without_secrets};

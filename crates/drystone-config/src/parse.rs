@@ -8,7 +8,9 @@ use super::numbers::{parse_duration, parse_with_days};
 use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
-use super::{AutoCompaction, ClusterState, Config, RepairConfig, log, urls};
+use super::{
+    AuditConfig, AutoCompaction, ClusterState, Config, ProcessConfig, RepairConfig, log, urls,
+};
 use super::{bootstrap, checks, environment, file, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
@@ -80,7 +82,18 @@ pub fn parse_with_repair(
     arguments: impl IntoIterator<Item = String>,
     environment: impl IntoIterator<Item = (String, String)>,
 ) -> Result<(Parsed, RepairConfig), UsageError> {
-    let print = |printout| Ok((Parsed::Print(printout), RepairConfig::default()));
+    parse_process(arguments, environment).map(|(parsed, process)| (parsed, process.repair))
+}
+
+/// [`parse_with_repair`] with all settings of the process.
+///
+/// # Errors
+/// Those of [`parse`].
+pub fn parse_process(
+    arguments: impl IntoIterator<Item = String>,
+    environment: impl IntoIterator<Item = (String, String)>,
+) -> Result<(Parsed, ProcessConfig), UsageError> {
+    let print = |printout| Ok((Parsed::Print(printout), ProcessConfig::default()));
     let mut notes = Vec::new();
     let environment: BTreeMap<String, String> = environment.into_iter().collect();
     let values = match gather(arguments, &environment, &mut notes) {
@@ -99,8 +112,15 @@ pub fn parse_with_repair(
         is_automatic: values.bool("auto-repair"),
         scan_interval: values.duration("damage-scan-interval"),
     };
+    let audit_path = Some(values.text("audit-log-path")).filter(|path| !path.is_empty());
+    let audit = audit_path.map(|path| AuditConfig {
+        path: path.into(),
+        file_bytes_max: values.uint("audit-log-maxsize").saturating_mul(1 << 20),
+        backups_max: values.uint("audit-log-maxbackup"),
+    });
+    let process = ProcessConfig { repair, audit };
     match build(&values, &mut notes) {
-        Ok(config) => Ok((Parsed::Run { config: Box::new(config), notes }, repair)),
+        Ok(config) => Ok((Parsed::Run { config: Box::new(config), notes }, process)),
         Err(error) => Err(error.after(notes)),
     }
 }

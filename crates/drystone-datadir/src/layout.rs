@@ -9,6 +9,7 @@
 //! member/repairs.json           times of recent repairs
 //! member/repairing.json         mark of a repair that is moving files
 //! member/incomplete.json        mark of a repaired member that has not caught up
+//! member/audit-position         how far the audit trail is complete
 //! member/damaged/               the stores before the last repair; its log is in wal/damaged/
 //! member/replaced-<id>/         a store that --auto-join has kept, as a data directory
 //! member/unfinished             source of a restore or an import that has not ended
@@ -139,6 +140,12 @@ impl Layout {
     /// The folder of the stores.
     pub fn stores(&self) -> PathBuf {
         self.member.join("store")
+    }
+
+    /// The file that says how far the audit trail is complete. It outlives a repair.
+    #[doc(hidden)]
+    pub fn audit_position(&self) -> PathBuf {
+        self.member.join("audit-position")
     }
 
     /// The file with the times of revisions, which a member can do without.

@@ -57,7 +57,9 @@
 //! * `now` only times leases on the leader. It is never stored.
 
 mod alarm;
+mod audit;
 mod auth_reader;
+mod author;
 mod call;
 mod change;
 mod checksum;
@@ -76,7 +78,11 @@ pub mod quota;
 mod settings;
 
 pub use alarm::{Alarm, Alarms, RaisedBy};
+#[doc(hidden)]
+pub use audit::{AppliedEntry, Auditor};
 pub use auth_reader::AuthReader;
+#[doc(hidden)]
+pub use author::{Author, AuthorKind};
 pub use call::{Attachments, Call, NoAttachments, header, identity, needs};
 pub use checksum::checksum_of_tables;
 pub use decode::{decode_request, translate_v2, writes_v2_key};

@@ -5,6 +5,7 @@ mod etcd_txn;
 mod rules;
 
 use crate::alarm::{Alarm, Alarms, RaisedBy};
+use crate::audit::{AppliedEntry, Auditor};
 use crate::auth_reader::AuthReader;
 use crate::call::{Call, identity};
 use crate::convert;
@@ -142,6 +143,7 @@ pub struct Machine {
     auth_reader: AuthReader,
     applied: Applied,
     batch: Batch,
+    auditor: Option<Arc<dyn Auditor>>,
 }
 
 impl Machine {
@@ -189,11 +191,20 @@ impl Machine {
             auth,
             applied: backend.applied(),
             batch: Batch::new(),
+            auditor: None,
             fallback: fallback.unwrap_or_default(),
             backend,
             store,
             lessor,
         })
+    }
+
+    /// Shows all further entries to `auditor`.
+    #[doc(hidden)]
+    pub fn audit_with(&mut self, auditor: Arc<dyn Auditor>) {
+        auditor.resumed(self.applied.index, self.store.revision());
+        self.backend.set_barrier(auditor.clone());
+        self.auditor = Some(auditor);
     }
 
     /// The last applied entry.
@@ -278,7 +289,16 @@ impl Machine {
                     found: entry.index,
                 });
             }
+            let (revision, outcomes) = (self.store.revision(), output.outcomes.len());
             self.apply_entry(entry, now, &mut output)?;
+            if let Some(auditor) = &self.auditor {
+                auditor.applied(&AppliedEntry {
+                    entry,
+                    answer: output.outcomes.get(outcomes).and_then(|it| it.answer.as_ref().ok()),
+                    has_changed_keys: self.store.revision() > revision,
+                    store: &self.store,
+                });
+            }
             self.applied = Applied { index: entry.index, term: entry.term };
         }
         self.write()?;

@@ -4,8 +4,8 @@ use crate::lead::{Decision, LeaderCommand};
 use crate::node::Leadership;
 use drystone_backend::{Backend, MemBackend};
 use drystone_machine::{
-    EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Migration, NotPrimary,
-    Outcome, Renewed, TokenChange,
+    Auditor, EntrySettings, FeatureLevel, Machine, MachineConfig, MachineError, Migration,
+    NotPrimary, Outcome, Renewed, TokenChange,
 };
 use drystone_probe::{mark, mutant};
 use drystone_raft::ConfChange;
@@ -69,6 +69,7 @@ pub struct Applier<R> {
     unflushed_bytes: u64,
     /// Leases whose revocation was requested, and when; only while this member leads.
     ending: BTreeMap<LeaseId, Duration>,
+    auditor: Option<Arc<dyn Auditor>>,
 }
 
 impl<R> Applier<R> {
@@ -91,7 +92,15 @@ impl<R> Applier<R> {
             flush_asked,
             unflushed_bytes: 0,
             ending: BTreeMap::new(),
+            auditor: None,
         })
+    }
+
+    /// Shows all further entries to `auditor`, also after a snapshot.
+    #[doc(hidden)]
+    pub fn audit_with(&mut self, auditor: Arc<dyn Auditor>) {
+        self.machine.audit_with(auditor.clone());
+        self.auditor = Some(auditor);
     }
 
     /// The machine, for reading.
@@ -147,6 +156,9 @@ impl<R> Applier<R> {
     pub fn install(&mut self, backend: Arc<dyn Backend>) -> Result<Done<R>, MachineError> {
         mark!("member.snapshot_installed");
         self.machine = open_machine(backend, &self.config, self.fallback)?;
+        if let Some(auditor) = &self.auditor {
+            self.machine.audit_with(auditor.clone());
+        }
         let applied = self.machine.applied();
         (self.flush_asked, self.unflushed_bytes) = (applied.index, 0);
         Ok(Done {

@@ -90,6 +90,8 @@ pub use force::{ForceError, Forced, ForcedFrom, force_alone};
 pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;
 pub use log::{LogReader, LogWriter, Persisted, encode_conf};
+#[doc(hidden)]
+pub use node::Authors;
 pub use node::{Append, Effects, Leadership, Node, NodeConfig, Work};
 pub use quarantine::{Quarantine, QuarantineRecord};
 pub use term_limit::TermLimit;

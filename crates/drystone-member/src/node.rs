@@ -29,6 +29,7 @@ use quarantine::QuarantineTicks;
 use snapshots::Transfer;
 use stall::Stall;
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 
 /// Of the entries that no peer is known to need, this share of [`NodeConfig::log_bytes_max`] stays in
 /// memory. After a change of leader, it spares peers that are a little behind a read from disk.
@@ -101,6 +102,14 @@ pub struct Node<R> {
     hand_over: Option<HandOver>,
     /// The limit that this member's additions of learners carry.
     learners_max: Option<usize>,
+    authors: Option<Arc<dyn Authors>>,
+}
+
+/// Knows who is behind the entries that a node encodes itself: changes of membership, and the ends of leases.
+#[doc(hidden)]
+pub trait Authors: std::fmt::Debug + Send + Sync {
+    /// Appends the [`Author`](drystone_machine::Author) of a request. Request 0 is the member's own.
+    fn append_author(&self, request: u64, data: &mut Vec<u8>);
 }
 
 impl<R> Node<R> {
@@ -132,6 +141,7 @@ impl<R> Node<R> {
             connected: Connected::default(),
             hand_over: None,
             learners_max: None,
+            authors: None,
         }
     }
 
@@ -140,6 +150,20 @@ impl<R> Node<R> {
     #[must_use]
     pub fn with_learners_max(self, learners_max: usize) -> Self {
         Self { learners_max: Some(learners_max), ..self }
+    }
+
+    /// Lets the entries that this node encodes name their authors.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_authors(self, authors: Arc<dyn Authors>) -> Self {
+        Self { authors: Some(authors), ..self }
+    }
+
+    fn with_author(&self, request: u64, data: Bytes) -> Bytes {
+        let Some(authors) = &self.authors else { return data };
+        let mut data = Vec::from(data);
+        authors.append_author(request, &mut data);
+        data.into()
     }
 
     /// One tick of raft's clock has passed.
@@ -216,7 +240,8 @@ impl<R> Node<R> {
     ) -> Result<(), ProposeError> {
         let change = ConfChange::decode(&change.encode_with_limit(request, self.learners_max))
             .expect("what the machine writes is raftpb's");
-        self.replica.propose_conf_change(&change)
+        let data = self.with_author(request, change.encode());
+        self.replica.propose_encoded_conf_change(data)
     }
 
     /// Checks, on the leader, whether a learner may be promoted: it must have nine tenths of the

@@ -15,7 +15,7 @@ use crate::view::View;
 use bytes::{Bytes, BytesMut};
 use drystone_backend::{Backend, Batch, Table};
 use drystone_probe::{mark, mutant};
-use drystone_types::{LeaseId, Revision, RevisionEvents};
+use drystone_types::{EventKind, LeaseId, Revision, RevisionEvents};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use write::Change;
@@ -248,6 +248,38 @@ impl Store {
             }
             ControlFlow::Continue(())
         });
+    }
+
+    /// Calls `visit` for the changes of the newest revision, in the order of keys. Call it before that
+    /// revision is published or compacted.
+    #[doc(hidden)]
+    pub fn for_each_newest_change(&self, visit: &mut dyn FnMut(&[u8], EventKind)) {
+        if let Some(staged) = self.staged.events.last().filter(|it| it.revision == self.revision) {
+            if staged.events.is_sorted_by_key(|event| &event.key) {
+                return staged.events.iter().for_each(|event| visit(&event.key, event.kind));
+            }
+            let mut events = Vec::from_iter(&staged.events);
+            events.sort_by_key(|event| &event.key);
+            return events.iter().for_each(|event| visit(&event.key, event.kind));
+        }
+        // A large delete has dropped its events.
+        self.tree.visit_changed(crate::index::Span::ALL, self.revision, &mut |key, entry| {
+            for version in entry.versions_from(self.revision) {
+                let kind = if version.tombstone { EventKind::Delete } else { EventKind::Put };
+                visit(&key.to_vec(), kind);
+            }
+            ControlFlow::Continue(())
+        });
+    }
+
+    /// The encoded pair of a key in the working state, at a revision that is not compacted.
+    ///
+    /// # Errors
+    /// When the backend fails.
+    #[doc(hidden)]
+    pub fn pair_at(&self, key: &[u8], revision: i64) -> Result<Option<Bytes>, Error> {
+        let version = self.tree.get(key).and_then(|entry| entry.live_at(revision));
+        version.map(|version| self.view().values.get(version.revision())).transpose()
     }
 
     /// Publishes the working state.

@@ -34,6 +34,7 @@
 //! * Every queue is bounded. If the member's queue is full, requests are refused; slow watchers
 //!   read their events from the store.
 
+mod audit;
 mod auth;
 #[cfg_attr(not(feature = "backup"), path = "no_backup.rs")]
 mod backup;

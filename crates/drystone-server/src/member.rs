@@ -7,6 +7,7 @@
 //! | [`proposer::Proposer`] | also propose, and send requests to the member's threads |
 
 pub(crate) mod alarm;
+mod authors;
 pub(crate) mod auto_compact;
 pub(crate) mod checkpoint;
 pub(crate) mod cluster;
@@ -20,6 +21,7 @@ pub(crate) mod paced;
 pub(crate) mod proposer;
 pub(crate) mod quarantine;
 pub(crate) mod reader;
+pub(crate) mod recent;
 pub(crate) mod restart;
 pub(crate) mod settings;
 pub(crate) mod shrink;

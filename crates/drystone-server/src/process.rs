@@ -6,7 +6,7 @@
 //! served.
 
 use crate::{Server, bootstrap, limits, repair};
-use drystone_config::{Config, Parsed, RepairConfig, parse_with_repair, variables, write_text};
+use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
 use drystone_logging as logging;
 use sd_notify::NotifyState;
 use std::convert::Infallible;
@@ -59,8 +59,8 @@ impl Signals {
 pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     let args: Vec<String> = args.into_iter().collect();
     let shown = drystone_config::without_secrets(&args);
-    let (config, notes, repairs) = match parse_with_repair(args, variables()) {
-        Ok((Parsed::Run { config, notes }, repairs)) => (*config, notes, repairs),
+    let (config, notes, process) = match parse_process(args, variables()) {
+        Ok((Parsed::Run { config, notes }, process)) => (*config, notes, process),
         Ok((Parsed::Print(text), _)) => {
             write_text(std::io::stderr(), &text.stderr);
             write_text(std::io::stdout(), &text.stdout);
@@ -87,7 +87,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     }
     limits::admission::raise_descriptors();
     match runtimes() {
-        Ok(runtimes) => run_server(config, repairs, runtimes),
+        Ok(runtimes) => run_server(config, process, runtimes),
         Err(error) => {
             eprintln!("cannot start the runtime: {error}");
             ExitCode::FAILURE
@@ -109,9 +109,9 @@ fn runtimes() -> std::io::Result<[Runtime; 2]> {
 }
 
 /// Runs a server until its end. Does not return when a signal ended it.
-fn run_server(config: Config, repairs: RepairConfig, runtimes: [Runtime; 2]) -> ExitCode {
+fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) -> ExitCode {
     let [clients, peers] = &runtimes;
-    let ended = clients.block_on(run_until_stopped(config, repairs, peers.handle().clone()));
+    let ended = clients.block_on(run_until_stopped(config, process, peers.handle().clone()));
     // Opening or hashing a store cannot be interrupted, and nothing is lost when it is aborted.
     for runtime in runtimes {
         runtime.shutdown_timeout(RUNTIME_END_MAX);
@@ -133,7 +133,7 @@ fn run_server(config: Config, repairs: RepairConfig, runtimes: [Runtime; 2]) -> 
 
 async fn run_until_stopped(
     config: Config,
-    repairs: RepairConfig,
+    process: ProcessConfig,
     peer_runtime: Handle,
 ) -> anyhow::Result<StopReason> {
     if let Some(limit_bytes) = drystone_config::memory_limit().map_err(anyhow::Error::msg)? {
@@ -146,7 +146,7 @@ async fn run_until_stopped(
     let mut signals = Signals::new()?;
     // A start may wait for other members: a signal ends it at once.
     let server = tokio::select! {
-        server = start(&config, repairs, &peer_runtime) => server?,
+        server = start(&config, &process, &peer_runtime) => server?,
         signal = signals.next() => return Ok(StopReason::Signal(signal)),
     };
     let ended = tokio::select! {
@@ -156,7 +156,7 @@ async fn run_until_stopped(
             tracing::info!(signal = name, "received signal; shutting down");
             StopReason::Signal(signal)
         }
-        () = repair::running::until_wanted(server.cluster(), repairs, async || server.hand_over().await) => StopReason::Repair,
+        () = repair::running::until_wanted(server.cluster(), process.repair, async || server.hand_over().await) => StopReason::Repair,
         () = server.removed() => {
             tracing::info!("removed from the cluster; shutting down");
             StopReason::Removed
@@ -174,14 +174,24 @@ async fn run_until_stopped(
     Ok(ended)
 }
 
-async fn start(config: &Config, repairs: RepairConfig, peers: &Handle) -> anyhow::Result<Server> {
+async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyhow::Result<Server> {
     let start = || {
-        Server::bind_and_start(config.clone(), None, peers.clone(), std::sync::Arc::new(|it| it))
+        let unwrapped = std::sync::Arc::new(|it| it);
+        Server::bind_and_start(
+            config.clone(),
+            process.audit.clone(),
+            None,
+            peers.clone(),
+            unwrapped,
+        )
     };
-    repair::start::before_start(config, repairs).await?;
+    if let Some(audit) = &process.audit {
+        crate::audit::open_file(audit)?;
+    }
+    repair::start::before_start(config, process.repair).await?;
     match start().await {
         Ok(server) => return Ok(server),
-        Err(error) => repair::start::after_failure(config, repairs, error).await?,
+        Err(error) => repair::start::after_failure(config, process.repair, error).await?,
     }
     Ok(start().await?)
 }

@@ -6,6 +6,7 @@ mod wrap;
 
 pub use wrap::WrapStream;
 
+use crate::audit::AuditStart;
 use crate::auth::access::Authority;
 use crate::auth::tokens::follow_keys;
 use crate::backup::{self, Backup};
@@ -27,11 +28,11 @@ use crate::observe::Observer;
 use crate::services::Services;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
-use drystone_config::Config;
+use drystone_config::{AuditConfig, Config};
 use drystone_datadir::Layout;
 use drystone_datadir::Storage;
 use drystone_peer::{Listen, Transport};
-use launch::{Threads, launch};
+use launch::{Network, Threads, launch};
 use publish::publish_and_serve;
 use std::convert::identity;
 use std::net::SocketAddr;
@@ -89,7 +90,7 @@ impl Server {
     /// # Errors
     /// What could not be opened or bound, and why.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Ok(Self::bind_and_start(config, None, Handle::current(), Arc::new(identity)).await?)
+        Ok(Self::bind_and_start(config, None, None, Handle::current(), Arc::new(identity)).await?)
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -110,12 +111,13 @@ impl Server {
         storage: Option<Arc<dyn Storage>>,
         wrap: WrapStream,
     ) -> anyhow::Result<Self> {
-        Ok(Self::bind_and_start(config, storage, Handle::current(), wrap).await?)
+        Ok(Self::bind_and_start(config, None, storage, Handle::current(), wrap).await?)
     }
 
     /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
     pub(crate) async fn bind_and_start(
         mut config: Config,
+        audit: Option<AuditConfig>,
         storage: Option<Arc<dyn Storage>>,
         peer_runtime: Handle,
         wrap: WrapStream,
@@ -151,8 +153,14 @@ impl Server {
         let probe = |bound: BoundSocket| Box::pin(tls::accepted(bound, listeners.probes.as_ref()));
         let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
         let metrics = Metrics::new(config.metrics_extensive);
-        let starting =
-            Self::start_at(config, storage, metrics.clone(), peers, clients.chain(http).collect());
+        let starting = Self::start_at(
+            config,
+            audit,
+            storage,
+            metrics.clone(),
+            peers,
+            clients.chain(http).collect(),
+        );
         let mut server = crate::http::while_loading(&mut probes, &metrics, starting).await?;
         server.serve_probes(probes);
         server.addresses = addresses;
@@ -175,11 +183,12 @@ impl Server {
         let clients = clients.into_iter().map(listener).collect();
         let metrics = Metrics::new(config.metrics_extensive);
         let peers: (_, _, WrapStream) = (peers, Handle::current(), Arc::new(identity));
-        Ok(Self::start_at(config, None, metrics, peers, clients).await?)
+        Ok(Self::start_at(config, None, None, metrics, peers, clients).await?)
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
         mut config: Config,
+        audit: Option<AuditConfig>,
         storage: Option<Arc<dyn Storage>>,
         metrics: Arc<Metrics>,
         (mut peers, peer_runtime, wrap): (Vec<Box<dyn Listen>>, Handle, WrapStream),
@@ -194,8 +203,12 @@ impl Server {
         let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
         let dialer = Arc::new(Wrapped(tls::dialer(&config)?, wrap.clone()));
+        let is_founder = !initialized && others.is_empty();
+        let audit =
+            AuditStart { config: audit, has_new_history: is_founder || config.force_new_cluster };
+        let network = Network { runtime: &peer_runtime, dialer };
         let (services, backup, threads) =
-            launch(config, layout, metrics, parts, seed, &peer_runtime, dialer)?;
+            launch(config, audit, layout, metrics, parts, seed, network)?;
         let mut server = Self::new(services.clone(), backup, threads);
         milestones::started(
             &Started {
@@ -275,6 +288,7 @@ impl Server {
             tokio::spawn(follow_peers(registry, peers, stop())),
             tokio::spawn(follow_keys(authorizer.tokens.clone(), stop())),
             tokio::spawn(cluster.times.clone().save_periodically(stop())),
+            tokio::spawn(crate::member::recent::record_periodically(cluster.clone(), stop())),
             tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
@@ -427,6 +441,9 @@ fn end_threads(services: &Services, threads: Threads) {
         if thread.join().is_err() {
             tracing::error!("a thread of the member panicked");
         }
+    }
+    if let Some(audit) = &services.audit {
+        audit.close();
     }
     // The next start need not apply again what is flushed now.
     let backend = services.cluster.view().backend(&Authority::of_this_member()).clone();

@@ -1,5 +1,6 @@
 //! The gRPC services, and the layers around them.
 
+pub(crate) mod activity;
 pub(crate) mod auth;
 pub(crate) mod authorizer;
 pub(crate) mod checks;
@@ -33,6 +34,7 @@ use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
 use crate::observability::calls::Observers;
 use crate::services::authorizer::Authorizer;
+use drystone_audit::AuditLog;
 use drystone_config::Listeners;
 use std::sync::{Arc, OnceLock};
 
@@ -46,6 +48,8 @@ pub(crate) struct Services {
     pub(crate) reconfigurer: Arc<Reconfigurer>,
     pub(crate) comparer: Arc<Comparer>,
     pub(crate) hub: HubHandle,
+    /// `None` if the audit trail is off.
+    pub(crate) audit: Option<Arc<AuditLog>>,
     pub(crate) received: Received,
     /// Limits the memory that requests and responses take.
     pub(crate) memory_limit: MemoryLimitLayer,

@@ -4,6 +4,7 @@ mod alarms;
 mod export;
 mod image;
 mod list;
+mod log;
 mod moment;
 mod replay;
 mod restore;
@@ -13,6 +14,7 @@ use crate::print::Format;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use drystone_archive::{Archive, Choice, Key, Listing, Target};
+use drystone_machine::HistoryId;
 use drystone_types::ClusterId;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
@@ -30,6 +32,8 @@ pub(crate) enum Backup {
     Export(export::BackupExport),
     /// Make the running cluster archive a base image now, and wait for it.
     Image(image::Image),
+    /// Print who changed what, in the lines of an audit trail.
+    Log(log::Log),
 }
 
 /// Where the backups are.
@@ -47,6 +51,16 @@ pub(crate) struct Source {
     /// Look only at this timeline, as `backup list` shows it.
     #[arg(long, value_name = "ID")]
     timeline: Option<String>,
+    /// For `drystone ctl`: the history id of the running cluster. Timelines of other histories are left out.
+    #[arg(long, hide = true, value_name = "ID", value_parser = parse_history)]
+    history: Option<HistoryId>,
+    /// For `drystone ctl`: they are not left out, and a note says if one is used.
+    #[arg(long, hide = true, requires = "history")]
+    any_history: bool,
+}
+
+fn parse_history(text: &str) -> Result<HistoryId, std::num::ParseIntError> {
+    u64::from_str_radix(text, 16).map(HistoryId)
 }
 
 /// The backups of one cluster.
@@ -54,11 +68,30 @@ struct Opened {
     runtime: Runtime,
     archive: Archive,
     cluster: ClusterId,
+    /// As in [`Source`].
+    history: Option<HistoryId>,
+    any_history: bool,
 }
 
 impl Opened {
     fn listings(&self) -> anyhow::Result<Vec<Listing>> {
-        Ok(self.runtime.block_on(self.archive.listings(self.cluster))?)
+        let mut listings = self.runtime.block_on(self.archive.listings(self.cluster))?;
+        if !self.any_history && !listings.is_empty() {
+            listings.retain(|listing| !self.is_of_other_history(listing));
+            if listings.is_empty() {
+                bail!(
+                    "the archive has no timeline of this cluster's history: it is of another cluster \
+                     with the same id, or from before a restore"
+                );
+            }
+        }
+        Ok(listings)
+    }
+
+    /// The same revision means something else in such a timeline.
+    fn is_of_other_history(&self, listing: &Listing) -> bool {
+        let found = listing.history();
+        found != HistoryId::NONE && self.history.is_some_and(|meant| meant != found)
     }
 
     fn choose<'a>(&self, listings: &'a [Listing], target: Target) -> anyhow::Result<Choice<'a>> {
@@ -86,6 +119,23 @@ impl Source {
         })
     }
 
+    /// The folders of timelines have names like those of clusters, so the archive would look empty.
+    fn refuse_folder_of_cluster(&self, runtime: &Runtime, archive: &Archive) -> anyhow::Result<()> {
+        let path = self.url.split('?').next().unwrap_or_default().trim_end_matches('/');
+        let name = path.rsplit('/').next().unwrap_or_default();
+        if name.len() != 16 || u64::from_str_radix(name, 16).is_err() {
+            return Ok(());
+        }
+        for cluster in runtime.block_on(archive.clusters())? {
+            if !runtime.block_on(archive.listings(cluster))?.is_empty() {
+                return Ok(());
+            }
+        }
+        bail!(
+            "the URL ends with {name}, a folder inside the archive: give the servers' --backup-url"
+        )
+    }
+
     fn open(&self) -> anyhow::Result<Opened> {
         let runtime =
             tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
@@ -93,6 +143,7 @@ impl Source {
             self.key_file.iter().map(|file| Key::read(file)).collect::<Result<_, _>>()?;
         let key = keys.into_iter().reduce(Key::and);
         let archive = Archive::open(&self.url, key, Archive::environment())?;
+        self.refuse_folder_of_cluster(&runtime, &archive)?;
         let cluster = match &self.cluster {
             Some(id) => ClusterId(
                 u64::from_str_radix(id, 16)
@@ -120,7 +171,13 @@ impl Source {
                 }
             },
         };
-        Ok(Opened { runtime, archive, cluster })
+        Ok(Opened {
+            runtime,
+            archive,
+            cluster,
+            history: self.history,
+            any_history: self.any_history,
+        })
     }
 }
 
@@ -128,6 +185,7 @@ pub(crate) fn run(command: Backup, format: Format) -> anyhow::Result<()> {
     match command {
         Backup::List(args) => list::run(&args, format),
         Backup::Image(args) => image::run(&args),
+        Backup::Log(args) => log::run(&args),
         Backup::Verify(args) => verify::run(&args),
         Backup::Restore(args) => restore::run(&args),
         Backup::Export(args) => export::run(&args),

@@ -1,10 +1,11 @@
 //! The checkers of what happens inside members, each in a file of its own.
 //!
-//! [`raft`], [`store`], [`bounds`], [`hashes`], [`stall`] and [`expiry`] look into members while
+//! [`raft`], [`store`], [`bounds`], [`hashes`], [`stall`], [`expiry`] and [`audit`] look into members while
 //! they run, by the membership that [`members`] reads from the log. `drystone-judge` checks what
 //! clients saw, at the end of a run. Liveness is checked where the end of a run waits for the
 //! cluster to recover (`world/settle.rs`).
 
+pub(crate) mod audit;
 pub(crate) mod bounds;
 pub(crate) mod expiry;
 mod extension;
@@ -36,10 +37,11 @@ pub(crate) struct Checkers {
     pub(crate) bounds: bounds::Bounds,
     pub(crate) stall: stall::Stall,
     pub(crate) expiry: expiry::Expiry,
+    pub(crate) audit: audit::Audit,
 }
 
 impl Checkers {
-    pub(crate) fn new(knobs: &Knobs) -> Self {
+    pub(crate) fn new(knobs: &Knobs, seed: u64) -> Self {
         Self {
             verdict: Verdict::default(),
             raft: raft::Raft::new(knobs.learners_max),
@@ -48,6 +50,7 @@ impl Checkers {
             bounds: bounds::Bounds::default(),
             stall: stall::Stall::new(knobs.election_ticks),
             expiry: expiry::Expiry::default(),
+            audit: audit::Audit::new(seed),
         }
     }
 
@@ -57,6 +60,7 @@ impl Checkers {
         self.store.joined();
         self.stall.joined();
         self.expiry.joined();
+        self.audit.joined();
     }
 
     /// Reports a violation.
@@ -78,6 +82,7 @@ impl Checkers {
             &self.bounds.verdict,
             &self.stall.verdict,
             &self.expiry.verdict,
+            &self.audit.verdict,
             &self.verdict,
         ];
         inside.iter().map(|verdict| verdict.violations().len()).sum::<usize>() >= ENOUGH
@@ -108,7 +113,7 @@ impl Checkers {
 
     /// Takes all violations.
     pub(crate) fn take(&mut self) -> Vec<Violation> {
-        let Self { verdict, raft, store, hashes, bounds, stall, expiry } = self;
+        let Self { verdict, raft, store, hashes, bounds, stall, expiry, audit } = self;
         for other in [
             &mut raft.verdict,
             &mut store.verdict,
@@ -116,6 +121,7 @@ impl Checkers {
             &mut bounds.verdict,
             &mut stall.verdict,
             &mut expiry.verdict,
+            &mut audit.verdict,
         ] {
             verdict.extend(std::mem::take(other));
         }

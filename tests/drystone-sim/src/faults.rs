@@ -78,6 +78,18 @@ pub const MUTANTS: &[Mutant] = &[
         "backup: the lag is low, and the new key restores nothing",
     ),
     mutant(
+        "audit.gap_not_reported",
+        None,
+        "An audit trail goes on after a snapshot or a refused line without saying what it lacks.",
+        "audit: a revision is neither in a line nor in a gap",
+    ),
+    mutant(
+        "audit.replayed_entry_recorded_again",
+        None,
+        "An audit trail gets the lines of entries again that a restart applies again.",
+        "audit: a revision is in the trail twice",
+    ),
+    mutant(
         "backend.flush_reports_unflushed",
         None,
         "A flush of the store reports what is visible and makes nothing durable.",

@@ -19,6 +19,8 @@ pub const MARKS: &[&str] = &[
     "archive.time_refused",
     "archive.timeline_continued",
     "archive.timeline_expired",
+    "audit.gap",
+    "audit.replayed_entry_skipped",
     "backend.batches_lost",
     "backend.flushed_by_itself",
     "lease.checkpoint_applied",

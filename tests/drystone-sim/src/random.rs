@@ -25,6 +25,7 @@ pub(crate) enum Purpose {
     Backup,
     Bucket,
     Load,
+    Audit,
 }
 
 /// The stream of one purpose.

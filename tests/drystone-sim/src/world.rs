@@ -196,7 +196,7 @@ impl World {
             disk_rng: stream(seed, Purpose::Disk),
             elections: stream(seed, Purpose::Elections),
             clients: (0..usize::from(knobs.clients)).map(Client::new).collect(),
-            checkers: Checkers::new(&knobs),
+            checkers: Checkers::new(&knobs, seed),
             knobs,
             load_weight: 0,
             plan,

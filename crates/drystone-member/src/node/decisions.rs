@@ -86,8 +86,9 @@ impl<R> Node<R> {
             return false;
         }
         let commands = std::mem::take(&mut self.decided);
-        let upheld = commands.iter().filter_map(|command| self.upheld(command.clone()));
-        let batch: Vec<_> = upheld.map(Decision::encode).collect();
+        let upheld =
+            Vec::from_iter(commands.iter().filter_map(|command| self.upheld(command.clone())));
+        let batch = Vec::from_iter(upheld.into_iter().map(|it| self.with_author(0, it.encode())));
         if batch.is_empty() {
             return false;
         }

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 56] = of(
+pub(super) const FAMILIES: [Family; 58] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -60,6 +60,8 @@ pub(super) const FAMILIES: [Family; 56] = of(
         gauge("drystone_members_of_other_history", NONE, "Members that this one refuses, because only some were restored or founded again."),
         gauge("drystone_log_damaged", NONE, "1 when the last scan has found damage in this member's log."),
         gauge("drystone_repair_seconds", NONE, "When this member last began to repair itself, in seconds since 1970; 0 for never."),
+        gauge("drystone_audit_failing", NONE, "1 while the audit trail cannot be written."),
+        gauge("drystone_audit_gap_seconds", NONE, "When this member last left changes out of its audit trail, in seconds since 1970; 0 for not since its start."),
         gauge(
             "drystone_backup_lag_seconds",
             NONE,

@@ -112,7 +112,15 @@ impl Replica {
     /// # Errors
     /// When it was refused. A leader accepts none while an earlier one is not applied.
     pub fn propose_conf_change(&mut self, change: &ConfChange) -> Result<(), ProposeError> {
-        let data = change.encode();
+        self.propose_encoded_conf_change(change.encode())
+    }
+
+    /// [`Replica::propose_conf_change`] for an encoded change, which may have more fields.
+    ///
+    /// # Errors
+    /// The same.
+    #[doc(hidden)]
+    pub fn propose_encoded_conf_change(&mut self, data: Bytes) -> Result<(), ProposeError> {
         self.propose_entries(vec![Entry { kind: EntryKind::ConfChange, data, ..Entry::default() }])
     }
 

@@ -1,7 +1,7 @@
 //! Runs the backend's test suite.
 
 use drystone_backend::testing::{Fixture, suite};
-use drystone_backend::{Backend, BackendError, Batch, MemBackend, Read, Table};
+use drystone_backend::{Backend, BackendError, Barrier, Batch, MemBackend, Read, Table};
 use drystone_rocks::{BufferedBackend, Config, RocksBackend};
 use drystone_types::{Applied, LogIndex, Term};
 use std::fs;
@@ -136,4 +136,38 @@ fn the_engine_sees_writes_that_do_not_fill_the_buffer() {
         std::thread::sleep(std::time::Duration::from_millis(10));
         engine.applied() != Applied::default()
     }));
+}
+
+/// Notes how far the engine is at each wait.
+#[derive(Debug)]
+struct Waits(Arc<MemBackend>, std::sync::Mutex<Vec<(LogIndex, LogIndex)>>);
+
+impl Barrier for Waits {
+    fn wait_for(&self, index: LogIndex) {
+        self.1.lock().unwrap().push((self.0.applied().index, index));
+    }
+}
+
+#[test]
+fn no_entry_reaches_the_engine_before_the_barrier_has_let_it_pass() {
+    let engine = Arc::new(MemBackend::new());
+    let store = BufferedBackend::new(engine.clone()).unwrap();
+    let waits = Arc::new(Waits(engine.clone(), Default::default()));
+    store.set_barrier(waits.clone());
+    // Small revisions are buffered. Large ones and other tables take other paths.
+    for (index, table, bytes) in
+        [(1, Table::Key, 1), (2, Table::Meta, 1), (3, Table::Key, 64 << 20), (4, Table::Key, 1)]
+    {
+        let mut batch = Batch::new();
+        batch.put(table, vec![index], vec![0; bytes]);
+        batch.set_applied(Applied { index: LogIndex(index.into()), term: Term(1) });
+        store.write(&batch).unwrap();
+    }
+    store.flush().unwrap();
+    let mut passed = LogIndex(0);
+    for (in_engine, index) in waits.1.lock().unwrap().iter().copied() {
+        assert!(in_engine <= passed, "{in_engine} was written, and only {passed} had passed");
+        passed = index;
+    }
+    assert_eq!((engine.applied().index, passed), (LogIndex(4), LogIndex(4)));
 }

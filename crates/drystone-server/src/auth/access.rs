@@ -17,7 +17,7 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_auth::{Auth, Identity, Need};
-use drystone_machine::{Attachments, Call, NoAttachments, convert, needs};
+use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert, needs};
 use drystone_peer::PassedOn;
 use drystone_types::LeaseId;
 use std::fmt;
@@ -216,6 +216,14 @@ pub(crate) struct Authority {
     record: Option<Arc<Record>>,
     /// The client of the call's connection.
     client: ClientId,
+    /// Set if the member proposes in its own name what a client has asked for.
+    on_behalf: Option<Box<OnBehalf>>,
+}
+
+#[derive(Clone)]
+struct OnBehalf {
+    user: String,
+    kind: AuthorKind,
 }
 
 /// Does not print the hash.
@@ -246,6 +254,37 @@ impl Authority {
             auth_state: AuthState::ThisMember,
             record: None,
             client: ClientId::default(),
+            on_behalf: None,
+        }
+    }
+
+    /// For the entry that records a caller's login as `user`.
+    pub(crate) fn of_login(caller: &Caller, user: &str, kind: AuthorKind) -> Self {
+        let on_behalf = Some(Box::new(OnBehalf { user: user.to_owned(), kind }));
+        Self { record: caller.record.clone(), on_behalf, ..Self::of_this_member() }
+    }
+
+    /// What an entry with a header says of its author. The header has the user.
+    pub(crate) fn author(&self, time_ms: u64) -> Author<'_> {
+        let (address, common_name) =
+            self.record.as_deref().map(Record::connection).unwrap_or_default();
+        let (name, kind) = match (&self.on_behalf, &self.who) {
+            (Some(on_behalf), _) => (on_behalf.user.as_str(), on_behalf.kind),
+            _ if self.auth_state == AuthState::ThisMember => ("", AuthorKind::Member),
+            (None, Some(_)) => ("", AuthorKind::Client),
+            (None, None) => (common_name, AuthorKind::Client),
+        };
+        Author { time_ms, address, name: name.as_bytes(), kind }
+    }
+
+    /// The same for a change of membership, which has no header.
+    pub(crate) fn author_with_user(&self, time_ms: u64) -> Author<'_> {
+        let author = self.author(time_ms);
+        match &self.who {
+            Some(who) if author.kind == AuthorKind::Client => {
+                Author { name: who.user.as_bytes(), ..author }
+            }
+            _ => author,
         }
     }
 
@@ -261,7 +300,9 @@ impl Authority {
 
     /// The same permission, but acting as the member itself.
     pub(crate) fn in_own_name(self) -> Self {
-        Self { who: Some(Identity::server()), ..self }
+        let user = self.who.map(|who| who.user).unwrap_or_default();
+        let on_behalf = Some(Box::new(OnBehalf { user, kind: AuthorKind::Client }));
+        Self { who: Some(Identity::server()), on_behalf, ..self }
     }
 
     /// The identity that the log entry names.
@@ -417,6 +458,7 @@ pub(crate) fn check(
         auth_state,
         record: caller.record.clone(),
         client: caller.client,
+        on_behalf: None,
     })
 }
 

@@ -3,6 +3,7 @@
 use crate::auth::access::Authority;
 use crate::limits::fair::{ClientId, Permit};
 use crate::member::alarm::AlarmGuard;
+use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
 use crate::member::ids::Ids;
 use crate::member::inbox::{self, Class};
@@ -11,6 +12,7 @@ use crate::member::reader::Reader;
 use crate::member::settings::settings;
 use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
+use crate::member::times::Times;
 use crate::member::writes::WriteQueues;
 use crate::observability::metrics::{Kind, kind_of};
 use bytes::Bytes;
@@ -18,7 +20,8 @@ use crossbeam_channel::Sender;
 use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
-use drystone_machine::{Alarm, Answer, Change, header, quota};
+use drystone_machine::{Alarm, Answer, Author, Change, header, quota};
+use drystone_member::Authors as _;
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
@@ -29,6 +32,12 @@ use tokio::time::Instant;
 
 /// Timeout for a change of membership if its caller sets none. etcd has no timeout.
 const CHANGE_MAX: Duration = Duration::from_secs(60);
+
+/// The data of an entry.
+struct Command {
+    data: Vec<u8>,
+    is_too_large: bool,
+}
 
 /// Removes a waiter from the table when its request is dropped.
 struct WaiterGuard<'a> {
@@ -49,6 +58,7 @@ pub(crate) struct Proposer {
     pub(crate) reader: Arc<Reader>,
     pub(crate) consensus: Arc<Consensus>,
     pub(crate) ids: Ids,
+    pub(crate) authors: Arc<PendingAuthors>,
     /// Taken by the apply thread after each of its inputs.
     pub(crate) lease_batches: Mutex<Vec<LeaseBatch>>,
     /// Raises the NOSPACE alarm.
@@ -64,6 +74,7 @@ impl Proposer {
             reader: Arc::new(Reader::new(cluster.clone(), consensus.clone())),
             consensus,
             ids: Ids::new(cluster.member, SystemTime::now()),
+            authors: Arc::default(),
             lease_batches: Mutex::default(),
             no_space: AlarmGuard::default(),
             writes: WriteQueues::new(),
@@ -97,24 +108,15 @@ impl Proposer {
         &self,
         authority: &Authority,
         mut request: InternalRaftRequest,
-        mut extension: Vec<u8>,
+        extension: Vec<u8>,
     ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + '_ {
         // The command is encoded before the future is made: the future is moved several times on
         // its way to a worker, and so stays small.
         let id = self.ids.next();
         request.header = Some(header(id, authority.who()));
         let class = Class::of(&request);
-        let admitted = self.admit(&request).map(|()| {
-            // Only grants carry settings, and other writes need not look at the level.
-            let level = || self.cluster.membership().feature_level();
-            let mut data = match request.lease_grant {
-                Some(_) => settings(&self.cluster.config, level()).encode(&request),
-                None => request.encode_to_vec(),
-            };
-            data.append(&mut extension);
-            data
-        });
-        let kind = admitted.as_deref().map_or(Kind::UNKNOWN, kind_of);
+        let admitted = self.admit(&request).map(|()| self.encode(authority, &request, &extension));
+        let kind = admitted.as_ref().map_or(Kind::UNKNOWN, |command| kind_of(&command.data));
         let client = authority.client();
         let began = std::time::Instant::now();
         let record = authority.record().cloned();
@@ -128,22 +130,47 @@ impl Proposer {
         }
     }
 
+    fn encode(
+        &self,
+        authority: &Authority,
+        request: &InternalRaftRequest,
+        extension: &[u8],
+    ) -> Command {
+        let author = authority.author(Times::now_ms());
+        // Only grants carry settings, and other writes need not look at the level.
+        let mut data = if request.lease_grant.is_some() {
+            settings(&self.cluster.config, self.cluster.membership().feature_level())
+                .encode(request)
+        } else {
+            let mut data = Vec::with_capacity(
+                request.encoded_len() + Author::OTHER_BYTES_MAX + author.name.len(),
+            );
+            request.encode_raw(&mut data);
+            data
+        };
+        data.extend_from_slice(extension);
+        // The author does not count, since etcd has none.
+        let is_too_large = data.len() > self.cluster.config.max_request_bytes;
+        author.append_to(&mut data);
+        Command { data, is_too_large }
+    }
+
     /// Proposes an encoded command that was admitted, and waits for its result.
     async fn propose_encoded(
         &self,
         id: u64,
         class: Class,
         client: ClientId,
-        admitted: Result<Vec<u8>, EtcdError>,
+        admitted: Result<Command, EtcdError>,
     ) -> Result<Answer, EtcdError> {
-        let data = match admitted {
+        let Command { data, is_too_large } = match admitted {
             Err(EtcdError::NoSpace) => {
                 Box::pin(self.raise_no_space()).await;
                 return Err(EtcdError::NoSpace);
             }
             admitted => admitted?,
         };
-        if data.len() > self.cluster.config.max_request_bytes {
+        if is_too_large {
             return Err(EtcdError::RequestTooLarge);
         }
         let timeout = self.cluster.config.request_timeout();
@@ -198,13 +225,13 @@ impl Proposer {
     }
 
     /// Proposes a change of membership, and waits until raft has adopted it here. The entry has no
-    /// identity, since the state machine does not check permissions for it.
+    /// header, since the state machine does not check permissions for it.
     ///
     /// # Errors
     /// Why the change was refused; after a timeout it may still be applied.
     pub(crate) async fn change_membership(
         &self,
-        _: &Authority,
+        authority: &Authority,
         change: Change,
     ) -> Result<(), EtcdError> {
         if self.cluster.stopping.load(Ordering::Acquire) {
@@ -212,6 +239,7 @@ impl Proposer {
         }
         let id = self.ids.next();
         let (_guard, answer) = self.register_waiter(id);
+        let _author = self.authors.register(id, authority);
         self.send(Input::Change { id, change })?;
         match tokio::time::timeout(CHANGE_MAX, answer).await {
             Ok(Ok(answer)) => answer.map(|_| ()),
@@ -302,6 +330,8 @@ impl Proposer {
             }),
             ..InternalRaftRequest::default()
         };
-        self.send(Input::Propose { id: 0, data: request.encode_to_vec().into() })
+        let mut data = request.encode_to_vec();
+        self.authors.append_author(0, &mut data);
+        self.send(Input::Propose { id: 0, data: data.into() })
     }
 }

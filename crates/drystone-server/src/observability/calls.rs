@@ -186,8 +186,9 @@ impl CallEnd {
         record.series.ended(code, record.began);
         if record.series.method.form.is_unary() {
             let seen = Seen { messages: 1, bytes: record.received_bytes() + self.summary.bytes };
-            self.observers.sampler.offer(record, seen, took);
+            self.observers.sampler.offer(record, seen, took, &[]);
         }
+        stats::count_recent(&self.observers.calls, record, took, code);
         stats::log_steps(record, took);
         stats::log_request(record, &self.summary, took, self.observers.slow);
         if let Some(access) = &self.observers.access {
@@ -262,7 +263,12 @@ impl HttpBody for Sent {
                     self.end.record.series.sent(seen);
                     self.end.summary.see(seen, data);
                     if !self.end.record.series.method.form.is_unary() {
-                        self.end.observers.sampler.offer(&self.end.record, seen, Duration::ZERO);
+                        self.end.observers.sampler.offer(
+                            &self.end.record,
+                            seen,
+                            Duration::ZERO,
+                            data,
+                        );
                     }
                 }
                 if let Some(trailers) = frame.trailers_ref() {

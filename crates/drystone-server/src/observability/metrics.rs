@@ -10,6 +10,7 @@ mod log_disk;
 pub(crate) mod peers;
 mod probes;
 pub(crate) mod process;
+mod recent;
 mod requests;
 mod store;
 mod watches;
@@ -18,6 +19,7 @@ pub(crate) use apply::Batch;
 pub(crate) use grpc::{CANCELED, CODES, CallCounters, Calls, Series, UNKNOWN};
 pub(crate) use kinds::{Kind, kind_of};
 pub(crate) use log_disk::LogDisk;
+pub(crate) use recent::INTERVAL_MS;
 pub(crate) use store::{MeasuredStore, StoreMetrics};
 pub(crate) use watches::{PendingResponses, Sent};
 
@@ -76,10 +78,11 @@ impl Metrics {
         };
         let _ = registry.counter(metric!("promhttp_metric_handler_requests_total"), &["503"]);
         register_idle(&registry);
+        let calls = Calls::new(&registry, extensive);
         Arc::new(Self {
             apply: ApplyMetrics::new(&registry),
-            calls: Calls::new(&registry, extensive),
-            log: LogMetrics::new(&registry),
+            log: LogMetrics::new(&registry, calls.recent.clone()),
+            calls,
             probes: ProbeMetrics::new(&registry),
             requests: RequestMetrics::new(&registry),
             store: StoreMetrics::new(&registry),

@@ -1,5 +1,6 @@
 //! Makes the parts of a member that starts, and its threads.
 
+use crate::audit::AuditStart;
 use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
 use crate::limits::memory::MemoryLimitLayer;
@@ -20,6 +21,7 @@ use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
+use drystone_audit::AuditLog;
 use drystone_config::{Config, scaled};
 use drystone_datadir::Layout;
 use drystone_machine::Membership;
@@ -42,17 +44,23 @@ pub(super) struct Threads {
     pub(super) log: JoinHandle<()>,
 }
 
+/// How a member reaches the others.
+pub(super) struct Network<'a> {
+    pub(super) runtime: &'a Handle,
+    pub(super) dialer: Arc<dyn Dial>,
+}
+
 /// Makes the handles, connects to the other members, and starts the threads.
 pub(super) fn launch(
     config: Config,
+    audit: AuditStart,
     layout: Layout,
     metrics: Arc<Metrics>,
     parts: Parts,
     seed: u64,
-    peer_runtime: &Handle,
-    dialer: Arc<dyn Dial>,
+    Network { runtime: peer_runtime, dialer }: Network<'_>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
-    let Parts { cluster, member, node, log, applier, expected, terms } = parts;
+    let Parts { cluster, member, node, log, mut applier, expected, terms } = parts;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
     let resumed = Resumed { machine, expected: &expected, terms };
@@ -70,14 +78,19 @@ pub(super) fn launch(
     let snapshot = machine.reader().snapshot();
     let (hub, hub_commands) = HubHandle::new(snapshot.revision(), snapshot.compacted());
     drop(snapshot);
+    let audit = crate::audit::open(audit, &cluster, node.status().last)?;
+    if let Some(audit) = &audit {
+        applier.audit_with(audit.clone());
+    }
     let proposer = Arc::new(Proposer::new(Arc::new(cluster), to_apply));
-    let services = Arc::new(make_services(proposer.clone(), hub)?);
+    let services = Arc::new(make_services(proposer.clone(), hub, audit)?);
     let backup = Backup::open(&proposer.reader, log.reader())?.map(Arc::new);
     {
         let _context = peer_runtime.enter();
         connect(&services, &expected, dialer)?;
     }
 
+    let node = node.with_authors(proposer.authors.clone());
     let mut rounds = Rounds::new(&proposer.cluster, node, to_log);
     if let Some(backup) = &backup {
         rounds.on_append = Some(Arc::<Backup>::downgrade(backup));
@@ -96,7 +109,11 @@ pub(super) fn launch(
     Ok((services, backup, Threads { threads, log }))
 }
 
-fn make_services(proposer: Arc<Proposer>, hub: HubHandle) -> anyhow::Result<Services> {
+fn make_services(
+    proposer: Arc<Proposer>,
+    hub: HubHandle,
+    audit: Option<Arc<AuditLog>>,
+) -> anyhow::Result<Services> {
     let (cluster, reader) = (proposer.cluster.clone(), proposer.reader.clone());
     Ok(Services {
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
@@ -107,6 +124,7 @@ fn make_services(proposer: Arc<Proposer>, hub: HubHandle) -> anyhow::Result<Serv
         reader,
         proposer,
         hub,
+        audit,
         received: Arc::default(),
         memory_limit: MemoryLimitLayer::new(),
         listeners: OnceLock::new(),

@@ -16,7 +16,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::auth_server::Auth;
 use drystone_api::etcdserverpb::*;
 use drystone_auth::JwtError;
-use drystone_machine::{Answer, AuthReply, convert};
+use drystone_machine::{Answer, AuthReply, AuthorKind, convert};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -30,6 +30,7 @@ pub(crate) struct AuthService {
     reader: Arc<Reader>,
     proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
+    has_audit_trail: bool,
 }
 
 impl AuthService {
@@ -39,6 +40,7 @@ impl AuthService {
             reader: services.reader.clone(),
             proposer: services.proposer.clone(),
             authorizer: services.authorizer.clone(),
+            has_audit_trail: services.audit.is_some(),
         }
     }
 
@@ -79,12 +81,15 @@ impl AuthService {
                 // A password is compared even for an unknown user, so that the response time does
                 // not reveal which users exist.
                 Err(drystone_auth::Error::AuthFailed) => None,
-                Err(error) => return Err(convert::auth_refusal(error)),
+                Err(error) if !auth.is_enabled() => return Err(convert::auth_refusal(error)),
+                Err(error) => {
+                    return Err(self.refuse(caller, name, convert::auth_refusal(error)).await);
+                }
             };
             if !self.authorizer.passwords.matches(caller.client(), password.clone(), hash).await? {
-                return Err(EtcdError::AuthFailed);
+                return Err(self.refuse(caller, name, EtcdError::AuthFailed).await);
             }
-            let token = self.token(name, auth.revision()).await?;
+            let token = self.token(caller, name, auth.revision()).await?;
             if self.cluster.auth().revision() == auth.revision() {
                 return Ok(token);
             }
@@ -92,17 +97,45 @@ impl AuthService {
         Err(EtcdError::Busy)
     }
 
+    /// Records a failed login. The caller gets `error` also if that fails.
+    async fn refuse(&self, caller: &Caller, name: &str, error: EtcdError) -> EtcdError {
+        if let Err(cause) = self.record_login(caller, name, AuthorKind::FailedLogin).await {
+            tracing::warn!(error = %cause, "a failed login may be missing in the audit trail");
+        }
+        error
+    }
+
+    /// Puts a login that has no entry of its own into the log, and so into every member's audit trail. The
+    /// request changes nothing, also in etcd.
+    async fn record_login(
+        &self,
+        caller: &Caller,
+        name: &str,
+        kind: AuthorKind,
+    ) -> Result<(), EtcdError> {
+        if self.has_audit_trail {
+            let request = InternalRaftRequest {
+                auth_status: Some(AuthStatusRequest {}),
+                ..Default::default()
+            };
+            self.proposer.propose(&Authority::of_login(caller, name, kind), request).await?;
+        }
+        Ok(())
+    }
+
     /// Issues a token after the password was checked. A simple token is proposed, so that all
     /// members know it.
-    async fn token(&self, name: &str, revision: u64) -> Result<String, EtcdError> {
+    async fn token(&self, caller: &Caller, name: &str, revision: u64) -> Result<String, EtcdError> {
         if let Some(signed) = self.authorizer.tokens.sign(name, revision) {
-            return signed.map_err(|error| match error {
+            let token = signed.map_err(|error| match error {
                 JwtError::VerifyOnly => EtcdError::VerifyOnlyKey,
                 error => {
                     tracing::error!(%error, "failed to create a token");
                     EtcdError::AuthFailed
                 }
-            });
+            })?;
+            self.record_login(caller, name, AuthorKind::Login).await?;
+            return Ok(token);
         }
         if !matches!(*self.authorizer.tokens, Tokens::Simple(_)) {
             return Err(EtcdError::AuthFailed);
@@ -113,7 +146,8 @@ impl AuthService {
             simple_token: Tokens::random_part(),
         };
         let login = InternalRaftRequest { authenticate: Some(login), ..Default::default() };
-        match self.proposer.propose(&Authority::of_this_member(), login).await? {
+        let authority = Authority::of_login(caller, name, AuthorKind::Login);
+        match self.proposer.propose(&authority, login).await? {
             Answer::Auth { reply: AuthReply::Token(token), .. } => Ok(token),
             _ => Err(EtcdError::AuthFailed),
         }
@@ -169,6 +203,9 @@ impl Auth for AuthService {
     ) -> Result<Response<AuthenticateResponse>, Status> {
         // Login needs no permission, and a token sent with it is ignored.
         let (caller, AuthenticateRequest { name, password }) = split(request);
+        if let Some(record) = caller.record() {
+            record.authenticated(&name);
+        }
         let token = self.login(&caller, &name, password).await?;
         Ok(Response::new(AuthenticateResponse { header: self.header(), token }))
     }

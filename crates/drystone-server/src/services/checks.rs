@@ -54,6 +54,7 @@ impl CallRules {
         Self {
             is_for_learners: path == RANGE
                 || path.starts_with("/drystonepb.Inspection/")
+                || path.starts_with("/activitypb.Activity/")
                 || FOR_LEARNERS.contains(&path),
             reports_member_state: reports_member_state(path),
             has_valid_version: version.is_none_or(|it| std::str::from_utf8(it.as_bytes()).is_ok()),

@@ -7,6 +7,7 @@ use crate::limits::deadline::Deadline;
 use crate::limits::memory::MemoryLimit;
 use crate::observability::calls::CallObserver;
 use crate::services::Services;
+use crate::services::activity::ActivityService;
 use crate::services::auth::AuthService;
 use crate::services::checks::CallChecks;
 use crate::services::cluster::ClusterService;
@@ -22,6 +23,7 @@ use crate::services::maintenance::MaintenanceService;
 use crate::services::migration::MigrationService;
 use crate::services::shutdown::ShutdownService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
+use drystone_api::activitypb::activity_server::ActivityServer;
 use drystone_api::drystonepb::inspection_server::InspectionServer;
 use drystone_api::drystonepb::migration_server::MigrationServer;
 use drystone_api::etcdserverpb::auth_server::AuthServer;
@@ -70,6 +72,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(AuthServer::new(AuthService::new(services))))
         .add_service(sized!(MigrationServer::new(MigrationService::new(services))))
         .add_service(sized!(InspectionServer::new(InspectionService::new(services))))
+        .add_service(sized!(ActivityServer::new(ActivityService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();
     // Each layer wraps the previous ones, so a call passes the last one first.

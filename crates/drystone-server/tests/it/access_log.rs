@@ -186,6 +186,35 @@ async fn every_kind_of_call_has_its_line_and_none_holds_a_secret() {
     assert_eq!((&logins[0]["code"], &logins[1]["code"]), (&"InvalidArgument".into(), &"OK".into()));
     assert_eq!(of("/etcdserverpb.Auth/UserList")[0]["user"], ROOT);
     assert_eq!(put["user"], Value::Null);
+    assert!(logins.iter().all(|login| login["user"] == ROOT));
+    let txn = of("/etcdserverpb.KV/Txn")[0];
+    assert_eq!((&txn["branch"], &txn["written-prefixes"]), (&"success".into(), &"/folder/".into()));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delete_that_finds_nothing_differs_from_the_one_that_made_its_revision() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("access.log");
+    let flag = format!("--drystone-access-log={}", path.display());
+    let (server, channel) = server(&folder.path().join("data"), &[&flag]).await;
+    let mut kv = KvClient::new(channel);
+    kv.put(PutRequest { key: "/b/k".into(), ..Default::default() }).await.unwrap();
+    for _ in 0..2 {
+        let delete = DeleteRangeRequest {
+            key: "/a/".into(),
+            range_end: "/z/k".into(),
+            ..Default::default()
+        };
+        kv.delete_range(delete).await.unwrap();
+    }
+    let lines = lines(&path, |lines| lines.len() == 3).await;
+    let deletes = lines.iter().filter(|line| line["range-end-prefix"] == "/z/");
+    let mut deleted =
+        Vec::from_iter(deletes.map(|line| (line["deleted"].as_u64(), line["revision"].as_u64())));
+    deleted.sort_unstable();
+    assert_eq!(deleted, [(Some(0), Some(3)), (Some(1), Some(3))]);
+    drop(kv);
+    server.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -46,6 +46,9 @@ impl Moment {
     ) -> anyhow::Result<Choice<'a>> {
         let choice = opened.choose(listings, self.target()?)?;
         choice.notes.iter().for_each(|note| eprintln!("note: {note}"));
+        if opened.is_of_other_history(choice.listing) {
+            eprintln!("note: of another history than the cluster's");
+        }
         Ok(choice)
     }
 
@@ -67,7 +70,7 @@ impl Moment {
 
 /// Milliseconds since 1970, from RFC 3339, the shorter forms of ISO 8601, and what `date` and databases
 /// print. A time without a zone would be read differently on different machines.
-fn parse_time(text: &str) -> Option<u64> {
+pub(super) fn parse_time(text: &str) -> Option<u64> {
     let text = text.trim().to_ascii_uppercase();
     if let Some(seconds) = text.strip_prefix('@') {
         let (whole, fraction) = seconds.split_once('.').unwrap_or((seconds, ""));

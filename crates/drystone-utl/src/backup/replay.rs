@@ -4,7 +4,9 @@ use super::Opened;
 use crate::print::{copying, progress, reading};
 use crate::resume::check_remaining_space;
 use anyhow::{Context, bail};
-use drystone_archive::{BaseName, Error, ImageHeader, Object, Plan, Reached, Replay, Target};
+use drystone_archive::{
+    BaseName, Error, ImageHeader, Object, Plan, Reached, Replay, ReplayObserver, Target,
+};
 use drystone_backend::Backend;
 use drystone_rocks::RocksBackend;
 use drystone_snapshot::{SnapshotFile, Trailer};
@@ -92,6 +94,17 @@ pub(super) fn replay(
     target: Target,
     dir: &Path,
 ) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
+    replay_observed(opened, plans, target, dir, None)
+}
+
+/// [`replay`] that shows each entry to `observer`.
+pub(super) fn replay_observed(
+    opened: &Opened,
+    plans: impl IntoIterator<Item = Plan>,
+    target: Target,
+    dir: &Path,
+    observer: Option<Arc<dyn ReplayObserver>>,
+) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
     let store = RocksBackend::open(&dir.join("store"), drystone_rocks::Config::default())?;
     let store: Arc<dyn Backend> = Arc::new(store);
     let mut plans = plans.into_iter();
@@ -110,7 +123,8 @@ pub(super) fn replay(
     let open = |settings| {
         let load = || anyhow::Ok(Replay::with_settings(store.clone(), target, settings));
         let loaded = reading("loading the keys", store.size().allocated_bytes, load);
-        Ok(loaded.map_err(|error| Error::Member(error.into()))??.after_image(&header))
+        let replay = loaded.map_err(|error| Error::Member(error.into()))??.after_image(&header);
+        Ok(observer.into_iter().fold(replay, Replay::observed_by))
     };
     let (archive, applied) = (&opened.archive, store.applied().index);
     let replay = archive.replay(opened.cluster, (&plan, target), applied, open, |bytes| {

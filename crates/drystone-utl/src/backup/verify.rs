@@ -105,7 +105,7 @@ fn compare_images(opened: &Opened, timeline: &Timeline, temp_dir: &Path) -> anyh
 
 /// Reads all objects of a timeline, and returns what is wrong with them.
 fn read_all(opened: &Opened, listing: &Listing) -> anyhow::Result<Vec<String>> {
-    let (Opened { runtime, archive, cluster }, Timeline { id, bases, logs }) =
+    let (Opened { runtime, archive, cluster, .. }, Timeline { id, bases, logs }) =
         (opened, &listing.timeline);
     let bar = progress(
         &format!("reading timeline {}", listing.name()),

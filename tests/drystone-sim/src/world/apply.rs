@@ -19,6 +19,7 @@ const HELD_SWEEP_PAUSE: Duration = Duration::from_millis(10);
 
 impl ApplyDriver<ByNumber> for Driver<'_> {
     fn publish(&mut self, events: Vec<RevisionEvents>, revision: i64, compacted: i64) {
+        self.world.checkers.audit.published(self.m, &events);
         if let Some(process) = &mut self.world.hosts[self.m].process {
             process.feed.publish(events, revision, compacted);
             self.world.wake(self.m, Actor::Hub);

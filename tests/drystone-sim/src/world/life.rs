@@ -240,7 +240,10 @@ impl World {
         let disk = disks.log.clone();
         let stored_terms = disks.terms.clone();
         let (store, log) = (Arc::new(disks.store.clone()), (&mut wal, &mut recovered));
-        let applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
+        let mut applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
+        if let Some(trail) = self.checkers.audit.started(m, applier.machine().applied().index) {
+            applier.audit_with(trail);
+        }
         if self.hosts[m].is_forced {
             self.force(m, (&mut wal, &mut recovered), applier.machine())?;
         }

@@ -3,7 +3,7 @@
 use crate::bootstrap::error::StartError;
 use bytes::Bytes;
 use drystone_backend::{
-    Backend, BackendError, Batch, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
+    Backend, BackendError, Barrier, Batch, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
 };
 use drystone_types::Applied;
 use parking_lot::Mutex;
@@ -99,6 +99,13 @@ impl Backend for DeferredStore {
 
     fn write(&self, batch: &Batch) -> Result<(), BackendError> {
         self.writable()?.write(batch)
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn Barrier>) {
+        self.opened
+            .get()
+            .expect("the store is open before entries are applied")
+            .set_barrier(barrier);
     }
 
     fn write_part(&self, part: &Batch) -> bool {

@@ -1,15 +1,16 @@
 //! The access log: one line for each call.
 //!
-//! A line has the prefix of the key up to its last slash, and nothing else of the request's
+//! A line has the prefixes of keys up to their last slash, and nothing else of the request's
 //! content: no value, no password, no token.
 
 use super::answer::ResponseSummary;
-use super::content::{first_key, prefix};
+use super::content::{bytes, first_key, prefix, written_keys};
 use super::record::{Record, truncated_user};
 use crate::observability::metrics::CODES;
 use drystone_config::Config;
 use drystone_go::format_duration;
-use drystone_logging::{OpenError, SideLog};
+use drystone_logging::{Fields, OpenError, SideLog};
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Writes the access log. Logging never blocks a call.
@@ -51,6 +52,9 @@ impl AccessLog {
         if let Some(prefix) = record.with_message(key) {
             fields.text("key-prefix", &prefix);
         }
+        if method.service == "etcdserverpb.KV" {
+            add_effect(&mut fields, record, summary, code == 0);
+        }
         if let Some(user) = record.user() {
             fields.text("user", &truncated_user(user));
         }
@@ -70,5 +74,36 @@ impl AccessLog {
     /// Waits until all lines are written, with a timeout. Blocks.
     pub(crate) fn flush(&self) {
         self.log.flush();
+    }
+}
+
+/// What a delete or a transaction has done. A response has the newest revision also if the call wrote nothing.
+fn add_effect(fields: &mut Fields, record: &Record, summary: &ResponseSummary, is_answered: bool) {
+    let text = |key: &[u8]| String::from_utf8_lossy(prefix(key)).into_owned();
+    let result = summary.second_field().unwrap_or_default();
+    match record.series.method.name {
+        "DeleteRange" => {
+            let end = record.with_message(|message| match bytes(message, 2)? {
+                b"\0" => Some("\\0".to_owned()),
+                end => Some(text(end)),
+            });
+            if let Some(end) = end {
+                fields.text("range-end-prefix", &end);
+            }
+            if is_answered {
+                fields.number("deleted", result);
+            }
+        }
+        "Txn" if is_answered => {
+            let has_succeeded = result != 0;
+            let prefixes: BTreeSet<String> = record.with_message(|message| {
+                written_keys(message, has_succeeded).into_iter().map(text).collect()
+            });
+            fields.text("branch", if has_succeeded { "success" } else { "failure" });
+            if !prefixes.is_empty() {
+                fields.text("written-prefixes", &Vec::from_iter(prefixes).join(" "));
+            }
+        }
+        _ => {}
     }
 }

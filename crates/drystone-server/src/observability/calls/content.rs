@@ -108,6 +108,28 @@ pub(super) fn first_key<'a>(service: &str, method: &str, message: &'a [u8]) -> O
     key_in(fields, message, 0)
 }
 
+/// The key of the first event, if `sent` begins with a response of a watch stream that has one.
+pub(super) fn first_event_key(sent: &[u8]) -> Option<&[u8]> {
+    const EVENTS: u64 = 11;
+    const PAIR: u64 = 2;
+    const KEY: u64 = 1;
+    // No compression and a length, then the response's header. Other pieces are parts of values.
+    let [0, _, _, _, _, message @ ..] = sent else { return None };
+    message.first().filter(|tag| **tag == 0x0a)?;
+    [EVENTS, PAIR, KEY].into_iter().try_fold(message, bytes)
+}
+
+/// The first keys of the puts and deletes in one branch of a transaction, as far as it was received.
+pub(super) fn written_keys(txn: &[u8], has_succeeded: bool) -> Vec<&[u8]> {
+    let branch = if has_succeeded { 2 } else { 3 };
+    let operations = Wire(txn).filter_map(|(number, item)| match item {
+        Item::Bytes { held, .. } if number == branch => Some(held),
+        _ => None,
+    });
+    // The operations after the read.
+    operations.filter_map(|operation| key_in(&OPERATION[1..], operation, 1)).collect()
+}
+
 fn key_in<'a>(fields: &[Field], message: &'a [u8], depth: usize) -> Option<&'a [u8]> {
     if depth > DEPTH_MAX {
         return None;

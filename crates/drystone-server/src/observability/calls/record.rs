@@ -118,6 +118,11 @@ impl Record {
         )
     }
 
+    /// The client's address, and the name in its certificate.
+    pub(crate) fn connection(&self) -> (Option<SocketAddr>, &str) {
+        (self.peer, self.common_name.as_deref().unwrap_or_default())
+    }
+
     /// Records that a linearizable read was confirmed.
     pub(crate) fn confirmed(&self) {
         let _ = self.confirmed.set(Instant::now());

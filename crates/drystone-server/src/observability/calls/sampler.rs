@@ -4,7 +4,7 @@
 //! the calls that were skipped, so sums are unbiased. Large calls are more likely to be taken: a few of
 //! them may be the whole load.
 
-use super::content::first_key;
+use super::content::{first_event_key, first_key};
 use super::frames::Seen;
 use super::record::Record;
 use bytes::Bytes;
@@ -64,23 +64,24 @@ impl Sampler {
         }
     }
 
-    /// Takes or skips a call that has ended, or messages of a stream.
+    /// Takes or skips a call that has ended, or messages of a stream, whose bytes are `sent`.
     #[inline]
-    pub(super) fn offer(&self, record: &Record, seen: Seen, took: Duration) {
+    pub(super) fn offer(&self, record: &Record, seen: Seen, took: Duration, sent: &[u8]) {
         let one_in = self.one_in.load(Ordering::Relaxed);
         let chances = 1 + seen.bytes / BYTES_PER_CHANCE;
         if one_in != 0 && u64::from(rand::random::<u32>()) & (one_in - 1) < chances {
-            self.take(record, seen, took, (one_in as f64 / chances as f64).max(1.0));
+            self.take(record, seen, took, sent, (one_in as f64 / chances as f64).max(1.0));
         }
     }
 
     #[cold]
-    fn take(&self, record: &Record, seen: Seen, took: Duration, weight: f64) {
+    fn take(&self, record: &Record, seen: Seen, took: Duration, sent: &[u8], weight: f64) {
         let method = record.series.method;
+        let event_key = first_event_key(sent);
         let key = match (method.service, method.name) {
             ("drystonepb.Inspection", "Load") => return,
-            // Only the first of a stream's watchers is known here.
-            (_, "Watch") => None,
+            // The pieces of a long response count for the stream's first watcher.
+            (_, "Watch") if event_key.is_some() => event_key.map(short_key),
             (service, name) => {
                 record.with_message(|it| first_key(service, name, it).map(short_key))
             }
@@ -120,7 +121,7 @@ mod tests {
         let counters = calls.counters("/etcdserverpb.KV/Put", &Default::default()).unwrap();
         let (sampler, record) =
             (Arc::<Sampler>::default(), Record::new(counters.begin(), None, false));
-        let call = |bytes| sampler.offer(&record, Seen { messages: 1, bytes }, Duration::ZERO);
+        let call = |bytes| sampler.offer(&record, Seen { messages: 1, bytes }, Duration::ZERO, &[]);
         let (mut first, mut second) = (sampler.measure(), sampler.measure());
         (0..200_000).for_each(|_| call(100));
         call(10_000_000);

@@ -1,11 +1,16 @@
-//! Log lines about single requests, with etcd's fields.
+//! What is reported of single requests: log lines with etcd's fields, and the figures of the last hour.
 
 use super::answer::ResponseSummary;
-use super::content::{describe, occurrences};
+use super::content::{describe, first_key, occurrences};
 use super::record::Record;
+use super::sampler::short_key;
+use crate::observability::metrics::{CODES, Calls};
+use drystone_api::activitypb::SlowCall;
 use drystone_go::format_duration;
 use drystone_logging::timestamp;
-use std::time::{Duration, SystemTime};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use tonic::Code;
 use tracing::level_filters::LevelFilter;
 
 /// The service whose requests are logged with their content.
@@ -53,6 +58,44 @@ impl Sizes {
 
 /// The steps of slower operations are logged, as in etcd.
 const STEPS_LOGGED_FROM: Duration = Duration::from_millis(100);
+
+/// The codes that count in etcd's alert on failed requests.
+const FAILURES: [Code; 7] = [
+    Code::Unknown,
+    Code::DeadlineExceeded,
+    Code::ResourceExhausted,
+    Code::FailedPrecondition,
+    Code::Internal,
+    Code::Unavailable,
+    Code::DataLoss,
+];
+
+/// Counts a call in the figures of the last hour, and keeps it if it was slow.
+pub(super) fn count_recent(calls: &Calls, record: &Record, took: Duration, code: usize) {
+    let method = record.series.method;
+    if !method.shows_latency() {
+        return;
+    }
+    calls.recent.calls.count(took);
+    if code != Code::Ok as usize && FAILURES.iter().any(|failure| *failure as usize == code) {
+        calls.recent.failed_calls.fetch_add(1, Ordering::Relaxed);
+    }
+    if took > STEPS_LOGGED_FROM {
+        let (address, user) = record.client();
+        let key =
+            record.with_message(|it| first_key(method.service, method.name, it).map(short_key));
+        calls.recent.add_slow_call(SlowCall {
+            time_ms: u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis())
+                .unwrap_or_default(),
+            seconds: took.as_secs_f64(),
+            method: method.name.to_owned(),
+            key: key.unwrap_or_default(),
+            address,
+            user,
+            code: CODES[code].to_owned(),
+        });
+    }
+}
 
 /// Logs the steps of a slow operation of the KV service with their durations.
 pub(super) fn log_steps(record: &Record, took: Duration) {

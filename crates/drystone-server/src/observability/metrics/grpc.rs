@@ -4,6 +4,7 @@ mod methods;
 
 pub(crate) use methods::{CODES, Method};
 
+use super::recent::Recent;
 use crate::observability::calls::Seen;
 use drystone_metrics::{Counter, Histogram, Registry, metric};
 use http::{HeaderMap, HeaderValue};
@@ -91,6 +92,7 @@ pub(crate) struct Calls {
     methods: HashMap<String, (&'static Method, OnceLock<Arc<Series>>)>,
     versions: RwLock<Vec<(HeaderValue, Version)>>,
     no_version: OnceLock<Version>,
+    pub(crate) recent: Arc<Recent>,
 }
 
 impl Calls {
@@ -103,6 +105,7 @@ impl Calls {
             methods: all.collect(),
             versions: RwLock::default(),
             no_version: OnceLock::new(),
+            recent: Arc::default(),
         };
         for (method, series) in calls.methods.values().filter(|(method, _)| method.at_start) {
             series.get_or_init(|| calls.register(method));

@@ -1,5 +1,6 @@
 //! The log's file system with metrics of writes and syncs.
 
+use super::recent::Recent;
 use drystone_metrics::{Counter, Gauge, Histogram, Registry, metric};
 use drystone_wal::{DirLock, Disk, DiskFile};
 use std::io;
@@ -156,11 +157,13 @@ pub(crate) struct LogMetrics {
     bytes: Gauge,
     syncs: Counter,
     batch_appends: Histogram,
+    recent: Arc<Recent>,
 }
 
 impl LogMetrics {
-    pub(super) fn new(registry: &Registry) -> Self {
+    pub(super) fn new(registry: &Registry, recent: Arc<Recent>) -> Self {
         Self {
+            recent,
             work: Arc::default(),
             write_seconds: registry.histogram(metric!("etcd_disk_wal_write_duration_seconds"), &[]),
             sync_seconds: registry.histogram(metric!("etcd_disk_wal_fsync_duration_seconds"), &[]),
@@ -183,6 +186,7 @@ impl LogMetrics {
         if now.syncs > before.syncs {
             let took = Duration::from_nanos(now.sync_nanos - before.sync_nanos);
             self.sync_seconds.record(took.as_secs_f64());
+            self.recent.log_syncs.count(took);
             crate::observability::slow::sync(took);
             self.syncs.increment(1);
             self.batch_appends.record(f64::from(appends));
@@ -197,7 +201,7 @@ mod tests {
     #[test]
     fn what_is_written_and_synced_is_counted_and_what_lay_before_is_not() {
         let registry = Registry::new();
-        let metrics = LogMetrics::new(&registry);
+        let metrics = LogMetrics::new(&registry, Arc::default());
         let dir = tempfile::tempdir().unwrap();
         let disk = LogDisk::new(Arc::new(drystone_wal::FsDisk), metrics.work.clone());
         let mut file = disk.create(&dir.path().join("a")).unwrap();

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use drystone_backend::{
-    Backend, BackendError, Batch, Change, Garbage, KeyBounds, Read, Reclaimer, Size, Table, Visit,
+    Backend, BackendError, Barrier, Batch, Change, Garbage, KeyBounds, Read, Reclaimer, Size,
+    Table, Visit,
 };
 use drystone_metrics::{Counter, Histogram, Registry, metric};
 use drystone_types::Applied;
@@ -112,6 +113,10 @@ impl Backend for MeasuredStore {
             self.handles.compacted.increment(removed as u64);
         }
         Ok(())
+    }
+
+    fn set_barrier(&self, barrier: Arc<dyn Barrier>) {
+        self.store.set_barrier(barrier);
     }
 
     fn write_part(&self, part: &Batch) -> bool {

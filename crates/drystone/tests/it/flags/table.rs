@@ -277,6 +277,9 @@ pub(crate) const ROWS: &[Row] = &[
     // Drystone's own.
     row("drystone-access-log", Kind::Text, "stdout"),
     row("drystone-access-log-one-in", UINT, "7"),
+    row("audit-log-path", Kind::Text, "audit.log"),
+    row("audit-log-maxsize", UINT, "7"),
+    row("audit-log-maxbackup", UINT, "7"),
     row("drystone-grpc-web", Kind::Bool, "true"),
     row("drystone-max-connections-per-address", UINT, "7"),
     row("drystone-connections-per-second-per-address", Kind::Number("uint32"), "7"),

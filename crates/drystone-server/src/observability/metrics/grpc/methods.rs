@@ -53,6 +53,14 @@ pub(crate) struct Method {
     pub(super) at_start: bool,
 }
 
+impl Method {
+    /// Whether a long call of it means that the cluster is slow. Locks and elections wait on purpose, and
+    /// so do the calls of maintenance and of Drystone's own tools.
+    pub(crate) fn shows_latency(&self) -> bool {
+        self.at_start && self.form.is_unary() && self.service != MAINTENANCE
+    }
+}
+
 const fn unary(service: &'static str, name: &'static str) -> Method {
     Method { service, name, form: Form::Unary, at_start: true }
 }
@@ -74,6 +82,7 @@ const MAINTENANCE: &str = "etcdserverpb.Maintenance";
 const HEALTH: &str = "grpc.health.v1.Health";
 const MIGRATION: &str = "drystonepb.Migration";
 const INSPECTION: &str = "drystonepb.Inspection";
+const ACTIVITY: &str = "activitypb.Activity";
 const LOCK: &str = "v3lockpb.Lock";
 const ELECTION: &str = "v3electionpb.Election";
 
@@ -138,6 +147,9 @@ pub(super) const METHODS: &[Method] = &[
     later(INSPECTION, "Usage", Form::Unary),
     later(INSPECTION, "Versions", Form::Unary),
     later(INSPECTION, "NextChange", Form::Unary),
+    later(ACTIVITY, "Identify", Form::Unary),
+    later(ACTIVITY, "Recent", Form::Unary),
+    later(ACTIVITY, "Authors", Form::Unary),
 ];
 
 #[cfg(test)]
@@ -147,6 +159,6 @@ mod tests {
     #[test]
     fn as_many_methods_as_etcd_has_are_there_from_the_start() {
         assert_eq!(METHODS.iter().filter(|method| method.at_start).count(), 45);
-        assert_eq!(METHODS.len(), 60);
+        assert_eq!(METHODS.len(), 63);
     }
 }
