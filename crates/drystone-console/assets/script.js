@@ -1,101 +1,44 @@
-// Live parts, progress, the keyboard and the theme. All markup comes from the console's templates.
+// Starts the scripts that a page needs, and handles the keyboard and the theme.
 
-const TAIL_ROWS_MAX = 500;
-const PROGRESS_PAUSE_MS = 700;
+import { all } from "./dom.js";
+import { keepLive, keepStatus, loadLater, showProgress } from "./live.js";
+import { openPalette } from "./palette.js";
+import { followBoxes } from "./plan.js";
+import { addZoneToAddress, localize, updateAges } from "./times.js";
 
-let isPaused = false;
+const AGES_PAUSE_MS = 10_000;
 
-/** @param {string} selector @returns {HTMLElement[]} */
-const all = (selector) => [...document.querySelectorAll(selector)].filter((it) => it instanceof HTMLElement);
+/** The libraries are loaded only for pages that use them. @type {typeof import("./charts.js") | undefined} */
+let charts;
 
-/** @param {number} ms */
-const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-
-/** @param {string} html */
-function showTrouble(html) {
-  const [trouble] = all("#trouble");
-  // A screen reader would read the same text again.
-  if (trouble.dataset.shown !== html) trouble.innerHTML = trouble.dataset.shown = html;
-}
-
-/** Replaces a part, and keeps the focus and what is scrolled. @param {HTMLElement} part @param {string} html */
-function replace(part, html) {
-  const stops = () => all("[data-live] :is(a, .scroll)");
-  const name = (/** @type {Element} */ it) => it.getAttribute("href") ?? it.ariaLabel;
-  const before = stops().filter((it) => it.scrollLeft || it === document.activeElement)
-    .map((it) => ({ id: name(it), left: it.scrollLeft, hasFocus: it === document.activeElement }));
-  part.innerHTML = html;
-  for (const { id, left, hasFocus } of before) {
-    const stop = stops().find((it) => name(it) === id);
-    stop?.scrollTo({ left });
-    if (hasFocus) stop?.focus({ preventScroll: true });
-  }
-}
-
-/** @param {HTMLElement} part @param {URL} url */
-async function refresh(part, url) {
-  const response = await fetch(url);
-  const html = await response.text();
-  // The login has ended, or the console was started again.
-  if (response.status === 401 || !response.headers.get("content-type")?.includes("html")) return location.reload();
-  if (isPaused) return;
-  part.classList.toggle("failed", !response.ok);
-  if (!response.ok) return showTrouble(html);
-  const answer = new DOMParser().parseFromString(html, "text/html");
-  const rows = answer.querySelector("[data-after]");
-  if (rows) {
-    url.searchParams.set("after", rows.getAttribute("data-after") ?? "");
-    part.prepend(...rows.children);
-    while (part.children.length > TAIL_ROWS_MAX) part.lastElementChild?.remove();
-  } else {
-    replace(part, html);
-  }
-  showTrouble((rows && answer.querySelector(".notice")?.outerHTML) ?? "");
-  delete part.dataset.atOnce;
-}
-
-/** @param {HTMLElement} part */
-async function keepLive(part) {
-  const url = new URL(part.dataset.live ?? "", location.href);
-  const [button] = all("#pause");
-  button.hidden = false;
-  button.onclick = () => {
-    isPaused = !isPaused;
-    button.textContent = isPaused ? "Resume" : "Pause";
-  };
-  for (let isDue = part.hasAttribute("data-at-once"); ; isDue = true) {
-    // Text that is selected is about to be copied.
-    const isSelected = !getSelection()?.isCollapsed && part.contains(getSelection()?.anchorNode ?? null);
-    if (isDue && !isPaused && !document.hidden && !isSelected) {
-      await refresh(part, url).catch(() => {
-        showTrouble('<p class="notice bad">The console does not answer, so this is out of date. Is drystone ui still running?</p>');
-      });
-    }
-    await sleep(Number(part.dataset.pause));
-  }
-}
-
-/** Runs while the next page is being made, and ends if that is cancelled. */
-async function showProgress() {
-  const [busy] = all("#busy");
-  do {
-    await sleep(PROGRESS_PAUSE_MS);
-    busy.textContent = await fetch("progress").then((it) => (it.ok ? it.text() : ""), () => "");
-  } while (busy.textContent);
+/** @param {HTMLElement} root */
+async function enhance(root) {
+  localize(root);
+  all("[data-load]", root).forEach(loadLater);
+  all("form.plan", root).forEach(followBoxes);
+  for (const link of all("[data-follow]", root)) location.replace(link.getAttribute("href") ?? "");
+  // Without a wait after the first time, so that a refresh draws no empty chart.
+  for (const place of all("[data-chart]", root)) (charts ??= await import("./charts.js")).draw(place);
+  for (const place of all("[data-language]", root)) (await import("./editor.js")).attach(place);
 }
 
 /** @param {KeyboardEvent} event */
 function onKey(event) {
   const focused = document.activeElement;
-  if (event.ctrlKey || event.metaKey || event.altKey || !(focused instanceof HTMLElement)) return;
-  if (focused.matches("input, textarea")) {
+  if ((event.ctrlKey || event.metaKey) && event.key === "k" && !event.defaultPrevented) {
+    event.preventDefault();
+    return openPalette();
+  }
+  if (event.ctrlKey || event.metaKey || event.altKey || !(focused instanceof HTMLElement) || focused.closest("dialog")) return;
+  if (focused.matches("input:not([type=checkbox]), textarea, .cm-content")) {
     if (event.key === "Escape") focused.blur();
   } else if (event.key === "/") {
     event.preventDefault();
     all(".filter input")[0]?.focus();
   } else if (event.key === "j" || event.key === "k") {
-    const links = all(":is(tbody, .tail, .change) a, [rel=next]");
-    links[links.indexOf(focused) + (event.key === "j" ? 1 : -1)]?.focus();
+    const rows = focused.closest("#tree") ? "#tree :is(a, summary, button)" : "main :is(tbody, .tail, .change) a, [rel=next]";
+    const stops = all(rows).filter((it) => it.checkVisibility());
+    stops[stops.indexOf(focused) + (event.key === "j" ? 1 : -1)]?.focus();
   } else {
     all("nav a").find((link) => link.ariaKeyShortcuts === event.key)?.click();
   }
@@ -106,17 +49,17 @@ function switchTheme() {
   const isDark = style.colorScheme ? style.colorScheme === "dark" : matchMedia("(prefers-color-scheme: dark)").matches;
   style.colorScheme = isDark ? "light" : "dark";
   localStorage.setItem("theme", style.colorScheme);
+  dispatchEvent(new Event("theme"));
 }
 
-addEventListener("DOMContentLoaded", () => {
-  const [theme] = all("#theme");
-  if (!theme) return; // the login page
-  theme.onclick = switchTheme;
-  addEventListener("keydown", onKey);
-  addEventListener("beforeunload", () => void showProgress());
-  all("[data-live]").forEach(keepLive);
-  for (const link of all("[data-follow]")) location.replace(link.getAttribute("href") ?? "");
-});
-
-// Before the page is drawn.
-document.documentElement.style.colorScheme = localStorage.getItem("theme") ?? "";
+addZoneToAddress();
+all("#theme")[0].onclick = switchTheme;
+Object.assign(all("#jump")[0], { hidden: false, onclick: openPalette });
+addEventListener("keydown", onKey);
+addEventListener("beforeunload", () => void showProgress());
+addEventListener("markup", ({ target }) => target instanceof HTMLElement && enhance(target));
+setInterval(updateAges, AGES_PAUSE_MS);
+all("[data-live]").forEach(keepLive);
+all("#status").forEach(keepStatus);
+if (all("#tree").length > 0) void import("./tree.js");
+void enhance(document.body);

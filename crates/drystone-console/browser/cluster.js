@@ -8,6 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { createInterface } from "node:readline";
 import { setTimeout } from "node:timers/promises";
 import { promisify } from "node:util";
 
@@ -34,7 +35,7 @@ export async function eventually(attempt) {
 // Below the ports that the system gives to connections, which could take one before the member does.
 let nextPort = randomInt(13_000, 30_000);
 
-function freeUrl() {
+export function freeUrl() {
   return eventually(async () => {
     const port = nextPort++;
     const server = createServer().listen(port, "127.0.0.1");
@@ -59,10 +60,12 @@ export class Cluster {
   backup = `file://${this.folder}/backup`;
   members = [];
   consoles = [];
+  /** What the consoles have logged. */
+  actions = [];
   #runs = [];
   #root = [];
 
-  async start({ names = ["m1"], program = DRYSTONE, flags = [], hasBackup = false } = {}) {
+  async start({ names = ["m1"], program = DRYSTONE, flags = [], hasBackup = false, hasAudit = false } = {}) {
     for (const name of names) this.members.push({ name, url: await freeUrl(), peer: await freeUrl() });
     const runs = this.members.map((member, at) => {
       const run = this.run(program, [
@@ -70,7 +73,8 @@ export class Cluster {
         `--listen-client-urls=${member.url}`, `--advertise-client-urls=${member.url}`,
         `--listen-peer-urls=${member.peer}`, `--initial-advertise-peer-urls=${member.peer}`,
         `--initial-cluster=${this.members.map((it) => `${it.name}=${it.peer}`)}`,
-        ...(hasBackup ? [`--backup-url=${this.backup}`, "--backup-interval=1s"] : []), ...flags,
+        ...(hasBackup ? [`--backup-url=${this.backup}`, "--backup-interval=1s"] : []),
+        ...(hasAudit ? [`--audit-log-path=audit${at}.log`] : []), ...flags,
       ]);
       member.child = run.child;
       return run;
@@ -85,7 +89,7 @@ export class Cluster {
 
   /** A promise of the program's output, with the process as `child`. */
   run(program, args) {
-    const run = promisify(execFile)(program, args, { cwd: this.folder, env, encoding: "buffer" });
+    const run = promisify(execFile)(program, args, { cwd: this.folder, env: { ...env, XDG_STATE_HOME: this.folder }, encoding: "buffer" });
     run.catch(() => {}); // nobody waits for those that run until they are killed
     this.#runs.push(run);
     return run;
@@ -104,6 +108,7 @@ export class Cluster {
   async ui(...flags) {
     const run = this.client("ui", ...flags);
     this.consoles.push(run.child);
+    createInterface(run.child.stderr).on("line", (line) => line.startsWith("{") && this.actions.push(JSON.parse(line)));
     return String(await Promise.race([run, once(run.child.stdout, "data")])).trim();
   }
 
@@ -119,14 +124,40 @@ export class Cluster {
     }
   }
 
+  /** Writes `/many/DIGIT/NUMBER` for each number below `total`. */
+  async fill(total) {
+    const put = (number) => ({ requestPut: { key: btoa(`/many/${number % 10}/${number}`), value: btoa("v") } });
+    for (let first = 0; first < total; first += TXN_PUTS_MAX) {
+      const success = Array.from({ length: Math.min(TXN_PUTS_MAX, total - first) }, (_, at) => put(first + at));
+      await call(this.members[0].url, "kv/txn", { success });
+    }
+  }
+
   async get(prefix = "") {
     const { kvs = [] } = JSON.parse(await this.ctl("get", "--prefix", prefix, "-w", "json"));
     return Object.fromEntries(kvs.map(({ key, value = "" }) => [atob(key), atob(value)]));
   }
 
+  /** Compacts all history, once the backup has it. */
+  async compact() {
+    const revision = await this.put({ compacted: "1" });
+    await this.archived(revision);
+    await this.ctl("compaction", "--physical", String(revision));
+  }
+
+  /** The backup begins with its first base image, so wait for "now" before the first write. */
+  archived(revision) {
+    return eventually(() => this.ctl("du", `--snapshot=backup:${revision}`, `--backup=${this.backup}`));
+  }
+
   async putWithLease(key, value) {
     const [, lease] = (await this.ctl("lease", "grant", "3600")).match(/lease 0*(\w+)/);
     return { lease, ...JSON.parse(await this.ctl("put", key, value, "--lease", lease, "-w", "json")).header };
+  }
+
+  /** Writes NAME.pem, which signs itself, and NAME-key.pem. */
+  certificate(name) {
+    return this.run("openssl", `req -x509 -newkey rsa:2048 -nodes -subj /CN=${name} -addext subjectAltName=IP:127.0.0.1 -keyout ${name}-key.pem -out ${name}.pem`.split(" "));
   }
 
   /** Every password is `pw`. `user` may write `/own/` and read `/shared/`. */

@@ -23,7 +23,7 @@ async function load({ url }, signal) {
 const [browser, store, tab] = [await launch(), new Cluster(), new Tab()];
 try {
   await store.start({ names: ["m1", "m2", "m3"], hasBackup: true });
-  await tab.start(browser, { viewport: { width: 1200, height: 670 } });
+  await tab.start(browser, { viewport: { width: 1200, height: 760 } });
   await tab.open(await store.ui("--write"));
   await Promise.all(store.members.map((member) => load(member, AbortSignal.timeout(LOAD_MS))));
   await tab.see("The cluster is healthy");

@@ -1,7 +1,7 @@
 // A tab of Chromium, and what must hold on every page.
 
 import assert from "node:assert/strict";
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { delimiter, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import axe from "axe-core";
@@ -9,6 +9,7 @@ import { chromium } from "playwright-core";
 import { WAIT_MS_MAX, eventually } from "./cluster.js";
 
 const { DRYSTONE_CHROMIUM, DRYSTONE_SCREENSHOTS, DRYSTONE_FRESH_ASSETS, PATH } = process.env;
+const ASSETS = fileURLToPath(new URL("../assets", import.meta.url));
 const WIDE = { width: 1280, height: 800 };
 const NARROW = { width: 375, height: 700 };
 
@@ -40,8 +41,8 @@ export class Tab {
     page.on("request", (request) => {
       if (!this.#origins.has(new URL(request.url()).origin)) this.faults.push(`request to ${request.url()}`);
     });
-    for (const name of DRYSTONE_FRESH_ASSETS ? ["style.css", "script.js"] : []) {
-      await page.route(`**/${name}`, (route) => route.fulfill({ path: fileURLToPath(new URL(`../assets/${name}`, import.meta.url)) }));
+    for (const name of DRYSTONE_FRESH_ASSETS ? readdirSync(ASSETS) : []) {
+      await page.route(`**/${name}`, (route) => route.fulfill({ path: join(ASSETS, name) }));
     }
   }
 
@@ -53,10 +54,22 @@ export class Tab {
     await this.see(...texts);
   }
 
-  /** A link or a button. */
+  /** A link or a button, but none in the tree of keys. */
   control(name) {
-    const [link, button] = ["link", "button"].map((role) => this.page.getByRole(role, { name, exact: true }));
+    const [link, button] = ["link", "button"].map((role) => this.page.locator("header, main").getByRole(role, { name, exact: true }));
     return link.or(button);
+  }
+
+  /** The text of the editor, once it has replaced the text area. */
+  async edited() {
+    await this.page.locator(".cm-editor").last().waitFor();
+    return this.page.inputValue("textarea");
+  }
+
+  /** Types a value, looks at the difference, and saves it. */
+  async save(value, ...texts) {
+    await this.submit(value === undefined ? {} : { Value: value }, "Review", "What Save changes");
+    await this.follow("Save", ...texts);
   }
 
   /** Clicks what leads to another page, by its name or locator. */
@@ -67,7 +80,11 @@ export class Tab {
   }
 
   async submit(fields, button, ...texts) {
-    for (const [name, text] of Object.entries(fields)) await this.page.getByRole("textbox", { name, exact: true }).fill(text);
+    if ("Value" in fields) await this.edited();
+    for (const [name, text] of Object.entries(fields)) {
+      await this.page.getByRole("textbox", { name, exact: true }).press("ControlOrMeta+a");
+      await (text ? this.page.keyboard.insertText(text) : this.page.keyboard.press("Backspace"));
+    }
     await this.follow(button, ...texts);
   }
 
@@ -88,7 +105,7 @@ export class Tab {
   /** The texts of elements on this page and the next ones. A slow page may end after any row. */
   async list(selector) {
     const { texts, next } = await eventually(() => this.page.evaluate((selector) => {
-      if (document.readyState !== "complete" || document.querySelector("[data-follow]")) throw new Error("still loading");
+      if (document.readyState !== "complete" || document.querySelector("[data-follow], [data-load]")) throw new Error("still loading");
       const texts = [...document.querySelectorAll(selector)].map((it) => it.textContent);
       return { texts, next: document.querySelector("[rel=next]")?.href };
     }, selector));
@@ -106,6 +123,8 @@ export class Tab {
     await page.evaluate(`${axe.source}; 0`);
     for (const [colorScheme, size] of [["dark", NARROW], ["light", WIDE]]) {
       await Promise.all([page.emulateMedia({ colorScheme }), page.setViewportSize(size)]);
+      // Charts get their new width with the next frame.
+      await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
       this.faults.push(...(await page.evaluate(findFaults)).map((fault) => `${name}, ${colorScheme}: ${fault}`));
       if (DRYSTONE_SCREENSHOTS) await page.screenshot({ path: join(DRYSTONE_SCREENSHOTS, `${name}-${colorScheme}.png`), fullPage: true });
     }

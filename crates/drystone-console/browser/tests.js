@@ -2,13 +2,16 @@
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
-import { resolve } from "node:path";
+import { get } from "node:https";
+import { join, resolve } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { Cluster, WAIT_MS_MAX, call, eventually, kill } from "./cluster.js";
+import { behindProxy } from "./proxy.js";
 import { Tab, launch } from "./tab.js";
 
-const { DRYSTONE_ETCD_BIN } = process.env;
+const { DRYSTONE_ETCD_BIN, DRYSTONE_MANY_KEYS } = process.env;
 const MARKUP = `"'></textarea></title><marquee><script>alert(1)</script>&amp;`;
 const ALL_BYTES = String.fromCharCode(...Array(256).keys());
 const CONFIG = '{"replicas": 2, "password": "hunter2"}';
@@ -18,17 +21,21 @@ const filled = (keys) => Object.fromEntries(keys.map((key) => [key, "v"]));
 /** A short field of protobuf. */
 const field = (number, bytes) => String.fromCharCode(8 * number + 2, bytes.length) + bytes;
 
+const POD = `k8s\0${field(1, field(1, "v1") + field(2, "Pod"))}${field(2, field(1, field(1, "web")))}`;
+/** An object as Kubernetes stores it in JSON. */
+const object = (kind, metadata = {}) => JSON.stringify({ apiVersion: "example.com/v1", kind, metadata });
+
 let browser;
 
 /** `body` starts at the overview of a console with `--write`. */
 function test(name, body, options = {}) {
-  it(name, { skip: options.skip, timeout: 5 * WAIT_MS_MAX }, async (context) => {
+  it(name, { skip: options.skip, timeout: options.timeout ?? 5 * WAIT_MS_MAX }, async (context) => {
     const [store, tab] = [new Cluster(), new Tab()];
     context.after(() => Promise.all([tab.page?.close(), store.stop()]));
-    await Promise.all([store.start(options), tab.start(browser)]);
+    await Promise.all([store.start(options), tab.start(browser, options.tab)]);
     await tab.open(await store.ui("--write"));
     // A script error comes first, since it explains why a step has failed.
-    await body(tab, store, tab.page).finally(() => assert.deepEqual(tab.faults, []));
+    await body(tab, store, tab.page, context).finally(() => assert.deepEqual(tab.faults, []));
   });
 }
 
@@ -37,15 +44,13 @@ describe("the console", () => {
   after(() => browser?.close());
 
   test("the overview is live, pauses, and names problems", async (tab, store, page) => {
-    await eventually(async () => {
-      await store.put({ a: "1" });
-      assert.equal(await page.locator(".chart:has(polyline)").count(), 3);
-    });
-    await tab.see("The cluster is healthy", "m1 leader Drystone", "Keys 1 ");
+    await store.put({ a: "1" });
+    await eventually(async () => assert.equal(await page.locator(".chart canvas").count(), 4));
+    await tab.see("The cluster is healthy", "m1 leader Drystone", "Keys 1 ", /Cluster \w+ healthy survives no failure/);
     await tab.audit("overview");
 
     // The answer to a refresh that began before the pause is dropped too.
-    const held = await new Promise((hold) => page.route(/live=1/, hold, { times: 1 }));
+    const held = await new Promise((hold) => page.route(/\/\?live=1/, hold, { times: 1 }));
     await tab.control("Pause").click();
     const paused = await page.innerText("main");
     await store.put({ b: "1" });
@@ -63,7 +68,61 @@ describe("the console", () => {
     await tab.see("The console does not answer");
   }, { flags: ["--quota-backend-bytes=1000000"] });
 
-  test("keys are a tree with pages and a search", async (tab, store) => {
+  test("charts have the past when they open, and lead to its changes", async (tab, store, page) => {
+    await eventually(async () => {
+      await store.ctl("compaction", String(await store.put({ "/a": "new" })));
+      await tab.open(await store.ui());
+      const { times, lines, marks } = JSON.parse(await page.getAttribute("[data-name=Latency]", "data-chart"));
+      await kill(store.consoles.pop());
+      assert(times.length > 1 && lines[0].some((p99) => p99 > 0) && marks.some(([, kind]) => kind === "compaction"));
+    });
+    await tab.open(await store.ui("--cluster-name=prod <marquee>"), "prod <marquee> healthy");
+    await tab.follow("m1", "Applied index", "Slow calls", /Clock, from the console's [+-]\d+ ms/);
+    await tab.audit("member");
+    const { x, y, width } = await eventually(async () => (await page.locator(".u-over").first().boundingBox()) ?? assert.fail());
+    await page.mouse.move(x + width - 30, y + 20);
+    await page.mouse.down();
+    await page.mouse.move(x + width - 2, y + 20, { steps: 5 });
+    await Promise.all([page.waitForEvent("load"), page.mouse.up()]);
+    const ageMs = Date.now() - Date.parse(await page.inputValue("[name=from]"));
+    assert(ageMs > 0 && ageMs < 5 * WAIT_MS_MAX, page.url());
+    await tab.follow("Help", "A majority is lost for good");
+    await tab.audit("help");
+    await tab.follow("their licenses", "Permission is hereby granted");
+  });
+
+  test("the tree stays open beside the chosen key, and a palette jumps", async (tab, store, page) => {
+    await store.put({ ...filled(numbered("/many/", 130)), "/shop/config": CONFIG, "/shop/stock/apples": "12", [`/${"long".repeat(900)}`]: "v" });
+    await store.putWithLease("/shop/lock", "mine");
+    await tab.follow("Keys");
+    const tree = page.locator("#tree");
+    await page.evaluate(() => (window.isSamePage = true));
+    for (const name of ["/shop/", "stock/", "apples"]) await tree.getByText(name, { exact: true }).click();
+    await tab.see("Value text", /config \d+ B, \d+ s ago/, /lock TTL \w+, 4 B/);
+    assert(await page.evaluate(() => window.isSamePage));
+    await tab.audit("tree");
+    await tree.getByText("/many/", { exact: true }).click();
+    await tree.getByText("More keys").click();
+    await tree.getByText("1129", { exact: true }).click();
+    await tab.see("All keys/many/1129");
+    await tab.follow("History", "added");
+    await tree.getByText("apples", { exact: true }).waitFor({ state: "attached" });
+
+    for (const [text, shown] of [["/shop/con", "replicas"], ["APPLE", "All keys/shop/stock/apples"], ["recently", "Last hour"]]) {
+      await page.keyboard.press("Control+k");
+      await page.keyboard.type(text);
+      await Promise.all([page.waitForEvent("load"), page.keyboard.press("Enter")]);
+      await tab.see(shown);
+    }
+    await tab.open("keys", "…");
+    assert((await page.locator("tbody tr", { hasText: "long" }).boundingBox()).height < 200, "a long key is cut");
+    await page.getByLabel("In values too").check();
+    await tab.submit({ Search: "REPLICAS" }, "Find");
+    assert.deepEqual(await tab.list("tbody a"), ["/shop/config"]);
+    await tab.submit({ Search: "hunter" }, "Find", /No key matches|There are no more/);
+  });
+
+  test("a folder has pages and a search", async (tab, store) => {
     await tab.follow("Keys", "No key has this prefix");
     await store.put(filled([...numbered("/many/", 130), "/shop/config", "/shop/stock/Apples", "top"]));
     await tab.follow("Keys", "133 keys", "/many/ 130");
@@ -84,7 +143,7 @@ describe("the console", () => {
       ["/binary", "\0\x01\xfe\xff", /00 ?01 fe ?ff/],
       ["/yaml", "a: 1\nb:\n  - c\n", /Value yaml/i],
       ["/registry/secrets/shop/db", "k8s:enc:aescbc:v1:key1:\x80\x81", /encrypted.*aescbc/i],
-      ["/registry/pods/shop/web", `k8s\0${field(1, field(1, "v1") + field(2, "Pod"))}${field(2, field(1, field(1, "web")))}`, "metadata: name: web"],
+      ["/registry/pods/shop/web", POD, "metadata: name: web"],
       ["/config", CONFIG, '"replicas": 2'],
     ];
     await store.put(Object.fromEntries(values));
@@ -101,7 +160,53 @@ describe("the console", () => {
       await tab.lacks("hunter2");
     }
     await tab.follow("Show secrets");
-    assert.equal(await tab.page.inputValue("textarea"), CONFIG);
+    assert.equal(await tab.edited(), CONFIG);
+  });
+
+  test("the viewer colours, folds, reads other formats, copies and downloads", async (tab, store, page) => {
+    const large = JSON.stringify(numbered("item", 90_000));
+    await store.put({ "/object": object("Widget", { managedFields: [{ manager: "kubectl" }], name: "w" }), "/milvus": field(1, "segment") + field(2, "\xff"), "/config": CONFIG });
+    await store.put({ "/large": large });
+    await tab.open("key?key=/object", '"managedFields": […]', '"name": "w"');
+    assert.equal(await page.locator(".tok-propertyName").first().innerText(), '"apiVersion"');
+    await tab.audit("viewer");
+    await tab.control("Copy").click();
+    await tab.see("Copied");
+    assert.match(await page.evaluate(() => navigator.clipboard.readText()), /"manager": "kubectl"/);
+    await tab.open("key?key=/milvus", "Value binary");
+    await tab.follow("Protobuf", /1"?: segment/);
+    await tab.follow("Text", "cannot be read in this format");
+    await tab.open("key?key=/large", "item1000");
+    await page.locator(".cm-editor").waitFor();
+    assert((await page.evaluate(() => document.body.scrollHeight)) < 2_000);
+    const [download] = await Promise.all([page.waitForEvent("download"), tab.control("Download").click()]);
+    assert.deepEqual([download.suggestedFilename(), readFileSync(await download.path(), "utf8")], ["large", large]);
+    for (const view of ["download?key=/config", "key?key=/config&as=hex", "key?key=/config&as=text"]) {
+      await tab.open(view, /secrets/);
+      await tab.lacks("hunter2", "68 75 6e");
+    }
+  }, { tab: { permissions: ["clipboard-read", "clipboard-write"] } });
+
+  test("nothing is saved that no longer decodes", async (tab, store) => {
+    const pairs = { "/route": '{"id":"1"}', "/yaml": "a: 1\nb:\n  - c\n", "/registry/pods/shop/web": POD, "/registry/secrets/shop/db": "k8s:enc:aescbc:v1:key1:\x80" };
+    await store.put(pairs);
+    for (const key of Object.keys(pairs).slice(2)) {
+      await tab.open(`key?key=${key}`);
+      assert.equal(await tab.control("Edit").count(), 0);
+      await tab.open(`edit?key=${key}`, "cannot be edited here", "kubectl edit");
+    }
+    for (const [key, broken, format] of [["/yaml", "a: [1", "YAML"], ["/route", '{"id":"1",', "JSON"]]) {
+      await tab.open(`edit?key=${key}`);
+      await tab.submit({ Value: broken }, "Review", `no longer ${format}`);
+      assert.equal(await tab.edited(), broken);
+    }
+    await tab.audit("broken");
+    await tab.submit({ Value: '{"id":"2"}' }, "Review", /- +"id": "1" \+ +"id": "2"/);
+    await tab.audit("review");
+    await tab.follow("Edit again");
+    assert.deepEqual([await tab.edited(), await store.get()], ['{"id":"2"}', pairs]);
+    await tab.save(undefined, "Saved");
+    assert.deepEqual(await store.get("/route"), { "/route": '{"id":"2"}' });
   });
 
   test("create, edit and delete never overwrite another's change", async (tab, store) => {
@@ -116,14 +221,16 @@ describe("the console", () => {
     await tab.open("key?key=/a", lease);
     await tab.follow("Edit");
     await store.ctl("put", "/a", "theirs", "--ignore-lease");
-    await tab.submit({ Value: "mine" }, "Save", "Someone else has changed", "theirs");
+    await tab.submit({ Value: "mine" }, "Review", "Someone else has changed", "theirs");
     await tab.audit("edit");
     assert.deepEqual(await store.get("/a"), { "/a": "theirs" });
-    await tab.follow("Save", "Saved");
+    await tab.save(undefined, "Saved");
     assert.deepEqual(await store.get("/a"), { "/a": "mine" });
     assert.match(await store.ctl("lease", "timetolive", lease, "--keys"), /\[\/a\]/);
 
-    await tab.follow("Delete");
+    await tab.follow(lease, "Only the lease", "/a");
+    await tab.follow("/a");
+    await tab.follow("Delete", "This key has a lease");
     await store.put({ "/a": "newer" });
     await tab.follow("Delete this key", "It was not deleted", "newer");
     await tab.audit("delete");
@@ -132,21 +239,66 @@ describe("the console", () => {
     await tab.follow("Value", "This key does not exist");
 
     await tab.open("edit?key=/b");
+    await tab.follow("Review");
     await store.ctl("del", "/b");
     await tab.follow("Save", "Someone else has deleted");
     assert.deepEqual(await store.get(), {});
     assert.match(await tab.page.innerText("main"), /\/b/);
+    const written = store.actions.filter((line) => line.revision).map(({ action, key }) => `${action} ${key}`);
+    assert.deepEqual(written, ["put /b", "put /a", "delete /a"]);
   });
 
   test("a key goes back to a version of its history", async (tab, store) => {
-    for (const value of numbered("v", 22)) await store.put({ "/a": value, "/ab": value });
-    await tab.open("history?key=/a", /- ?v1020 \+ ?v1021/);
+    // No byte of this key is a wildcard or a separator.
+    for (const value of numbered("v", 22)) await store.put({ "/a,*": value, "/a,*b": value });
+    await tab.open("history?key=/a,*", /- ?v1020 \+ ?v1021/);
     await tab.follow("Older versions", "added Revision 2 ");
     await tab.audit("history");
     await tab.follow("Revert to this");
     await tab.follow("Revert 1 key", "Reverted 1 of 1");
-    assert.deepEqual(await store.get(), { "/a": "v1000", "/ab": "v1021" });
+    assert.deepEqual(await store.get(), { "/a,*": "v1000", "/a,*b": "v1021" });
   });
+
+  test("times are shown and read in the browser's zone, with their authors", async (tab, store, page) => {
+    await store.enableAuth("ann", "shop");
+    await store.client("ctl", "--user=ann:pw", "put", "/own/a", "1");
+    await tab.open(`${await store.ui("--user=root:pw")}history?key=/own/a`, /\d\d:\d\d:\d\d GMT\+5:45 by ann from 127\.0\.0\.1:/);
+    const written = Date.parse(await page.getAttribute("main time", "datetime"));
+    const local = (ms) => new Date(ms).toLocaleString("sv-SE", { timeZone: "Asia/Kathmandu" });
+    await tab.see(local(written));
+    await eventually(() => assert(Date.now() > written + 3_000));
+    await store.client("ctl", "--user=ann:pw", "del", "/own/a");
+    await tab.open("changes", "deleted /own/a by ann");
+    await tab.submit({ From: local(written + 2_000) }, "Show", /deleted \/own\/a .* by ann/);
+    await tab.open(`changes?from=${local(written + 2_000)}`, "deleted /own/a");
+  }, { hasAudit: true, tab: { timezoneId: "Asia/Kathmandu" } });
+
+  test("a deleted namespace comes back after a compaction, and nothing else is touched", async (tab, store, page) => {
+    await store.archived("now");
+    await store.enableAuth("ann", "shop");
+    const namespace = { "/registry/namespaces/shop": object("Namespace"), "/registry/configmaps/shop/a": object("ConfigMap") };
+    await store.put({ ...namespace, ...filled(numbered("/own/jobs/", 5)), "/own/single": "v", "/registry/example.com/shop/other/old": object("Shop") });
+    await store.put({ "/registry/namespaces/shop": object("Namespace", { deletionTimestamp: "2026-01-31T12:00:00Z" }) });
+    for (const key of [...Object.keys(namespace).reverse(), "/registry/example.com/shop/other/old"]) await store.ctl("del", key);
+    for (const prefix of ["/own/jobs/", "/own/single"]) await store.client("ctl", "--user=ann:pw", "del", "--prefix", prefix);
+    const added = { "/registry/example.com/shop/other/new": object("Shop") };
+    await store.put(added);
+    await store.compact();
+    await tab.open(`${await store.ui("--user=root:pw")}deleted`, "may be missing", "--backup");
+    await tab.open(await store.ui("--write", "--user=root:pw", `--backup=${store.backup}`));
+    await tab.follow("Recently deleted", /The namespace shop .* by root/, /5 keys in \/own\/jobs\/ .* by ann/);
+    await tab.audit("deleted");
+    const restore = (text) => tab.follow(page.locator("tr", { hasText: text }).getByRole("link", { name: "Restore" }));
+    await restore("The namespace shop");
+    await tab.audit("restore");
+    await tab.follow("Revert 2 keys", "Reverted 2 of 2");
+    assert.deepEqual(await store.get("/registry/"), { ...namespace, ...added });
+    await tab.follow("Recently deleted", "exists again");
+    await restore("5 keys");
+    await tab.follow("Revert 5 keys", "Reverted 5 of 5");
+    assert.deepEqual(await store.get("/own/"), filled(numbered("/own/jobs/", 5)));
+    await tab.open("history?key=/own/single", /deleted Revision \d+ .* by ann/);
+  }, { hasBackup: true });
 
   test("the tail shows changes as they come, and a difference has pages", async (tab, store) => {
     await tab.follow("Changes");
@@ -160,7 +312,7 @@ describe("the console", () => {
     await tab.audit("tail");
     await tab.follow("revision 2", "Next changes");
     assert.deepEqual(await tab.list(".change a"), keys);
-    await tab.submit({ Patterns: "*/1001, */1003" }, "Show");
+    await tab.submit({ Patterns: "*/1001\n*/1003\n*/1005,*" }, "Show");
     assert.deepEqual(await tab.list(".change a"), ["/shop/1001", "/shop/1003"]);
     await tab.submit({ From: "some day" }, "Show", "This cannot be", "some day");
     await tab.audit("error");
@@ -174,14 +326,16 @@ describe("the console", () => {
     await store.put({ "/added": "new", "/changed": "new", "/raced": "new" });
     await tab.open(`changes?prefix=/&from=${revision}`, "added /added");
     await tab.audit("difference");
-    await tab.follow("Plan a revert", "delete /added", "update /changed", "create /deleted");
+    await tab.follow("Plan a revert", /\d+ s ago.* delete 1 key \/added .* create 1 key \/deleted .* update 2 keys/);
     await tab.audit("plan");
     await store.put({ "/raced": "theirs" });
     await tab.follow("Revert 4 keys", "Reverted 3 of 5", "(lease is gone) /leased", "(changed since) /raced");
     await tab.audit("reverted");
     assert.deepEqual(await store.get(), { "/changed": "old", "/deleted": "old", "/raced": "theirs" });
+    await tab.follow("Show the changes");
+    await tab.page.goBack();
     await tab.follow("Undo");
-    await tab.follow("Revert 3 keys", "Reverted 3 of 4", "(changed since) /raced");
+    await tab.follow("Revert 3 keys", "Reverted 3 of 3");
     assert.deepEqual(await store.get(), { "/added": "new", "/changed": "new", "/raced": "theirs" });
 
     await tab.open(`revert?prefix=/leased&to=${revision}`);
@@ -189,6 +343,31 @@ describe("the console", () => {
     await tab.follow("Revert 1 key");
     await tab.follow("Show the changes", "added /leased");
     assert.deepEqual(await store.get("/leased"), { "/leased": "old" });
+  });
+
+  test("keys can be left out of a plan, many deletions are typed, and an undo needs no history", async (tab, store, page) => {
+    const revision = await store.put({ "/kept": "v" });
+    await store.put(filled([...numbered("/a/", 22), ...numbered("/b/", 3)]));
+    await store.putWithLease("/lock", "mine");
+    const before = await store.get();
+    await tab.open(`revert?to=${revision}`, "All keys go back", "This deletes 25 keys", "skip (owned by a running program) 1 key /lock");
+    await page.getByLabel("/b/ 3 keys").uncheck();
+    await page.getByLabel("/a/1000").uncheck();
+    await tab.audit("plan-many");
+    await tab.submit({ "This deletes 21 keys. Type that number": "25" }, "Revert 21 keys", "Nothing was changed", "4 keys left out");
+    assert.deepEqual(await store.get(), before);
+    await tab.submit({ "This deletes 21 keys. Type that number": "21" }, "Revert 21 keys", "Reverted 21 of 22", "--undo --record");
+    assert.deepEqual(Object.keys(await store.get()), ["/a/1000", ...numbered("/b/", 3), "/kept", "/lock"]);
+    assert.deepEqual(store.actions.map(({ action, keys }) => [action, keys]), [["revert", 21], ["revert_end", 21]]);
+
+    await store.ctl("compaction", "--physical", String(await store.put({ "/a/1001": "theirs" })));
+    await tab.open(await store.ui("--write"));
+    assert.match(await page.getAttribute("[data-name=Calls]", "data-chart"), /"revert"/);
+    await tab.follow("Reverts", / 21 Undo/);
+    await tab.audit("reverts");
+    await tab.follow("Undo", "skip (changed since) 1 key /a/1001");
+    await tab.follow("Revert 20 keys", "Reverted 20 of 21");
+    assert.deepEqual(await store.get(), { ...before, "/a/1001": "theirs" });
   });
 
   test("load names hot keys and watchers", async (tab, store, page) => {
@@ -200,6 +379,10 @@ describe("the console", () => {
       assert.match(await page.innerText("main"), /127\.0\.0\.1.*Put.*\/hot\/<marquee>.*\/watched"'></s);
     });
     await tab.audit("load");
+    await tab.follow("5m", "/hot/<marquee>");
+    await tab.control("Pause").click();
+    await tab.follow("/hot/<marquee>", "Only the key", /Clients .*127\.0\.0\.1.* Methods .* Put /, "Nothing is watched");
+    await tab.follow("Open the key", "Value text");
   });
 
   test("the treemap leads to what fills the store", async (tab, store, page) => {
@@ -246,10 +429,10 @@ describe("the console", () => {
     for (const value of [ALL_BYTES, "a\r\nb\r", `\n${MARKUP}`]) {
       await store.put({ [key]: value });
       await tab.follow("Edit");
-      await tab.follow("Save", "Saved");
+      await tab.save(undefined, "Saved");
       assert.deepEqual(await store.get(), { [key]: value });
     }
-    await tab.see(`text ${MARKUP}`);
+    await tab.see("Value text", MARKUP);
     await tab.follow("History", MARKUP);
     await tab.audit("markup-history");
     await tab.follow("Revert to this", shown);
@@ -261,6 +444,14 @@ describe("the console", () => {
       assert.equal(await page.locator("marquee").count(), 0);
     }
     await tab.audit("markup-space");
+    await store.ctl("del", "", "--prefix");
+    for (const view of ["reverts", "deleted"]) {
+      await tab.open(view, shown);
+      assert.equal(await page.locator("marquee").count(), 0);
+    }
+    await tab.follow("Restore");
+    await tab.follow("Revert 1 key");
+    assert.deepEqual(await store.get(), { [key]: key });
   });
 
   test("a user sees and does only what its roles allow", async (tab, store) => {
@@ -274,7 +465,7 @@ describe("the console", () => {
 
     await tab.open(await store.ui("--write", `--user=u\x01${MARKUP}:pw`), "Members");
     await tab.follow("Access", "Only a user with the role root", row);
-    for (const view of ["space", "changes", "changes?from=1", "revert?to=1", "key?key=/private/a", "history?key=/private/a", "keys"]) {
+    for (const view of ["space", "changes", "changes?from=1", "deleted", "revert?to=1", "download?key=/private/a", "key?key=/private/a", "history?key=/private/a", "keys"]) {
       await tab.open(view, "Not allowed");
       await tab.lacks("classified");
     }
@@ -283,7 +474,7 @@ describe("the console", () => {
     await tab.follow("Space", "Keys 1 ");
     for (const [key, answer] of [["/own/a", "Saved"], ["/shared/a", "Not allowed"]]) {
       await tab.open(`edit?key=${key}`);
-      await tab.submit({ Value: "edited" }, "Save", answer);
+      await tab.save("edited", answer);
     }
     assert.deepEqual(await store.get(), { ...pairs, "/own/a": "edited" });
     await store.putWithLease("/private/b", "v");
@@ -294,8 +485,8 @@ describe("the console", () => {
 
   test("with TLS, visitors log in", async (tab, store, page) => {
     await store.put({ "/own/a": "apples" });
-    await store.run("openssl", "req -x509 -newkey rsa:2048 -nodes -subj /CN=console -addext subjectAltName=IP:127.0.0.1 -keyout key.pem -out cert.pem".split(" "));
-    await tab.open(`${await store.ui("--listen-cert=cert.pem", "--listen-key=key.pem", "--user=root:pw")}key?key=/own/a`);
+    await store.certificate("console");
+    await tab.open(`${await store.ui("--listen-cert=console.pem", "--listen-key=console-key.pem", "--user=root:pw")}key?key=/own/a`);
     await tab.submit({ User: "ann", Password: "pw" }, "Log in", /not enabled|auth is off/i);
     await store.enableAuth("ann", "shop");
     await tab.submit({ User: "ann", Password: "wrong" }, "Log in", "invalid user ID or password");
@@ -307,6 +498,49 @@ describe("the console", () => {
     await tab.follow("Log out", "Log in");
     await page.context().addCookies(cookies);
     await tab.open("key?key=/own/a", "Log in");
+    await tab.submit({ User: "ann", Password: "pw" }, "Log in", "apples");
+    await store.ctl("user", "delete", "ann");
+    await tab.open("key?key=/own/a", "Log in");
+    assert.deepEqual(store.actions.map(({ action, user, error }) => `${action} ${user}${error ? " failed" : ""}`),
+      ["login ann failed", "login ann failed", "login ann", "logout ann", "login ann"]);
+  });
+
+  test("behind a proxy, visitors log in at a fixed address", async (tab, store, page, context) => {
+    await store.enableAuth("ann", "shop");
+    const passes = (path, headers) => ({ path, headers });
+    const strips = (path, headers) => ({ path: path.replace(/^\/team\/console\/?/, "/"), headers: { ...headers, host: "upstream" } });
+    for (const [key, rewrite] of [["/own/a", passes], ["/own/b", strips]]) {
+      const { url } = await behindProxy(context, store, rewrite, "--write");
+      await tab.open(`${rewrite === passes ? url.slice(0, -1) : url}`, "Log in");
+      await tab.submit({ User: "ann", Password: "pw" }, "Log in", "Members");
+      await tab.open("new");
+      await tab.submit({ Key: key, Value: "v" }, "Save", "Saved");
+      assert.equal(page.url(), `${url}key?key=${key}&done=saved`);
+    }
+    assert.deepEqual(await store.get(), { "/own/a": "v", "/own/b": "v" });
+  });
+
+  test("a proxy or a certificate names the visitor, and nobody else gets in", async (tab, store, page, context) => {
+    const secret = "0123456789abcdef";
+    writeFileSync(join(store.folder, "secret"), `\ufeff${secret}\r\n`);
+    assert.match(await store.ui("--secret-file=secret"), new RegExp(`/${secret}/$`));
+    const named = (path, headers) => ({ path, headers: { ...headers, "x-user": "eve", "x-drystone-secret": secret } });
+    await assert.rejects(behindProxy(context, store, named, "--user-header=X-User"), /needs --public-url, and --secret-file/);
+    const { url, direct } = await behindProxy(context, store, named, "--write", "--user-header=X-User", "--secret-file=secret");
+    await tab.open(`${url}new`, "eve, changes allowed");
+    await tab.submit({ Key: "/a", Value: "v" }, "Save", "Saved");
+    assert.deepEqual(store.actions.map(({ action, user }) => [action, user]), [["put", "eve"]]);
+    for (const headers of [{ "x-user": "eve" }, { "x-drystone-secret": secret }, { "x-user": "eve", "x-drystone-secret": secret, origin: "https://other.test" }]) {
+      assert.equal((await fetch(`${direct}keys`, { headers })).status, 403);
+    }
+
+    await Promise.all(["console", "bob", "stranger"].map((name) => store.certificate(name)));
+    const own = await store.ui("--listen-cert=console.pem", "--listen-key=console-key.pem", "--listen-client-ca=bob.pem");
+    const read = (name) => readFileSync(join(store.folder, name));
+    const visit = async (options) => String(Buffer.concat(await (await once(get(own, { ca: read("console.pem"), agent: false, ...options }), "response"))[0].toArray()));
+    assert.match(await visit({ cert: read("bob.pem"), key: read("bob-key.pem") }), /bob, read-only/);
+    await assert.rejects(visit({ cert: read("stranger.pem"), key: read("stranger-key.pem") }));
+    await assert.rejects(visit({}));
   });
 
   test("a write needs the secret, the right Host and Origin, and --write", async (tab, store, page) => {
@@ -327,19 +561,17 @@ describe("the console", () => {
 
     for (const view of ["keys", "key?key=a", "new", "edit?key=a", "delete?key=a", "revert?to=1"]) {
       await tab.open(readOnly + view, "read-only");
-      assert.equal(await tab.control(/^(New key|Edit|Delete|Save|Revert)/).count(), 0);
+      assert.equal(await tab.control(/^(New key|Edit|Delete|Save|Review|Revert \d.*|Delete this key)$/).count(), 0);
     }
   });
 
   test("a snapshot and a backup have what was compacted", async (tab, store) => {
-    // The backup begins with its first base image.
-    const archived = (revision) => eventually(() => store.ctl("du", `--snapshot=backup:${revision}`, `--backup=${store.backup}`));
-    await archived("now");
+    await store.archived("now");
     const revision = await store.put({ "/a": "apples" });
     await store.ctl("snapshot", "save", "before.db");
     await store.ctl("del", "/a");
     const last = await store.put({ "/b": "pears" });
-    await archived(last);
+    await store.archived(last);
     await store.ctl("compaction", "--physical", String(last));
     const changes = `changes?prefix=/a&from=${revision}`;
     await tab.open(changes, "That state is not kept");
@@ -351,8 +583,7 @@ describe("the console", () => {
     }
     await tab.follow("Overview");
     await tab.audit("snapshot");
-    await tab.open(`${await store.ui("--write", `--backup=${store.backup}`)}history?key=/a`, "is compacted");
-    await tab.follow("Older versions from the backup", "apples");
+    await tab.open(`${await store.ui("--write", `--backup=${store.backup}`)}history?key=/a`, /deleted Revision 3 .* added Revision 2 .*apples/);
     await tab.open(changes, "deleted /a");
     await tab.follow("Plan a revert");
     await tab.follow("Revert 1 key", "Reverted 1 of 1");
@@ -360,7 +591,9 @@ describe("the console", () => {
   }, { hasBackup: true });
 
   test("etcd has all pages but load", async (tab, store) => {
-    await tab.see("m1 leader etcd 3.");
+    await tab.see("m1 leader etcd 3.", "These charts begin when the console is opened");
+    await tab.audit("etcd");
+    await tab.follow("m1", "Applied index");
     const { lease } = await store.putWithLease("/a", "apples");
     await tab.follow("Load", /Load .*Drystone/);
     await tab.follow("Leases and locks", lease);
@@ -370,9 +603,11 @@ describe("the console", () => {
     await tab.follow("/a", "apples");
     await tab.follow("Delete");
     await tab.follow("Delete this key", "Deleted");
+    await tab.follow("Recently deleted", /\/a revision 3 unknown Restore/);
     await tab.follow("Changes");
     await tab.follow("revision 3", "deleted /a");
-    await tab.follow("Plan a revert");
+    await tab.follow("Plan a revert", "owned by a running program");
+    await tab.follow("Include keys of running programs");
     await tab.follow("Revert 1 key", "Reverted 1 of 1");
     assert.deepEqual(await store.get(), { "/a": "apples" });
   }, DRYSTONE_ETCD_BIN ? { program: resolve(DRYSTONE_ETCD_BIN, "etcd") } : { skip: "needs DRYSTONE_ETCD_BIN" });
@@ -381,7 +616,10 @@ describe("the console", () => {
     await eventually(() => store.put({ "/a": "apples" }));
     await eventually(() => store.ctl("endpoint", "health")); // each member has applied the put
     await tab.see(/<marquee>m3 (leader|follower)/);
-    await Promise.all(store.members.slice(1).map((member) => kill(member.child)));
+    await tab.see("healthy survives 1 failure");
+    await kill(store.members[1].child);
+    await tab.see("The next failure stops the cluster", "survives no failure", "m2 down");
+    await kill(store.members[2].child);
     await tab.see("The cluster has no leader", "2 of its 3 voters", "Member <marquee>m3 does not answer");
     await tab.audit("no-quorum");
     await tab.follow("Load", "A member is not included", "<marquee>m3");
@@ -389,9 +627,39 @@ describe("the console", () => {
     await tab.audit("stale");
     await tab.open(`${await store.ui("--write", "--command-timeout=1s")}new`);
     await tab.submit({ Key: "/b", Value: "pears" }, "Save", "The cluster does not answer");
-    assert.equal(await tab.page.inputValue("textarea"), "pears");
+    assert.equal(await tab.edited(), "pears");
     await tab.follow("Access", "The cluster does not answer");
   }, { names: ["m1", "m2", "<marquee>m3"] });
+
+  test("members that only their peers reach do not count as down", async (tab, store) => {
+    await eventually(() => store.put({ "/a": "apples" }));
+    store.members.splice(1);
+    await tab.open(await store.ui(), "Member m2 cannot be reached from here", "health partly unknown survives 1 failure");
+    await tab.lacks("Start it");
+  }, { names: ["m1", "m2", "m3"], flags: ["--advertise-client-urls=unix://nowhere:0"] });
+
+  test("every page works with very many keys", async (tab, store, page) => {
+    const total = Number(DRYSTONE_MANY_KEYS ?? 20_000);
+    await store.fill(total);
+    const revision = await store.put({ "/last": "v" });
+    await store.ctl("del", "--prefix", "/many/3/");
+    const shown = (number) => number.toLocaleString("en-US");
+    const views = [
+      ["./", "The cluster is healthy"], ["member?name=m1", "Applied index"], ["keys", `${shown(0.9 * total + 1)} keys`], ["keys?prefix=/many/7/", "More keys"],
+      ["keys?search=last&values=on", "All keys"], ["key?key=/many/7/7", "Value text"], ["history?key=/many/3/3", "deleted"], ["edit?key=/last", "Review"],
+      ["changes", `and ${shown(total / 10 - 4)} more`], ["changes?from=1", "Next changes"], ["load", "Calls a second"], ["space", "Largest parts"],
+      ["leases", "There are no leases"], ["access", "Auth is off"], ["revert?to=1", `This deletes ${0.9 * total + 1} keys`], ["deleted", `${shown(total / 10)} keys in /many/3/`],
+    ];
+    for (const [at, [view, text]] of views.entries()) {
+      await tab.open(view, text);
+      if (view.includes("search")) assert.deepEqual(await tab.list("tbody a"), ["/last"]);
+      assert((await page.content()).length < 500_000, view);
+      if (DRYSTONE_MANY_KEYS) await tab.audit(`many-${at}`);
+    }
+    await tab.follow("Restore", `revision ${revision}`);
+    await tab.follow(`Revert ${shown(total / 10)} keys`, `Reverted ${shown(total / 10)} of`);
+    await tab.follow("Reverts", `${shown(total / 10)} Undo`);
+  }, { timeout: 30 * WAIT_MS_MAX });
 
   test("the keyboard reaches pages, rows and fields, and the theme is kept", async (tab, store, page) => {
     await store.put({ a: "apples", b: "pears" });

@@ -1,102 +1,98 @@
-//! The overview's charts, from the members' counters at each refresh.
+//! The data of the charts, which `charts.js` draws.
 
-use drystone_metrics::Scrape;
+use crate::counters::{Counters, Means};
+use drystone_inspect::{Mark, Moment, Recent};
 use maud::{Markup, html};
-use std::collections::{BTreeMap, VecDeque};
-use std::time::{Duration, Instant};
+use serde_json::{Value, json};
 
-const SPAN_MAX: Duration = Duration::from_secs(300);
-const SPAN_MIN: Duration = Duration::from_secs(20);
-/// Refreshes of several tabs add no points in between.
-const STEP_MIN: Duration = Duration::from_secs(1);
+/// A line of a chart: its label, and its value at a point.
+type Line<P> = (&'static str, fn(&P) -> Option<f64>);
 
-const COUNTERS: [&str; 5] = [
-    "grpc_server_started_total",
-    "etcd_server_request_duration_seconds_sum",
-    "etcd_server_request_duration_seconds_count",
-    "etcd_disk_wal_fsync_duration_seconds_sum",
-    "etcd_disk_wal_fsync_duration_seconds_count",
-];
-/// Title, unit and decimal places.
-const CHARTS: [(&str, &str, usize); 3] = [
-    ("Calls", "/s", 0),
-    ("Mean request latency", " ms", 2),
-    ("Mean log sync, slowest member", " ms", 2),
-];
-
-#[derive(Default)]
-pub(crate) struct Charts {
-    /// The counters of the last point, by member.
-    counters: BTreeMap<u64, [f64; 5]>,
-    /// A value for each chart; NaN where there was nothing to measure.
-    points: VecDeque<(Instant, [f64; 3])>,
-    /// The mean time of a sync before the last point, by member.
-    pub(crate) sync_ms: BTreeMap<u64, f64>,
+struct Chart<P: 'static> {
+    title: &'static str,
+    unit: &'static str,
+    /// The newest value of the first stands beside the title.
+    lines: &'static [Line<P>],
 }
 
-impl Charts {
-    pub(crate) fn add(&mut self, scrapes: &BTreeMap<u64, Scrape>) {
-        self.points.retain(|(at, _)| at.elapsed() < SPAN_MAX);
-        let step = self.points.back().map(|(at, _)| at.elapsed());
-        if step.is_some_and(|step| step < STEP_MIN) {
-            return;
+const OF_RECENT: [Chart<Moment>; 4] = [
+    Chart {
+        title: "Latency",
+        unit: " ms",
+        lines: &[("p99", |it| it.p99_ms), ("median", |it| it.p50_ms)],
+    },
+    Chart { title: "Calls", unit: "/s", lines: &[("calls", |it| Some(it.calls_per_second))] },
+    Chart {
+        title: "Failed calls",
+        unit: "/s",
+        lines: &[("failed", |it| Some(it.failures_per_second))],
+    },
+    Chart {
+        title: "Log sync",
+        unit: " ms",
+        lines: &[("p99 of the slowest member", |it| it.sync_p99_ms)],
+    },
+];
+
+const OF_COUNTERS: [Chart<Means>; 3] = [
+    Chart { title: "Latency", unit: " ms", lines: &[("mean", |it| Some(it.call_ms))] },
+    Chart { title: "Calls", unit: "/s", lines: &[("calls", |it| Some(it.calls_per_second))] },
+    Chart {
+        title: "Log sync",
+        unit: " ms",
+        lines: &[("mean of the slowest member", |it| Some(it.sync_ms))],
+    },
+];
+
+/// The last hour as the members have kept it.
+pub(crate) fn of_recent(recent: &Recent, reverts_ms: &[u64]) -> Markup {
+    let kind = |mark| if let Mark::Election(_) = mark { "election" } else { "compaction" };
+    let marks = recent.marks.iter().map(|(time_ms, mark)| (*time_ms, kind(*mark)));
+    let marks =
+        json!(Vec::from_iter(marks.chain(reverts_ms.iter().map(|time_ms| (*time_ms, "revert")))));
+    html! {
+        .columns { @for chart in &OF_RECENT { (chart.render(&recent.moments, |it| it.time_ms, &marks)) } }
+        p.muted.legend {
+            "Drag over a chart to see what changed then."
+            @for kind in ["election", "compaction", "revert"] { span.mark.(kind) { (kind) } }
         }
-        let counters =
-            scrapes.iter().map(|(id, scrape)| (*id, COUNTERS.map(|name| scrape.total(name))));
-        let before = std::mem::replace(&mut self.counters, counters.collect());
-        let rise = |(id, now): (&u64, &[f64; 5])| {
-            // The counters of a member that has restarted begin anew.
-            let before = step
-                .and(before.get(id))
-                .filter(|before| before.iter().zip(now).all(|(a, b)| a <= b))?;
-            Some((*id, std::array::from_fn(|at| now[at] - before[at])))
-        };
-        let rises: BTreeMap<u64, [f64; 5]> = self.counters.iter().filter_map(rise).collect();
-        self.sync_ms =
-            rises.iter().map(|(id, [.., seconds, syncs])| (*id, 1e3 * seconds / syncs)).collect();
-        let [calls, seconds, requests] = [0, 1, 2]
-            .map(|at| rises.values().map(|rise| rise[at]).reduce(|a, b| a + b).unwrap_or(f64::NAN));
-        let slowest = self.sync_ms.values().copied().fold(f64::NAN, f64::max);
-        let values =
-            [calls / step.unwrap_or_default().as_secs_f64(), 1e3 * seconds / requests, slowest];
-        self.points.push_back((Instant::now(), values));
     }
+}
 
-    pub(crate) fn render(&self) -> Markup {
-        html! { .columns.narrow { @for at in 0..CHARTS.len() { (self.chart(at)) } } }
+pub(crate) fn of_counters(counters: &Counters) -> Markup {
+    let points = Vec::from_iter(counters.points.iter().copied());
+    html! {
+        .columns.narrow { @for chart in &OF_COUNTERS { (chart.render(&points, |it| it.time_ms, &json!([]))) } }
+        p.muted.legend { "These charts begin when the console is opened. The last hour needs Drystone members, and a user with the role root." }
     }
+}
 
-    fn chart(&self, at: usize) -> Markup {
-        let (title, unit, places) = CHARTS[at];
-        let text = |value: f64| {
-            if value.is_finite() { format!("{value:.places$}{unit}") } else { "–".to_owned() }
+impl<P> Chart<P> {
+    fn render(&self, points: &[P], time_ms: fn(&P) -> u64, marks: &Value) -> Markup {
+        let values = |(_, value): &Line<P>| {
+            Vec::from_iter(points.iter().map(|point| {
+                value(point).filter(|it| it.is_finite()).map(|it| (it * 1e3).round() / 1e3)
+            }))
         };
-        let span = self.points.get(1).map_or(SPAN_MIN, |(time, _)| time.elapsed().max(SPAN_MIN));
-        let points: Vec<_> = self
-            .points
-            .iter()
-            .map(|(time, values)| {
-                (100.0 - 100.0 * time.elapsed().div_duration_f64(span), values[at])
-            })
-            .collect();
-        let peak = points.iter().map(|(_, value)| *value).fold(f64::NAN, f64::max);
-        let place = |(x, value): &(f64, f64)| {
-            format!("{x:.2},{:.2} ", 98.0 - 88.0 * value / peak.max(f64::MIN_POSITIVE))
-        };
+        let newest = values(&self.lines[0]).pop().flatten();
+        let data = json!({
+            "unit": self.unit,
+            "times": Vec::from_iter(points.iter().map(time_ms)),
+            "labels": Vec::from_iter(self.lines.iter().map(|(label, _)| label)),
+            "lines": Vec::from_iter(self.lines.iter().map(values)),
+            "marks": marks,
+        });
         html! {
             section.card.chart {
-                h2 { (title) }
-                strong { (text(points.last().map_or(f64::NAN, |(_, value)| *value))) }
-                svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" {
-                    @for run in points.split(|(_, value)| !value.is_finite()).filter(|run| !run.is_empty()) {
-                        @let line = String::from_iter(run[..1].iter().chain(run).map(place));
-                        polygon points=(format!("{:.2},100 {line}{:.2},100", run[0].0, run[run.len() - 1].0)) {}
-                        polyline points=(line) {}
+                .bar {
+                    h2 { (self.title) }
+                    @match newest {
+                        Some(value) if value < 100.0 && self.unit == " ms" => strong { (format!("{value:.2}")) (self.unit) },
+                        Some(value) => strong { (format!("{value:.0}")) (self.unit) },
+                        None => strong { "–" },
                     }
                 }
-                p.muted {
-                    @if peak.is_finite() { "peak " (text(peak)) " in the last " (span.as_secs()) " s" } @else { "nothing measured yet" }
-                }
+                .plot data-name=(self.title) data-chart=(data.to_string()) {}
             }
         }
     }

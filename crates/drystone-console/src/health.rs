@@ -1,10 +1,10 @@
-//! What the members report, and the problems that follow from it.
+//! What the members report.
 
 use drystone_api::drystonepb::migration_client::MigrationClient;
 use drystone_api::drystonepb::{MigrationStatus, MigrationStatusRequest};
 use drystone_api::etcdserverpb::StatusResponse;
 use drystone_client::{Client, ErrorKind};
-use drystone_inspect::{Cluster, Member, Result, http_get, now_ms};
+use drystone_inspect::{Cluster, Member, Recent, Result, http_get};
 use drystone_metrics::Scrape;
 use futures::future::join_all;
 use std::collections::BTreeMap;
@@ -12,56 +12,27 @@ use std::time::Duration;
 use tokio::time::timeout;
 
 const ANSWER_MAX: Duration = Duration::from_secs(1);
-/// A leader keeps so many entries for followers by default.
-const LAG_ENTRIES_MAX: u64 = 5_000;
-const QUOTA_SHARE_MAX: f64 = 0.8;
-const REPAIR_SHOWN_SECONDS: f64 = 86_400.0;
-const SYNC_MS_MAX: f64 = 100.0;
-
-/// Metrics, their limits as in `deploy/monitoring`, and what it means to exceed them.
-const LIMITS: [(&str, f64, &str, &str); 3] = [
-    (
-        "drystone_backup_lag_seconds",
-        300.0,
-        "The backup is more than five minutes behind",
-        BACKUP_ADVICE,
-    ),
-    (
-        "drystone_backup_base_overdue_seconds",
-        21_600.0,
-        "The backup's next base image is overdue",
-        BACKUP_ADVICE,
-    ),
-    (
-        "drystone_migration_differing_members",
-        0.0,
-        "Members have different data",
-        "Replace no further members, and run `drystone ctl migrate status`.",
-    ),
-];
-const BACKUP_ADVICE: &str =
-    "The leader's log says why. `drystone utl backup list URL` shows what can be restored.";
 
 pub(crate) struct Health {
     pub(crate) members: Vec<Member>,
     /// By member, as far as they answer.
     pub(crate) metrics: BTreeMap<u64, Scrape>,
     pub(crate) migration: BTreeMap<u64, MigrationStatus>,
+    /// How far their clocks are ahead of this machine's.
+    pub(crate) clock_offsets_ms: BTreeMap<u64, i64>,
+    /// `None` for etcd, and for a user who is not root.
+    pub(crate) recent: Option<Recent>,
 }
 
-pub(crate) struct Problem {
-    /// Whether clients get errors.
-    pub(crate) is_severe: bool,
-    pub(crate) what: String,
-    pub(crate) advice: String,
-}
-
-fn severe(what: impl Into<String>, advice: impl Into<String>) -> Problem {
-    Problem { is_severe: true, what: what.into(), advice: advice.into() }
-}
-
-fn warning(what: impl Into<String>, advice: impl Into<String>) -> Problem {
-    Problem { is_severe: false, ..severe(what, advice) }
+/// Whether a member runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Presence {
+    Answers,
+    /// The console does not reach it, as through a forward to another member, but its peers do.
+    SeenByPeers,
+    Down,
+    /// The console does not reach it, and no member says whether its peers do.
+    Unknown,
 }
 
 async fn ask(id: u64, client: Client) -> (Option<(u64, Scrape)>, Option<(u64, MigrationStatus)>) {
@@ -84,12 +55,60 @@ impl Health {
             .iter()
             .filter_map(|it| Some(ask(it.id, it.reached.as_ref().ok()?.client.clone())))
             .collect();
-        let (metrics, migration): (Vec<_>, Vec<_>) = join_all(asked).await.into_iter().unzip();
+        let clock = async |member: &Member| {
+            Some((member.id, timeout(ANSWER_MAX, member.clock_offset_ms()).await.ok()??))
+        };
+        let clocks = Vec::from_iter(members.iter().map(clock));
+        let (answers, clocks, recent) = tokio::join!(
+            join_all(asked),
+            join_all(clocks),
+            timeout(ANSWER_MAX, Recent::of(&members))
+        );
+        let (metrics, migration): (Vec<_>, Vec<_>) = answers.into_iter().unzip();
         Ok(Self {
-            members,
             metrics: metrics.into_iter().flatten().collect(),
             migration: migration.into_iter().flatten().collect(),
+            clock_offsets_ms: clocks.into_iter().flatten().collect(),
+            recent: recent.ok().and_then(Result::ok),
+            members,
         })
+    }
+
+    pub(crate) fn cluster_id(&self) -> Option<u64> {
+        self.statuses().find_map(|(_, status)| Some(status.header?.cluster_id))
+    }
+
+    pub(crate) fn presence(&self, member: &Member) -> Presence {
+        if !member.reached.as_ref().is_err_and(|error| error.kind() != ErrorKind::Denied) {
+            return Presence::Answers;
+        }
+        let id = format!("{:x}", member.id);
+        let is_connected = |scrape: &Scrape| {
+            scrape.value("etcd_network_active_peers", &[("Remote", &id)]) > Some(0.0)
+        };
+        if self.metrics.values().any(is_connected) {
+            Presence::SeenByPeers
+        } else if self.metrics.is_empty() {
+            Presence::Unknown
+        } else {
+            Presence::Down
+        }
+    }
+
+    pub(crate) fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.members.iter().filter(|member| !member.is_learner)
+    }
+
+    pub(crate) fn quorum(&self) -> usize {
+        self.voters().count() / 2 + 1
+    }
+
+    /// How many more voters can fail before writes stop. `None` if that is unknown, or they have stopped.
+    pub(crate) fn failures_left(&self) -> Option<usize> {
+        self.leader()?;
+        let presences = Vec::from_iter(self.voters().map(|member| self.presence(member)));
+        let running = presences.iter().filter(|it| **it != Presence::Down).count();
+        running.checked_sub(self.quorum()).filter(|_| !presences.contains(&Presence::Unknown))
     }
 
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {
@@ -136,93 +155,5 @@ impl Health {
         let quota =
             Some(status.db_size_quota as f64).filter(|quota| *quota != 0.0).or_else(by_metrics);
         Some(used as f64 / quota.filter(|quota| *quota > 0.0)?)
-    }
-
-    /// The severe ones first.
-    pub(crate) fn problems(&self, sync_ms: &BTreeMap<u64, f64>) -> Vec<Problem> {
-        let mut problems = Vec::new();
-        if self.leader().is_none() && self.statuses().next().is_some() {
-            let voters = self.members.iter().filter(|member| !member.is_learner).count();
-            let advice = format!(
-                "Nothing can be written until {} of its {voters} voters run and reach each other. Start the missing ones. If they are lost, follow docs/operate/recovery.md.",
-                voters / 2 + 1
-            );
-            problems.push(severe("The cluster has no leader", advice));
-        }
-        let has_alarm = |name| {
-            self.statuses().any(|(_, it)| it.errors.iter().any(|error| error.contains(name)))
-        };
-        if has_alarm("NOSPACE") {
-            problems.push(severe("Puts are refused: the quota is used up (NOSPACE)", "See what fills it under Space, delete, and run `drystone ctl compaction REVISION`. Drystone then clears the alarm; etcd needs `defrag` and `alarm disarm`."));
-        }
-        if has_alarm("CORRUPT") {
-            problems.push(severe("Requests are refused: members have different data (CORRUPT)", "Find the member with `drystone ctl alarm list`, replace it, and run `alarm disarm`."));
-        }
-        let fullest = self
-            .statuses()
-            .filter_map(|(it, status)| self.quota_share(it.id, status))
-            .fold(0.0, f64::max);
-        if fullest > QUOTA_SHARE_MAX && !has_alarm("NOSPACE") {
-            problems.push(warning(
-                format!("{:.0} % of the quota is used", 100.0 * fullest),
-                "See what fills it under Space. Compact, delete, or raise `--quota-backend-bytes`.",
-            ));
-        }
-        problems.extend(
-            self.members.iter().filter_map(|it| self.problem_of(it, sync_ms.get(&it.id).copied())),
-        );
-        let exceeded =
-            LIMITS.into_iter().filter(|(name, limit, ..)| self.metric(name) > Some(*limit));
-        problems.extend(exceeded.map(|(.., what, advice)| warning(what, advice)));
-        problems.sort_by_key(|problem| !problem.is_severe);
-        problems
-    }
-
-    fn problem_of(&self, member: &Member, sync_ms: Option<f64>) -> Option<Problem> {
-        let metric = |name| self.metrics.get(&member.id).map_or(0.0, |scrape| scrape.total(name));
-        let it = |what: &str| format!("Member {} {what}", member.name);
-        Some(match member.reached.as_ref().map(|reached| &reached.status) {
-            Err(error) if error.kind() == ErrorKind::Denied => {
-                warning(it("does not show its status"), "That needs a user with the role root.")
-            }
-            Err(error) => warning(
-                it("does not answer"),
-                format!(
-                    "Start it. If it runs, add its address to `--endpoints`. The error: {error}."
-                ),
-            ),
-            Ok(status) if status.errors.iter().any(|error| error.starts_with("quarantined")) => {
-                severe(
-                    it("is quarantined"),
-                    "Its data differs from the majority's. Unless it repairs itself, replace it as in docs/operate/recovery.md.",
-                )
-            }
-            Ok(status) if status.leader == 0 && self.leader().is_some() => severe(
-                it("does not hear the leader"),
-                "Check the network and the certificates between the members.",
-            ),
-            Ok(status) if self.lag(status) > LAG_ENTRIES_MAX => warning(
-                it("lags"),
-                "That is normal after a restart. If it stays so, check its disk, CPU and network.",
-            ),
-            Ok(_) if sync_ms > Some(SYNC_MS_MAX) => warning(
-                it("has a slow disk"),
-                "A sync of its log takes more than 100 ms. Stop other work on that disk, or use a faster one.",
-            ),
-            Ok(_) if metric("drystone_log_damaged") > 0.0 => warning(
-                it("has a damaged log"),
-                "It could not start again. Its log says why it does not repair itself.",
-            ),
-            Ok(_)
-                if now_ms() as f64 / 1e3 - metric("drystone_repair_seconds")
-                    < REPAIR_SHOWN_SECONDS =>
-            {
-                warning(
-                    it("has repaired damaged data within the last day"),
-                    "Check its disk and memory. Its log names the damaged files, which can be removed.",
-                )
-            }
-            Ok(_) => return None,
-        })
     }
 }

@@ -1,32 +1,54 @@
 //! The frame around every page.
 
+use crate::pages::{status, tree};
 use crate::visit::{Visit, link};
-use drystone_inspect::Error;
 use drystone_inspect::text::escape;
 use maud::{DOCTYPE, Markup, html};
 
-/// The entries of the navigation: whether one needs a cluster, and its pages with their titles.
-const SECTIONS: [(bool, &[(&str, &str)]); 7] = [
-    (false, &[("", "Overview")]),
-    (
-        false,
-        &[
-            ("keys", "Keys"),
-            ("key", "Key"),
-            ("history", "History"),
-            ("new", "New key"),
-            ("edit", "Edit key"),
-            ("delete", "Delete key"),
-        ],
-    ),
-    (false, &[("changes", "Changes"), ("revert", "Revert")]),
-    (true, &[("load", "Load")]),
-    (false, &[("space", "Space")]),
-    (true, &[("leases", "Leases and locks")]),
-    (true, &[("access", "Access")]),
+/// An entry of the navigation.
+pub(crate) struct Section {
+    needs_cluster: bool,
+    /// With their titles. The entry leads to the first.
+    pub(crate) pages: &'static [(&'static str, &'static str)],
+}
+
+/// The pages that have the tree of keys beside them.
+const KEY_PAGES: &[(&str, &str)] = &[
+    ("keys", "Keys"),
+    ("key", "Key"),
+    ("history", "History"),
+    ("new", "New key"),
+    ("edit", "Edit key"),
+    ("delete", "Delete key"),
 ];
 
-fn document(title: &str, body: &Markup) -> Markup {
+const SECTIONS: [Section; 9] = [
+    Section { needs_cluster: false, pages: &[("", "Overview"), ("member", "Member")] },
+    Section { needs_cluster: false, pages: KEY_PAGES },
+    Section { needs_cluster: false, pages: &[("changes", "Changes")] },
+    Section { needs_cluster: true, pages: &[("load", "Load")] },
+    Section { needs_cluster: false, pages: &[("space", "Space")] },
+    Section { needs_cluster: true, pages: &[("leases", "Leases and locks")] },
+    Section { needs_cluster: true, pages: &[("access", "Access")] },
+    Section { needs_cluster: true, pages: &[("deleted", "Recently deleted")] },
+    Section {
+        needs_cluster: true,
+        pages: &[("reverts", "Reverts"), ("revert", "Revert"), ("reverted", "Revert")],
+    },
+];
+
+/// Those that work in this console.
+pub(crate) fn sections(visit: &Visit) -> impl Iterator<Item = &'static Section> {
+    let has_cluster = visit.client().is_ok();
+    SECTIONS.iter().filter(move |section| has_cluster || !section.needs_cluster)
+}
+
+pub(crate) fn title(page: &str) -> Option<&'static str> {
+    let mut pages = SECTIONS.iter().flat_map(|section| section.pages).chain(&[("help", "Help")]);
+    pages.find(|(name, _)| *name == page).map(|(_, title)| *title)
+}
+
+fn document(title: &str, head: &Markup, body: &Markup) -> Markup {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -35,8 +57,10 @@ fn document(title: &str, body: &Markup) -> Markup {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (title) " · Drystone" }
                 link rel="icon" href="icon.svg";
+                link rel="stylesheet" href="uplot.min.css";
                 link rel="stylesheet" href="style.css";
-                script src="script.js" {}
+                script src="theme.js" {}
+                (head)
             }
             body { (body) }
         }
@@ -44,44 +68,62 @@ fn document(title: &str, body: &Markup) -> Markup {
 }
 
 pub(crate) fn page(visit: &Visit, content: &Markup) -> Markup {
-    let mut pages = SECTIONS.iter().flat_map(|(_, pages)| *pages);
-    let title = pages.find(|(page, _)| *page == visit.page).map_or("Not found", |(_, title)| title);
+    let title = title(&visit.page).unwrap_or("Not found");
+    let has_tree = KEY_PAGES.iter().any(|(page, _)| *page == visit.page);
     let body = html! {
         (sidebar(visit))
-        main #main {
-            .heading {
-                h1 { (title) }
-                button #pause type="button" hidden { "Pause" }
+        .window {
+            .topbar role="region" aria-label="Cluster" {
+                (status::part(visit))
+                button #jump type="button" hidden aria-keyshortcuts="Control+K" { "Go to…" kbd aria-hidden="true" { "Ctrl K" } }
             }
-            #trouble role="status" {}
-            (content)
-            #busy role="status" {}
+            .panes {
+                @if has_tree { (tree::frame()) }
+                main #main tabindex="-1" {
+                    .heading {
+                        h1 { (title) }
+                        button #pause type="button" hidden { "Pause" }
+                    }
+                    #trouble role="status" {}
+                    (content)
+                }
+            }
+        }
+        #busy role="status" {}
+        dialog #palette aria-label="Go to" {
+            input aria-label="Page or key" placeholder="A page, or part of a key" spellcheck="false" autocapitalize="off";
+            div {}
         }
     };
-    document(&format!("{title} {}{}", visit.text("key"), visit.text("prefix")), &body)
+    let head = html! { script type="module" src="script.js" nonce=(visit.style_nonce) {} };
+    let subject =
+        format!("{}{} {}", visit.text("key"), visit.text("prefix"), visit.settings.cluster_name);
+    document(&format!("{title} {}", subject.trim()), &head, &body)
 }
 
 fn sidebar(visit: &Visit) -> Markup {
     let endpoints = visit.client().map(|client| &client.config().endpoints);
-    let sections = SECTIONS.iter().filter(|(needs_cluster, _)| endpoints.is_ok() || !needs_cluster);
+    let user =
+        visit.visitor.name.clone().or_else(|| Some(escape(visit.session.user()?.as_bytes())));
     html! {
         header.sidebar {
             a.skip href="#main" { "Skip to the content" }
             .brand { img src="icon.svg" alt=""; "Drystone" }
             nav aria-label="Pages" {
-                @for (number, (_, pages)) in (1..).zip(sections) {
+                @for (number, Section { pages, .. }) in (1..).zip(sections(visit)) {
                     @let is_current = pages.iter().any(|(page, _)| *page == visit.page);
                     a href=(link(pages[0].0, &[])) aria-current=[is_current.then_some("page")] aria-keyshortcuts=(number) {
                         (pages[0].1)
                         kbd aria-hidden="true" { (number) }
                     }
                 }
+                a href="help" aria-current=[(visit.page == "help").then_some("page")] aria-keyshortcuts="?" { "Help" kbd aria-hidden="true" { "?" } }
             }
             .about {
                 span { (endpoints.iter().flat_map(|all| all.iter().map(|it| it.as_str())).min().unwrap_or("snapshot")) }
                 span {
-                    @if let Some(user) = visit.session.user() { (escape(user.as_bytes())) ", " }
-                    @if visit.may_write { "changes allowed" } @else { "read-only" }
+                    @if let Some(user) = user { (user) ", " }
+                    @if visit.may_write() { "changes allowed" } @else { "read-only" }
                 }
                 .actions {
                     button #theme type="button" { "Light or dark" }
@@ -94,7 +136,7 @@ fn sidebar(visit: &Visit) -> Markup {
     }
 }
 
-pub(crate) fn login(refusal: Option<Error>) -> Markup {
+pub(crate) fn login(refusal: Option<&str>) -> Markup {
     let body = html! {
         main.login {
             .brand { img src="icon.svg" alt=""; "Drystone" }
@@ -108,5 +150,5 @@ pub(crate) fn login(refusal: Option<Error>) -> Markup {
             }
         }
     };
-    document("Log in", &body)
+    document("Log in", &Markup::default(), &body)
 }

@@ -5,15 +5,22 @@
 //! * With a login, every call to the cluster is made as the visitor's user.
 //! * No request names a file or a server.
 
+mod action_log;
+mod assets;
 mod charts;
+mod counters;
 mod guard;
 mod health;
 mod layout;
 mod listener;
+mod listing;
 mod pages;
 mod parts;
+mod problems;
 mod routes;
 mod sessions;
+mod settings;
 mod visit;
 
-pub use listener::{Listener, Settings};
+pub use listener::Listener;
+pub use settings::Settings;

@@ -1,12 +1,13 @@
 //! The socket and its connections.
 
 use crate::guard::Guard;
-use crate::routes::{Console, router};
+use crate::routes::{Console, Peer, router};
 use crate::sessions::Sessions;
-use axum::Router;
+use crate::settings::Settings;
+use axum::{Extension, Router};
 use drystone_client::Stream;
 use drystone_inspect::{Error, Inspector, Result};
-use drystone_tls::{Acceptor, Pair};
+use drystone_tls::Acceptor;
 use drystone_types::address::Address;
 use drystone_types::text::with_sources;
 use hyper::server::conn::{http1, http2};
@@ -24,27 +25,13 @@ const CONNECTION_AGE_MAX: Duration = Duration::from_secs(60);
 /// Pause after a failed accept, as when there are too many open files.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// The flags of `drystone ui`.
-#[derive(Clone, Debug, Default)]
-#[non_exhaustive]
-pub struct Settings {
-    /// Host and port.
-    pub listen: String,
-    /// The certificate to serve. With it, visitors log in as users of the cluster.
-    pub tls: Option<Pair>,
-    /// With TLS, the name that browsers use; empty for that in `listen`.
-    pub host: String,
-    /// Whether keys may be changed.
-    pub may_write: bool,
-}
-
 /// A console that listens, and does not serve yet.
 #[derive(Debug)]
 pub struct Listener {
     socket: TcpListener,
     acceptor: Option<Acceptor>,
     guard: Guard,
-    may_write: bool,
+    settings: Settings,
 }
 
 impl Listener {
@@ -52,42 +39,60 @@ impl Listener {
     ///
     /// # Errors
     /// Which flag is wrong, and why.
-    pub fn bind(Settings { listen, tls, host, may_write }: Settings) -> Result<Self> {
+    pub fn bind(settings: Settings) -> Result<Self> {
+        settings.check()?;
+        let Settings { listen, tls, host, public_url, .. } = &settings;
         let invalid =
             |cause: &dyn std::fmt::Display| Error::Invalid(format!("--listen {listen}: {cause}"));
-        let given = Address::parse(&listen).map_err(|error| invalid(&error))?;
+        let given = Address::parse(listen).map_err(|error| invalid(&error))?;
         let address = drystone_go::net::listen_address(given).map_err(|error| invalid(&error))?;
-        if tls.is_none() && !(address.ip().is_loopback() && host.is_empty()) {
+        let is_public = !public_url.is_empty();
+        if tls.is_none() && !is_public && !(address.ip().is_loopback() && host.is_empty()) {
             return Err(invalid(
-                &"other hosts need --listen-cert and --listen-key, and a login as a user of the cluster. Or forward a loopback port with `ssh -L`",
+                &"other hosts need --listen-cert and --listen-key, or a proxy with TLS and --public-url. Or forward a loopback port with `ssh -L`",
+            ));
+        }
+        if is_public && address.port() == 0 {
+            return Err(invalid(
+                &"with --public-url, give the port that it leads to, as in --listen 127.0.0.1:2390",
             ));
         }
         let host = match host.trim_matches(['[', ']']) {
-            "" if address.ip().is_unspecified() => {
+            "" if address.ip().is_unspecified() && !is_public => {
                 return Err(invalid(&"give --host with the name that browsers use"));
             }
             "" if tls.is_none() => address.ip().to_string(),
             "" => given.host().to_owned(),
             host => host.to_owned(),
         };
-        let acceptor = tls.map(|pair| {
-            Acceptor::new(&drystone_tls::Settings { pair: Some(pair), ..Default::default() })
+        let acceptor = tls.clone().map(|pair| {
+            let trusted_ca = settings.client_ca.clone();
+            Acceptor::new(&drystone_tls::Settings {
+                pair: Some(pair),
+                trusted_ca,
+                ..Default::default()
+            })
         });
+        let flags = if settings.client_ca.is_some() {
+            "--listen-cert or --listen-client-ca"
+        } else {
+            "--listen-cert"
+        };
         let acceptor = acceptor
             .transpose()
-            .map_err(|error| Error::Invalid(format!("--listen-cert: {}", with_sources(&error))))?;
+            .map_err(|error| Error::Invalid(format!("{flags}: {}", with_sources(&error))))?;
         let bind = || {
             let socket = drystone_go::net::listen(address, false)?;
             socket.set_nonblocking(true)?;
             std::io::Result::Ok((socket.local_addr()?.port(), TcpListener::from_std(socket)?))
         };
         let (port, socket) = bind().map_err(|error| invalid(&error))?;
-        Ok(Self {
-            socket,
-            guard: Guard::new(&host, port, acceptor.is_some())?,
-            acceptor,
-            may_write,
-        })
+        let guard = if is_public {
+            Guard::public(&settings)?
+        } else {
+            Guard::private(&settings, &host, port)?
+        };
+        Ok(Self { socket, acceptor, guard, settings })
     }
 
     /// The address to open, with its secret.
@@ -98,8 +103,8 @@ impl Listener {
 
     /// Serves until it is dropped.
     pub async fn serve(self, inspector: Inspector) {
-        let sessions = Sessions::new(inspector, self.acceptor.is_some());
-        let router = router(Console::new(self.guard, sessions, self.may_write));
+        let sessions = Sessions::new(inspector, self.settings.needs_login());
+        let router = router(Console::new(self.guard, sessions, self.settings));
         let mut connections = JoinSet::new();
         loop {
             tokio::select! {
@@ -116,14 +121,17 @@ impl Listener {
 /// `None` if it fails, which the browser reports.
 async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Router) -> Option<()> {
     stream.set_nodelay(true).ok()?;
+    let mut peer = Peer { address: stream.peer_addr().ok()?, common_name: None };
     let (stream, is_http2): (Box<dyn Stream>, _) = match acceptor {
         Some(acceptor) => {
             let accepted = acceptor.accept(stream, None).await.ok()?;
+            peer.common_name = accepted.far_end.common_name;
             (Box::new(accepted.stream), accepted.far_end.http2)
         }
         None => (Box::new(stream), false),
     };
-    let (stream, service) = (TokioIo::new(stream), TowerToHyperService::new(router));
+    let (stream, service) =
+        (TokioIo::new(stream), TowerToHyperService::new(router.layer(Extension(peer))));
     if !is_http2 {
         // With a timer, hyper closes a connection that sends no request for 30 s.
         return http1::Builder::new()

@@ -1,27 +1,37 @@
 //! Pieces that several pages have.
 
-use crate::visit::{Visit, key_link, prefix_link};
+use crate::visit::{Reply, Visit, key_link, prefix_link};
 use axum::http::StatusCode;
 use drystone_inspect::text::escape;
-use drystone_inspect::{Error, View, format_time};
-use maud::{Markup, html};
+use drystone_inspect::{Authorship, Error, View, by_whom, format_age, format_time, now_ms};
+use drystone_values::Format;
+use maud::{Markup, Render, html};
 
 /// What is shown of one difference.
 const DIFF_LINES_MAX: usize = 400;
 const DIFF_BYTES_MAX: usize = 32 << 10;
-/// A longer key is cut in lists, and has no link: servers and browsers limit addresses.
-const KEY_BYTES_MAX: usize = 4 << 10;
+/// A longer key has no link: servers and browsers limit addresses.
+pub(crate) const KEY_BYTES_MAX: usize = 4 << 10;
+/// Lists leave out the middle of a longer key.
+const SHOWN_CHARS_MAX: usize = 200;
 /// Prefixes with a link above a key.
 const CRUMBS_MAX: usize = 16;
 
 /// `tone` is `good`, `warn`, `bad` or `info`.
 pub(crate) fn notice(tone: &str, what: &str, advice: &str) -> Markup {
-    html! {
-        .notice.(tone) {
-            strong { (what) }
-            // Commands are written between backticks.
-            p { @for (at, part) in advice.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
-        }
+    html! { .notice.(tone) { strong { (what) } p { (with_commands(advice)) } } }
+}
+
+/// Commands are written between backticks.
+pub(crate) fn with_commands(text: &str) -> Markup {
+    html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
+}
+
+/// The form stays also above an error.
+pub(crate) fn below_form(form: &Markup, content: Result<Markup, Error>) -> Reply {
+    match content {
+        Ok(content) => html! { (form) (content) }.into(),
+        Err(error) => Reply::Page(status(&error), html! { (form) (failure(&error)) }),
     }
 }
 
@@ -50,13 +60,41 @@ pub(crate) fn failure(error: &Error) -> Markup {
 }
 
 pub(crate) fn staleness(view: &View) -> Markup {
-    let advice = "No quorum confirmed the read in time: members are slow, far apart or down. This is what one member has.";
-    html! { @if view.may_be_stale { (notice("warn", "This may be out of date", advice)) } }
+    let what = if view.may_be_stale { "This may be out of date" } else { "The clocks differ" };
+    html! { @if let Some(warning) = view.warning() { (notice("warn", what, &warning)) } }
+}
+
+/// A part that shows `content` until the script has fetched this view with `backup=1`. That takes as long as a restore.
+pub(crate) fn until_backup_is_read(visit: &Visit, content: &Markup) -> Markup {
+    let address = visit.with(&[("backup", "1")]);
+    html! {
+        .stack data-load=(visit.with(&[("backup", "1"), ("live", "1")])) {
+            p.notice.pending { "The " a href=(address) { "backup" } " is being read for older changes and their authors." }
+            (content)
+        }
+    }
+}
+
+/// Links to this view with other values of one parameter. The titles are beside the values.
+pub(crate) fn tabs<'a>(
+    visit: &Visit,
+    label: &str,
+    name: &str,
+    chosen: &str,
+    choices: impl IntoIterator<Item = (&'a str, String)>,
+) -> Markup {
+    html! {
+        nav.tabs aria-label=(label) {
+            @for (value, title) in choices {
+                a href=(visit.with(&[(name, value)])) aria-current=[(value == chosen).then_some("page")] { (title) }
+            }
+        }
+    }
 }
 
 /// A part that the script fetches again after each pause. For that request it is `content` alone.
 pub(crate) fn live(visit: &Visit, pause_ms: u32, content: Markup) -> Markup {
-    if visit.has("live") {
+    if visit.is_part() {
         return content;
     }
     html! { .stack data-live=(visit.with(&[("live", "1")])) data-pause=(pause_ms) { (content) } }
@@ -80,7 +118,7 @@ pub(crate) fn table(name: &str, titles: &[&str], empty: &str, rows: Markup) -> M
 }
 
 /// Figures side by side.
-pub(crate) fn facts(facts: &[(&str, String)]) -> Markup {
+pub(crate) fn facts(facts: &[(&str, impl Render)]) -> Markup {
     html! { dl.card.facts { @for (name, value) in facts { div { dt { (name) } dd { (value) } } } } }
 }
 
@@ -90,21 +128,60 @@ pub(crate) fn count(number: impl ToString) -> String {
     Vec::from_iter(digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy)).join(",")
 }
 
-pub(crate) fn time(time_ms: Option<u64>) -> Markup {
+/// Such as `1 key`.
+pub(crate) fn keys(number: u64) -> String {
+    format!("{} key{}", count(number), if number == 1 { "" } else { "s" })
+}
+
+/// The script shows it in the browser's zone. Nothing if the time is 0.
+pub(crate) fn time(time_ms: u64) -> Markup {
+    html! { @if time_ms > 0 { time datetime=(format_time(time_ms)) { (format_time(time_ms)) } } }
+}
+
+/// Such as `5 min ago`, with the time as its tooltip. Nothing if the time is 0.
+pub(crate) fn age(time_ms: u64) -> Markup {
+    let (text, seconds) = (format_time(time_ms), now_ms().saturating_sub(time_ms) / 1_000);
+    html! { @if time_ms > 0 { time datetime=(text) title=(text) data-seconds=(seconds) { (format_age(time_ms)) } } }
+}
+
+/// When and by whom, as far as that is known.
+pub(crate) fn authorship(author: &Authorship) -> Markup {
     html! {
-        @if let Some(text) = time_ms.map(format_time) {
-            time datetime=(text) title=(text) { (text.split('.').next().unwrap_or_default().replace('T', " ")) }
-        }
+        span.muted { @if author.time_ms > 0 { (age(author.time_ms)) ", " (time(author.time_ms)) " " } span.author { (by_whom(author)) } }
     }
+}
+
+/// A state of the keys, with its age if that is known.
+pub(crate) fn state(view: &View, time_ms: Option<u64>) -> Markup {
+    html! { strong { (view.name()) } @if let Some(time_ms) = time_ms { " (" (age(time_ms)) ", " (time(time_ms)) ")" } }
+}
+
+/// Leaves out the middle of a long name.
+pub(crate) fn shortened(name: &str) -> String {
+    let chars = Vec::from_iter(name.chars());
+    match chars.len().checked_sub(SHOWN_CHARS_MAX) {
+        Some(left_out @ 1..) => String::from_iter(
+            chars[..SHOWN_CHARS_MAX / 2]
+                .iter()
+                .chain(&['…'])
+                .chain(&chars[SHOWN_CHARS_MAX / 2 + left_out..]),
+        ),
+        _ => name.to_owned(),
+    }
+}
+
+/// A key without its first `skipped` bytes, as a list shows it.
+pub(crate) fn key_name(key: &[u8], skipped: usize) -> String {
+    let shown = key.get(skipped..).filter(|rest| !rest.trim_ascii().is_empty()).unwrap_or(key);
+    let shown = shortened(&escape(&shown[..shown.len().min(KEY_BYTES_MAX)]));
+    if shown.trim().is_empty() { shown.replace(' ', r"\x20") } else { shown }
 }
 
 /// A link to a page of a key, which shows the key without its first `skipped` bytes.
 pub(crate) fn key(page: &str, key: &[u8], skipped: usize) -> Markup {
-    let shown = key.get(skipped..).filter(|rest| !rest.trim_ascii().is_empty()).unwrap_or(key);
-    let shown = escape(&shown[..shown.len().min(KEY_BYTES_MAX)]);
+    let shown = key_name(key, skipped);
     html! {
         @if key.len() > KEY_BYTES_MAX { span.key { (shown) "…" } }
-        @else if shown.trim().is_empty() { a.key href=(key_link(page, key)) { (shown.replace(' ', r"\x20")) } }
         @else if page == "keys" || page == "space" { a.key href=(prefix_link(page, key)) { (shown) } }
         @else { a.key href=(key_link(page, key)) { (shown) } }
     }
@@ -126,6 +203,15 @@ pub(crate) fn crumbs(page: &str, name: &[u8]) -> Markup {
 /// At most so many bytes of a text.
 pub(crate) fn cut(text: &str, bytes_max: usize) -> &str {
     (0..=bytes_max.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
+}
+
+/// The name by which `editor.js` chooses colours and folding.
+pub(crate) fn language(format: Format) -> &'static str {
+    match format {
+        Format::Json => "json",
+        Format::Yaml | Format::Kubernetes => "yaml",
+        _ => "text",
+    }
 }
 
 /// The lines of a [`drystone_inspect::ValueDiff`].

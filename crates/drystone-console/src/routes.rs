@@ -1,18 +1,28 @@
 //! From a request to its page. Every request passes [`respond`].
 
-use crate::guard::{Guard, HEADERS};
-use crate::layout;
-use crate::pages::{access, changes, edit, key, keys, leases, load, overview, revert, space, tail};
-use crate::parts::{failure, status};
+use crate::action_log::Visitor;
+use crate::guard::{Guard, HEADERS, content_policy, new_secret};
+use crate::pages::{
+    access, changes, deleted, edit, help, key, keys, leases, load, member, overview, palette, plan,
+    reverts, space, status, tail, tree,
+};
+use crate::parts::{self, cut, failure};
 use crate::sessions::Sessions;
+use crate::settings::Settings;
 use crate::visit::{Params, Reply, Visit};
+use crate::{assets, layout};
 use axum::extract::{DefaultBodyLimit, FromRequest as _, Request, State};
-use axum::http::header::{CONTENT_TYPE, SET_COOKIE};
-use axum::http::{Method, StatusCode};
+use axum::http::header::{
+    CACHE_CONTROL, CONTENT_DISPOSITION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, SET_COOKIE,
+};
+use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{Html, IntoResponse as _, Redirect, Response};
-use axum::{Form, Router};
+use axum::{Extension, Form, Router};
+use drystone_inspect::text::escape;
 use drystone_inspect::{Error, Result};
 use maud::html;
+use serde_json::json;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -21,30 +31,59 @@ use tokio::sync::Semaphore;
 const FORM_BYTES_MAX: usize = 13 << 20;
 const FORM_TIME_MAX: Duration = Duration::from_secs(60);
 /// Pages that are made at the same time. Others wait.
-const PAGES_MAX: usize = 8;
+const PAGES_MAX: usize = 16;
+/// What the log has of a text that anybody can send.
+const LOGGED_BYTES_MAX: usize = 256;
 
-const ASSETS: [(&str, &str, &str); 3] = [
-    ("style.css", "text/css", include_str!("../assets/style.css")),
-    ("script.js", "text/javascript", include_str!("../assets/script.js")),
-    ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
-];
+/// The other end of a connection.
+#[derive(Clone)]
+pub(crate) struct Peer {
+    pub(crate) address: SocketAddr,
+    /// In its verified certificate.
+    pub(crate) common_name: Option<String>,
+}
 
 pub(crate) struct Console {
     guard: Guard,
     sessions: Sessions,
-    may_write: bool,
+    settings: Arc<Settings>,
     turns: Arc<Semaphore>,
 }
 
 impl Console {
-    pub(crate) fn new(guard: Guard, sessions: Sessions, may_write: bool) -> Self {
-        Self { guard, sessions, may_write, turns: Arc::new(Semaphore::new(PAGES_MAX)) }
+    pub(crate) fn new(guard: Guard, sessions: Sessions, settings: Settings) -> Self {
+        Self {
+            guard,
+            sessions,
+            settings: Arc::new(settings),
+            turns: Arc::new(Semaphore::new(PAGES_MAX)),
+        }
+    }
+
+    fn visitor(&self, peer: Peer, request: &Request) -> std::result::Result<Visitor, &'static str> {
+        let by_certificate = peer.common_name.map(|name| escape(name.as_bytes()));
+        let name = self.guard.named_user(request.headers())?.or(by_certificate);
+        if name.is_none() && self.settings.client_ca.is_some() {
+            return Err("Your certificate has no common name.");
+        }
+        let forwarded = request
+            .headers()
+            .get("x-forwarded-for")
+            .filter(|_| matches!(self.guard, Guard::Public { .. }));
+        let forwarded_for =
+            forwarded.map(|it| cut(&escape(it.as_bytes()), LOGGED_BYTES_MAX).to_owned());
+        Ok(Visitor { name, address: peer.address, forwarded_for })
     }
 }
 
 pub(crate) fn router(console: Console) -> Router {
-    let handler = |State(console): State<Arc<Console>>, request| async move {
-        (HEADERS, respond(&console, request).await)
+    let handler = |State(console): State<Arc<Console>>, Extension(peer), request| async move {
+        let style_nonce = new_secret();
+        let policy = [(CONTENT_SECURITY_POLICY, content_policy(&style_nonce))];
+        let mut response =
+            (HEADERS, policy, respond(console, peer, request, style_nonce).await).into_response();
+        response.headers_mut().entry(CACHE_CONTROL).or_insert(HeaderValue::from_static("no-store"));
+        response
     };
     Router::new()
         .fallback(handler)
@@ -52,10 +91,23 @@ pub(crate) fn router(console: Console) -> Router {
         .with_state(Arc::new(console))
 }
 
-async fn respond(console: &Console, request: Request) -> axum::response::Result<Response> {
-    let page = console.guard.admit(&request).map_err(|reason| (StatusCode::FORBIDDEN, reason))?;
-    if let Some((_, kind, text)) = ASSETS.into_iter().find(|(name, ..)| *name == page) {
-        return Ok(([(CONTENT_TYPE, kind)], text).into_response());
+async fn respond(
+    console: Arc<Console>,
+    peer: Peer,
+    request: Request,
+    style_nonce: String,
+) -> axum::response::Result<Response> {
+    let refuse = |reason| (StatusCode::FORBIDDEN, reason);
+    let page = console.guard.admit(&request).map_err(refuse)?;
+    let mut visitor = console.visitor(peer, &request).map_err(refuse)?;
+    if let Some(asset) = assets::respond(&page, request.headers()) {
+        return Ok(asset);
+    }
+    // Without the last slash, relative links would lead out of the console.
+    if console.guard.path().strip_suffix('/') == Some(request.uri().path())
+        && layout::title(&page).is_none()
+    {
+        return Ok(Redirect::to(&console.guard.url()).into_response());
     }
     let (session, is_post) =
         (console.sessions.find(request.headers()), request.method() == Method::POST);
@@ -68,51 +120,68 @@ async fn respond(console: &Console, request: Request) -> axum::response::Result<
         tokio::time::timeout(FORM_TIME_MAX, Form::<Params>::from_request(request, &())).await;
     let Form(params) = form.or(Err(StatusCode::REQUEST_TIMEOUT))??;
     let Some(session) = session else {
-        return Ok(log_in(console, if is_post { params } else { Params::new() }, &here).await);
+        return Ok(
+            log_in(&console, visitor, if is_post { params } else { Params::new() }, &here).await
+        );
     };
+    if let Some(user) = session.user().filter(|_| session.is_login) {
+        visitor.name = Some(escape(user.as_bytes()));
+    }
     if is_post && page == "logout" {
         console.sessions.log_out(&session);
+        visitor.log("logout", &json!({}));
         return Ok(Redirect::to("./").into_response());
     }
-    let visit = Visit { session, may_write: console.may_write, page, params };
+    let visit =
+        Visit { session, settings: console.settings.clone(), visitor, page, params, style_nonce };
     if !is_post {
-        return Ok(render(&visit, get(&visit).await).await);
+        return Ok(render(&console, &visit, get(&visit).await).await);
     }
-    if !visit.may_write {
-        return Err(
-            (StatusCode::FORBIDDEN, "The console is read-only. Start it with --write.").into()
-        );
+    if !visit.may_write() {
+        return Err(refuse("The console is read-only. Start it with --write.").into());
     }
     // A revert goes on if its tab is closed.
     let posting = tokio::spawn(async move {
         let _turn = turn;
-        render(&visit, post(&visit).await).await
+        render(&console, &visit, post(&visit).await).await
     });
     Ok(posting.await.or(Err(StatusCode::INTERNAL_SERVER_ERROR))?)
 }
 
 /// The form is shown and posted at the address that the visitor wants.
-async fn log_in(console: &Console, mut form: Params, here: &str) -> Response {
-    let mut refusal = None;
-    if let (Some(user), Some(password)) = (form.remove("user"), form.remove("password")) {
-        match console.sessions.log_in(user, password, &console.guard.path()).await {
-            Ok(cookie) => {
-                return ([(SET_COOKIE, cookie)], Redirect::to(here.trim_end_matches('?')))
-                    .into_response();
-            }
-            Err(error) => refusal = Some(error),
+async fn log_in(console: &Console, mut visitor: Visitor, mut form: Params, here: &str) -> Response {
+    let (Some(user), Some(password)) = (form.remove("user"), form.remove("password")) else {
+        return login_page(None);
+    };
+    visitor.name = Some(escape(cut(&user, LOGGED_BYTES_MAX).as_bytes()));
+    match console.sessions.log_in(user, password, &console.guard.path()).await {
+        Ok(cookie) => {
+            visitor.log("login", &json!({}));
+            ([(SET_COOKIE, cookie)], Redirect::to(here.trim_end_matches('?'))).into_response()
+        }
+        Err(error) => {
+            visitor.log("login", &json!({ "error": error.to_string() }));
+            login_page(Some(&error.to_string()))
         }
     }
+}
+
+fn login_page(refusal: Option<&str>) -> Response {
     (StatusCode::UNAUTHORIZED, Html(layout::login(refusal).0)).into_response()
 }
 
 async fn get(visit: &Visit) -> Result<Reply> {
     let content = match &*visit.page {
         "" => overview::page(visit).await,
+        "member" => member::page(visit).await,
+        "status" => Ok(status::refresh(visit).await),
         "keys" => keys::page(visit).await,
+        "tree" => tree::folder(visit).await,
+        "palette" => palette::matches(visit).await,
         "key" => key::value(visit).await,
+        "download" => return key::download(visit).await,
         "history" => key::history(visit).await,
-        "new" | "edit" | "delete" if !visit.may_write => {
+        "new" | "edit" | "delete" if !visit.may_write() => {
             Err(Error::Invalid("the console is read-only: start it with --write".into()))
         }
         "new" => Ok(edit::new(visit)),
@@ -120,11 +189,15 @@ async fn get(visit: &Visit) -> Result<Reply> {
         "delete" => edit::ask_to_delete(visit).await,
         "changes" => return Ok(changes::page(visit).await),
         "tail" => tail::rows(visit).await,
-        "revert" => revert::plan(visit).await,
+        "deleted" => return Ok(deleted::page(visit).await),
+        "revert" => plan::page(visit).await,
+        "reverted" => return Ok(reverts::result(visit)),
+        "reverts" => reverts::list(visit).await,
         "load" => load::page(visit).await,
         "space" => space::page(visit).await,
         "leases" => leases::page(visit).await,
         "access" => access::page(visit).await,
+        "help" => Ok(help::page()),
         _ => return Ok(not_found()),
     };
     content.map(Reply::from)
@@ -134,7 +207,7 @@ async fn post(visit: &Visit) -> Result<Reply> {
     match &*visit.page {
         "new" | "edit" => Ok(edit::save(visit).await),
         "delete" => edit::delete(visit).await,
-        "revert" => revert::apply(visit).await,
+        "revert" => reverts::apply(visit).await,
         _ => Ok(not_found()),
     }
 }
@@ -143,18 +216,30 @@ fn not_found() -> Reply {
     Reply::Page(StatusCode::NOT_FOUND, html! { p.empty { "There is no such page." } })
 }
 
-async fn render(visit: &Visit, reply: Result<Reply>) -> Response {
+async fn render(console: &Console, visit: &Visit, reply: Result<Reply>) -> Response {
     let (code, content) = match reply {
         Ok(Reply::Redirect(to)) => return Redirect::to(&to).into_response(),
-        Ok(Reply::Page(code, content)) => (code, content),
-        Err(error) if error.is_denied() && !visit.has("live") => {
-            let own = access::own_keys(visit).await.unwrap_or_default();
-            (status(&error), html! { (failure(&error)) (own) })
+        Ok(Reply::Download { name, bytes }) => {
+            let disposition = format!("attachment; filename=\"{name}\"");
+            return (
+                [(CONTENT_TYPE, "application/octet-stream"), (CONTENT_DISPOSITION, &disposition)],
+                bytes,
+            )
+                .into_response();
         }
-        Err(error) => (status(&error), failure(&error)),
+        Ok(Reply::Page(code, content)) => (code, content),
+        Err(error) if error.is_denied() && !visit.is_part() => {
+            let own = access::own_keys(visit).await.unwrap_or_default();
+            (parts::status(&error), html! { (failure(&error)) (own) })
+        }
+        Err(error) => (parts::status(&error), failure(&error)),
     };
-    if visit.has("live") {
+    if visit.is_part() {
         return (code, Html(content.0)).into_response();
+    }
+    if !code.is_success() && visit.session.is_revoked().await {
+        console.sessions.log_out(&visit.session);
+        return login_page(Some("Your user was deleted, or has another password now."));
     }
     visit.inspector().progress().clear();
     (code, Html(layout::page(visit, &content).0)).into_response()

@@ -1,14 +1,16 @@
 //! Whose client serves a request: the command line's, or that of a visitor who has logged in.
 
-use crate::charts::Charts;
+use crate::counters::Counters;
 use crate::guard::{is_secret, new_secret};
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 use drystone_api::etcdserverpb::AuthenticateRequest;
 use drystone_api::etcdserverpb::auth_client::AuthClient;
-use drystone_client::{Client, Config, Credentials};
-use drystone_inspect::{Inspector, Progress, Result};
+use drystone_client::{Client, Config, Credentials, EtcdError};
+use drystone_inspect::{Error, Inspector, LoadWindow, Progress, Result};
+use maud::Markup;
 use parking_lot::Mutex;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -21,7 +23,12 @@ const QUORUM_WAIT: Duration = Duration::from_millis(700);
 
 pub(crate) struct Session {
     pub(crate) inspector: Inspector,
-    pub(crate) charts: Mutex<Charts>,
+    pub(crate) counters: Mutex<Counters>,
+    pub(crate) load: Mutex<LoadWindow>,
+    /// What the top of each page has last shown, and when.
+    pub(crate) status: Mutex<Option<(Instant, Markup)>>,
+    /// The pages of the last reverts with their ids, the newest first.
+    pub(crate) results: Mutex<VecDeque<(String, Markup)>>,
     pub(crate) is_login: bool,
     secret: String,
     began: Instant,
@@ -32,7 +39,10 @@ impl Session {
         let inspector = inspector.with_quorum_wait(QUORUM_WAIT);
         Arc::new(Self {
             inspector,
-            charts: Mutex::default(),
+            counters: Mutex::default(),
+            load: Mutex::default(),
+            status: Mutex::default(),
+            results: Mutex::default(),
             is_login,
             secret: new_secret(),
             began: Instant::now(),
@@ -46,6 +56,26 @@ impl Session {
             _ => None,
         }
     }
+
+    /// Whether the user of this login was deleted, or has another password now.
+    pub(crate) async fn is_revoked(&self) -> bool {
+        let Some(cluster) = self.inspector.cluster().ok().filter(|_| self.is_login) else {
+            return false;
+        };
+        let refusal = authenticate(cluster.client()).await.err();
+        matches!(refusal, Some(Error::Call(error)) if error.is(EtcdError::AuthFailed))
+    }
+}
+
+/// The client's own login accepts any password while auth is off.
+async fn authenticate(client: &Client) -> Result<()> {
+    let Credentials::Password { user, password } = client.config().credentials.clone() else {
+        unreachable!("the client of a login has a password");
+    };
+    let attempt =
+        |transport, request| async move { AuthClient::new(transport).authenticate(request).await };
+    client.read_with("authenticate", AuthenticateRequest { name: user, password }, attempt).await?;
+    Ok(())
 }
 
 pub(crate) struct Sessions {
@@ -81,16 +111,11 @@ impl Sessions {
         password: String,
         path: &str,
     ) -> Result<String> {
-        let request = AuthenticateRequest { name: user.clone(), password: password.clone() };
         let own = &self.own.inspector;
         let credentials = Credentials::Password { user, password };
         let client =
             Client::new(Config { credentials, ..own.cluster()?.client().config().clone() })?;
-        // The client's own login accepts any password while auth is off.
-        let attempt = |transport, request| async move {
-            AuthClient::new(transport).authenticate(request).await
-        };
-        client.read_with("authenticate", request, attempt).await?;
+        authenticate(&client).await?;
         // Without a token, calls would be made as the user of the console's certificate.
         client.log_in().await?;
         let session = Session::new(

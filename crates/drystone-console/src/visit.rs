@@ -1,11 +1,13 @@
 //! One request for a page, and what a page returns.
 
+use crate::action_log::Visitor;
 use crate::sessions::Session;
+use crate::settings::Settings;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use drystone_client::Client;
 use drystone_inspect::text::{escape, unescape};
-use drystone_inspect::{Error, Inspector, KeySelection, Point, Result, Secrets};
+use drystone_inspect::{Error, Inspector, KeySelection, Point, Result, Secrets, Zone};
 use maud::Markup;
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -17,15 +19,23 @@ pub(crate) type Params = BTreeMap<String, String>;
 #[derive(Clone)]
 pub(crate) struct Visit {
     pub(crate) session: Arc<Session>,
-    pub(crate) may_write: bool,
+    pub(crate) settings: Arc<Settings>,
+    pub(crate) visitor: Visitor,
     pub(crate) page: String,
     pub(crate) params: Params,
+    /// That of the response's content security policy.
+    pub(crate) style_nonce: String,
 }
 
 pub(crate) enum Reply {
     /// The content below the title.
     Page(StatusCode, Markup),
     Redirect(String),
+    /// The name has only letters, digits and `.-_`.
+    Download {
+        name: String,
+        bytes: Bytes,
+    },
 }
 
 impl From<Markup> for Reply {
@@ -34,7 +44,19 @@ impl From<Markup> for Reply {
     }
 }
 
+/// The parameters that select keys.
+pub(crate) const SELECTION: [&str; 5] = ["prefix", "match", "only", "except", "namespace"];
+
 impl Visit {
+    pub(crate) fn may_write(&self) -> bool {
+        self.settings.may_write
+    }
+
+    /// Whether the script asks for a part of a page, which has no frame.
+    pub(crate) fn is_part(&self) -> bool {
+        self.has("live")
+    }
+
     pub(crate) fn inspector(&self) -> &Inspector {
         &self.session.inspector
     }
@@ -67,20 +89,51 @@ impl Visit {
             .ok_or_else(|| Error::Invalid("the key is empty".into()))
     }
 
+    /// A time without an offset is in the browser's zone.
     pub(crate) fn point(&self, name: &str) -> Result<Point> {
-        if self.has(name) { self.text(name).parse() } else { Ok(Point::Now) }
+        if self.has(name) { Point::parse_in(self.text(name), self.zone()?) } else { Ok(Point::Now) }
     }
 
-    /// `prefix`, and the patterns between the commas of `match`.
-    pub(crate) fn selection(&self) -> Result<KeySelection> {
-        let patterns = self.text("match").split(',').map(str::trim).filter(|it| !it.is_empty());
-        if self.has("match") && patterns.clone().next().is_none() {
+    /// As `times.js` writes it.
+    fn zone(&self) -> Result<Option<Zone>> {
+        let parse = || {
+            let [offset, since, earlier] = Vec::from_iter(self.text("zone").split(','))[..] else {
+                return None;
+            };
+            Some(Zone {
+                offset_minutes: offset.parse().ok()?,
+                since_ms: since.parse().ok()?,
+                earlier_offset_minutes: earlier.parse().ok()?,
+            })
+        };
+        let zone = self.has("zone").then(|| {
+            parse().ok_or_else(|| Error::Invalid("the zone in this address is damaged".into()))
+        });
+        zone.transpose()
+    }
+
+    /// One key or pattern on each line. A line break in a key is written as `\x0a`, so no byte of a key is syntax.
+    pub(crate) fn lines(&self, name: &str) -> Result<Vec<Bytes>> {
+        let lines = self.text(name).lines().filter(|line| !line.is_empty());
+        let lines = lines.map(|line| Ok(unescape(line)?.into())).collect::<Result<Vec<_>>>()?;
+        if lines.is_empty() && self.has(name) {
             return Err(Error::Invalid(
                 "the patterns are empty: clear the field to select all keys".into(),
             ));
         }
-        let patterns = patterns.map(|pattern| Ok(unescape(pattern)?.into()));
-        Ok(KeySelection::new(self.bytes("prefix")?, patterns.collect::<Result<_>>()?))
+        Ok(lines)
+    }
+
+    /// From the parameters in [`SELECTION`].
+    pub(crate) fn selection(&self) -> Result<KeySelection> {
+        let mut selection = KeySelection::new(self.bytes("prefix")?, self.lines("match")?);
+        if self.has("only") {
+            selection = selection.with_keys(self.lines("only")?);
+        }
+        if self.has("namespace") {
+            selection = selection.in_namespace(unescape(self.text("namespace").trim())?.into());
+        }
+        Ok(selection.without_keys(self.lines("except")?))
     }
 
     pub(crate) fn secrets(&self) -> Secrets {
@@ -97,7 +150,7 @@ impl Visit {
 
     /// The address of another page for the same keys.
     pub(crate) fn with_selection(&self, page: &str, params: &[(&str, &str)]) -> String {
-        link(page, &[&["prefix", "match"].map(|name| (name, self.text(name))), params].concat())
+        link(page, &[&SELECTION.map(|name| (name, self.text(name))), params].concat())
     }
 }
 
@@ -114,4 +167,9 @@ pub(crate) fn key_link(page: &str, key: &[u8]) -> String {
 
 pub(crate) fn prefix_link(page: &str, prefix: &[u8]) -> String {
     link(page, &[("prefix", &escape(prefix))])
+}
+
+/// For [`Visit::lines`].
+pub(crate) fn to_lines<'a>(keys: impl IntoIterator<Item = &'a Bytes>) -> String {
+    Vec::from_iter(keys.into_iter().map(|key| escape(key))).join("\n")
 }

@@ -22,6 +22,11 @@ impl Connections {
         lock(&self.0).push(client.transport());
     }
 
+    /// For a command that shows their errors itself.
+    pub(crate) fn stop_logging(&self) {
+        lock(&self.0).clear();
+    }
+
     /// Runs a command. While it runs and when it has failed, logs each new error of a client that
     /// reaches no endpoint, in the form of etcd's client.
     pub(crate) async fn log_errors(

@@ -12,7 +12,8 @@ pub struct Io {
     pub stdout: Box<dyn Write + Send>,
     /// Errors and messages.
     pub stderr: Box<dyn Write + Send>,
-    /// Environment variables; only those that begin with `ETCDCTL_` are used.
+    /// Environment variables; those that begin with `ETCDCTL_` are used, and `revert` looks for the user's
+    /// name and state directory.
     pub env: BTreeMap<String, String>,
 }
 

@@ -2,7 +2,7 @@
 
 mod inspect;
 
-pub(crate) use inspect::{BACKUP, MATCH, UI};
+pub(crate) use inspect::{BACKUP, SELECTION, UI};
 
 use crate::cli::{Action, Command, Flag, Kind};
 

@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::file::{StoreFile, unreadable};
+use crate::identity::Identity;
 use crate::point::Point;
 use crate::progress::Progress;
 use crate::temp_table::blocking;
@@ -9,8 +10,13 @@ use drystone_snapshot::checkpoint::is_archive;
 use std::fs::{File, Permissions};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::OnceLock;
+use tempfile::TempDir;
 use tokio::process::Command;
+
+/// In the note of `drystone utl backup` about such a state.
+const OTHER_HISTORY: &str = "of another history than the cluster's";
 
 static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
 
@@ -41,32 +47,49 @@ impl std::fmt::Debug for Backup {
 }
 
 impl Backup {
+    /// A command of `drystone utl backup`. With a `cluster` it reads only that cluster's history, unless
+    /// the user has `chosen` the backup. Only then do [`Backup::cluster`] and [`Backup::timeline`] count.
+    pub(crate) fn command(&self, name: &str, cluster: Option<Identity>, chosen: bool) -> Command {
+        let mut command = utl();
+        command.args(["backup", name, &self.url]);
+        command.args(self.key_files.iter().map(|file| format!("--key-file={file}")));
+        let [named, timeline] = [&self.cluster, &self.timeline]
+            .map(|id| id.clone().filter(|_| cluster.is_none() || chosen));
+        let id = named.or(cluster.map(|cluster| format!("{:x}", cluster.id)));
+        command.args(id.map(|id| format!("--cluster={id}")));
+        command.args(timeline.map(|id| format!("--timeline={id}")));
+        if let Some(Identity { history, .. }) = cluster.filter(|cluster| cluster.history != 0) {
+            command.arg(format!("--history={history:x}")).args(chosen.then_some("--any-history"));
+        }
+        command
+    }
+
     /// A plain revision or time is always of the current history of `cluster`.
     pub(crate) async fn open(
         &self,
         point: &Point,
-        cluster: Option<u64>,
+        cluster: Option<Identity>,
         progress: &Progress,
     ) -> Result<StoreFile> {
-        let mut command = utl();
-        command.args(["backup", "export", &self.url]);
-        command.args(self.key_files.iter().map(|file| format!("--key-file={file}")));
-        let [named, timeline] = [&self.cluster, &self.timeline].map(|id| {
-            id.clone().filter(|_| cluster.is_none() || matches!(point, Point::Backup(_)))
-        });
-        let cluster = named.or(cluster.map(|id| format!("{id:x}")));
-        command.args(cluster.map(|id| format!("--cluster={id}")));
-        command.args(timeline.map(|id| format!("--timeline={id}")));
+        let mut command = self.command("export", cluster, matches!(point, Point::Backup(_)));
         command.args(match point.within_source() {
             Point::Revision(revision) => Some(format!("--to-revision={revision}")),
             Point::Time(ms) => Some(format!("--to-time=@{}.{:03}", ms / 1_000, ms % 1_000)),
             _ => None,
         });
         progress.set("restoring the backup into a temporary directory", 0);
-        export(command, "the backup".to_owned(), progress.clone()).await.map_err(|error| match error {
-            Error::Unreadable(cause) if cause.contains("the archive has no") => Error::Unreadable(format!("{cause}. `drystone utl backup list` shows other histories, for --backup-cluster and --backup-timeline")),
-            error => error,
-        })
+        match export(command, "the backup".to_owned(), progress.clone()).await {
+            Ok(mut file) => {
+                file.is_of_backup = !file.name.contains(OTHER_HISTORY);
+                Ok(file)
+            }
+            Err(Error::Unreadable(cause)) if cause.contains("the archive has no") => {
+                Err(Error::Unreadable(format!(
+                    "{cause}. `drystone utl backup list` shows other histories, for a point with backup: and --backup-timeline or --backup-cluster"
+                )))
+            }
+            Err(error) => Err(error),
+        }
     }
 }
 
@@ -95,26 +118,40 @@ fn utl() -> Command {
     command
 }
 
+/// A directory that only this user can read. Dropping it removes it.
+pub(crate) fn private_directory() -> Result<TempDir> {
+    let permissions = Permissions::from_mode(0o700);
+    tempfile::Builder::new()
+        .prefix("drystone-")
+        .permissions(permissions)
+        .tempdir()
+        .map_err(Error::temporary)
+}
+
+pub(crate) fn does_not_start(name: &str, error: &std::io::Error) -> Error {
+    unreadable(name, &format!("drystone does not start: {error}"))
+}
+
+/// What a command that has succeeded said, with the names that its flags have here.
+pub(crate) fn messages(name: &str, status: ExitStatus, stderr: &[u8]) -> Result<String> {
+    let mut said = String::from_utf8_lossy(stderr).into_owned();
+    for flag in ["key-file", "cluster", "timeline"] {
+        said = said.replace(&format!("--{flag}"), &format!("--backup-{flag}"));
+    }
+    if status.success() {
+        return Ok(said);
+    }
+    let cause = if said.is_empty() { status.to_string() } else { said };
+    Err(unreadable(name, cause.trim().trim_start_matches("Error: ")))
+}
+
 /// Runs a command that takes the name of a snapshot to write, and opens that.
 async fn export(mut command: Command, mut name: String, progress: Progress) -> Result<StoreFile> {
-    let dir = tempfile::Builder::new()
-        .prefix("drystone-")
-        .permissions(Permissions::from_mode(0o700))
-        .tempdir();
-    let dir = dir.map_err(Error::temporary)?;
+    let dir = private_directory()?;
     let path = dir.path().join("snapshot.db");
-    let output = command.arg(&path).output().await;
     let output =
-        output.map_err(|error| unreadable(&name, &format!("drystone does not start: {error}")))?;
-    let said = ["key-file", "cluster", "timeline"]
-        .iter()
-        .fold(String::from_utf8_lossy(&output.stderr).into_owned(), |said, flag| {
-            said.replace(&format!("--{flag}"), &format!("--backup-{flag}"))
-        });
-    if !output.status.success() {
-        let cause = if said.is_empty() { output.status.to_string() } else { said };
-        return Err(unreadable(&name, cause.trim().trim_start_matches("Error: ")));
-    }
+        command.arg(&path).output().await.map_err(|error| does_not_start(&name, &error))?;
+    let said = messages(&name, output.status, &output.stderr)?;
     // Such as another history that has this revision too.
     name.extend(
         said.lines().filter_map(|line| Some(format!(" ({})", line.strip_prefix("note: ")?))),

@@ -7,7 +7,7 @@ use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::{
     MemberListRequest, MemberListResponse, RangeRequest, RangeResponse, ResponseHeader,
 };
-use drystone_client::{Client, Code, Error as CallError, ErrorKind, EtcdError, Transport};
+use drystone_client::{Client, Code, ErrorKind, EtcdError, Transport};
 use drystone_types::{KeyRange, RangeEnd};
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
@@ -70,7 +70,8 @@ impl Cluster {
     }
 
     /// Fails unless the user may read all of a range.
-    pub(crate) async fn check_readable(&self, range: &KeyRange) -> Result<ResponseHeader> {
+    #[doc(hidden)]
+    pub async fn check_readable(&self, range: &KeyRange) -> Result<ResponseHeader> {
         let response = self.range(RangeRequest { count_only: true, ..request(range, 0) }).await?;
         Ok(response.header.unwrap_or_default())
     }
@@ -117,7 +118,8 @@ impl Cluster {
         A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
     {
         for _ in 0..LAGGING_ATTEMPTS {
-            match self.hedged(|| inspect(&self.client, request.clone(), &attempt)).await {
+            let attempt = |transport, request| attempt(inspection(transport), request);
+            match self.hedged(|| self.client.read_with("inspect", request.clone(), attempt)).await {
                 Err(error) if error.is(EtcdError::FutureRev) => {
                     tokio::time::sleep(LAGGING_PAUSE).await
                 }
@@ -132,21 +134,8 @@ impl Cluster {
     }
 }
 
-pub(crate) async fn inspect<Q, R, A>(
-    client: &Client,
-    request: Q,
-    attempt: impl Fn(InspectionClient<Transport>, tonic::Request<Q>) -> A,
-) -> std::result::Result<R, CallError>
-where
-    Q: prost::Message + Clone,
-    A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
-{
-    let service = |transport| {
-        InspectionClient::new(transport).max_decoding_message_size(2 * RESPONSE_BYTES_MAX)
-    };
-    client
-        .read_with("inspect", request, |transport, request| attempt(service(transport), request))
-        .await
+pub(crate) fn inspection(transport: Transport) -> InspectionClient<Transport> {
+    InspectionClient::new(transport).max_decoding_message_size(2 * RESPONSE_BYTES_MAX)
 }
 
 /// A read at a revision. Every member that has it gives the same answer, so it needs no quorum.

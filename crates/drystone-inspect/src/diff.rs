@@ -23,6 +23,14 @@ pub struct Change {
 }
 
 impl Change {
+    /// The change that a put of `value` would make.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn by_put(before: KeyValue, value: Bytes) -> Self {
+        let after = KeyValue { value, ..before.clone() };
+        Self { key: before.key.clone(), before: Some(before), after: Some(after) }
+    }
+
     /// `added`, `changed` or `deleted`.
     #[must_use]
     pub fn kind(&self) -> &'static str {

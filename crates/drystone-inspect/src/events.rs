@@ -2,6 +2,7 @@
 
 use crate::cluster::{Cluster, compacted, request};
 use crate::error::{Error, Result};
+use crate::index::{Index, IndexWriter};
 use drystone_api::etcdserverpb::watch_client::WatchClient;
 use drystone_api::etcdserverpb::watch_create_request::FilterType;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
@@ -10,7 +11,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::mvccpb::KeyValue;
 use drystone_client::Error as CallError;
-use drystone_types::KeyRange;
+use drystone_types::{KeyRange, KeySelection, Revision};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -56,6 +57,31 @@ impl Cluster {
         visit: impl FnMut(Vec<KeyValue>) -> Result<()>,
     ) -> Result<()> {
         self.filtered_events(range, revisions, None, visit).await
+    }
+
+    /// The deletions of selected keys after a revision, as far as they are not compacted.
+    pub(crate) async fn deletions(
+        &self,
+        selection: &KeySelection,
+        after: i64,
+        last: i64,
+    ) -> Result<Index> {
+        let oldest = self.oldest_revision(selection.prefix()).await?;
+        let mut deletions = IndexWriter::new()?;
+        let add = |pairs: Vec<KeyValue>| {
+            let mut selected = pairs.iter().filter(|pair| selection.contains(&pair.key));
+            selected.try_for_each(|pair| {
+                deletions.add(pair, Revision { main: pair.mod_revision, sub: 0 })
+            })
+        };
+        self.filtered_events(
+            &selection.range(),
+            after.max(oldest) + 1..=last,
+            Some(FilterType::Noput),
+            add,
+        )
+        .await?;
+        deletions.finish()
     }
 
     pub(crate) async fn filtered_events(

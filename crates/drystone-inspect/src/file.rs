@@ -22,6 +22,8 @@ pub(crate) struct StoreFile {
     pub(crate) index: Index,
     pub(crate) oldest_revision: i64,
     pub(crate) revision: i64,
+    /// False for a snapshot file, and for a state that is known to be of another history than the cluster's.
+    pub(crate) is_of_backup: bool,
     records: SnapshotFile,
 }
 
@@ -66,7 +68,14 @@ impl StoreFile {
                 if added.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
             });
         scanned.map_err(|error| failed(&error)).and(added)?;
-        Ok(Self { name, index: index.finish()?, oldest_revision, revision, records })
+        Ok(Self {
+            name,
+            index: index.finish()?,
+            oldest_revision,
+            revision,
+            is_of_backup: false,
+            records,
+        })
     }
 
     /// The pair that a put stored.

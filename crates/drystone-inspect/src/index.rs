@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::temp_table::{TableWriter, TempTable};
+use bytes::Bytes;
 use drystone_api::mvccpb::KeyValue;
 use drystone_mvcc::{Usage, UsageCounter};
 use drystone_types::{KeyRange, KeySelection, Revision};
@@ -77,7 +78,17 @@ impl Index {
         Ok(())
     }
 
-    /// The same for the versions that a read at `revision` gets.
+    /// That of a key's newest version; 0 if it has none.
+    pub(crate) fn last_revision(&self, key: &Bytes) -> Result<i64> {
+        let mut last = 0;
+        self.versions(&KeyRange::key(key.clone()), i64::MAX, |_, revision, _| {
+            last = revision.main;
+            Ok(true)
+        })?;
+        Ok(last)
+    }
+
+    /// [`Index::versions`] for those that a read at `revision` gets.
     pub(crate) fn live(
         &self,
         range: &KeyRange,

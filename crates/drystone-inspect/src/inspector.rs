@@ -4,6 +4,7 @@ use crate::backup::{Backup, open_snapshot};
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::file::StoreFile;
+use crate::identity::Identity;
 use crate::point::Point;
 use crate::progress::Progress;
 use crate::times::Times;
@@ -26,14 +27,23 @@ pub struct Inspector {
     quorum_wait: Option<Duration>,
     /// The last used first. The lock allows one restore at a time.
     open_states: Mutex<Vec<OpenState>>,
+    /// Held while the backup is read as a log, which restores it too.
+    pub(crate) reading_log: Mutex<()>,
 }
 
-/// A state of the backup, with its point and the id of its cluster.
-type OpenState = (Point, Option<u64>, Arc<StoreFile>);
+/// A state of the backup, with its point and the cluster that it was opened for.
+type OpenState = (Point, Option<Identity>, Arc<StoreFile>);
 
 impl Inspector {
     fn new(source: Source, backup: Option<Backup>, progress: Progress) -> Self {
-        Self { source, backup, progress, quorum_wait: None, open_states: Mutex::default() }
+        Self {
+            source,
+            backup,
+            progress,
+            quorum_wait: None,
+            open_states: Mutex::default(),
+            reading_log: Mutex::default(),
+        }
     }
 
     /// Inspects a running cluster. Nothing is sent yet.
@@ -99,14 +109,26 @@ impl Inspector {
         async { self.cluster()?.times().await }.await.unwrap_or_default()
     }
 
+    /// When a view's state was current or began, if that is known.
+    #[doc(hidden)]
+    pub async fn time_of(&self, view: &View) -> Option<u64> {
+        if view.time_ms.is_some() || !self.has_history_of(view) {
+            return view.time_ms;
+        }
+        self.times().await.began(view.revision)
+    }
+
     /// The newest state. The user must be allowed to read `key`.
     ///
     /// # Errors
     /// Those of a read.
     pub async fn now(&self, key: &[u8]) -> Result<View> {
         let wait = self.quorum_wait.unwrap_or(Duration::MAX);
-        if let Ok(view) = tokio::time::timeout(wait, self.confirmed(key)).await {
-            return view;
+        match tokio::time::timeout(wait, self.confirmed(key)).await {
+            // A member answers, but has no quorum.
+            Ok(Err(Error::Unreadable(_))) if self.quorum_wait.is_some() => {}
+            Ok(view) => return view,
+            Err(_) => {}
         }
         let revision = self.cluster()?.header(key, true).await?.revision;
         Ok(View { may_be_stale: true, ..View::new(self.source.clone(), revision, &self.progress) })
@@ -176,8 +198,24 @@ impl Inspector {
     async fn at_time(&self, time_ms: u64, key: &[u8]) -> Result<View> {
         let cluster =
             self.cluster().map_err(|_| Error::NotKept("a snapshot has no times".into()))?;
-        let (revision, until_ms) = cluster.times().await?.revision_at(time_ms)?;
-        Ok(View { time_ms: Some(until_ms), ..self.at_revision(revision, key).await? })
+        let times = cluster.times().await?;
+        let (revision, until_ms) = times.revision_at(time_ms)?;
+        Ok(View {
+            time_ms: Some(until_ms),
+            clock_offset_ms: times.offset_ms,
+            ..self.at_revision(revision, key).await?
+        })
+    }
+
+    /// Whether a view's revisions are those of the members' trails and of the backup's log. A snapshot file
+    /// may be of any cluster, and a backup of any history if one was chosen.
+    pub(crate) fn has_history_of(&self, view: &View) -> bool {
+        let is_chosen =
+            self.backup().is_some_and(|it| it.cluster.is_some() || it.timeline.is_some());
+        match &view.source {
+            Source::Cluster(_) => true,
+            Source::File(file) => file.is_of_backup && (!is_chosen || self.cluster().is_err()),
+        }
     }
 
     /// A file has the keys as the members store them.
@@ -192,13 +230,25 @@ impl Inspector {
         Ok(())
     }
 
-    async fn in_backup(&self, point: &Point, selection: &KeySelection) -> Result<View> {
-        let (backup, mut id) = (required(self.backup())?, None);
+    /// Checks that the selected keys may be read from the backup, which knows nothing of the user's
+    /// permissions. Returns which cluster this is, since several clusters may share a backup.
+    pub(crate) async fn cluster_in_backup(
+        &self,
+        selection: &KeySelection,
+    ) -> Result<Option<Identity>> {
         self.check_same_keys().await?;
-        if let Source::Cluster(cluster) = &self.source {
-            // The backup knows nothing of the user's permissions, and may be shared with other clusters.
-            id = Some(cluster.check_readable(&selection.range()).await?.cluster_id);
+        match &self.source {
+            Source::Cluster(cluster) => {
+                let id = cluster.check_readable(&selection.range()).await?.cluster_id;
+                Ok(Some(Identity { id, history: cluster.history_id().await? }))
+            }
+            Source::File(_) => Ok(None),
         }
+    }
+
+    async fn in_backup(&self, point: &Point, selection: &KeySelection) -> Result<View> {
+        let backup = required(self.backup())?;
+        let id = self.cluster_in_backup(selection).await?;
         let mut open = self.open_states.lock().await;
         let found = open.iter().position(|(its, cluster, _)| {
             *cluster == id && *point.within_source() != Point::Now && its == point

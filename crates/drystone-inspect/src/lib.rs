@@ -2,18 +2,23 @@
 //!
 //! # Invariants
 //! * Memory does not grow with the number of keys. What must be sorted is in temporary files without a name.
-//! * A revert writes a key only if its modification revision is the one that the plan saw.
-//! * A time never stands for a revision that was written after it, by the members' clocks.
+//! * A revert changes a key only if its modification revision is the one that the plan saw.
+//! * A recorded revert has synced a key's old value before it writes that key. Its undo writes no other keys.
+//! * A time never stands for a revision that was written after it, by the clocks of most members.
 //! * With a cluster, a backup shows only keys that the user may read in the cluster.
 
+mod authors;
 mod backup;
+mod backup_log;
 mod cluster;
+mod deletions;
 mod diff;
 mod error;
 mod events;
 mod file;
 mod history;
 mod http;
+mod identity;
 mod index;
 mod inspector;
 mod lines;
@@ -21,6 +26,7 @@ mod load;
 mod members;
 mod point;
 mod progress;
+mod recent;
 pub mod revert;
 mod temp_table;
 pub mod text;
@@ -47,3 +53,16 @@ pub use progress::Progress;
 pub use time::{format_time, now_ms};
 pub use times::Times;
 pub use view::{Page, View};
+
+// For `drystone ctl` and the console.
+#[doc(hidden)]
+pub use {
+    authors::{DiffAuthors, by_whom},
+    deletions::{Deleted, Deletions},
+    drystone_api::activitypb::Authorship,
+    identity::Identity,
+    load::{LoadWindow, Scope},
+    recent::{Mark, Moment, Recent},
+    time::{Zone, format_age},
+    times::CLOCK_OFFSET_MS_MAX,
+};

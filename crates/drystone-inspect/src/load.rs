@@ -1,7 +1,12 @@
-//! `top`: the calls of one second on all members, added up.
+//! `top`: the calls on all members, added up.
 
-use crate::cluster::Cluster;
+mod window;
+
+pub use window::LoadWindow;
+
+use crate::cluster::{Cluster, inspection};
 use crate::error::Result;
+use crate::members::{Answered, ask_each};
 use crate::text::escape;
 use drystone_api::drystonepb::{CallSample, LoadRequest, WatchStream};
 use std::cmp::Reverse;
@@ -35,6 +40,30 @@ pub enum Grouping {
     Prefix(usize),
     /// The first key.
     Key,
+}
+
+/// One group of calls, by the name that [`Load::by`] gives it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scope {
+    /// What the name is of.
+    pub grouping: Grouping,
+    /// The name.
+    pub name: String,
+}
+
+impl Grouping {
+    /// `None` if a call belongs to no such group.
+    fn name_of(self, CallSample { address, user, method, key, .. }: &CallSample) -> Option<String> {
+        Some(match self {
+            Self::Client => Load::client(user, address.rsplit_once(':').unwrap_or_default().0),
+            Self::Connection => Load::client(user, address),
+            Self::Method => escape(method.as_bytes()),
+            Self::Prefix(_) | Self::Key if key.is_empty() => return None,
+            Self::Prefix(_) if !key.contains(&b'/') => "(no slash)".to_owned(),
+            Self::Prefix(depth) => escape(prefix(key, depth)),
+            Self::Key => escape(key),
+        })
+    }
 }
 
 /// What groups are sorted by.
@@ -110,9 +139,9 @@ impl Cluster {
     /// # Errors
     /// If no member reports its load.
     pub async fn load(&self) -> Result<Load> {
-        let asked = self
-            .inspect_all(LoadRequest {}, |mut it, request| async move { it.load(request).await });
-        let (answers, missing) = asked.await?;
+        let attempt = |transport, request| async move { inspection(transport).load(request).await };
+        let Answered { answers, missing } =
+            ask_each(&self.members().await?, LoadRequest {}, attempt).await?;
         let mut load = Load { missing, ..Load::default() };
         for (member, answer) in answers {
             load.samples.extend(answer.samples.into_iter().map(|sample| CallSample {
@@ -143,25 +172,33 @@ impl Load {
     #[must_use]
     pub fn by(&self, grouping: Grouping, measure: Measure) -> Vec<(String, Rate)> {
         let mut groups = BTreeMap::<_, Rate>::new();
-        for sample @ CallSample { address, user, method, key, .. } in &self.samples {
-            let name = match grouping {
-                Grouping::Client => {
-                    Self::client(user, address.rsplit_once(':').unwrap_or_default().0)
-                }
-                Grouping::Connection => Self::client(user, address),
-                Grouping::Method => escape(method.as_bytes()),
-                Grouping::Prefix(_) | Grouping::Key if key.is_empty() => continue,
-                Grouping::Prefix(_) if !key.contains(&b'/') => "(no slash)".to_owned(),
-                Grouping::Prefix(depth) => escape(prefix(key, depth)),
-                Grouping::Key => escape(key),
-            };
-            groups.entry(name).or_default().add(sample);
+        for sample in &self.samples {
+            if let Some(name) = grouping.name_of(sample) {
+                groups.entry(name).or_default().add(sample);
+            }
         }
         let (mut groups, total) = (Vec::from_iter(groups), self.total());
         groups.sort_by(|(_, a), (_, b)| {
             b.share(&total, measure).total_cmp(&a.share(&total, measure))
         });
         groups
+    }
+
+    /// Keeps only the calls and the watch streams of one group.
+    #[doc(hidden)]
+    pub fn narrow_to(&mut self, Scope { grouping, name }: &Scope) {
+        let is_in_scope = |sample: &CallSample| grouping.name_of(sample).as_ref() == Some(name);
+        self.samples.retain(is_in_scope);
+        self.watch_streams.retain(|(_, WatchStream { address, user, key, .. })| {
+            let (address, user, key) = (address.clone(), user.clone(), key.clone());
+            is_in_scope(&CallSample {
+                address,
+                user,
+                key,
+                method: "Watch".to_owned(),
+                ..CallSample::default()
+            })
+        });
     }
 
     /// The name of a client, such as `alice@10.0.0.7:51234`.

@@ -1,9 +1,8 @@
 //! Connections to each member, for what only that member knows.
 
-use crate::cluster::{Cluster, inspect};
+use crate::cluster::Cluster;
 use crate::error::{Error, Result};
 use crate::text::escape;
-use drystone_api::drystonepb::inspection_client::InspectionClient;
 use drystone_api::etcdserverpb::{StatusRequest, StatusResponse};
 use drystone_client::{Client, Code, Error as CallError, ErrorKind, Transport};
 use futures::future::join_all;
@@ -97,38 +96,45 @@ impl Cluster {
         client.transport().connect().await?;
         Ok(Reached { status: client.status(StatusRequest {}).await?, client })
     }
+}
 
-    /// Calls the Inspection service of all members. Returns the answers by name, at least one, and why the
-    /// others are missing.
-    pub(crate) async fn inspect_all<Q, R, A>(
-        &self,
-        request: Q,
-        attempt: impl Fn(InspectionClient<Transport>, tonic::Request<Q>) -> A,
-    ) -> Result<(Vec<(String, R)>, Vec<String>)>
-    where
-        Q: prost::Message + Copy,
-        A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
-    {
-        let attempt = &attempt;
-        let ask = |Member { name, reached, .. }| async move {
-            (name, async { inspect(&reached?.client, request, attempt).await }.await)
-        };
-        let (mut answers, mut missing) = (Vec::new(), Vec::new());
-        for (name, answer) in join_all(self.members().await?.into_iter().map(ask)).await {
-            match answer {
-                Ok(response) => answers.push((name, response)),
-                Err(error) if error.code() == Code::Unimplemented => missing.push(format!(
-                    "member {name} runs etcd or an earlier Drystone, which does not record this"
-                )),
-                Err(error) if error.kind() == ErrorKind::Denied => return Err(Error::NeedsRoot),
-                Err(error) => missing.push(format!("member {name} does not answer ({error})")),
-            }
+/// The answers of members.
+pub(crate) struct Answered<R> {
+    /// By the names of the members; at least one.
+    pub(crate) answers: Vec<(String, R)>,
+    /// Why the others are missing.
+    pub(crate) missing: Vec<String>,
+}
+
+/// Calls one of Drystone's own services on each member.
+pub(crate) async fn ask_each<Q, R, A>(
+    members: &[Member],
+    request: Q,
+    attempt: impl Fn(Transport, tonic::Request<Q>) -> A,
+) -> Result<Answered<R>>
+where
+    Q: prost::Message + Clone,
+    A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
+{
+    let (attempt, request) = (&attempt, &request);
+    let ask = |Member { name, reached, .. }| async move {
+        (name, async { reached?.client.read_with("inspect", request.clone(), attempt).await }.await)
+    };
+    let (mut answers, mut missing) = (Vec::new(), Vec::new());
+    for (name, answer) in join_all(members.iter().cloned().map(ask)).await {
+        match answer {
+            Ok(response) => answers.push((name, response)),
+            Err(error) if error.code() == Code::Unimplemented => missing.push(format!(
+                "member {name} runs etcd or an earlier Drystone, which does not record this"
+            )),
+            Err(error) if error.kind() == ErrorKind::Denied => return Err(Error::NeedsRoot),
+            Err(error) => missing.push(format!("member {name} does not answer ({error})")),
         }
-        if answers.is_empty() {
-            return Err(Error::Unreadable(missing.join("; ")));
-        }
-        Ok((answers, missing))
     }
+    if answers.is_empty() {
+        return Err(Error::Unreadable(missing.join("; ")));
+    }
+    Ok(Answered { answers, missing })
 }
 
 /// Endpoints are often given without a scheme.

@@ -1,7 +1,7 @@
 //! How users name a state of the keys.
 
 use crate::error::{Error, Result};
-use crate::time::{format_time, now_ms};
+use crate::time::{Zone, format_time, now_ms};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -34,16 +34,43 @@ impl Point {
         }
     }
 
+    /// The words of [`View::pin`](crate::View::pin) that this point was read from.
+    pub(crate) fn pinned(&self) -> String {
+        match self {
+            Self::Now => "now".to_owned(),
+            Self::Revision(revision) => revision.to_string(),
+            Self::Time(time_ms) => format_time(*time_ms),
+            Self::File(path) => path.display().to_string(),
+            Self::Backup(point) => format!("backup:{}", point.pinned()),
+        }
+    }
+
     /// Without `backup:`.
     pub(crate) fn within_source(&self) -> &Self {
         if let Self::Backup(point) = self { point } else { self }
     }
 
-    fn revision_or_time(text: &str) -> Result<Self> {
+    /// As [`str::parse`], with times in `zone` if there is one.
+    ///
+    /// # Errors
+    /// The same.
+    #[doc(hidden)]
+    pub fn parse_in(text: &str, zone: Option<Zone>) -> Result<Self> {
+        match text.trim().strip_prefix("backup:") {
+            Some(text) => Ok(Self::Backup(Box::new(Self::revision_or_time(text.trim(), zone)?))),
+            None => Self::revision_or_time(text.trim(), zone),
+        }
+    }
+
+    fn revision_or_time(text: &str, zone: Option<Zone>) -> Result<Self> {
         if text.eq_ignore_ascii_case("now") {
             return Ok(Self::Now);
         }
-        let reason = match (text.parse(), crate::time::parse(text, &chrono::Local::now())) {
+        let time_ms = match zone {
+            Some(zone) => zone.parse(text, chrono::Utc::now()),
+            None => crate::time::parse(text, &chrono::Local::now()),
+        };
+        let reason = match (text.parse(), time_ms) {
             (Ok(revision @ 1..), _) => return Ok(Self::Revision(revision)),
             (Ok(_), _) => "is not a revision: they begin at 1".to_owned(),
             (_, Some(time_ms)) if time_ms > now_ms() => {
@@ -66,9 +93,6 @@ impl FromStr for Point {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        match text.trim().strip_prefix("backup:") {
-            Some(text) => Ok(Self::Backup(Box::new(Self::revision_or_time(text.trim())?))),
-            None => Self::revision_or_time(text.trim()),
-        }
+        Self::parse_in(text, None)
     }
 }

@@ -3,8 +3,16 @@
 mod apply;
 mod newer;
 mod plan;
+mod readers;
+mod record;
+mod records;
 mod step;
+mod undo;
 
 pub use apply::{Outcome, Report};
 pub use plan::{Options, Plan};
+#[doc(hidden)]
+pub use record::{Header, RecordWriter};
+#[doc(hidden)]
+pub use records::{Recorded, Records};
 pub use step::{Action, Step};

@@ -1,7 +1,9 @@
-//! A sorted table of any size in a temporary file. The file has no name, so nothing is left behind.
+//! A sorted table of any size. A small one is in memory, and a large one in a temporary file without a
+//! name, so nothing is left behind.
+
+mod storage;
 
 use crate::error::{Error, Result};
-use redb::backends::FileBackend;
 use redb::{
     Database, Durability, Key, ReadOnlyTable, ReadableDatabase as _, TableDefinition, Value,
     WriteTransaction,
@@ -22,7 +24,7 @@ impl<K: Key, V: Value> TableWriter<K, V> {
         attempt(|| {
             let database = Database::builder()
                 .set_cache_size(CACHE_BYTES)
-                .create_with_backend(FileBackend::new(tempfile::tempfile()?))?;
+                .create_with_backend(storage::Storage::default())?;
             let (mut transaction, table) = (database.begin_write()?, TableDefinition::new("rows"));
             transaction.set_durability(Durability::None)?;
             transaction.open_table(table)?;

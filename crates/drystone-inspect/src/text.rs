@@ -1,37 +1,18 @@
 //! Any bytes as text that is safe on a terminal, in a page and in a shell.
 
 use crate::error::{Error, Result};
-use std::fmt::Write as _;
+use bytes::Bytes;
 
 /// Keeps what is printable, doubles backslashes, and writes all other bytes as `\xNN`.
 #[must_use]
 pub fn escape(bytes: &[u8]) -> String {
-    let mut out = String::new();
-    for chunk in bytes.utf8_chunks() {
-        for letter in chunk.valid().chars() {
-            match letter {
-                '\\' => out.push_str(r"\\"),
-                _ if is_printable(letter) => out.push(letter),
-                _ => out += &hex(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-            }
-        }
-        out += &hex(chunk.invalid());
-    }
-    out
-}
-
-fn is_printable(letter: char) -> bool {
-    // Rust escapes a combining mark only at the start of a text.
-    matches!(letter, ' '..='~') || format!("a{letter}").escape_debug().count() == 2
+    drystone_types::text::escape(bytes)
 }
 
 /// Writes each byte as `\xNN`.
 #[must_use]
 pub fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut out, byte| {
-        let _ = write!(out, r"\x{byte:02x}");
-        out
-    })
+    drystone_types::text::hex(bytes)
 }
 
 /// The inverse of [`escape`].
@@ -56,6 +37,13 @@ pub fn unescape(text: &str) -> Result<Vec<u8>> {
         out.push(byte);
         rest = &rest[length..];
     }
+}
+
+/// A key up to its last slash.
+#[doc(hidden)]
+#[must_use]
+pub fn folder(key: &Bytes) -> Bytes {
+    key.slice(..key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1))
 }
 
 /// One word of a shell's command line.

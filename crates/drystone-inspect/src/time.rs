@@ -1,6 +1,6 @@
 //! Times as people type and read them. They are milliseconds since 1970 elsewhere.
 
-use chrono::{DateTime, Local, NaiveDateTime, SecondsFormat, TimeZone, Utc};
+use chrono::{DateTime, FixedOffset, Local, NaiveDateTime, SecondsFormat, TimeZone, Utc};
 
 const DATES: [&str; 6] = ["%Y-%m-%d", "%Y/%m/%d", "%d.%m.%Y", "%d %B %Y", "%B %d %Y", "%B %d, %Y"];
 const CLOCKS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%I:%M:%S %p", "%I:%M %p"];
@@ -18,6 +18,39 @@ pub fn now_ms() -> u64 {
 pub fn format_time(time_ms: u64) -> String {
     let time = DateTime::from_timestamp_millis(time_ms.cast_signed()).unwrap_or_default();
     time.with_timezone(&Local).to_rfc3339_opts(SecondsFormat::Millis, true)
+}
+
+/// How long ago a time was, such as `5 min ago`.
+#[must_use]
+pub fn format_age(time_ms: u64) -> String {
+    match now_ms().saturating_sub(time_ms) / 1_000 {
+        seconds @ ..120 => format!("{seconds} s ago"),
+        seconds @ ..7_200 => format!("{} min ago", seconds / 60),
+        seconds @ ..172_800 => format!("{} h ago", seconds / 3_600),
+        seconds => format!("{} days ago", seconds / 86_400),
+    }
+}
+
+/// The time zone of another machine, such as a browser's: its offset from UTC, and the one before that.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Zone {
+    /// East of UTC.
+    pub offset_minutes: i32,
+    /// When that offset began.
+    pub since_ms: u64,
+    /// The offset before that.
+    pub earlier_offset_minutes: i32,
+}
+
+impl Zone {
+    /// `None` also if the clocks showed the time twice or never.
+    pub(crate) fn parse(self, text: &str, now: DateTime<Utc>) -> Option<u64> {
+        let read = |minutes: i32| {
+            parse(text, &now.with_timezone(&FixedOffset::east_opt(minutes.checked_mul(60)?)?))
+        };
+        let later = read(self.offset_minutes).filter(|time_ms| *time_ms >= self.since_ms);
+        later.xor(read(self.earlier_offset_minutes).filter(|time_ms| *time_ms < self.since_ms))
+    }
 }
 
 /// A time without a zone is in that of `now`. `None` also if the clocks showed it twice or never.
@@ -106,6 +139,20 @@ mod tests {
         for text in ["01/02/2026 13:00", "13:00 CET", "25:00", "100y", "backup.db"] {
             assert_eq!(read(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_time_is_read_with_the_offset_that_the_zone_had_then() {
+        let at = |text| DateTime::parse_from_rfc3339(text).unwrap().to_utc();
+        let ms = |text| milliseconds(&at(text));
+        // New York, on the day after its clocks were set back.
+        let since_ms = ms("2026-11-01T06:00:00Z").unwrap();
+        let zone = Zone { offset_minutes: -300, since_ms, earlier_offset_minutes: -240 };
+        let read = |text| zone.parse(text, at("2026-11-02T23:48:00Z"));
+        assert_eq!(read("18:46"), ms("2026-11-02T23:46:00Z"));
+        assert_eq!(read("2026-10-31 18:46"), ms("2026-10-31T22:46:00Z"));
+        assert_eq!(read("3d"), ms("2026-10-30T23:48:00Z"));
+        assert_eq!(read("2026-11-01 01:30"), None);
     }
 
     proptest! {

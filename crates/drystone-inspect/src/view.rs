@@ -10,7 +10,7 @@ use crate::time::format_time;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::mvccpb::KeyValue;
-use drystone_types::{KeyRange, KeySelection};
+use drystone_types::{KeyRange, KeySelection, RangeEnd};
 use std::fmt;
 use std::sync::Arc;
 
@@ -34,6 +34,8 @@ pub struct View {
     pub revision: i64,
     /// For a view that was chosen by a time: when it was current.
     pub(crate) time_ms: Option<u64>,
+    /// For such a view: how far the members' clocks are ahead of this machine's, if that is too far.
+    pub(crate) clock_offset_ms: Option<i64>,
     /// True if the newest state was wanted, but no quorum confirmed that this is it.
     pub may_be_stale: bool,
 }
@@ -65,7 +67,14 @@ impl Page {
 
 impl View {
     pub(crate) fn new(source: Source, revision: i64, progress: &Progress) -> Self {
-        Self { source, progress: progress.clone(), revision, time_ms: None, may_be_stale: false }
+        Self {
+            source,
+            progress: progress.clone(),
+            revision,
+            time_ms: None,
+            clock_offset_ms: None,
+            may_be_stale: false,
+        }
     }
 
     /// The same source at another revision, which it must have.
@@ -84,6 +93,38 @@ impl View {
             (Point::Backup(_), ..) => format!("backup:{}", self.revision),
             _ => self.revision.to_string(),
         }
+    }
+
+    /// Its revision and its source, without its time.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn name(&self) -> String {
+        match &self.source {
+            Source::Cluster(_) => format!("revision {}", self.revision),
+            Source::File(file) => format!("revision {} of {}", self.revision, file.name),
+        }
+    }
+
+    /// When it was current, if a time has chosen it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn time_ms(&self) -> Option<u64> {
+        self.time_ms
+    }
+
+    /// Why this may not be the state that was meant.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn warning(&self) -> Option<String> {
+        if self.may_be_stale {
+            return Some("No quorum confirmed the read in time: members are slow, far apart or down. This is what one member has.".to_owned());
+        }
+        let offset_ms = self.clock_offset_ms?;
+        Some(format!(
+            "The members' clocks are {} s {} this machine's, and the time was taken by theirs.",
+            offset_ms.unsigned_abs().div_ceil(1_000),
+            if offset_ms > 0 { "ahead of" } else { "behind" }
+        ))
     }
 
     /// The cluster, unless this is a snapshot or a backup.
@@ -149,8 +190,25 @@ impl View {
         .await
     }
 
+    /// The pairs of some keys, which ascend.
+    pub(crate) async fn get_all(&self, mut keys: &[Bytes]) -> Result<Vec<Option<KeyValue>>> {
+        let mut pairs = Vec::new();
+        while let (Some(first), Some(last)) = (keys.first(), keys.last()) {
+            let end = RangeEnd::Before([last, &b"\0"[..]].concat().into());
+            let page = self.page(KeyRange { start: first.clone(), end }, keys.len(), false).await?;
+            let read = keys.partition_point(|key| page.next.as_ref().is_none_or(|next| key < next));
+            for key in &keys[..read] {
+                let found = page.pairs.binary_search_by_key(&key, |pair| &pair.key);
+                pairs.push(found.ok().map(|at| page.pairs[at].clone()));
+            }
+            keys = &keys[read..];
+        }
+        Ok(pairs)
+    }
+
     /// Whether any key is selected.
-    pub(crate) async fn has_any(&self, selection: &KeySelection) -> Result<bool> {
+    #[doc(hidden)]
+    pub async fn has_any(&self, selection: &KeySelection) -> Result<bool> {
         let (mut next, mut limit) = (Some(selection.prefix().clone()), FIRST_PAGE_KEYS);
         while let Some(start) = next {
             let page = self.page(KeyRange { start, ..selection.range() }, limit, true).await?;
@@ -187,10 +245,7 @@ impl View {
 
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "revision {}", self.revision)?;
-        if let Source::File(file) = &self.source {
-            write!(f, " of {}", file.name)?;
-        }
+        f.write_str(&self.name())?;
         self.time_ms.map_or(Ok(()), |time_ms| write!(f, " (as of {})", format_time(time_ms)))
     }
 }

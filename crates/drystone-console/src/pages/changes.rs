@@ -1,27 +1,34 @@
 //! What changed? Live, or between two points.
 
 use super::tail;
-use crate::parts::{diff, failure, field, key, secrets_switch, staleness, status};
+use crate::parts::{
+    authorship, below_form, diff, failure, field, hidden, key, secrets_switch, staleness, state,
+    until_backup_is_read,
+};
 use crate::visit::{Reply, Visit};
+use bytes::Bytes;
 use drystone_inspect::text::escape;
-use drystone_inspect::{Diff, Point, Result};
+use drystone_inspect::{Change, Diff, DiffAuthors, Point, Result};
 use maud::{Markup, html};
 use std::time::{Duration, Instant};
 
 const CHANGES_MAX: usize = 100;
+/// Of the values on one page.
+const BYTES_MAX: usize = 4 << 20;
 /// After this time a page ends at the next change.
 const READ_MAX: Duration = Duration::from_millis(500);
 /// So many changes are shown unfolded.
 const OPEN_MAX: usize = 3;
 
-/// The form stays also above an error.
 pub(crate) async fn page(visit: &Visit) -> Reply {
     let form = html! {
         form.filter {
             (field(visit, "Prefix", "prefix", ""))
-            (field(visit, "Patterns", "match", "/registry/*/shop/*, …"))
+            (field(visit, "Kubernetes namespace", "namespace", ""))
+            label { "Patterns" textarea name="match" rows="1" placeholder="one on each line" spellcheck="false" { "\n" (visit.text("match")) } }
             (field(visit, "From", "from", "10m, 14:30, a revision"))
             (field(visit, "To", "to", "now"))
+            @for name in ["only", "except", "zone"] { (hidden(name, visit.text(name))) }
             button { "Show" }
         }
     };
@@ -30,56 +37,81 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
         false if visit.client().is_ok() && !visit.has("to") => Ok(tail::frame(visit)),
         false => Ok(html! { p.card.empty { "Fill in From to compare two states." } }),
     };
-    match content {
-        Ok(content) => html! { (form) (content) }.into(),
-        Err(error) => Reply::Page(status(&error), html! { (form) (failure(&error)) }),
+    below_form(&if visit.is_part() { Markup::default() } else { form }, content)
+}
+
+/// The changes of one page, and the key with which the next starts.
+async fn read(mut diff: Diff) -> Result<(Vec<Change>, Option<Bytes>)> {
+    let (mut changes, mut bytes, mut began) = (Vec::new(), 0, None);
+    while let Some(page) = diff.next_page().await? {
+        for change in page {
+            if changes.len() == CHANGES_MAX
+                || bytes > BYTES_MAX
+                || began.get_or_insert_with(Instant::now).elapsed() > READ_MAX
+            {
+                return Ok((changes, Some(change.key)));
+            }
+            bytes += change
+                .before
+                .iter()
+                .chain(&change.after)
+                .map(|pair| pair.value.len())
+                .sum::<usize>();
+            changes.push(change);
+        }
     }
+    Ok((changes, None))
 }
 
 async fn between(visit: &Visit) -> Result<Markup> {
-    let (selection, points) = (visit.selection()?, [visit.point("from")?, visit.point("to")?]);
-    let from = visit.inspector().view(&points[0], &selection).await?;
-    let to = visit.inspector().view(&points[1], &selection).await?;
-    let mut changes =
-        Diff::new(from.clone(), to.clone(), selection).starting_at(visit.bytes("start")?);
-    let (mut rows, mut next, mut has_hidden, mut began) = (Vec::new(), None, false, None);
-    while next.is_none()
-        && let Some(page) = changes.next_page().await?
-    {
-        for change in page {
-            if rows.len() == CHANGES_MAX
-                || began.get_or_insert_with(Instant::now).elapsed() > READ_MAX
-            {
-                next = Some(escape(&change.key));
-                break;
-            }
-            let values = change.values(visit.secrets());
-            has_hidden |= values.has_hidden_secrets;
-            rows.push(html! {
-                .change {
-                    p { span.tag.(change.kind()) { (change.kind()) } " " (key("history", &change.key, 0)) }
-                    details open[rows.len() < OPEN_MAX] { summary { (values.format) } (diff(&values.lines)) }
-                }
-            });
-        }
-    }
+    let (inspector, selection) = (visit.inspector(), visit.selection()?);
+    let points = [visit.point("from")?, visit.point("to")?];
+    let from = inspector.view(&points[0], &selection).await?;
+    let to = inspector.view(&points[1], &selection).await?;
+    let (changes, next) = read(
+        Diff::new(from.clone(), to.clone(), selection.clone()).starting_at(visit.bytes("start")?),
+    )
+    .await?;
+    let mut known = DiffAuthors::new(inspector, &from, &to, &selection).await?;
+    let backup_error = if visit.has("backup") {
+        known.add_backup(inspector, &from, &selection).await.err()
+    } else {
+        None
+    };
+    let authors = known.of(&changes).await?;
+    let (from_ms, to_ms) = tokio::join!(inspector.time_of(&from), inspector.time_of(&to));
+    let values = Vec::from_iter(changes.iter().map(|change| change.values(visit.secrets())));
     let (first, last) = (from.pin(&points[0]), to.pin(&points[1]));
     // What was changed after a point in the past is not among these changes, and stays.
     let since = if points[1] == Point::Now { String::new() } else { to.revision.to_string() };
-    Ok(html! {
+    let content = html! {
+        @if from.warning() != to.warning() { (staleness(&from)) }
         (staleness(&to))
+        @if let Some(error) = &backup_error { (failure(error)) }
         .bar {
-            p { "From " strong { (from) } " to " strong { (to) } }
+            p { "From " (state(&from, from_ms)) " to " (state(&to, to_ms)) }
             .actions {
-                (secrets_switch(visit, has_hidden))
-                @if visit.client().is_ok() && !rows.is_empty() {
+                (secrets_switch(visit, values.iter().any(|it| it.has_hidden_secrets)))
+                @if visit.client().is_ok() && !changes.is_empty() {
                     a.button.primary href=(visit.with_selection("revert", &[("to", &first), ("since", &since)])) { "Plan a revert" }
                 }
             }
         }
-        .card { @for row in &rows { (row) } @if rows.is_empty() { p.empty { "No key differs." } } }
-        @if let Some(next) = next {
-            .actions { a.button rel="next" href=(visit.with(&[("from", &first), ("to", &last), ("start", &next)])) { "Next changes" } }
+        .card {
+            @for (at, change) in changes.iter().enumerate() {
+                .change {
+                    p { span.tag.(change.kind()) { (change.kind()) } " " (key("history", &change.key, 0)) " " (authorship(&authors[at])) }
+                    details open[at < OPEN_MAX] { summary { (values[at].format) } (diff(&values[at].lines)) }
+                }
+            }
+            @if changes.is_empty() { p.empty { "No key differs." } }
         }
-    })
+        @if let Some(next) = next {
+            .actions { a.button rel="next" href=(visit.with(&[("from", &first), ("to", &last), ("start", &escape(&next)), ("backup", "")])) { "Next changes" } }
+        }
+    };
+    let may_know_more = inspector.backup().is_some()
+        && !visit.has("backup")
+        && authors.iter().any(|it| known.may_know_more(it));
+    Ok(if may_know_more { until_backup_is_read(visit, &content) } else { content })
 }

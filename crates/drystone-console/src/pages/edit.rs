@@ -1,19 +1,32 @@
 //! Creates, edits and deletes a key. Each write is guarded by the revision that its form has seen.
 
-use crate::parts::{crumbs, cut, failure, field, hidden, notice, secrets_switch, status};
+use super::key::viewer;
+use crate::parts::{
+    crumbs, diff, failure, field, hidden, language, notice, secrets_switch, status,
+};
 use crate::visit::{Reply, Visit, key_link, link};
 use axum::http::StatusCode;
+use bytes::Bytes;
 use drystone_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest};
 use drystone_api::mvccpb::KeyValue;
 use drystone_inspect::text::{escape, unescape};
-use drystone_inspect::{Error, Result};
-use drystone_values::decode;
+use drystone_inspect::{Change, Error, Result, Secrets};
+use drystone_values::{check_edit, decode, why_not_editable};
 use maud::{Markup, html};
+use serde_json::json;
 
-/// What is shown of the value that a write would replace.
-const CURRENT_BYTES_MAX: usize = 64 << 10;
+/// What became of a form that was posted.
+enum Posted {
+    Saved,
+    /// It asks for the difference first.
+    ToReview(Box<Change>),
+    /// It comes back from the review.
+    ToEdit,
+    /// The key is not as the form has seen it, but so.
+    Outdated(Option<KeyValue>),
+}
 
 pub(crate) fn new(visit: &Visit) -> Markup {
     form(visit, "0", "", false)
@@ -21,17 +34,15 @@ pub(crate) fn new(visit: &Visit) -> Markup {
 
 pub(crate) async fn edit(visit: &Visit) -> Result<Markup> {
     let pair = existing(visit).await?;
-    if decode(&pair.key, &pair.value, visit.secrets()).has_hidden_secrets {
-        return Ok(html! {
-            (crumbs("keys", &pair.key))
-            (notice("info", "This value has secrets", "The editor shows them."))
-            .actions { (secrets_switch(visit, true)) }
-        });
-    }
-    let (text, has_escapes) = to_editor(&pair.value);
-    Ok(
-        html! { (crumbs("keys", &pair.key)) (form(visit, &pair.mod_revision.to_string(), &text, has_escapes)) },
-    )
+    let content = if let Some(reason) = why_not_editable(&pair.value) {
+        notice("info", "This value cannot be edited here", reason)
+    } else if decode(&pair.key, &pair.value, visit.secrets()).has_hidden_secrets {
+        html! { (notice("info", "This value has secrets", "The editor shows them.")) .actions { (secrets_switch(visit, true)) } }
+    } else {
+        let (text, has_escapes) = to_editor(&pair.value);
+        form(visit, &pair.mod_revision.to_string(), &text, has_escapes)
+    };
+    Ok(html! { (crumbs("keys", &pair.key)) (content) })
 }
 
 /// A text area changes carriage returns and NUL, so a value with such bytes is edited with escapes.
@@ -62,9 +73,30 @@ fn form(visit: &Visit, revision: &str, value: &str, has_escapes: bool) -> Markup
             (hidden("secrets", visit.text("secrets")))
             @if visit.page == "new" { (field(visit, "Key", "key", "")) } @else { (hidden("key", visit.text("key"))) }
             // Browsers drop a line break at the start of a text area.
-            label { "Value" textarea name="value" rows="18" spellcheck="false" { "\n" (value) } }
+            label data-language=(language(decode(b"", value.as_bytes(), Secrets::Shown).format)) {
+                "Value" textarea name="value" rows="18" spellcheck="false" { "\n" (value) }
+            }
             label.check { input type="checkbox" name="escapes" checked[has_escapes]; r"Read \xNN in the value as a byte, and \\ as a backslash" }
-            .actions { button.primary { "Save" } a.button href=(back) { "Cancel" } }
+            .actions {
+                @if visit.page == "new" { button.primary { "Save" } } @else { button.primary name="step" value="review" { "Review" } }
+                a.button href=(back) { "Cancel" }
+            }
+        }
+    }
+}
+
+fn review(visit: &Visit, change: &Change) -> Markup {
+    let values = change.values(visit.secrets());
+    html! {
+        (crumbs("keys", &change.key))
+        section.card {
+            h2 { "What Save changes " span.tag { (values.format) } }
+            @if change.before == change.after { p.empty { "Nothing: the value is the same." } } @else { (diff(&values.lines)) }
+        }
+        form.actions method="post" {
+            @for name in ["key", "revision", "secrets", "value", "escapes"] { (hidden(name, visit.text(name))) }
+            button.primary { "Save" }
+            button name="step" value="edit" { "Edit again" }
         }
     }
 }
@@ -72,18 +104,11 @@ fn form(visit: &Visit, revision: &str, value: &str, has_escapes: bool) -> Markup
 /// After a failure the form comes back with what was typed.
 pub(crate) async fn save(visit: &Visit) -> Reply {
     let mut revision = visit.text("revision").to_owned();
-    let conflict =
-        async { if put(visit).await? { Ok(None) } else { current(visit).await.map(Some) } };
-    let (code, problem) = match conflict.await {
-        Ok(None) => return done(visit, "key", "saved"),
-        // The form was sent twice.
-        Ok(Some(Some(pair)))
-            if from_editor(visit.text("value"), visit.has("escapes"))
-                .is_ok_and(|it| it == pair.value) =>
-        {
-            return done(visit, "key", "saved");
-        }
-        Ok(Some(_)) if visit.page == "new" => (
+    let (code, problem) = match post(visit).await {
+        Ok(Posted::Saved) => return done(visit, "key", "saved"),
+        Ok(Posted::ToReview(change)) => return review(visit, &change).into(),
+        Ok(Posted::ToEdit) => (StatusCode::OK, Markup::default()),
+        Ok(Posted::Outdated(_)) if visit.page == "new" => (
             StatusCode::CONFLICT,
             notice(
                 "warn",
@@ -91,13 +116,13 @@ pub(crate) async fn save(visit: &Visit) -> Reply {
                 "Nothing was saved. Choose another key, or edit that one.",
             ),
         ),
-        Ok(Some(pair)) => {
+        Ok(Posted::Outdated(pair)) => {
             revision = pair.as_ref().map_or(0, |pair| pair.mod_revision).to_string();
             let what = format!(
                 "Someone else has {} this key meanwhile",
                 if pair.is_some() { "changed" } else { "deleted" }
             );
-            let advice = "Nothing was saved. Save again to write your text all the same.";
+            let advice = "Nothing was saved. Go on to write your text all the same.";
             (
                 StatusCode::CONFLICT,
                 html! { (notice("warn", &what, advice)) @if let Some(pair) = pair { (shown(visit, &pair)) } },
@@ -106,10 +131,45 @@ pub(crate) async fn save(visit: &Visit) -> Reply {
         Err(error) => (status(&error), unwritten(&error)),
     };
     let key = visit.key().ok().filter(|_| visit.page == "edit");
+    // What was posted has CRLF, for which the editor would show escapes.
+    let typed = visit.text("value").replace("\r\n", "\n");
     Reply::Page(
         code,
-        html! { @if let Some(key) = key { (crumbs("keys", &key)) } (problem) (form(visit, &revision, visit.text("value"), visit.has("escapes"))) },
+        html! { @if let Some(key) = key { (crumbs("keys", &key)) } (problem) (form(visit, &revision, &typed, visit.has("escapes"))) },
     )
+}
+
+async fn post(visit: &Visit) -> Result<Posted> {
+    if visit.text("step") == "edit" {
+        return Ok(Posted::ToEdit);
+    }
+    let (key, value) =
+        (visit.key()?, Bytes::from(from_editor(visit.text("value"), visit.has("escapes"))?));
+    let revision = visit.number::<i64>("revision")?.unwrap_or(0);
+    // A new key needs no read, which its user may not be allowed.
+    let old = if revision > 0 { current(visit).await? } else { None };
+    if old.as_ref().map_or(0, |old| old.mod_revision) == revision {
+        check_edit(old.as_ref().map_or(&[], |old| &old.value), &value)
+            .map_err(|reason| Error::Invalid(reason.trim_end_matches('.').into()))?;
+        if visit.text("step") == "review" {
+            let old = old.unwrap_or(KeyValue { key, ..KeyValue::default() });
+            return Ok(Posted::ToReview(Box::new(Change::by_put(old, value))));
+        }
+        let put = PutRequest {
+            key,
+            value: value.clone(),
+            ignore_lease: revision > 0,
+            ..Default::default()
+        };
+        if write(visit, "put", Request::RequestPut(put)).await? {
+            return Ok(Posted::Saved);
+        }
+    }
+    Ok(match current(visit).await? {
+        // The form was sent twice.
+        Some(pair) if pair.value == value => Posted::Saved,
+        other => Posted::Outdated(other),
+    })
 }
 
 fn unwritten(error: &Error) -> Markup {
@@ -121,25 +181,13 @@ fn unwritten(error: &Error) -> Markup {
     }
 }
 
-async fn put(visit: &Visit) -> Result<bool> {
-    let value = from_editor(visit.text("value"), visit.has("escapes"))?.into();
-    let ignore_lease = visit.number::<i64>("revision")? > Some(0);
-    write(
-        visit,
-        Request::RequestPut(PutRequest {
-            key: visit.key()?,
-            value,
-            ignore_lease,
-            ..Default::default()
-        }),
-    )
-    .await
-}
-
 pub(crate) async fn ask_to_delete(visit: &Visit) -> Result<Markup> {
     let pair = existing(visit).await?;
     Ok(html! {
         (crumbs("keys", &pair.key))
+        @if pair.lease != 0 {
+            (notice("warn", "This key has a lease", "A running program may hold a lock or its leadership with it. If you delete it, a second program can get that while the first still acts."))
+        }
         form.actions method="post" {
             (hidden("key", visit.text("key")))
             (hidden("revision", &pair.mod_revision.to_string()))
@@ -152,7 +200,7 @@ pub(crate) async fn ask_to_delete(visit: &Visit) -> Result<Markup> {
 
 pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
     let delete = DeleteRangeRequest { key: visit.key()?, ..Default::default() };
-    if write(visit, Request::RequestDeleteRange(delete)).await? {
+    if write(visit, "delete", Request::RequestDeleteRange(delete)).await? {
         return Ok(done(visit, "history", "deleted"));
     }
     let again = ask_to_delete(visit).await?;
@@ -162,7 +210,7 @@ pub(crate) async fn delete(visit: &Visit) -> Result<Reply> {
 }
 
 /// False if the key has changed.
-async fn write(visit: &Visit, request: Request) -> Result<bool> {
+async fn write(visit: &Visit, action: &str, request: Request) -> Result<bool> {
     let guard = Compare {
         key: visit.key()?,
         target: CompareTarget::Mod.into(),
@@ -174,7 +222,16 @@ async fn write(visit: &Visit, request: Request) -> Result<bool> {
         success: vec![RequestOp { request: Some(request) }],
         failure: Vec::new(),
     };
-    Ok(visit.client()?.txn(txn).await?.succeeded)
+    let (key, response) = (escape(&visit.key()?), visit.client()?.txn(txn).await);
+    let details = match &response {
+        Ok(response) if response.succeeded => {
+            json!({ "key": key, "revision": response.header.unwrap_or_default().revision })
+        }
+        Ok(_) => json!({ "key": key, "error": "the key has changed meanwhile" }),
+        Err(error) => json!({ "key": key, "error": error.to_string() }),
+    };
+    visit.visitor.log(action, &details);
+    Ok(response?.succeeded)
 }
 
 async fn current(visit: &Visit) -> Result<Option<KeyValue>> {
@@ -187,8 +244,7 @@ async fn existing(visit: &Visit) -> Result<KeyValue> {
 }
 
 fn shown(visit: &Visit, pair: &KeyValue) -> Markup {
-    let text = decode(&pair.key, &pair.value, visit.secrets()).text;
-    html! { section.card { h2 { "Current value" } pre.value { code { (cut(&text, CURRENT_BYTES_MAX)) } } } }
+    html! { section.card { h2 { "Current value" } (viewer(&decode(&pair.key, &pair.value, visit.secrets()))) } }
 }
 
 fn done(visit: &Visit, page: &str, what: &str) -> Reply {

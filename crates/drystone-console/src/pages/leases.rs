@@ -30,7 +30,9 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let (client, start) = (visit.client()?, visit.number("start")?.unwrap_or(i64::MIN));
     let mut all = client.lease_leases(LeaseLeasesRequest {}).await?.leases;
     let title = format!("Leases: {}", count(all.len()));
-    all.retain(|lease| lease.id >= start);
+    all.retain(|lease| {
+        lease.id >= start && (!visit.has("id") || format!("{:x}", lease.id) == visit.text("id"))
+    });
     all.sort_unstable_by_key(|lease| lease.id);
     let next = all.get(LEASES_MAX).map(|lease| lease.id.to_string());
     let leases =
@@ -39,9 +41,11 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let names = stream::iter(BTreeSet::from_iter(names.concat())).take(LOCKS_MAX);
     let locks: Vec<_> =
         names.map(|name| lock(visit, name)).buffered(CALLS_MAX).try_collect().await?;
+    let empty = if visit.has("id") { "That lease has ended." } else { "There are no leases." };
     let content = html! {
+        @if visit.has("id") { .actions { span { "Only the lease " strong.key { (visit.text("id")) } } a.button href="./leases" { "Show all" } } }
         (table("Locks and elections", &["Name", "Held by lease", "Waiting, in order"], "No lease on this page holds or waits for a lock.", html! { @for row in locks { (row) } }))
-        (table(&title, &["ID", "#Time left", "#Granted", "Keys"], "There are no leases.", html! { @for row in leases { (row) } }))
+        (table(&title, &["ID", "#Time left", "#Granted", "Keys"], empty, html! { @for row in leases { (row) } }))
         @if let Some(next) = next { .actions { a.button rel="next" href=(visit.with(&[("start", &next)])) { "Next leases" } } }
     };
     Ok(live(visit, REFRESH_MS, content))

@@ -1,18 +1,43 @@
 //! Who is loading it?
 
-use crate::parts::{count, facts, key, notice, table};
-use crate::visit::Visit;
+use crate::parts::{age, count, facts, key, notice, shortened, table, tabs};
+use crate::visit::{Visit, link};
 use drystone_go::format_bytes;
-use drystone_inspect::{Grouping, Load, Measure, Result};
+use drystone_inspect::text::escape;
+use drystone_inspect::{Grouping, Load, Measure, Recent, Result, Scope};
 use maud::{Markup, html};
+use std::time::Duration;
 
 const ROWS_MAX: usize = 8;
-const TABLES: [(&str, &str, Grouping); 5] = [
-    ("Clients", "User and host", Grouping::Client),
-    ("Connections", "User and address", Grouping::Connection),
-    ("Methods", "Method", Grouping::Method),
-    ("Prefixes", "Prefix", Grouping::Prefix(2)),
-    ("Hottest keys", "Key", Grouping::Key),
+const SLOW_CALLS_MAX: usize = 20;
+/// The value of the parameter, and its seconds.
+const WINDOWS: [(&str, u64); 5] = [("1s", 1), ("10s", 10), ("30s", 30), ("1m", 60), ("5m", 300)];
+const DEFAULT_WINDOW: (&str, u64) = WINDOWS[2];
+
+struct Table {
+    title: &'static str,
+    column: &'static str,
+    grouping: Grouping,
+    /// The parameter that narrows the page to one of its rows.
+    param: &'static str,
+}
+
+const TABLES: [Table; 5] = [
+    Table {
+        title: "Clients",
+        column: "User and host",
+        grouping: Grouping::Client,
+        param: "client",
+    },
+    Table {
+        title: "Connections",
+        column: "User and address",
+        grouping: Grouping::Connection,
+        param: "connection",
+    },
+    Table { title: "Methods", column: "Method", grouping: Grouping::Method, param: "method" },
+    Table { title: "Prefixes", column: "Prefix", grouping: Grouping::Prefix(2), param: "prefix" },
+    Table { title: "Hottest keys", column: "Key", grouping: Grouping::Key, param: "key" },
 ];
 
 pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
@@ -21,27 +46,53 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
         .iter()
         .find(|(name, _)| *name == visit.text("sort"))
         .unwrap_or(&Measure::NAMED[0]);
-    if visit.has("live") {
-        return Ok(content(&cluster.load().await?, measure));
+    let (window, seconds) = WINDOWS
+        .into_iter()
+        .find(|(name, _)| *name == visit.text("window"))
+        .unwrap_or(DEFAULT_WINDOW);
+    let scopes = Vec::from_iter(TABLES.iter().filter(|table| visit.has(table.param)));
+    if visit.is_part() {
+        let members = cluster.members().await?;
+        let (measured, recent) = tokio::join!(cluster.load(), Recent::of(&members));
+        let mut kept = visit.session.load.lock();
+        kept.add(measured?);
+        let (mut load, seconds) = kept.mean(Duration::from_secs(seconds));
+        for table in scopes {
+            load.narrow_to(&Scope {
+                grouping: table.grouping,
+                name: visit.text(table.param).to_owned(),
+            });
+        }
+        return Ok(
+            html! { (content(visit, &load, measure, seconds)) @if let Ok(recent) = recent { (slow_calls(&recent)) } },
+        );
     }
     Ok(html! {
-        nav.tabs aria-label="Order" {
-            @for (name, _) in Measure::NAMED {
-                a href=(visit.with(&[("sort", name)])) aria-current=[(*name == sort).then_some("page")] { "By " (name) }
+        .bar {
+            (tabs(visit, "Order", "sort", sort, Measure::NAMED.iter().map(|(name, _)| (*name, format!("By {name}")))))
+            (tabs(visit, "Window", "window", window, WINDOWS.map(|(name, _)| (name, name.to_owned()))))
+        }
+        @if !scopes.is_empty() {
+            .actions {
+                @for Table { param, .. } in scopes { span { "Only the " (param) " " strong.key { (shortened(visit.text(param))) } } }
+                @if visit.has("key") { a.button href=(link("key", &[("key", visit.text("key"))])) { "Open the key" } }
+                @else if visit.has("prefix") { a.button href=(link("keys", &[("prefix", visit.text("prefix"))])) { "Open the keys" } }
+                a.button href=(visit.with(&TABLES.map(|table| (table.param, "")))) { "Show all" }
             }
         }
-        .stack data-live=(visit.with(&[("live", "1")])) data-pause="1000" data-at-once { p.card.empty { "Measuring for a second…" } }
+        // Without a pause, so that no second is missed.
+        .stack data-live=(visit.with(&[("live", "1")])) data-pause="0" data-at-once { p.card.empty { "Measuring for a second…" } }
     })
 }
 
-fn content(load: &Load, measure: Measure) -> Markup {
+fn content(visit: &Visit, load: &Load, measure: Measure, seconds: usize) -> Markup {
     let total = load.total();
     let [calls, bytes, _] = total.texts();
-    let rows = |grouping| {
+    let rows = |table: &Table| {
         html! {
-            @for (name, rate) in load.by(grouping, measure).into_iter().take(ROWS_MAX) {
+            @for (name, rate) in load.by(table.grouping, measure).into_iter().take(ROWS_MAX) {
                 tr {
-                    td.wide { span.key { (name) } progress value=(rate.share(&total, measure)) aria-label="share" {} }
+                    td.wide { a.key href=(visit.with(&[(table.param, &name)])) { (shortened(&name)) } progress value=(rate.share(&total, measure)) aria-label="share" {} }
                     @for text in rate.texts() { td.number { (text) } }
                 }
             }
@@ -50,7 +101,7 @@ fn content(load: &Load, measure: Measure) -> Markup {
     let streams = html! {
         @for (member, stream) in load.watch_streams.iter().take(ROWS_MAX) {
             tr {
-                td.wide { (key("keys", &stream.key, 0)) p.muted { (Load::client(&stream.user, &stream.address)) " on " (member) } }
+                td.wide { (key("keys", &stream.key, 0)) p.muted { (connection(&stream.user, &stream.address)) " on " (member_link(member)) } }
                 td.number { (count(stream.watchers)) }
                 td.number { (count(stream.lag_revisions)) }
                 td.number { (format_bytes(stream.queued_bytes)) }
@@ -59,12 +110,35 @@ fn content(load: &Load, measure: Measure) -> Markup {
     };
     html! {
         @for reason in &load.missing { (notice("warn", "A member is not included", reason)) }
-        (facts(&[("Calls a second", count(calls)), ("Bytes a second", bytes), ("Watchers", count(load.watchers))]))
+        (facts(&[("Calls a second", count(calls)), ("Bytes a second", bytes), ("Watchers", count(load.watchers)), ("Measured for", format!("{seconds} s"))]))
         .columns {
-            @for (title, name, grouping) in TABLES {
-                (table(title, &[name, "#Calls/s", "#Bytes/s", "#Time/s"], "No calls in this second.", rows(grouping)))
+            @for it in TABLES.iter().filter(|table| !visit.has(table.param)) {
+                (table(it.title, &[it.column, "#Calls/s", "#Bytes/s", "#Time/s"], "No calls in this window.", rows(it)))
             }
             (table("Watch streams", &["Slowest watcher", "#Watchers", "#Revisions behind", "#Queued"], "Nothing is watched.", streams))
         }
     }
+}
+
+fn connection(user: &str, address: &str) -> Markup {
+    let name = Load::client(user, address);
+    html! { a href=(link("load", &[("connection", &name)])) { (name) } }
+}
+
+fn member_link(name: &str) -> Markup {
+    html! { a href=(link("member", &[("name", name)])) { (name) } }
+}
+
+pub(super) fn slow_calls(recent: &Recent) -> Markup {
+    let rows = html! {
+        @for (member, call) in recent.slow_calls.iter().take(SLOW_CALLS_MAX) {
+            tr {
+                td.short { (age(call.time_ms)) }
+                td.number { (format!("{:.0} ms", 1e3 * call.seconds)) }
+                td.short { (escape(call.method.as_bytes())) " " span.muted { (call.code) } }
+                td.wide { @if !call.key.is_empty() { (key("keys", &call.key, 0)) } p.muted { (connection(&call.user, &call.address)) " on " (member_link(member)) } }
+            }
+        }
+    };
+    html! { #slow { (table("Slow calls", &["When", "#Took", "Method", "Key and client"], "No call was slow.", rows)) } }
 }

@@ -1,19 +1,23 @@
 //! Is it healthy?
 
-use crate::health::Health;
+use super::{reverts, status};
+use crate::health::{Health, Presence};
 use crate::parts::{count, facts, failure, live, notice, table};
-use crate::visit::Visit;
+use crate::visit::{Visit, link};
+use crate::{charts, problems};
 use drystone_go::format_bytes;
 use drystone_inspect::{Member, Result};
 use drystone_types::KeyRange;
 use maud::{Markup, html};
 
-const REFRESH_MS: u32 = 2_000;
+pub(super) const REFRESH_MS: u32 = 2_000;
 
 pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let Ok(cluster) = visit.inspector().cluster() else { return snapshot(visit).await };
     let content = match Health::of(cluster).await {
-        Ok(health) => content(visit, &health),
+        Ok(health) => {
+            content(visit, &health, &reverts::recent_times_ms(visit, health.cluster_id()).await)
+        }
         Err(error) => failure(&error),
     };
     Ok(live(visit, REFRESH_MS, content))
@@ -28,19 +32,20 @@ async fn snapshot(visit: &Visit) -> Result<Markup> {
     })
 }
 
-fn content(visit: &Visit, health: &Health) -> Markup {
-    let mut charts = visit.session.charts.lock();
-    charts.add(&health.metrics);
-    let problems = health.problems(&charts.sync_ms);
+fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
+    visit.session.counters.lock().add(&health.metrics);
+    status::keep(visit, health);
+    let counters = visit.session.counters.lock();
+    let problems = problems::of_cluster(health, &counters.sync_ms);
     let titles =
         ["Name", "Role", "Program", "ID", "#Lag in entries", "#In use", "#On disk", "#Quota used"];
     html! {
-        @for problem in &problems { (notice(if problem.is_severe { "bad" } else { "warn" }, &problem.what, &problem.advice)) }
+        @for problem in &problems { (problem) }
         @if problems.is_empty() { (notice("good", "The cluster is healthy", "All members answer and follow the leader, and there is no alarm.")) }
         (summary(health))
-        @if health.metrics.is_empty() {
-            p.muted { "There are no charts: no member serves /metrics at its client URL." }
-        } @else { (charts.render()) }
+        @if let Some(recent) = &health.recent { (charts::of_recent(recent, reverts_ms)) }
+        @else if health.metrics.is_empty() { p.muted { "There are no charts: no member serves /metrics at its client URL." } }
+        @else { (charts::of_counters(&counters)) }
         (table("Members", &titles, "", html! { @for member in &health.members { (row(health, member)) } }))
     }
 }
@@ -76,25 +81,33 @@ fn summary(health: &Health) -> Markup {
     ])
 }
 
+pub(super) fn role(health: &Health, member: &Member) -> Markup {
+    html! {
+        @if health.presence(member) == Presence::Down { span.tag.bad { "down" } }
+        @else if health.leader().is_some_and(|leader| leader.id == member.id) { span.tag.good { "leader" } }
+        @else if member.reached.is_err() { span.tag { "no status" } }
+        @else if member.is_learner { span.tag { "learner" } }
+        @else { span.tag { "follower" } }
+    }
+}
+
+pub(super) fn program(health: &Health, member: &Member) -> Markup {
+    html! {
+        @match (health.is_drystone(member.id), &member.reached) {
+            (Some(true), _) => { "Drystone " (health.migration.get(&member.id).map_or("", |it| &it.version)) }
+            (kind, Ok(reached)) => { @if kind.is_some() { "etcd " } (reached.status.version) }
+            _ => {}
+        }
+    }
+}
+
 fn row(health: &Health, member: &Member) -> Markup {
-    let is_leader = health.leader().is_some_and(|leader| leader.id == member.id);
     let status = member.reached.as_ref().ok().map(|reached| &reached.status);
     html! {
         tr {
-            td { strong { (member.name) } }
-            td {
-                @if status.is_none() { span.tag.bad { "no status" } }
-                @else if is_leader { span.tag.good { "leader" } }
-                @else if member.is_learner { span.tag { "learner" } }
-                @else { span.tag { "follower" } }
-            }
-            td.short {
-                @match (health.is_drystone(member.id), status) {
-                    (Some(true), _) => { "Drystone " (health.migration.get(&member.id).map_or("", |it| &it.version)) }
-                    (kind, Some(status)) => { @if kind.is_some() { "etcd " } (status.version) }
-                    _ => {}
-                }
-            }
+            td { a href=(link("member", &[("id", &format!("{:x}", member.id))])) { strong { (member.name) } } }
+            td { (role(health, member)) }
+            td.short { (program(health, member)) }
             td.short { code { (format!("{:x}", member.id)) } }
             @if let Some(status) = status {
                 td.number { (count(health.lag(status))) }

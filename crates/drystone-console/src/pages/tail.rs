@@ -3,7 +3,7 @@
 use crate::parts::{count, key, staleness, time};
 use crate::visit::Visit;
 use drystone_api::mvccpb::KeyValue;
-use drystone_inspect::{Result, Times};
+use drystone_inspect::{Result, by_whom};
 use maud::{Markup, html};
 use std::collections::VecDeque;
 
@@ -51,7 +51,7 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
         Ok(())
     });
     events.await?;
-    let times = if rows.is_empty() { Times::default() } else { inspector.times().await };
+    let authors = inspector.authors(rows.iter().map(|row| row.revision).collect()).await;
     let between = |from: i64, to: i64| {
         visit.with_selection("changes", &[("from", &from.to_string()), ("to", &to.to_string())])
     };
@@ -63,7 +63,7 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
                 li {
                     a href=(between(row.revision - 1, row.revision)) { "revision " (row.revision) }
                     div { @for key in &row.first_keys { (key) } @if row.keys > KEYS_MAX { p.muted { "and " (count(row.keys - KEYS_MAX)) " more" } } }
-                    span.muted { (time(times.of(row.revision))) }
+                    span.muted { @if let Some(author) = authors.get(&row.revision) { span.author { (by_whom(author)) } " " (time(author.time_ms)) } }
                 }
             }
             @if let Some(asked) = asked.filter(|asked| *asked < left_out) {

@@ -2,6 +2,7 @@
 
 mod changes;
 mod du;
+mod recording;
 mod records;
 mod revert;
 mod top;
@@ -16,8 +17,10 @@ pub(crate) use top::top;
 #[cfg(feature = "console")]
 pub(crate) use ui::ui;
 
+use std::time::Duration;
+
 use bytes::Bytes;
-use drystone_inspect::{Backup, Inspector, KeySelection, Point, Progress};
+use drystone_inspect::{Backup, Inspector, KeySelection, Point, Progress, View};
 
 use crate::context::{Context, Limit};
 use crate::exit::Failure;
@@ -50,6 +53,9 @@ async fn open(context: &mut Context<'_>) -> Result<(Inspector, Waiter, Records),
             progress,
         ),
     };
+    // Without a quorum, one member's state is better than none. A revert asks for a quorum itself.
+    let wait = Some(context.flags.duration("command-timeout")).filter(|wait| !wait.is_zero());
+    let inspector = inspector.with_quorum_wait(wait.unwrap_or(Duration::MAX));
     let records = Records::new(settings.printer, waiter.line.clone());
     Ok((inspector, waiter, records))
 }
@@ -82,19 +88,41 @@ fn required_point(context: &Context<'_>, flag: &str) -> Result<Point, Failure> {
     point(context, flag)?.ok_or_else(|| Failure::arguments(message))
 }
 
-/// The prefix in the arguments, and `--match`.
+/// The prefix in the arguments, and the flags that narrow it.
 fn selection(context: &Context<'_>) -> Result<KeySelection, Failure> {
     let prefix = match context.args() {
         [] => Vec::new(),
         [prefix] => prefix.clone(),
         _ => return Err(Failure::arguments("give one prefix, and quote patterns for --match")),
     };
-    let patterns: Vec<_> = context.flags.list("match").iter().cloned().map(Bytes::from).collect();
-    // An empty variable in a script must not select everything.
-    if patterns.is_empty() && context.flags.changed("match") {
-        return Err(Failure::arguments("--match is empty"));
+    let selection = KeySelection::new(prefix, repeated(context, "match")?)
+        .with_keys(repeated(context, "only")?)
+        .without_keys(repeated(context, "except")?);
+    if !context.flags.changed("namespace") {
+        return Ok(selection);
     }
-    Ok(KeySelection::new(prefix, patterns))
+    match context.flags.text("namespace") {
+        name if name.is_empty() || name.contains(['/', '*', ',', ' ']) => {
+            Err(Failure::arguments("--namespace takes the name of one namespace"))
+        }
+        name => Ok(selection.in_namespace(name.to_owned().into())),
+    }
+}
+
+fn repeated(context: &Context<'_>, flag: &str) -> Result<Vec<Bytes>, Failure> {
+    let values = context.flags.repeated(flag);
+    // An empty variable in a script must not select everything.
+    if values.iter().any(Vec::is_empty) {
+        return Err(Failure::arguments(format!("--{flag} is empty")));
+    }
+    Ok(values.iter().cloned().map(Bytes::from).collect())
+}
+
+/// Says why a view may not be the state that was meant.
+fn warn_of(context: &mut Context<'_>, view: &View) {
+    if let Some(warning) = view.warning() {
+        context.err(format!("Warning: {warning}"));
+    }
 }
 
 fn keys(count: u64) -> String {

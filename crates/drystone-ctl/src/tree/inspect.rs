@@ -3,8 +3,31 @@
 use super::{GLOBAL, leaf};
 use crate::cli::{Action, Command, Flag, Kind};
 
-pub(crate) const MATCH: Flag =
-    Flag::new("match", Kind::List, "", "only keys that match one of these patterns; * is any text");
+const MATCH: Flag = Flag::new(
+    "match",
+    Kind::Repeated,
+    "",
+    "only keys that match this pattern; * is any text. Repeat it for several",
+);
+const ONLY: Flag = Flag::new(
+    "only",
+    Kind::Repeated,
+    "",
+    "only this key, in which * is no wildcard. Repeat it for several",
+);
+const EXCEPT: Flag =
+    Flag::new("except", Kind::Repeated, "", "leave this key out. Repeat it for several");
+const NAMESPACE: Flag =
+    Flag::text("namespace", "", "only this namespace of Kubernetes and its objects").short('n');
+/// The flags that select keys below the prefix.
+pub(crate) const SELECTION: [Flag; 4] = [MATCH, ONLY, EXCEPT, NAMESPACE];
+/// `get` and `del` need it, so people type it here too.
+const PREFIX: Flag = Flag::bool("prefix", "has no effect: the argument is always a prefix");
+const RECORD_DIR: Flag = Flag::text(
+    "record-dir",
+    "",
+    "directory for the records of reverts; by default ~/.local/state/drystone/reverts",
+);
 const SECRETS: Flag = Flag::bool("show-secrets", "do not hide passwords, private keys and Secrets");
 const SNAPSHOT: Flag =
     Flag::text("snapshot", "", "read this file or backup:POINT instead of a cluster");
@@ -30,7 +53,12 @@ pub(super) const TOP: Command = leaf(
     "",
     "Show the load by client, method and key, and watchers that lag",
     &[
-        Flag::bool("once", "measure for one second, and end"),
+        Flag::bool("once", "measure for one window, and end"),
+        Flag::duration(
+            "window",
+            "1s",
+            "time over which the load is averaged, up to 5m; 30s on a full screen",
+        ),
         Flag::text("sort-by", "share", "calls, bytes, time, or share (of calls or bytes)")
             .values(&["share", "calls", "bytes", "time"]),
         Flag::new("limit", Kind::Uint, "5", "rows of each table, 0 for all"),
@@ -45,6 +73,7 @@ pub(super) const DU: Command = with_backup(leaf(
     "Show the space of keys and their history by prefix",
     &[
         MATCH,
+        PREFIX,
         Flag::new(
             "limit",
             Kind::Uint,
@@ -60,8 +89,9 @@ pub(super) const DU: Command = with_backup(leaf(
 pub(super) const HISTORY: Command = with_backup(leaf(
     "history",
     "<key>",
-    "Show the kept versions of a key, and what each changed",
+    "Show the versions of a key: what each changed, who did it and when",
     &[
+        Flag::bool("prefix", "is refused: diff shows the changes below a prefix"),
         Flag::new("limit", Kind::Uint, "0", "only so many of the newest versions"),
         Flag::text("to", "now", "end at this revision, time, snapshot file or backup:POINT"),
         SECRETS,
@@ -78,6 +108,10 @@ pub(super) const DIFF: Command = with_backup(leaf(
         Flag::text("from", "", "a revision, a time such as 10m, a snapshot file, or backup:POINT"),
         Flag::text("to", "now", "the same for the later state"),
         MATCH,
+        ONLY,
+        EXCEPT,
+        NAMESPACE,
+        PREFIX,
         Flag::bool("keys-only", "leave out the differences of values"),
         SECRETS,
         SNAPSHOT,
@@ -92,12 +126,29 @@ pub(super) const REVERT: Command = with_backup(leaf(
     &[
         Flag::text("to", "", "a revision, a time such as 10m, a snapshot file, or backup:POINT"),
         MATCH,
+        ONLY,
+        EXCEPT,
+        NAMESPACE,
+        PREFIX,
+        Flag::bool("only-deleted", "only put back keys that are missing now"),
         Flag::text("unchanged-since", "", "skip keys that changed after this revision or time"),
         Flag::bool(
             "detach-leases",
             "put keys whose lease is gone without one; else they are skipped",
         ),
-        Flag::bool("undo", "take back the revert that printed this --to and --unchanged-since"),
+        Flag::bool("include-owned", "also write keys that a running program owns, such as locks"),
+        Flag::bool(
+            "include-unreadable",
+            "also write values that Kubernetes may no longer be able to read",
+        ),
+        Flag::bool(
+            "undo",
+            "take back the revert of --record, or that with this --to and --unchanged-since",
+        ),
+        Flag::text("record", "", "with --undo, the id that the revert printed"),
+        Flag::bool("list", "list the recorded reverts of the cluster"),
+        RECORD_DIR,
+        Flag::text("cluster-id", "", "refuse any cluster but this one"),
         Flag::bool("dry-run", "only show the plan"),
         Flag::bool("yes", "do not ask").short('y'),
     ],
@@ -112,7 +163,11 @@ pub(crate) static UI: Command = Command {
         "",
         "Serve the web console, and print its address",
         &[
-            Flag::text("listen", "127.0.0.1:0", "address to listen on; all but loopback need TLS"),
+            Flag::text(
+                "listen",
+                "127.0.0.1:0",
+                "address to listen on; all but loopback need TLS or --public-url",
+            ),
             Flag::bool("write", "allow changes of keys"),
             Flag::text(
                 "listen-cert",
@@ -125,6 +180,28 @@ pub(crate) static UI: Command = Command {
                 "",
                 "with TLS, the name that browsers use; by default that in --listen",
             ),
+            Flag::text(
+                "listen-client-ca",
+                "",
+                "with TLS, admit visitors by certificates of this CA, without a login",
+            ),
+            Flag::text(
+                "public-url",
+                "",
+                "the address that browsers use, such as that of a reverse proxy",
+            ),
+            Flag::text("secret-file", "", "file with a secret that stays the same after a restart"),
+            Flag::text(
+                "user-header",
+                "",
+                "header in which a reverse proxy names the visitor, without a login",
+            ),
+            Flag::text(
+                "cluster-name",
+                "",
+                "name of the cluster at the top of each page; by default its id",
+            ),
+            RECORD_DIR,
             SNAPSHOT,
             BACKUP[0],
             BACKUP[1],

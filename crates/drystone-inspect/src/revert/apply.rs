@@ -1,12 +1,19 @@
 //! Writes the steps of a plan. A transaction that fails is halved, until the key is found that fails it.
+//!
+//! Each write is guarded by the revision that the plan saw, so it replaces nothing else, and repeating it
+//! is safe. [`Writer::put_alone`] is the exception, and says what it does instead.
 
 use super::plan::Plan;
+use super::record::{NOT_WRITTEN, RecordWriter, UNCONFIRMED};
 use super::step::{Action, Step};
 use crate::error::Result;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::response_op::Response;
-use drystone_api::etcdserverpb::{RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse};
-use drystone_client::{Code, Error as CallError, EtcdError};
+use drystone_api::etcdserverpb::{
+    PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse,
+};
+use drystone_api::mvccpb::KeyValue;
+use drystone_client::{Code, Error as CallError, ErrorKind, EtcdError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -78,97 +85,190 @@ impl Plan {
         report: &mut Report,
         unplanned: &mut (dyn FnMut(&Step, Outcome) + Send),
     ) -> Result<()> {
-        let header = self.cluster.header(self.selection.prefix(), false).await;
-        report.revision_before = header?.revision;
+        self.apply_recorded(None, report, unplanned).await
+    }
+
+    /// [`Plan::apply`] that writes each key to `record` first.
+    ///
+    /// # Errors
+    /// The same, and those of the record.
+    #[doc(hidden)]
+    pub async fn apply_recorded(
+        &self,
+        record: Option<&mut RecordWriter>,
+        report: &mut Report,
+        unplanned: &mut (dyn FnMut(&Step, Outcome) + Send),
+    ) -> Result<()> {
+        report.revision_before = self.cluster.header(&self.header.prefix, false).await?.revision;
+        let mut writer = Writer { plan: self, record, report, unplanned, has_lost_response: false };
         let (mut batch, mut bytes) = (Vec::new(), 0);
-        for step in self.steps()? {
+        for step in self.steps_with(Action::writes)? {
             let step = step?;
-            if !step.action.writes() {
-                continue;
-            }
-            let step_bytes = 2 * step.key.len() + step.value.len();
+            let values = [&step.current, &step.wanted].into_iter().flatten();
+            let step_bytes =
+                2 * step.key.len() + values.map(|pair| pair.value.len()).sum::<usize>();
             if batch.len() == BATCH_KEYS_MAX || bytes + step_bytes > BATCH_BYTES_MAX {
-                self.write(std::mem::take(&mut batch), report, unplanned).await?;
+                writer.write(std::mem::take(&mut batch)).await?;
                 bytes = 0;
             }
             batch.push(step);
             bytes += step_bytes;
         }
-        self.write(batch, report, unplanned).await
+        writer.write(batch).await
     }
+}
 
-    async fn write(
-        &self,
-        batch: Vec<Step>,
-        report: &mut Report,
-        unplanned: &mut (dyn FnMut(&Step, Outcome) + Send),
-    ) -> Result<()> {
-        // The last part is written next. Each has the outcome to report if it succeeds.
-        let mut parts = vec![(batch, None)];
-        while let Some((mut part, success)) = parts.pop().filter(|(part, _)| !part.is_empty()) {
-            let failure = match self.send(&part).await {
-                Ok(response) if response.succeeded || is_done(&part[0], &response) => {
-                    report.reverted += part.len() as u64;
-                    report.revision_after = response.revision();
-                    self.target.progress.set("keys reverted", report.reverted);
-                    success.into_iter().for_each(|outcome| unplanned(&part[0], outcome));
-                    continue;
+struct Writer<'a> {
+    plan: &'a Plan,
+    record: Option<&'a mut RecordWriter>,
+    report: &'a mut Report,
+    unplanned: &'a mut (dyn FnMut(&Step, Outcome) + Send),
+    /// Whether a transaction of this batch may have been applied without a response.
+    has_lost_response: bool,
+}
+
+/// What became of a transaction.
+enum Sent {
+    /// It has this revision.
+    Written(i64),
+    /// Its only key had the wanted state already, at this revision.
+    Found(i64),
+    Failed(Outcome),
+}
+
+impl Writer<'_> {
+    async fn write(&mut self, mut batch: Vec<Step>) -> Result<()> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        self.record.as_mut().map_or(Ok(()), |record| record.sending(&batch))?;
+        self.has_lost_response = false;
+        let mut revisions = vec![NOT_WRITTEN; batch.len()];
+        // Places in the batch. The last part is written next, and has an outcome to report if it succeeds.
+        let mut parts = vec![(Vec::from_iter(0..batch.len()), None)];
+        while let Some((mut part, success)) = parts.pop() {
+            let steps = Vec::from_iter(part.iter().map(|at| &batch[*at]));
+            let (recorded, revision) = match self.send(&steps).await? {
+                Sent::Written(revision) => (revision, revision),
+                // Unless a response was lost, somebody else has done it.
+                Sent::Found(revision) => {
+                    (if self.has_lost_response { UNCONFIRMED } else { NOT_WRITTEN }, revision)
                 }
-                Ok(_) => Outcome::Changed,
-                Err(error) if error.is(EtcdError::LeaseNotFound) => Outcome::LeaseEnded,
-                Err(error) if is_too_large(&error) => Outcome::TooLarge,
-                Err(error)
-                    if error.is(EtcdError::NoSpace)
-                        && part.iter().any(|step| step.action != Action::Delete) =>
-                {
-                    for step in part.extract_if(.., |step| step.action != Action::Delete) {
-                        report.not_reverted += 1;
-                        unplanned(&step, Outcome::NoSpace);
+                Sent::Failed(Outcome::NoSpace) => {
+                    for at in part.extract_if(.., |at| batch[*at].action != Action::Delete) {
+                        self.leave_out(&batch[at], Outcome::NoSpace);
                     }
                     parts.extend((!part.is_empty()).then_some((part, None)));
                     continue;
                 }
-                // A user who may write nothing need not try each key.
-                Err(error)
-                    if error.is(EtcdError::PermissionDenied)
-                        && (report.reverted > 0 || report.not_reverted < BATCH_KEYS_MAX as u64) =>
-                {
-                    Outcome::Denied
+                Sent::Failed(_) if part.len() > 1 => {
+                    parts.extend([(part.split_off(part.len() / 2), None), (part, None)]);
+                    continue;
                 }
-                Err(error) => return Err(error.into()),
+                Sent::Failed(Outcome::LeaseEnded)
+                    if self.plan.header.detach_leases && steps[0].lease() != 0 =>
+                {
+                    batch[part[0]].detach();
+                    parts.push((part, Some(Outcome::Detached)));
+                    continue;
+                }
+                Sent::Failed(outcome) => {
+                    self.leave_out(steps[0], outcome);
+                    continue;
+                }
             };
-            if part.len() > 1 {
-                parts.extend([(part.split_off(part.len() / 2), None), (part, None)]);
-            } else if failure == Outcome::LeaseEnded && self.detach_leases && part[0].lease != 0 {
-                (part[0].action, part[0].lease) = (Action::Detach, 0);
-                parts.push((part, Some(Outcome::Detached)));
-            } else {
-                report.not_reverted += 1;
-                unplanned(&part[0], failure);
-            }
+            part.iter().for_each(|at| revisions[*at] = recorded);
+            self.report.reverted += part.len() as u64;
+            self.report.revision_after = revision;
+            self.plan.target.progress.set("keys reverted", self.report.reverted);
+            success.into_iter().for_each(|outcome| (self.unplanned)(steps[0], outcome));
         }
-        Ok(())
+        self.record.as_mut().map_or(Ok(()), |record| record.settled(revisions))
     }
 
-    /// The guards make it safe to repeat a transaction whose response was lost.
-    async fn send(&self, steps: &[Step]) -> std::result::Result<TxnResponse, CallError> {
+    fn leave_out(&mut self, step: &Step, outcome: Outcome) {
+        self.report.not_reverted += 1;
+        self.plan.target.progress.set("keys left out", self.report.not_reverted);
+        (self.unplanned)(step, outcome);
+    }
+
+    async fn send(&mut self, steps: &[&Step]) -> Result<Sent> {
         let read = RangeRequest { key: steps[0].key.clone(), ..Default::default() };
         let read = RequestOp { request: Some(Request::RequestRange(read)) };
         let txn = TxnRequest {
-            compare: steps.iter().map(Step::guard).collect(),
-            success: steps.iter().map(Step::write).collect(),
+            compare: steps.iter().map(|step| step.guard()).collect(),
+            success: steps.iter().map(|step| step.write()).collect(),
             failure: if steps.len() == 1 { vec![read] } else { Vec::new() },
         };
+        let sent = match self.repeat(txn).await {
+            Ok(response) if response.succeeded => Ok(Sent::Written(response.revision())),
+            Ok(response) if is_done(steps[0], &response) => Ok(Sent::Found(response.revision())),
+            Ok(_) => Ok(Sent::Failed(Outcome::Changed)),
+            Err(error) if is_too_large(&error) && steps.len() == 1 => {
+                self.put_alone(steps[0]).await
+            }
+            Err(error) => Err(error),
+        };
+        let has_put = steps.iter().any(|step| step.action != Action::Delete);
+        match sent {
+            Err(error) if error.is(EtcdError::LeaseNotFound) => {
+                Ok(Sent::Failed(Outcome::LeaseEnded))
+            }
+            Err(error) if is_too_large(&error) => Ok(Sent::Failed(Outcome::TooLarge)),
+            Err(error) if error.is(EtcdError::NoSpace) && has_put => {
+                Ok(Sent::Failed(Outcome::NoSpace))
+            }
+            Err(error) if error.is(EtcdError::PermissionDenied) => {
+                Ok(Sent::Failed(Outcome::Denied))
+            }
+            sent => Ok(sent?),
+        }
+    }
+
+    async fn repeat(&mut self, txn: TxnRequest) -> std::result::Result<TxnResponse, CallError> {
         let began = Instant::now();
         loop {
-            match self.cluster.client.txn(txn.clone()).await {
+            match self.plan.cluster.client.txn(txn.clone()).await {
                 Err(error) if error.is_transient() && began.elapsed() < UNAVAILABLE_MAX => {
-                    self.target.progress.set("waiting for the cluster", 0);
+                    self.has_lost_response |= error.kind() != ErrorKind::Unavailable;
+                    self.plan.target.progress.set("waiting for the cluster", 0);
                     sleep(RETRY_PAUSE).await;
                 }
                 result => return result,
             }
         }
+    }
+
+    /// For a value that fits into a put, but not into a transaction with its guard. The key is read just before.
+    /// If somebody writes it in between, the put's response has that value, and it is put back.
+    async fn put_alone(&mut self, step: &Step) -> std::result::Result<Sent, CallError> {
+        let client = &self.plan.cluster.client;
+        let Some(put) = step.put() else { return Ok(Sent::Failed(Outcome::TooLarge)) };
+        let found =
+            client.range(RangeRequest { key: step.key.clone(), ..Default::default() }).await?;
+        if step.is_done(found.kvs.first()) {
+            return Ok(Sent::Found(found.revision()));
+        }
+        if found.kvs.first().map_or(0, |pair| pair.mod_revision) != step.mod_revision() {
+            return Ok(Sent::Failed(Outcome::Changed));
+        }
+        let response = client.put(PutRequest { prev_kv: true, ..put }).await?;
+        let revision = response.revision();
+        if response.prev_kv.as_ref().map_or(0, |pair| pair.mod_revision) == step.mod_revision() {
+            return Ok(Sent::Written(revision));
+        }
+        let ours = step.wanted.clone().map(|pair| KeyValue { mod_revision: revision, ..pair });
+        let back = Step { current: ours, wanted: response.prev_kv, ..step.clone() };
+        let txn = TxnRequest {
+            compare: vec![back.guard()],
+            success: vec![back.write()],
+            failure: Vec::new(),
+        };
+        match (client.txn(txn).await, back.put()) {
+            (Err(error), Some(put)) if is_too_large(&error) => drop(client.put(put).await?),
+            (sent, _) => drop(sent?),
+        }
+        Ok(Sent::Failed(Outcome::Changed))
     }
 }
 

@@ -2,14 +2,16 @@
 
 use crate::diff::Change;
 use crate::error::{Error, Result};
-use crate::index::{Index, IndexWriter};
+use crate::index::Index;
 use crate::inspector::Inspector;
 use crate::point::Point;
 use crate::view::View;
 use bytes::Bytes;
-use drystone_api::etcdserverpb::watch_create_request::FilterType;
-use drystone_types::{KeyRange, KeySelection, RangeEnd, Revision};
+use drystone_types::KeySelection;
 use std::collections::BTreeSet;
+
+/// The values of so many keys are in memory at a time.
+pub(super) const KEYS_PER_READ: usize = 32;
 
 pub(super) enum Newer {
     None,
@@ -21,7 +23,7 @@ pub(super) enum Newer {
         /// If some are compacted: the backup's state at the revision, or nothing.
         compacted: Option<Option<View>>,
     },
-    /// Those that are not as a revert to this state has left them.
+    /// Those that are not as a revert to this state has left them. An undo without a record guesses so.
     Unlike(View),
 }
 
@@ -38,17 +40,9 @@ impl Newer {
             (Err(error), _) => return Err(error),
         };
         let now = inspector.confirmed(selection.prefix()).await?;
-        let oldest = now.oldest_revision(selection.prefix()).await?;
-        let (mut deletions, kept) = (IndexWriter::new()?, revision.max(oldest) + 1..=now.revision);
-        let add = |pairs: Vec<_>| {
-            pairs.iter().try_for_each(|pair| deletions.add(pair, Revision { main: 0, sub: 0 }))
-        };
-        inspector
-            .cluster()?
-            .filtered_events(&selection.range(), kept, Some(FilterType::Noput), add)
-            .await?;
-        let compacted = (revision < oldest).then_some(view);
-        Ok((Self::Since { revision, deletions: deletions.finish()?, compacted }, now))
+        let deletions = inspector.cluster()?.deletions(selection, revision, now.revision).await?;
+        let compacted = (revision < now.oldest_revision(selection.prefix()).await?).then_some(view);
+        Ok((Self::Since { revision, deletions, compacted }, now))
     }
 
     pub(super) fn misses_deletions(&self) -> bool {
@@ -67,37 +61,29 @@ impl Newer {
             _ => BTreeSet::new(),
         };
         for Change { key, before: current, .. } in changes {
-            newer.extend(
-                current.iter().filter(|it| it.mod_revision > revision).map(|_| key.clone()),
-            );
-            deletions.versions(&KeyRange::key(key.clone()), 0, |_, _, _| {
-                Ok(newer.insert(key.clone()))
-            })?;
+            let is_written = current.as_ref().is_some_and(|pair| pair.mod_revision > revision);
+            if is_written || deletions.last_revision(key)? > 0 {
+                newer.insert(key.clone());
+            }
         }
         Ok(newer)
     }
 }
 
 /// The keys whose current state is not that in `view`, with its lease or detached from it.
-async fn unlike(view: &View, mut changes: &[Change]) -> Result<BTreeSet<Bytes>> {
-    let mut keys = BTreeSet::new();
-    while let (Some(first), Some(last)) = (changes.first(), changes.last()) {
-        let end = RangeEnd::Before([&last.key, &b"\0"[..]].concat().into());
-        let page =
-            view.page(KeyRange { start: first.key.clone(), end }, changes.len(), false).await?;
-        let read =
-            changes.partition_point(|it| page.next.as_ref().is_none_or(|next| it.key < next));
-        for Change { key, before: current, .. } in &changes[..read] {
-            let found = page.pairs.binary_search_by_key(&key, |pair| &pair.key);
-            let is_alike = match (current, found.ok().map(|at| &page.pairs[at])) {
+async fn unlike(view: &View, changes: &[Change]) -> Result<BTreeSet<Bytes>> {
+    let mut unlike = BTreeSet::new();
+    for changes in changes.chunks(KEYS_PER_READ) {
+        let keys = Vec::from_iter(changes.iter().map(|change| change.key.clone()));
+        for (change, then) in changes.iter().zip(view.get_all(&keys).await?) {
+            let is_alike = match (&change.before, then) {
                 (Some(now), Some(then)) => {
                     now.value == then.value && [0, then.lease].contains(&now.lease)
                 }
                 (now, then) => now.is_none() && then.is_none(),
             };
-            keys.extend((!is_alike).then(|| key.clone()));
+            unlike.extend((!is_alike).then(|| change.key.clone()));
         }
-        changes = &changes[read..];
     }
-    Ok(keys)
+    Ok(unlike)
 }

@@ -1,29 +1,38 @@
 //! Finds the steps of a revert, and keeps them with their values: a compaction does not stop it then.
 
-use super::newer::Newer;
+use super::newer::{KEYS_PER_READ, Newer};
+use super::readers::Readers;
+use super::record::Header;
+use super::records::{Records, record_id};
 use super::step::{Action, Circumstances, Step};
 use crate::cluster::Cluster;
 use crate::diff::{Change, Diff};
 use crate::error::{Error, Result};
+use crate::identity::Identity;
 use crate::inspector::Inspector;
 use crate::point::Point;
 use crate::temp_table::{TableWriter, TempTable};
+use crate::text::escape;
 use crate::view::View;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
+use drystone_api::mvccpb::KeyValue;
 use drystone_types::KeySelection;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use prost::Message as _;
 use redb::ReadableTable as _;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Leases that are asked for at the same time.
 const LEASE_CALLS_MAX: usize = 32;
+/// A plan that deletes so many keys needs a typed confirmation.
+const MANY_DELETIONS: u64 = 20;
 
 /// Keys are written in the order of their creation, which watchers have seen before: a namespace of
 /// Kubernetes precedes its objects.
 type Order = (i64, &'static [u8]);
-/// Action, modification revision, lease and value.
-type Row = (u8, i64, i64, &'static [u8]);
+/// The action, and the encoded current and wanted pairs.
+type Row = (u8, Option<&'static [u8]>, Option<&'static [u8]>);
 
 /// Settings of a revert.
 #[derive(Clone, Debug, Default)]
@@ -36,6 +45,18 @@ pub struct Options {
     /// Takes back the revert that these points describe, however far it got: keys that are as it left
     /// them get their state at `unchanged_since`.
     pub undo: bool,
+    /// Whether keys are written that a running program owns ([`Action::Owned`]).
+    pub include_owned: bool,
+    /// Whether values are written that may no longer be readable ([`Action::Unreadable`]).
+    pub include_unreadable: bool,
+    /// Whether only missing keys are put back, and all others are left as they are.
+    pub only_deleted: bool,
+    /// Any other cluster is refused.
+    #[doc(hidden)]
+    pub cluster: Option<Identity>,
+    /// Where an undo looks for the record of its revert.
+    #[doc(hidden)]
+    pub records: Records,
 }
 
 /// What a revert will do.
@@ -51,10 +72,112 @@ pub struct Plan {
     pub counts: BTreeMap<Action, u64>,
     /// What else the writes may cause.
     pub warnings: BTreeSet<&'static str>,
+    /// More warnings, which name resources.
+    #[doc(hidden)]
+    pub notes: BTreeSet<String>,
+    /// What its record begins with, without user and time.
+    #[doc(hidden)]
+    pub header: Header,
     pub(super) cluster: Cluster,
-    pub(super) selection: KeySelection,
-    pub(super) detach_leases: bool,
-    steps: TempTable<Order, Row>,
+    pub(super) steps: TempTable<Order, Row>,
+}
+
+/// Collects the steps of a plan.
+pub(super) struct PlanBuilder {
+    cluster: Cluster,
+    /// The same for all keys.
+    given: Circumstances,
+    readers: Readers,
+    may_write_unreadable: bool,
+    steps: TableWriter<Order, Row>,
+    counts: BTreeMap<Action, u64>,
+    pub(super) warnings: BTreeSet<&'static str>,
+}
+
+impl PlanBuilder {
+    pub(super) fn new(cluster: &Cluster, now: &View, options: &Options) -> Result<Self> {
+        Ok(Self {
+            cluster: cluster.clone(),
+            given: Circumstances {
+                may_detach: options.detach_leases,
+                may_write_owned: options.include_owned,
+                ..Circumstances::default()
+            },
+            readers: Readers::new(now.clone()),
+            // An undo must be able to bring back the only values with the current encryption key.
+            may_write_unreadable: options.include_unreadable || options.undo,
+            steps: TableWriter::new()?,
+            counts: BTreeMap::new(),
+            warnings: BTreeSet::new(),
+        })
+    }
+
+    /// Takes changes from the current state to the wanted one. Those of `newer` keys are not made.
+    pub(super) async fn add(
+        &mut self,
+        changes: Vec<Change>,
+        newer: &BTreeSet<Bytes>,
+    ) -> Result<()> {
+        let gone = gone_leases(&self.cluster, &changes).await?;
+        let mut rows = Vec::new();
+        for change in changes {
+            let mut given = Circumstances { is_newer: newer.contains(&change.key), ..self.given };
+            given.is_lease_gone =
+                change.after.as_ref().is_some_and(|wanted| gone.contains(&wanted.lease));
+            if let Some(wanted) = change.after.as_ref().filter(|_| !given.is_newer) {
+                given.is_unreadable =
+                    self.readers.is_unreadable(&change.key, &wanted.value).await?
+                        && !self.may_write_unreadable;
+            }
+            let Some(step) = Step::decide(change, given) else { continue };
+            *self.counts.entry(step.action).or_default() += 1;
+            self.warnings.extend(step.warnings());
+            let created = step
+                .wanted
+                .as_ref()
+                .or(step.current.as_ref())
+                .map_or(0, |pair| pair.create_revision);
+            let pairs =
+                [&step.current, &step.wanted].map(|pair| pair.as_ref().map(encode_without_key));
+            rows.push((created, step.key, step.action, pairs));
+        }
+        self.steps.insert(rows.iter().map(|(created, key, action, [current, wanted])| {
+            ((*created, &key[..]), (*action as u8, current.as_deref(), wanted.as_deref()))
+        }))
+    }
+
+    /// A key that is misspelt or a folder would be left out, or be written, against the user's will.
+    pub(super) fn note_unknown(&mut self, flag: &str, key: Option<&Bytes>) {
+        self.readers.notes.extend(key.map(|key| {
+            let key = escape(key);
+            format!("{flag} {key} has no effect: it is none of these keys. Give a whole key, not a folder.")
+        }));
+    }
+
+    pub(super) fn finish(
+        self,
+        target: View,
+        to: String,
+        revision: i64,
+        header: Header,
+    ) -> Result<Plan> {
+        let Self { cluster, counts, warnings, readers, steps, .. } = self;
+        Ok(Plan {
+            target,
+            to,
+            revision,
+            counts,
+            warnings,
+            notes: readers.notes,
+            header,
+            cluster,
+            steps: steps.finish()?,
+        })
+    }
+}
+
+fn encode_without_key(pair: &KeyValue) -> Vec<u8> {
+    KeyValue { key: Bytes::new(), ..pair.clone() }.encode_to_vec()
 }
 
 impl Plan {
@@ -68,16 +191,26 @@ impl Plan {
         to: &Point,
         options: &Options,
     ) -> Result<Self> {
-        let cluster = inspector.cluster()?.clone();
+        let cluster = inspector.cluster()?;
         if matches!(options.unchanged_since, Some(Point::File(_) | Point::Backup(_))) {
             return Err(Error::Invalid("--unchanged-since takes a revision or a time".into()));
+        }
+        let identity = cluster.identity(selection.prefix()).await?;
+        if let Some(meant) = options.cluster {
+            meant.check(identity, "this command")?;
+        }
+        if let (true, Some(Point::Revision(since))) = (options.undo, &options.unchanged_since) {
+            let id = record_id(identity, &selection, (&to.pinned(), *since), options);
+            if options.records.has(&id) {
+                return Self::undo(inspector, &id, selection.excluded(), options).await;
+            }
         }
         let mut target = inspector.view(to, &selection).await?;
         let to = target.pin(to);
         let (newer, now) = match (&options.unchanged_since, options.undo) {
             (None, true) => {
                 return Err(Error::Invalid(
-                    "--undo needs the --to and --unchanged-since that the revert printed".into(),
+                    "--undo needs the --record that the revert printed".into(),
                 ));
             }
             (None, false) => (Newer::None, inspector.confirmed(selection.prefix()).await?),
@@ -93,63 +226,67 @@ impl Plan {
             Newer::Since { revision, .. } => revision,
             Newer::Unlike(_) => target.revision,
         };
-        let (steps, mut counts, mut warnings) =
-            (TableWriter::<Order, Row>::new()?, BTreeMap::new(), BTreeSet::new());
-        let mut diff = Diff::new(now, target.clone(), selection.clone());
-        while let Some(changes) = diff.next_page().await? {
-            let gone = gone_leases(&cluster, &changes).await?;
-            let newer = newer.among(&changes).await?;
-            let mut rows = Vec::new();
-            for change @ Change { key, before: current, after: wanted } in &changes {
-                let given = Circumstances {
-                    is_newer: newer.contains(key),
-                    is_lease_gone: wanted.as_ref().is_some_and(|it| gone.contains(&it.lease)),
-                    may_detach: options.detach_leases,
-                };
-                let Some(step) = Step::decide(change, given) else { continue };
-                *counts.entry(step.action).or_default() += 1;
-                warnings.extend(step.warning(current.as_ref()));
-                rows.push((
-                    wanted.as_ref().or(current.as_ref()).map_or(0, |it| it.create_revision),
-                    step,
-                ));
-            }
-            steps.insert(rows.iter().map(|(created, it)| {
-                (
-                    (*created, &it.key[..]),
-                    (it.action as u8, it.mod_revision, it.lease, &it.value[..]),
-                )
-            }))?;
+        // An undo without a record has no record to continue either.
+        let recorded_since = if options.undo { -now.revision } else { revision };
+        let header = Header {
+            id: record_id(identity, &selection, (&to, recorded_since), options),
+            selection: describe(&selection),
+            target: target.name(),
+            ..Header::new(identity, selection.prefix(), &now, options)
+        };
+        let mut builder = PlanBuilder::new(cluster, &now, options)?;
+        for (flag, keys) in [("--only", selection.keys()), ("--except", selection.excluded())] {
+            let unknown = first_unknown(keys, selection.prefix(), [&now, &target]).await?;
+            builder.note_unknown(flag, unknown);
         }
-        if counts.is_empty()
+        let mut diff = Diff::new(now, target.clone(), selection.clone());
+        while let Some(mut changes) = diff.next_page().await? {
+            changes.retain(|change| !options.only_deleted || change.before.is_none());
+            let newer = newer.among(&changes).await?;
+            builder.add(changes, &newer).await?;
+        }
+        if builder.counts.is_empty()
             && options.unchanged_since.is_none()
             && !target.has_any(&selection).await?
         {
             return Err(Error::Invalid(format!(
-                "no key is selected, now or at {target}: a prefix has no wildcards, and a pattern must match the whole key"
+                "no key is selected, now or at {target}: {}",
+                Self::hint(&selection)
             )));
         }
-        if newer.misses_deletions() && counts.contains_key(&Action::Create) {
-            warnings.insert("The revision of --unchanged-since is compacted. A key that somebody deleted between it and the compaction is put again.");
+        if newer.misses_deletions() && builder.counts.contains_key(&Action::Create) {
+            builder.warnings.insert("The revision of --unchanged-since is compacted. A key that somebody deleted between it and the compaction is put again.");
         }
-        let (steps, detach_leases) = (steps.finish()?, options.detach_leases);
-        Ok(Self {
-            target,
-            to,
-            revision,
-            counts,
-            warnings,
-            cluster,
-            selection,
-            detach_leases,
-            steps,
-        })
+        if options.undo {
+            builder.warnings.insert("There is no record of that revert here. So this also takes back what others have changed in the same way since: check each key.");
+        }
+        builder.finish(target, to, revision, header)
+    }
+
+    /// Why a selection may have no key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hint(selection: &KeySelection) -> &'static str {
+        if selection.namespace().is_some() {
+            "check the name of the namespace, and give the API server's --etcd-prefix as the prefix"
+        } else if selection.patterns().iter().any(|pattern| pattern.contains(&b',')) {
+            "a comma is part of a pattern, so repeat --match for several"
+        } else {
+            "a prefix has no wildcards, and a pattern of --match must match the whole key"
+        }
     }
 
     /// The number of keys that will be written.
     #[must_use]
     pub fn writes(&self) -> u64 {
         self.counts.iter().filter(|(action, _)| action.writes()).map(|(_, count)| count).sum()
+    }
+
+    /// The number of keys that it deletes, if a person must type that to confirm the plan.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn many_deletions(&self) -> Option<u64> {
+        self.counts.get(&Action::Delete).copied().filter(|count| *count >= MANY_DELETIONS)
     }
 
     /// Such as `3 to create, 1 to delete`.
@@ -167,12 +304,83 @@ impl Plan {
     /// # Errors
     /// If the temporary file cannot be read.
     pub fn steps(&self) -> Result<impl Iterator<Item = Result<Step>> + Send> {
-        Ok(self.steps.rows.iter().map_err(Error::temporary)?.map(|row| {
-            let (order, row) = row.map_err(Error::temporary)?;
-            let ((_, key), (action, mod_revision, lease, value)) = (order.value(), row.value());
-            let [key, value] = [key, value].map(Bytes::copy_from_slice);
-            Ok(Step { key, action: Action::ALL[usize::from(action)], mod_revision, value, lease })
-        }))
+        self.steps_with(|_| true)
+    }
+
+    /// Those of [`Plan::steps`] that have a wanted action.
+    ///
+    /// # Errors
+    /// The same.
+    #[doc(hidden)]
+    pub fn steps_with(
+        &self,
+        is_wanted: impl Fn(Action) -> bool + Send,
+    ) -> Result<impl Iterator<Item = Result<Step>> + Send> {
+        let count: u64 = self
+            .counts
+            .iter()
+            .filter(|(action, _)| is_wanted(**action))
+            .map(|(_, count)| count)
+            .sum();
+        let rows = self.steps.rows.iter().map_err(Error::temporary)?;
+        let step = move |row: std::result::Result<
+            (redb::AccessGuard<'_, Order>, redb::AccessGuard<'_, Row>),
+            _,
+        >| {
+            let (order, row) = row.map_err(|error: redb::StorageError| Error::temporary(error))?;
+            let (action, current, wanted) = row.value();
+            let action = Action::ALL[usize::from(action)];
+            if !is_wanted(action) {
+                return Ok(None);
+            }
+            let pair = |bytes: Option<&[u8]>| {
+                bytes.map(KeyValue::decode).transpose().map_err(Error::temporary)
+            };
+            Ok(Some(Step {
+                key: Bytes::copy_from_slice(order.value().1),
+                action,
+                current: pair(current)?,
+                wanted: pair(wanted)?,
+            }))
+        };
+        Ok(rows
+            .map(step)
+            .filter_map(Result::transpose)
+            .take(usize::try_from(count).unwrap_or(usize::MAX)))
+    }
+}
+
+/// The first of some keys that has not the prefix, or that none of the views has.
+async fn first_unknown<'a>(
+    keys: &'a BTreeSet<Bytes>,
+    prefix: &[u8],
+    views: [&View; 2],
+) -> Result<Option<&'a Bytes>> {
+    if let Some(key) = keys.iter().find(|key| !key.starts_with(prefix)) {
+        return Ok(Some(key));
+    }
+    let mut unknown = Vec::from_iter(keys.iter().cloned());
+    for view in views {
+        let mut missing = Vec::new();
+        for some in unknown.chunks(KEYS_PER_READ) {
+            let pairs = some.iter().zip(view.get_all(some).await?);
+            missing.extend(pairs.filter(|(_, pair)| pair.is_none()).map(|(key, _)| key.clone()));
+        }
+        unknown = missing;
+    }
+    Ok(unknown.first().and_then(|key| keys.get(key)))
+}
+
+/// For a list of reverts.
+fn describe(selection: &KeySelection) -> String {
+    let named =
+        Vec::from_iter(selection.patterns().iter().chain(selection.keys()).map(|it| escape(it)));
+    match (selection.namespace(), &named[..]) {
+        (Some(name), _) => format!("namespace {}", escape(name)),
+        (None, []) if selection.prefix().is_empty() => "all keys".to_owned(),
+        (None, []) => escape(selection.prefix()),
+        (None, [one]) => one.clone(),
+        (None, [first, others @ ..]) => format!("{first} and {} more", others.len()),
     }
 }
 

@@ -1,9 +1,10 @@
-//! `revert` on a simulated cluster: random histories, other writers, interruptions and faults.
+//! `revert` on a simulated cluster: random histories, other writers, interruptions and faults, and then its undo.
 //! `DRYSTONE_REVERT_SEEDS` sets the number of seeds.
 
 use drystone_client::etcdserverpb::LeaseGrantRequest;
+use drystone_client::mvccpb::KeyValue;
 use drystone_client::{Keys, Kv};
-use drystone_inspect::revert::{Options, Plan, Report};
+use drystone_inspect::revert::{Options, Plan, Records, Report};
 use drystone_inspect::{Inspector, KeySelection, Point};
 use drystone_testing::Simulation;
 use rand::{Rng as _, SeedableRng as _, rngs::SmallRng};
@@ -60,7 +61,8 @@ async fn run(sim: Simulation, seed: u64) -> (usize, usize) {
     let to = revisions[random.random_range(0..12)];
     let inspector = Inspector::of_cluster(sim.host().client(), None, Default::default());
     let (selection, point) = (KeySelection::new("/a/", vec!["*/x".into()]), Point::Revision(to));
-    let mut options = Options::default();
+    let (mut options, dir) = (Options::default(), tempfile::tempdir().unwrap());
+    (options.include_owned, options.records) = (true, Records::new(vec![dir.path().into()]));
     let mut plan = Plan::new(&inspector, selection.clone(), &point, &options).await.unwrap();
     let planned = plan.revision;
     options.unchanged_since = Some(Point::Revision(planned));
@@ -68,10 +70,7 @@ async fn run(sim: Simulation, seed: u64) -> (usize, usize) {
         [8_000, 300].map(|ms| Duration::from_millis(random.random_range(1..ms)));
     let revert = async {
         sleep(asked).await;
-        while !matches!(
-            timeout(patience, plan.apply(&mut Report::default(), &mut |_, _| {})).await,
-            Ok(Ok(()))
-        ) {
+        while !matches!(timeout(patience, apply(&plan, &options)).await, Ok(Ok(()))) {
             patience *= 8;
             plan = Plan::new(&inspector, selection.clone(), &point, &options).await.unwrap_or(plan);
         }
@@ -89,18 +88,50 @@ async fn run(sim: Simulation, seed: u64) -> (usize, usize) {
     };
     tokio::join!(revert, others, sim.inject_random_faults(Duration::from_secs(10)));
     sleep(Duration::from_secs(25)).await;
-    check(&inspector, &kv, to, planned).await
+    let counts = check(&inspector, &kv, to, planned).await;
+    let written_by_others = keys_of_others(&inspector, planned).await;
+    let (at_plan, (before_undo, _)) = (state(&kv, planned).await.0, state(&kv, 0).await);
+    let undo = Plan::undo(&inspector, &plan.header.id, &BTreeSet::new(), &options).await.unwrap();
+    apply(&undo, &options).await.unwrap();
+    let (end, _) = state(&kv, 0).await;
+    for key in (0..KEYS).map(|n| key(n).into_bytes()) {
+        let is_left = written_by_others.contains(&key) && end.get(&key) == before_undo.get(&key);
+        assert!(end.get(&key) == at_plan.get(&key) || is_left, "undo of {}", key.escape_ascii());
+    }
+    counts
 }
 
-async fn check(inspector: &Inspector, kv: &Kv, to: i64, planned: i64) -> (usize, usize) {
-    let ((wanted, _), (at_plan, _), (end, last)) =
-        (state(kv, to).await, state(kv, planned).await, state(kv, 0).await);
+async fn apply(plan: &Plan, options: &Options) -> drystone_inspect::Result<()> {
+    let mut record = options.records.begin(plan, "test").unwrap();
+    plan.apply_recorded(Some(&mut record), &mut Report::default(), &mut |_, _| {}).await
+}
+
+/// The events after a revision.
+async fn events_after(inspector: &Inspector, revision: i64) -> Vec<KeyValue> {
     let (mut events, all) = (Vec::new(), KeySelection::default().range());
-    let read = inspector.cluster().unwrap().events(&all, planned + 1..=last, |pairs| {
+    let last = inspector.now(b"").await.unwrap().revision;
+    let read = inspector.cluster().unwrap().events(&all, revision + 1..=last, |pairs| {
         events.extend(pairs);
         Ok(())
     });
     read.await.unwrap();
+    events
+}
+
+async fn keys_of_others(inspector: &Inspector, after: i64) -> BTreeSet<Vec<u8>> {
+    let events = events_after(inspector, after).await;
+    let revisions = events.chunk_by(|a, b| a.mod_revision == b.mod_revision);
+    revisions
+        .filter(|pairs| pairs[0].key == MARKER)
+        .flatten()
+        .map(|pair| pair.key.to_vec())
+        .collect()
+}
+
+async fn check(inspector: &Inspector, kv: &Kv, to: i64, planned: i64) -> (usize, usize) {
+    let ((wanted, _), (at_plan, _), (end, _)) =
+        (state(kv, to).await, state(kv, planned).await, state(kv, 0).await);
+    let events = events_after(inspector, planned).await;
     let (mut of_others, mut reverted) = (BTreeSet::new(), 0);
     for revision in events.chunk_by(|a, b| a.mod_revision == b.mod_revision) {
         for pair in revision {

@@ -79,6 +79,7 @@ fn the_commands_of_the_page_on_backups_work() {
         let path = format!("{}:{}", at("bin").display(), std::env::var("PATH").unwrap());
         let mut shell = Command::new("sh");
         shell.args(["-e", "-c", &commands]).env("PATH", path).env("HERE", folder.path());
+        shell.env("XDG_STATE_HOME", folder.path());
         let output = shell.output().unwrap();
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
         (output.status.success(), format!("{commands}\n{errors}"))

@@ -1,5 +1,6 @@
-//! `ctl top`, `du`, `history`, `diff` and `revert` against real servers.
+//! `ctl top`, `du`, `history`, `diff`, `revert` and the audit trail against real servers.
 
+mod audit;
 mod revert;
 mod top;
 
@@ -55,6 +56,7 @@ impl Site {
             .current_dir(&self.dir);
         shell
             .env("PATH", path)
+            .env("XDG_STATE_HOME", self.dir.path())
             .env("ETCDCTL_ENDPOINTS", &self.cluster.endpoints()[0])
             .env("ETCDCTL_COMMAND_TIMEOUT", "60s");
         shell
@@ -262,4 +264,27 @@ async fn a_member_that_hangs_is_avoided_and_a_proxy_is_not_compared_with_a_file(
          --advertise-client-url {proxy} > log 2>&1 & trap \"kill $!\" EXIT; ETCDCTL_ENDPOINTS={proxy}"
     );
     site.fails(&format!("{start}; ctl revert '' --to s.db --yes"), 128, "may hide a namespace");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn without_a_quorum_one_member_answers_with_a_warning() {
+    let cluster = Cluster::start(&drystone(), &Launch::of(2)).await.unwrap();
+    let mut site = Site { kv: cluster.client().kv(), cluster, dir: tempfile::tempdir().unwrap() };
+    site.run("ctl put /a 1; ctl put /a 2");
+    site.cluster.member_mut(1).stop(Stop::Kill).await.unwrap();
+    for command in ["du", "history /a", "diff --from 2"] {
+        let output = site.run(&format!("ETCDCTL_COMMAND_TIMEOUT=3s ctl {command} 2>&1"));
+        assert!(output.contains("/a") || output.contains("+2"), "{output}");
+        assert!(output.contains("No quorum confirmed"), "{output}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_selection_without_keys_is_not_taken_for_no_difference() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run("ctl put /a/k 1; ctl put /a/k 2");
+    for selection in ["'/a/*'", "/ --match a", "/ --match /a/k,/b", "--namespace a"] {
+        site.fails(&format!("ctl diff {selection} --from 2"), 0, "No key is selected");
+    }
+    assert_eq!(site.run("ctl diff --prefix /a/ --from 2 --keys-only"), "changed /a/k\n");
 }

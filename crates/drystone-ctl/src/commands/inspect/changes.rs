@@ -3,10 +3,18 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use drystone_inspect::{Change, Diff, History, KeySelection, Secrets, Times, format_time};
+use drystone_inspect::revert::Plan;
+use drystone_inspect::text::shell_word;
+use drystone_inspect::{
+    Authorship, Change, Diff, DiffAuthors, History, Inspector, KeySelection, Secrets, View,
+    by_whom, format_time,
+};
+
+use serde_json::Value;
 
 use super::records::Field;
-use super::{limit, open, required_point, selection};
+use super::waiter::Waiter;
+use super::{limit, open, required_point, selection, warn_of};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
@@ -15,43 +23,100 @@ pub(crate) async fn history(context: &mut Context<'_>) -> Result<Exit, Failure> 
         [key] if !key.is_empty() => Bytes::from(key.clone()),
         _ => return Err(Failure::arguments("history needs one key")),
     };
+    let of_prefix = format!(
+        "`drystone ctl diff {} --from 1h` shows the changes below a prefix",
+        shell_word(&key)
+    );
+    if context.flags.bool("prefix") {
+        return Err(Failure::arguments(format!("history takes one key. {of_prefix}")));
+    }
     let to = required_point(context, "to")?;
     let (inspector, mut waiter, mut records) = open(context).await?;
     let view =
         waiter.wait(inspector.view(&to, &KeySelection::new(key.clone(), Vec::new()))).await?;
-    let times = if view.cluster().is_some() { inspector.times().await } else { Times::default() };
-    let history = waiter.wait(History::of(view, key, limit(context, "limit"))).await?;
+    warn_of(context, &view);
+    let history = read_history(context, &mut waiter, &inspector, view, key.clone()).await?;
     let mut values = Values::new(context);
     for &revision in &history.revisions {
         let (kind, change) = waiter.wait(history.change(revision)).await?;
-        let time = times.of(revision).map(format_time);
-        let title = format!(
-            "revision {revision}{}: {kind}",
-            time.as_ref().map(|it| format!(", {it}")).unwrap_or_default()
-        );
+        let author = history.author(revision);
+        let time = time_of(&author).map(|time| format!(", {time}")).unwrap_or_default();
         let mut fields = vec![
             Field::new("revision", revision),
-            Field::new("time", time),
+            Field::new("time", time_of(&author)),
             Field::new("change", kind),
         ];
-        let text = values.describe(&change, &title, &mut fields);
+        let mut text =
+            values.describe(&change, &format!("revision {revision}{time}: {kind}"), &mut fields);
+        if !by_whom(&author).is_empty() {
+            add_remark(&mut text, &by_whom(&author));
+        }
+        fields.extend(author_fields(author));
         records.entry(context, "version", fields, &text)?;
     }
     records.end_table(context)?;
-    match history.revisions.front() {
-        Some(first) if history.has_older => {
-            context.err(format!("Older versions are kept: give --to {}.", first - 1))
-        }
-        Some(_) => {}
-        None if context.args()[0].contains(&b'\\') => context.err(
-            "No version of this key is kept. For a key with escapes, write $'KEY' in the shell.",
-        ),
-        None => context.err("No version of this key is kept."),
+    if history.revisions.is_empty() {
+        context.err(match key.last() {
+            Some(b'/') => format!("No version of this key is kept. {of_prefix}."),
+            _ if key.contains(&b'\\') => {
+                "No version of this key is kept. For a key with escapes, write $'KEY' in the shell."
+                    .to_owned()
+            }
+            _ => "No version of this key is kept.".to_owned(),
+        });
     }
-    if history.oldest_revision > 1 && !history.has_older {
-        context.err(format!("History before revision {} is compacted.", history.oldest_revision));
+    match (history.limit_of_history(), history.older()) {
+        (None, Some(older)) => context.err(format!("Older versions are kept: give --to {older}.")),
+        (Some(limit), Some(older)) => context.err(format!("{limit} For them, give --to {older}.")),
+        (Some(limit), None) if inspector.backup().is_none() => {
+            context.err(format!("{limit} With --backup URL it is read from the continuous backup."))
+        }
+        (Some(limit), None) => context.err(limit),
+        (None, None) => {}
     }
     values.finish(context)
+}
+
+async fn read_history(
+    context: &mut Context<'_>,
+    waiter: &mut Waiter,
+    inspector: &Inspector,
+    view: View,
+    key: Bytes,
+) -> Result<History, Failure> {
+    let limit = limit(context, "limit");
+    let read = async {
+        let mut history = History::of(view, key, limit).await?;
+        history.add_authors(inspector).await;
+        let from_backup = if history.may_be_in_backup(inspector) {
+            history.add_backup(inspector).await
+        } else {
+            Ok(())
+        };
+        Ok::<_, Failure>((history, from_backup))
+    };
+    let (history, from_backup) = waiter.wait(read).await?;
+    if let Err(error) = from_backup {
+        context.err(format!("Warning: {error}"));
+    }
+    Ok(history)
+}
+
+fn time_of(author: &Authorship) -> Option<String> {
+    (author.time_ms > 0).then(|| format_time(author.time_ms))
+}
+
+/// They are null where they are unknown, and have no column unless someone is known.
+fn author_fields(author: Authorship) -> [Field; 3] {
+    let field = if author.operation.is_empty() { Field::without_column } else { Field::new };
+    [("operation", author.operation), ("user", author.user), ("address", author.address)]
+        .map(|(name, text)| field(name, Some(text).filter(|text| !text.is_empty())))
+}
+
+/// Adds a line below the title.
+fn add_remark(text: &mut String, remark: &str) {
+    let after_title = text.find('\n').map_or(text.len(), |at| at + 1);
+    text.insert_str(after_title, &format!("  # {remark}\n"));
 }
 
 pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
@@ -60,26 +125,77 @@ pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let (inspector, mut waiter, mut records) = open(context).await?;
     let from = waiter.wait(inspector.view(&from, &selection)).await?;
     let to = waiter.wait(inspector.view(&to, &selection)).await?;
-    let between = format!("from {from} to {to}");
-    let (mut diff, mut values) = (Diff::new(from, to, selection), Values::new(context));
+    if from.warning() != to.warning() {
+        warn_of(context, &from);
+    }
+    warn_of(context, &to);
+    let has_keys_only = context.flags.bool("keys-only");
+    let mut authors = if has_keys_only {
+        DiffAuthors::default()
+    } else {
+        waiter.wait(DiffAuthors::new(&inspector, &from, &to, &selection)).await?
+    };
+    let mut may_read_backup = inspector.backup().is_some();
+    let (mut diff, mut values) =
+        (Diff::new(from.clone(), to.clone(), selection.clone()), Values::new(context));
     let mut counts = BTreeMap::from(["added", "changed", "deleted"].map(|kind| (kind, 0u64)));
     while let Some(changes) = waiter.wait(diff.next_page()).await? {
-        for change in changes {
+        let mut found = waiter.wait(authors.of(&changes)).await?;
+        if found.iter().any(|author| authors.may_know_more(author))
+            && std::mem::take(&mut may_read_backup)
+        {
+            let read =
+                async { Ok::<_, Failure>(authors.add_backup(&inspector, &from, &selection).await) };
+            match waiter.wait(read).await? {
+                Ok(()) => found = waiter.wait(authors.of(&changes)).await?,
+                Err(error) => context.err(format!("Warning: {error}")),
+            }
+        }
+        for (change, author) in changes.into_iter().zip(found) {
             let (kind, key) = (change.kind(), records.key(&change.key));
             *counts.entry(kind).or_default() += 1;
             let title = format!("{kind} {key}");
             let mut fields = vec![Field::new("change", kind), Field::new("key", key)];
-            let text = match context.flags.bool("keys-only") {
-                true => title + "\n",
-                false => values.describe(&change, &title, &mut fields),
-            };
+            if has_keys_only {
+                records.entry(context, "change", fields, &(title + "\n"))?;
+                continue;
+            }
+            let mut text = values.describe(&change, &title, &mut fields);
+            add_author(author, &mut text, &mut fields);
             records.entry(context, "change", fields, &text)?;
         }
     }
     records.end_table(context)?;
+    let is_empty = counts.values().all(|count| *count == 0) && selection != KeySelection::default();
+    if is_empty && !waiter.wait(to.has_any(&selection)).await? {
+        context
+            .err(format!("No key is selected, at {from} or at {to}: {}.", Plan::hint(&selection)));
+        return Ok(Exit::SUCCESS);
+    }
     let counts = Vec::from_iter(counts.iter().map(|(kind, count)| format!("{count} {kind}")));
-    context.err(format!("{} {between}.", counts.join(", ")));
+    context.err(format!("{} from {from} to {to}.", counts.join(", ")));
     values.finish(context)
+}
+
+/// Who made a key's last change in a difference.
+fn add_author(author: Authorship, text: &mut String, fields: &mut Vec<Field>) {
+    let is_known = !author.operation.is_empty();
+    if is_known {
+        let time = time_of(&author).unwrap_or_default();
+        add_remark(
+            text,
+            format!("revision {}, {time} {}", author.revision, by_whom(&author)).trim_end(),
+        );
+    }
+    let field = |name, value| {
+        if is_known { Field::new(name, value) } else { Field::without_column(name, value) }
+    };
+    fields.push(field(
+        "revision",
+        Value::from(Some(author.revision).filter(|revision| *revision > 0)),
+    ));
+    fields.push(field("time", Value::from(time_of(&author))));
+    fields.extend(author_fields(author));
 }
 
 /// Shows values, and says at the end if it has hidden secrets.

@@ -1,18 +1,29 @@
 //! `du`.
 
 use drystone_go::format_bytes;
+use drystone_inspect::revert::Plan;
 use drystone_inspect::{Space, Usage};
 
 use super::records::Field;
-use super::{keys, limit, open, selection};
+use super::{keys, limit, open, selection, warn_of};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
 pub(crate) async fn du(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let selection = selection(context)?;
+    // In the `du` of Unix, that is the depth.
+    if context.flags.text("discovery-srv").parse::<u32>().is_ok() {
+        return Err(Failure::arguments("-d is short for --discovery-srv; give --depth"));
+    }
     let (inspector, mut waiter, mut records) = open(context).await?;
     let view = waiter.wait(inspector.now(selection.prefix())).await?;
-    let usage = waiter.wait(view.usage(selection)).await?;
+    let usage = waiter.wait(view.usage(selection.clone())).await?;
+    warn_of(context, &view);
+    if usage.total.versions == 0
+        && !(selection.prefix().is_empty() && selection.patterns().is_empty())
+    {
+        context.err(format!("No key is selected: {}.", Plan::hint(&selection)));
+    }
     let Space { live_bytes, history_bytes, .. } = usage.total;
     let [live, history] = [live_bytes, history_bytes].map(format_bytes);
     let text =

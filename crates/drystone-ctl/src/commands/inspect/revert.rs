@@ -2,71 +2,194 @@
 
 use std::io;
 
-use drystone_inspect::revert::{Action, Options, Outcome, Plan, Report, Step};
-use drystone_inspect::text::shell_word;
+use drystone_inspect::revert::{
+    Action, Options, Outcome, Plan, RecordWriter, Recorded, Report, Step,
+};
+use drystone_inspect::text::{escape, shell_word};
+use drystone_inspect::{Error, Inspector, KeySelection, Point, format_age, format_time};
 
 use super::records::{Field, Records};
 use super::waiter::Waiter;
-use super::{keys, open, point, required_point, selection};
-use crate::cli::Kind;
+use super::{keys, open, point, recording, required_point, selection, warn_of};
+use crate::cli::{Flag, Kind};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::io::read_password;
-use crate::tree::{BACKUP, GLOBAL, MATCH};
+use crate::tree::{BACKUP, GLOBAL, SELECTION};
+
+/// The switches that a command must repeat to continue a revert.
+const SWITCHES: [&str; 5] =
+    ["detach-leases", "include-owned", "include-unreadable", "only-deleted", "undo"];
+
+/// What the command line asks for.
+enum Wanted {
+    State(KeySelection, Point),
+    /// The id of a record, and the keys to leave out.
+    Undo(String, KeySelection),
+}
 
 pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if context.args().is_empty() {
-        return Err(Failure::arguments("revert needs a prefix; '' is that of all keys"));
+    if context.flags.bool("list") {
+        return list(context).await;
     }
-    let (selection, to) = (selection(context)?, required_point(context, "to")?);
-    let mut options = Options::default();
-    options.unchanged_since = point(context, "unchanged-since")?;
-    options.detach_leases = context.flags.bool("detach-leases");
-    options.undo = context.flags.bool("undo");
+    let (wanted, options) = (wanted(context)?, options(context)?);
     let (inspector, mut waiter, mut records) = open(context).await?;
-    let plan = waiter.wait(Plan::new(&inspector, selection, &to, &options)).await?;
+    let plan = match wanted {
+        Wanted::State(selection, to) => {
+            waiter.wait(Plan::new(&inspector, selection, &to, &options)).await?
+        }
+        Wanted::Undo(id, selection) => {
+            waiter.wait(Plan::undo(&inspector, &id, selection.excluded(), &options)).await?
+        }
+    };
     inspector.progress().clear();
-    show(context, &mut waiter, &mut records, &plan).await?;
+    warn_of(context, &plan.target);
+    show(context, &mut waiter, &mut records, &inspector, &plan).await?;
     if context.flags.bool("dry-run") || plan.writes() == 0 {
         return Ok(Exit::SUCCESS);
     }
-    if !context.flags.bool("yes") && !waiter.wait(confirm(context, plan.writes())).await? {
-        return Err(Failure::new(Exit::ERROR, "nothing was changed: answer yes, or give --yes"));
+    let record = match options.records.begin(&plan, &recording::user(context)) {
+        Ok(record) => Some(record),
+        // In an incident, a revert without a record is better than none.
+        Err(error @ Error::Unreadable(_)) if !context.flags.changed("record-dir") => {
+            context.err(format!("Warning: {error}. Its undo will need the history, and cannot be exact. Give --record-dir."));
+            None
+        }
+        Err(error) => return Err(error.into()),
+    };
+    if !context.flags.bool("yes") {
+        waiter.wait(confirm(context, &plan)).await?;
     }
-    let points =
-        format!("--to {} --unchanged-since {}", shell_word(plan.to.as_bytes()), plan.revision);
-    let switches = ["detach-leases", "undo"].into_iter().filter(|name| context.flags.bool(name));
-    let resume =
-        command(context, &switches.fold(points.clone(), |flags, name| flags + " --" + name));
-    let undo = (!options.undo).then(|| command(context, &(points + " --undo")));
+    let commands = Commands::new(context, &plan, record.is_some());
     let or_undo = if options.undo { "" } else { " (or add --undo to take it back)" };
     // A process that is killed cannot say it later.
-    context.err(format!("If this is interrupted, continue with this{or_undo}:\n  {resume}"));
-    apply(context, &mut waiter, &mut records, &plan, undo).await
+    context.err(format!(
+        "If this is interrupted, continue with this{or_undo}:\n  {}",
+        commands.resume
+    ));
+    apply(context, &mut waiter, &mut records, &plan, record, commands.undo).await
+}
+
+fn wanted(context: &Context<'_>) -> Result<Wanted, Failure> {
+    if context.flags.changed("record") {
+        let selects = ["to", "unchanged-since", "match", "only", "namespace", "only-deleted"]
+            .iter()
+            .any(|flag| context.flags.changed(flag));
+        if !context.flags.bool("undo") || selects || !context.args().is_empty() {
+            return Err(Failure::arguments(
+                "--record needs --undo, and takes no prefix, selection or point; --except leaves keys out",
+            ));
+        }
+        return Ok(Wanted::Undo(
+            context.flags.text("record").trim().to_owned(),
+            selection(context)?,
+        ));
+    }
+    if context.flags.bool("undo") && !context.flags.changed("to") {
+        return Err(Failure::arguments(
+            "--undo needs --record with an id; `revert --list` shows them",
+        ));
+    }
+    if context.args().is_empty() && !context.flags.changed("namespace") {
+        return Err(Failure::arguments("revert needs a prefix; '' is that of all keys"));
+    }
+    Ok(Wanted::State(selection(context)?, required_point(context, "to")?))
+}
+
+fn options(context: &Context<'_>) -> Result<Options, Failure> {
+    let mut options = Options::default();
+    options.unchanged_since = point(context, "unchanged-since")?;
+    options.detach_leases = context.flags.bool("detach-leases");
+    options.include_owned = context.flags.bool("include-owned");
+    options.include_unreadable = context.flags.bool("include-unreadable");
+    options.only_deleted = context.flags.bool("only-deleted");
+    options.undo = context.flags.bool("undo");
+    options.records = recording::records(context);
+    if context.flags.changed("cluster-id") {
+        options.cluster = Some(context.flags.text("cluster-id").parse()?);
+    }
+    Ok(options)
+}
+
+async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let prefix = selection(context)?.prefix().clone();
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let cluster = waiter.wait(inspector.cluster()?.identity(&prefix)).await?;
+    let mut reverts = recording::records(context).list(cluster);
+    reverts.retain(|revert| revert.header.prefix.starts_with(&prefix));
+    if reverts.is_empty() {
+        context.err(format!("No revert of the cluster {cluster} is recorded here."));
+    }
+    for Recorded { header, keys, .. } in reverts {
+        let fields = vec![
+            Field::new("record", header.id),
+            Field::shown_as("time", format_time(header.time_ms), format_age(header.time_ms)),
+            Field::new("user", escape(header.user.as_bytes())),
+            Field::new("keys", keys),
+            Field::new("to", header.target),
+            Field::new("selection", header.selection),
+        ];
+        records.row(context, "revert", fields)?;
+    }
+    records.end_table(context).map(|()| Exit::SUCCESS)
 }
 
 async fn show(
     context: &mut Context<'_>,
     waiter: &mut Waiter,
     records: &mut Records,
+    inspector: &Inspector,
     plan: &Plan,
 ) -> Result<(), Failure> {
-    for step in plan.steps()? {
+    let deletions = plan.steps_with(|action| action == Action::Delete)?;
+    for step in deletions.chain(plan.steps_with(|action| action != Action::Delete)?) {
         // A long list can be interrupted too.
         let step = waiter.wait(tokio::task::coop::cooperative(async { step })).await?;
         print_key(context, records, "step", &step, step.action.name())?;
     }
-    let mut text = format!("Plan to revert to {}: {}.\n", plan.target, plan.summary());
-    if plan.counts.contains_key(&Action::LeaseGone) {
-        text +=
-            "--detach-leases puts keys whose lease is gone without one. They never expire then.\n";
+    let time_ms =
+        waiter.wait(async { Ok::<_, Failure>(inspector.time_of(&plan.target).await) }).await?;
+    let endpoints = inspector.cluster()?.client().config().endpoints.iter().map(|it| it.as_str());
+    let mut text = format!(
+        "The cluster is {}, at {}.\n",
+        plan.header.cluster(),
+        Vec::from_iter(endpoints).join(", ")
+    );
+    text += &match time_ms {
+        Some(time_ms) => format!(
+            "The keys go back to their state of {} ({}).\n",
+            format_age(time_ms),
+            format_time(time_ms)
+        ),
+        None => "The age of the state that the keys go back to is unknown.\n".to_owned(),
+    };
+    text += &format!("Plan to revert to {}: {}.\n", plan.target, plan.summary());
+    for (action, advice) in [
+        (
+            Action::LeaseGone,
+            "--detach-leases puts keys whose lease is gone without one. They never expire then.\n",
+        ),
+        (
+            Action::Owned,
+            "--include-owned also writes the keys of running programs. That can take a lock from its holder.\n",
+        ),
+        (
+            Action::Unreadable,
+            "--include-unreadable also writes the values that may be unreadable.\n",
+        ),
+    ] {
+        text.extend(plan.counts.contains_key(&action).then_some(advice));
     }
-    text.extend(plan.warnings.iter().map(|warning| format!("Warning: {warning}\n")));
+    let warnings =
+        Vec::from_iter(plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)));
+    text.extend(warnings.iter().map(|warning| format!("Warning: {warning}\n")));
     let fields = vec![
         Field::new("to_revision", plan.target.revision),
         Field::new("unchanged_since", plan.revision),
         Field::new("writes", plan.writes()),
-        Field::new("warnings", Vec::from_iter(plan.warnings.clone())),
+        Field::new("warnings", warnings),
+        Field::new("to_time", time_ms.map(format_time)),
+        Field::new("cluster_id", plan.header.cluster().to_string()),
     ];
     records.summary(context, "plan", fields, &text)
 }
@@ -83,14 +206,28 @@ fn print_key(
     records.entry(context, kind, vec![Field::new("action", action), Field::new("key", key)], &text)
 }
 
-async fn confirm(context: &mut Context<'_>, writes: u64) -> io::Result<bool> {
-    write!(context.io.stderr, "Revert {}? [y/N] ", keys(writes))?;
+/// Fails unless the answer is yes, or the number of a large deletion.
+async fn confirm(context: &mut Context<'_>, plan: &Plan) -> Result<(), Failure> {
+    let question =
+        format!("Revert {} in the cluster {:x}?", keys(plan.writes()), plan.header.cluster().id);
+    match plan.many_deletions() {
+        Some(count) => write!(
+            context.io.stderr,
+            "{question} This DELETES {count} keys. Type that number to go on: "
+        )?,
+        None => write!(context.io.stderr, "{question} [y/N] ")?,
+    }
     context.io.stderr.flush()?;
     let mut input = std::mem::replace(&mut context.io.stdin, Box::new(io::empty()));
+    let read = tokio::task::spawn_blocking(move || (read_password(&mut input), input));
     let answer;
-    (answer, context.io.stdin) =
-        tokio::task::spawn_blocking(move || (read_password(&mut input), input)).await?;
-    Ok(matches!(answer?.to_lowercase().as_str(), "y" | "yes"))
+    (answer, context.io.stdin) = read.await.map_err(io::Error::from)?;
+    let expected = match (plan.many_deletions(), answer?.to_lowercase()) {
+        (Some(count), answer) if answer != count.to_string() => count.to_string(),
+        (None, answer) if answer != "y" && answer != "yes" => "yes".to_owned(),
+        _ => return Ok(()),
+    };
+    Err(Failure::new(Exit::ERROR, format!("nothing was changed: answer {expected}, or give --yes")))
 }
 
 async fn apply(
@@ -98,6 +235,7 @@ async fn apply(
     waiter: &mut Waiter,
     records: &mut Records,
     plan: &Plan,
+    mut record: Option<RecordWriter>,
     undo: Option<String>,
 ) -> Result<Exit, Failure> {
     let (mut report, mut first) = (Report::default(), None);
@@ -106,17 +244,24 @@ async fn apply(
         first = first.or((outcome != Outcome::Detached).then_some(outcome));
         drop(print_key(context, records, "unplanned", step, outcome.name()))
     };
-    let ended = waiter.wait(plan.apply(&mut report, &mut unplanned)).await;
+    let ended =
+        waiter.wait(plan.apply_recorded(record.as_mut(), &mut report, &mut unplanned)).await;
     let Report { reverted, not_reverted, .. } = report;
     // The last transaction may have been written too.
     let at_least = if ended.is_err() { "at least " } else { "" };
     let undo = undo.filter(|_| reverted > 0 || ended.is_err());
     let mut text = format!("Reverted {at_least}{reverted} of {}.\n", keys(plan.writes()));
+    let path = record
+        .as_ref()
+        .map(|record| record.path().display().to_string())
+        .filter(|_| undo.is_some());
+    text.extend(path.iter().map(|path| format!("Their values from before are in {path}.\n")));
     text.extend(undo.iter().map(|undo| format!("Undo this with:\n  {undo}\n")));
     let fields = vec![
         Field::new("reverted", reverted),
         Field::new("not_reverted", plan.writes() - reverted),
         Field::new("undo", undo),
+        Field::new("record", path.map(|_| plan.header.id.clone())),
     ];
     ended.and(records.summary(context, "result", fields, &text))?;
     match first {
@@ -128,32 +273,86 @@ async fn apply(
     }
 }
 
-/// This command line with other points, and without passwords.
-fn command(context: &Context<'_>, points: &str) -> String {
-    let mut flags = points.to_owned();
-    for flag in
-        [MATCH].iter().chain(&BACKUP).chain(GLOBAL).filter(|flag| context.flags.changed(flag.name))
-    {
-        let text = context.flags.shown(flag.name);
-        let value = match (flag.name, flag.kind) {
-            ("password" | "auth-jwt-token", _) => continue,
-            ("user", _) if context.flags.text("password").is_empty() => {
-                text.split(':').take(1).collect()
-            }
-            ("backup", _) => drystone_types::url::without_passwords(&text).to_string(),
-            (name, Kind::List) => {
-                Vec::from_iter(context.flags.list(name).iter().map(|it| csv_field(it))).join(",")
-            }
-            _ => text,
+/// What to run after a revert. Both name their cluster, since the endpoints may come from a variable.
+struct Commands {
+    resume: String,
+    undo: Option<String>,
+}
+
+impl Commands {
+    fn new(context: &Context<'_>, plan: &Plan, is_recorded: bool) -> Self {
+        let mut common = format!(" --cluster-id={}", plan.header.cluster());
+        if context.flags.changed("record-dir") {
+            common += &format!(
+                " --record-dir={}",
+                shell_word(context.flags.text("record-dir").as_bytes())
+            );
+        }
+        common += &given(context, GLOBAL);
+        let switches = SWITCHES.iter().filter(|name| context.flags.bool(name));
+        let flags = String::from_iter(switches.map(|name| format!(" --{name}")))
+            + &given(context, &SELECTION);
+        let resume = if context.flags.changed("record") {
+            format!("drystone ctl revert --record {}{flags}{common}", plan.header.undoes)
+        } else if plan.header.undoes.is_empty() {
+            with_prefix(
+                context,
+                &format!(
+                    "--to {} --unchanged-since {}{flags}{}{common}",
+                    shell_word(plan.to.as_bytes()),
+                    plan.revision,
+                    given(context, &BACKUP)
+                ),
+            )
+        } else {
+            let except = given(context, SELECTION.iter().filter(|flag| flag.name == "except"));
+            format!("drystone ctl revert --undo --record {}{except}{common}", plan.header.undoes)
         };
-        flags += &format!(" --{}={}", flag.name, shell_word(value.as_bytes()));
+        let undo = match (is_recorded, context.flags.bool("undo")) {
+            (true, _) => {
+                Some(format!("drystone ctl revert --undo --record {}{common}", plan.header.id))
+            }
+            (false, false) => {
+                Some(resume.replacen("drystone ctl revert", "drystone ctl revert --undo", 1))
+            }
+            (false, true) => None,
+        };
+        Self { resume, undo }
     }
-    match &context.args()[0] {
-        prefix if prefix.starts_with(b"-") => {
+}
+
+fn with_prefix(context: &Context<'_>, flags: &str) -> String {
+    match context.args().first() {
+        None => format!("drystone ctl revert {flags}"),
+        Some(prefix) if prefix.starts_with(b"-") => {
             format!("drystone ctl revert {flags} -- {}", shell_word(prefix))
         }
-        prefix => format!("drystone ctl revert {} {flags}", shell_word(prefix)),
+        Some(prefix) => format!("drystone ctl revert {} {flags}", shell_word(prefix)),
     }
+}
+
+/// Those of some flags that are on this command line, without passwords.
+fn given<'a>(context: &Context<'_>, flags: impl IntoIterator<Item = &'a Flag>) -> String {
+    let mut words = String::new();
+    for flag in flags.into_iter().filter(|flag| context.flags.changed(flag.name)) {
+        let text = context.flags.shown(flag.name);
+        let values = match (flag.name, flag.kind) {
+            ("password" | "auth-jwt-token", _) => continue,
+            ("user", _) if context.flags.text("password").is_empty() => {
+                text.split(':').take(1).map(Vec::from).collect()
+            }
+            ("backup", _) => vec![drystone_types::url::without_passwords(&text).to_string().into()],
+            (name, Kind::Repeated) => context.flags.repeated(name).to_vec(),
+            (name, Kind::List) => vec![
+                Vec::from_iter(context.flags.list(name).iter().map(|it| csv_field(it)))
+                    .join(",")
+                    .into(),
+            ],
+            _ => vec![text.into()],
+        };
+        words.extend(values.iter().map(|value| format!(" --{}={}", flag.name, shell_word(value))));
+    }
+    words
 }
 
 fn csv_field(text: &str) -> String {

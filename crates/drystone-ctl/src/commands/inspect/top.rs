@@ -1,8 +1,14 @@
-//! `top`.
+//! `top`: a full-screen program on a terminal, and tables anywhere else.
+
+mod draw;
+mod pages;
+mod screen;
+mod state;
 
 use std::io::IsTerminal as _;
+use std::time::Duration;
 
-use drystone_inspect::{Grouping, Load, Measure, Rate, format_time, now_ms};
+use drystone_inspect::{Cluster, Grouping, Load, LoadWindow, Measure, Rate, format_time, now_ms};
 
 use super::records::{Field, Records};
 use super::{limit, open};
@@ -10,7 +16,10 @@ use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
-const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
+/// Pause after a measurement that has failed.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// The default window on a full screen, in which a client that calls seldom stays visible.
+const SCREEN_WINDOW: Duration = Duration::from_secs(30);
 
 pub(crate) async fn top(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [] = exact_args(context, "top takes no arguments")?;
@@ -19,16 +28,27 @@ pub(crate) async fn top(context: &mut Context<'_>) -> Result<Exit, Failure> {
         .find(|(name, _)| name.eq_ignore_ascii_case(context.flags.text("sort-by")));
     let (_, measure) =
         *named.ok_or_else(|| Failure::arguments("--sort-by takes share, calls, bytes or time"))?;
+    let span = context.flags.duration("window");
+    if !(Duration::from_secs(1)..=LoadWindow::SPAN_MAX).contains(&span) {
+        return Err(Failure::arguments("--window takes a duration from 1s to 5m"));
+    }
     let (inspector, mut waiter, mut records) = open(context).await?;
     let (cluster, is_once) = (inspector.cluster()?, context.flags.bool("once"));
-    let is_screen =
-        context.shows_progress && std::io::stdout().is_terminal() && records.is_for_people();
     let mut load = waiter.wait(cluster.load()).await?;
+    let is_terminal =
+        std::io::stdout().is_terminal() && context.io.env.get("TERM").is_none_or(|it| it != "dumb");
+    if !is_once && is_terminal && context.shows_progress && records.is_for_people() {
+        let span = if context.flags.changed("window") { span } else { SCREEN_WINDOW };
+        let state = state::State::new(load, measure, span, limit(context, "depth"));
+        context.connections.stop_logging();
+        return screen::run(&inspector, state, &mut waiter.signals).await.map(|()| Exit::SUCCESS);
+    }
     loop {
-        if is_screen && !is_once {
-            context.out(CLEAR_SCREEN)?;
-        }
-        print(context, &mut records, &load, measure)?;
+        let mean = tokio::select! {
+            mean = fill_window(context, cluster, load, span) => mean,
+            () = waiter.signals.received() => return Ok(Exit::SUCCESS),
+        };
+        print(context, &mut records, &mean, measure)?;
         if is_once {
             return Ok(Exit::SUCCESS);
         }
@@ -39,14 +59,32 @@ pub(crate) async fn top(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
 }
 
+/// The mean of `first` and as many more measurements as `span` has seconds.
+async fn fill_window(
+    context: &mut Context<'_>,
+    cluster: &Cluster,
+    first: Load,
+    span: Duration,
+) -> Load {
+    if span.as_secs() == 1 {
+        return first;
+    }
+    let mut window = LoadWindow::default();
+    window.add(first);
+    for _ in 1..span.as_secs() {
+        window.add(next(context, cluster).await);
+    }
+    window.mean(LoadWindow::SPAN_MAX).0
+}
+
 /// Goes on through a restart of the cluster.
-async fn next(context: &mut Context<'_>, cluster: &drystone_inspect::Cluster) -> Load {
+async fn next(context: &mut Context<'_>, cluster: &Cluster) -> Load {
     loop {
         match cluster.load().await {
             Ok(load) => return load,
             Err(error) => context.err(format!("Warning: {error}")),
         }
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
 }
 

@@ -3,7 +3,7 @@
 use drystone_client::Pair;
 use drystone_console::{Listener, Settings};
 
-use super::open;
+use super::{open, recording};
 use crate::commands::exact_args;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
@@ -14,11 +14,19 @@ pub(crate) async fn ui(context: &mut Context<'_>) -> Result<Exit, Failure> {
     settings.listen = flags.text("listen").to_owned();
     settings.host = flags.text("host").to_owned();
     settings.may_write = flags.bool("write");
+    settings.public_url = flags.text("public-url").to_owned();
+    settings.user_header = flags.text("user-header").to_owned();
+    settings.cluster_name = flags.text("cluster-name").to_owned();
+    let path = |name| Some(flags.text(name)).filter(|path| !path.is_empty()).map(Into::into);
+    settings.secret_file = path("secret-file");
+    settings.client_ca = path("listen-client-ca");
+    settings.records = recording::records(context);
+    settings.owner = recording::user(context);
     settings.tls = Pair::of(flags.text("listen-cert"), flags.text("listen-key"))
         .map_err(|_| Failure::arguments("give both --listen-cert and --listen-key"))?;
-    if flags.changed("snapshot") && (settings.may_write || settings.tls.is_some()) {
+    if flags.changed("snapshot") && (settings.may_write || settings.needs_login()) {
         return Err(Failure::arguments(
-            "a snapshot is read-only and takes no login: leave out --write and --listen-cert",
+            "a snapshot is read-only and takes no login: leave out --write, --listen-cert and --public-url",
         ));
     }
     let listener = Listener::bind(settings)?;

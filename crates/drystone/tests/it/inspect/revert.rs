@@ -1,6 +1,8 @@
 //! `ctl revert`. `drystone-testing` has its test with random histories and faults.
 
 use super::{Site, drystone, programs};
+use drystone_cluster::Stop;
+use serde_json::{Value, json};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::process::Stdio;
 
@@ -60,15 +62,19 @@ async fn it_says_what_it_does_with_leases() {
         ctl del --prefix ''; ctl lease revoke $(cat gone)",
     );
     assert!(
-        site.run("ctl revert '' --to 4 --dry-run")
+        site.run("ctl revert '' --to 4 --include-owned --dry-run")
             .starts_with("create kept\nskip (lease is gone) gone\ncreate late\n")
     );
-    let (code, output) = revert_around(&site, "'' --to 4", "ctl lease revoke $(cat late)");
+    let (code, output) =
+        revert_around(&site, "'' --to 4 --include-owned", "ctl lease revoke $(cat late)");
     assert!(code == 1 && output.contains("(lease ended after the plan) late"), "{output}");
     assert_eq!(site.run("ctl diff --from 4 --keys-only"), "deleted gone\ndeleted late\n");
     site.run("ctl del kept");
-    let (code, output) =
-        revert_around(&site, "'' --to 4 --detach-leases", "ctl lease revoke $(cat kept)");
+    let (code, output) = revert_around(
+        &site,
+        "'' --to 4 --include-owned --detach-leases",
+        "ctl lease revoke $(cat kept)",
+    );
     assert!(
         code == 0 && output.contains("(it ended after the plan) kept\nReverted 3 of 3"),
         "{output}"
@@ -105,7 +111,7 @@ async fn compacted_history_comes_from_the_backup_or_a_native_snapshot() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_undo_takes_back_all_parts_of_a_revert_and_nothing_else() {
+async fn each_undo_takes_back_its_own_revert_and_nothing_else() {
     for program in programs() {
         let site = Site::start(&program, &[]).await;
         site.run(
@@ -113,10 +119,12 @@ async fn an_undo_takes_back_all_parts_of_a_revert_and_nothing_else() {
         );
         // The first part, others' writes, and the rest.
         let revert = "ctl revert '' --to s.db --unchanged-since 6 --yes";
-        site.run(&format!("{revert} --match a,b; ctl del b; ctl put c 2; ctl put e 1"));
+        let first =
+            site.run(&format!("{revert} --match a --match b; ctl del b; ctl put c 2; ctl put e 1"));
         let output = site.run(revert);
         assert!(output.contains(": 1 to create, 3 to skip"), "{output}");
-        site.run(&format!("ctl put f 1; {} --yes", command_after(&output, "Undo this")));
+        let [first, rest] = [&first, &output].map(|it| command_after(it, "Undo this"));
+        site.run(&format!("ctl put f 1; {rest} --yes; {first} --yes"));
         assert_eq!(site.run("ctl diff --from 6 --keys-only"), "added c\nadded e\nadded f\n");
 
         let output = site.run(&format!("ctl compaction 10; {revert}"));
@@ -146,4 +154,205 @@ async fn a_key_that_is_refused_does_not_hold_up_the_others() {
     );
     let (code, output) = revert_around(&site, "a --to 2", "true");
     assert!(code == 1 && output.contains("before you compact) a\nReverted 1 of 2"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_undo_writes_only_what_its_revert_wrote_also_after_a_compaction_and_only_in_its_cluster()
+{
+    for program in programs() {
+        let (site, other) = (Site::start(&program, &[]).await, Site::start(&program, &[]).await);
+        let output = site.run(
+            "ctl put config good; ctl put mended good; ctl put config bad; ctl put mended bad; ctl put job 1
+            ctl del job; ctl put mended good; ctl revert '' --to 3 --unchanged-since 6 --yes 2>&1",
+        );
+        let [resume, undo] =
+            ["continue with", "Undo this"].map(|words| command_after(&output, words));
+        other.run("for n in 1 2 3 4 5 6 7 8; do ctl put config $n; done");
+        for command in [resume, undo] {
+            let elsewhere =
+                format!("ETCDCTL_ENDPOINTS={} {command} --yes", other.cluster.endpoints()[0]);
+            site.fails(&elsewhere, 128, "is for the cluster");
+        }
+        assert_eq!(other.run("ctl get config --print-value-only"), "8\n");
+
+        site.run(&format!("ctl compaction --physical 9; {undo} --yes"));
+        assert_eq!(site.run("ctl get --prefix ''"), "config\nbad\nmended\ngood\n");
+        assert_eq!(site.records("ctl revert --list", "revert", &["keys"]), json!([[1], [1]]));
+        assert!(
+            !site.run(&format!("{undo} --yes")).contains("Reverted"),
+            "a second undo writes nothing"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_are_selected_by_their_structure_and_no_byte_of_them_is_syntax() {
+    let site = Site::start(&drystone(), &[]).await;
+    let ours =
+        ["namespaces/shop", "pods/shop/a", "services/specs/shop/a", "example.com/shop/shop/a"];
+    let others = [
+        "namespaces/shop2",
+        "pods/team/shop",
+        "example.com/shop/team/a",
+        "example.com/shop/a",
+        "minions/shop",
+    ];
+    for key in ours.iter().chain(&others) {
+        site.kv.put(format!("/registry/{key}"), "v").await.unwrap();
+    }
+    site.run("for k in cn=bob,ou=x cn=eve,ou=y '*' www; do ctl put \"/l/$k\" v; done");
+    let plan = |flags: &str| {
+        site.records(&format!("ctl revert {flags} --to 1 --dry-run"), "step", &["key"])
+    };
+    assert_eq!(
+        plan("--namespace shop"),
+        Value::from_iter(ours.map(|key| json!([format!("/registry/{key}")])))
+    );
+    assert_eq!(plan("/l/ --match '/l/cn=bob,*'"), json!([["/l/cn=bob,ou=x"]]));
+    assert_eq!(plan("/l/ --only '/l/*'"), json!([["/l/*"]]));
+    assert_eq!(plan("/l/ --match '/l/cn=*' --except /l/cn=bob,ou=x"), json!([["/l/cn=eve,ou=y"]]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_of_running_programs_and_values_that_may_be_unreadable_are_left_out() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run(
+        r#"lease() { ctl lease grant 900 | cut -d' ' -f2; }
+        crd() { echo "{\"apiVersion\":\"example.com/$1\",\"kind\":\"W\",\"metadata\":{}}"; }
+        ctl put /leader old --lease $(lease); ctl put /setting 1
+        ctl put /registry/secrets/a/s k8s:enc:aescbc:v1:key1:x; ctl put /registry/example.com/ws/a/w $(crd v1beta1)
+        ctl put /leader new --lease $(lease); ctl put /setting 2; ctl put /mutex/1 '' --lease $(lease)
+        ctl put /registry/secrets/a/s k8s:enc:aescbc:v1:key2:y; ctl put /registry/example.com/ws/a/w $(crd v1)"#,
+    );
+    let output = site.run("ctl revert / --to 5 --yes");
+    assert!(
+        output.contains(
+            "1 to update, 2 to skip (owned by a running program), 2 to skip (may be unreadable now)"
+        ),
+        "{output}"
+    );
+    assert_eq!(site.run("ctl diff --from 10 --keys-only"), "changed /setting\n");
+    site.run("ctl revert / --to 5 --include-owned --include-unreadable --yes");
+    assert_eq!(site.run("ctl diff --from 5"), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_begins_with_its_deletions_and_many_must_be_typed() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run("ctl put /a 1; ctl put /a 2");
+    site.fill("/new/", 1).await;
+    let plan = site.run("ctl revert / --to 2 --dry-run");
+    assert!(
+        plan.starts_with("delete /new/0000\n") && plan.contains("update /a\nThe cluster is "),
+        "{plan}"
+    );
+    assert!(plan.contains(" s ago ("), "{plan}");
+    for answer in ["y", "101", ""] {
+        site.fails(
+            &format!("echo {answer} | ctl revert / --to 2"),
+            1,
+            "nothing was changed: answer 100",
+        );
+    }
+    assert!(site.run("echo 100 | ctl revert / --to 2").contains("Reverted 101 of 101"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn any_number_of_refused_keys_holds_up_no_other_and_any_value_that_a_put_takes_comes_back() {
+    let site = Site::start(&drystone(), &["--bcrypt-cost=4", "--max-request-bytes=10000"]).await;
+    site.fill("/t/a/", 3).await;
+    let largest = async {
+        for bytes in (9_900..10_000).rev() {
+            if site.kv.put("/t/b/large", vec![1; bytes]).await.is_ok() {
+                return bytes;
+            }
+        }
+        panic!("no put was taken");
+    };
+    let bytes = largest.await;
+    site.run("ctl del --prefix /t/; ctl revert /t/b/ --to 5 --yes");
+    assert_eq!(site.kv.get("/t/b/large").await.unwrap().unwrap().value.len(), bytes);
+    site.run(
+        "ctl put /t/b/large small; ctl del /t/b/large; ctl user add root:r; ctl user add bob:p; ctl role add b; ctl user grant-role bob b
+        ctl role grant-permission b read /t/ --prefix; ctl role grant-permission b write /t/b/ --prefix
+        ctl revert /t/a/ --to 5 --yes; ctl put /t/b/last v; ctl del --prefix /t/; ctl auth enable",
+    );
+    let (code, output) = revert_around(&site, "/t/ --to 13 --user bob:p", "true");
+    assert!(code == 1 && output.contains("Reverted 1 of 301"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_record_goes_to_the_temporary_directory_unless_another_was_named() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run("ctl put a 1; ctl put a 2; touch file; mkdir tmp");
+    site.fails("ctl revert a --to 2 --yes --record-dir file/x", 1, "cannot record the revert");
+    let output = site.run("XDG_STATE_HOME=$PWD/file TMPDIR=$PWD/tmp ctl revert a --to 2 --yes");
+    assert!(
+        output.contains("/tmp/drystone-reverts-") && output.contains("Reverted 1 of 1"),
+        "{output}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revision_is_never_taken_from_the_backup_of_another_history() {
+    let mut site =
+        Site::start(&drystone(), &["--backup-url=file://$PWD/b", "--backup-interval=100ms"]).await;
+    site.wait_for("drystone utl backup list file://$PWD/b -w json | grep '\"images\":1'");
+    site.run("ctl put a other; ctl put b other; ctl put c other; ctl revert c --to 3 --yes");
+    site.wait_for("drystone utl backup log file://$PWD/b | grep '\"revision\":5'");
+    // The same flags give the same cluster id.
+    let member = site.cluster.member_mut(0);
+    member.stop(Stop::Terminate).await.unwrap();
+    std::fs::remove_dir_all(member.data_dir()).unwrap();
+    member.set_flags(&[]);
+    member.spawn().unwrap();
+    member.ready().await.unwrap();
+    site.run("ctl put a 1; ctl put a 2; ctl put a 3; ctl compaction --physical 4");
+    site.wait_for("ctl revert a --to 4 --dry-run | grep 'The cluster is [0-9a-f]*-'");
+    for command in ["revert a --to 2 --yes", "diff a --from 2"] {
+        site.fails(
+            &format!("ctl {command} --backup file://$PWD/b"),
+            1,
+            "of this cluster's history",
+        );
+    }
+    assert!(!site.run("ctl history a --backup file://$PWD/b 2>&1 || true").contains("+other"));
+    let chosen = site.run("ctl revert a --to backup:2 --backup file://$PWD/b --dry-run");
+    assert!(chosen.contains("of another history than the cluster's"), "{chosen}");
+    assert_eq!(site.records("ctl revert --list", "revert", &["keys"]), json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reverts_that_differ_only_in_a_switch_or_a_file_have_records_of_their_own() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run(
+        "ctl put gone 1; ctl put kept 1; ctl snapshot save one.db; ctl put late 1; ctl snapshot save two.db
+        ctl del gone; ctl del late; ctl put kept 2
+        for flags in 'one.db --only-deleted' one.db two.db; do ctl revert '' --unchanged-since 7 --yes --to $flags; done",
+    );
+    assert_eq!(site.records("ctl revert --list", "revert", &["keys"]), json!([[1], [1], [1]]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_warns_of_a_named_key_that_is_none_and_of_what_an_undo_cannot_know() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run("ctl put /a/k 1; ctl put /a/dir/k 1");
+    for (flags, warning) in [
+        ("--except /a/dir/", Some("--except /a/dir/ has no effect")),
+        ("--except /b", Some("--except /b has no effect")),
+        ("--only /a/k --only /a/typo", Some("--only /a/typo has no effect")),
+        ("--only /a/k --except /a/dir/k", None),
+    ] {
+        let plan = site.run(&format!("ctl revert /a/ --to 1 --dry-run {flags}"));
+        assert_eq!(plan.contains("Warning"), warning.is_some(), "{plan}");
+        assert!(plan.contains(warning.unwrap_or_default()), "{plan}");
+    }
+    let output = site.run("ctl revert /a/ --to 1 --yes");
+    let undo = format!("{} --dry-run", command_after(&output, "Undo this"));
+    assert!(!site.run(&undo).contains("Warning"));
+    assert!(site.run(&format!("{undo} --except /a/dir")).contains("has no effect"));
+    site.run("ctl put /a/k 2; ctl del /a/k; ctl put b 1; ctl compaction --physical 7");
+    assert!(site.run(&undo).contains("also if somebody created and deleted it"));
+    site.run("truncate -s -1 drystone/reverts/*.revert");
+    assert!(site.run(&undo).contains("The record has no end"));
 }

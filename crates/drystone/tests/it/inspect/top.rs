@@ -58,3 +58,29 @@ async fn a_watcher_that_does_not_read_lags() {
     );
     assert_eq!(streams[1], serde_json::json!(["/quiet", 0]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn on_a_terminal_it_fits_the_screen_and_q_ends_it() {
+    let site = Site::start(&drystone(), &[]).await;
+    let screen = site.run(
+        r#"drystone ctl put /hot/key v; while :; do drystone ctl get /hot/key; done > load & trap "kill $!" EXIT
+        soon() { timeout 60 bash -c "until grep -qs '$1' screen; do sleep 0.1; done"; }
+        (soon 127.0.0.1; printf '\r'; soon Range; printf q) | timeout 120 script -qefc 'stty rows 24 cols 80; drystone ctl top' screen"#,
+    );
+    let row = |sequence: &str| sequence.split_once('H')?.0.split_once(';')?.0.parse::<u32>().ok();
+    assert_eq!(screen.split("\x1b[").filter_map(row).max(), Some(24), "{screen}");
+    assert!(screen.contains("\x1b[?1049l"), "the terminal is given back: {screen}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_signal_that_ends_it_gives_the_terminal_back() {
+    let site = Site::start(&drystone(), &[]).await;
+    for signal in ["HUP", "QUIT", "TERM"] {
+        let screen = site.run(&format!(
+            r#"soon() {{ timeout 60 bash -c "until grep -qs '$1' screen; do sleep 0.1; done"; }}; rm -f screen
+            (soon calls; kill -{signal} $(cat pid); soon 1049l) |
+                timeout 120 script -qefc 'stty rows 24 cols 80; echo $$ > pid; exec drystone ctl top' screen"#
+        ));
+        assert!(screen.contains("\x1b[?1049l"), "{signal}: {screen}");
+    }
+}

@@ -1,0 +1,32 @@
+// The tick boxes of a revert's plan, and the numbers that follow them.
+
+import { all } from "./dom.js";
+
+/** @param {ParentNode} root @param {string} selector */
+const boxes = (root, selector = "") => all(`${selector} input[name^="ticked."]`, root).filter((it) => it instanceof HTMLInputElement);
+
+/** @param {HTMLElement} form */
+function update(form) {
+  const unticked = (/** @type {string} */ selector) => boxes(form, selector).filter((box) => !box.checked).length;
+  for (const box of all("[data-all]", form).filter((it) => it instanceof HTMLInputElement)) {
+    const states = new Set(boxes(box.closest(".group") ?? form).map((it) => it.checked));
+    Object.assign(box, { hidden: false, checked: states.has(true), indeterminate: states.size > 1 });
+  }
+  for (const button of all("[data-writes]", form)) {
+    const writes = Number(button.dataset.writes) - unticked("");
+    button.textContent = `Revert ${writes.toLocaleString("en-US")} ${writes === 1 ? "key" : "keys"}`;
+    button.toggleAttribute("disabled", writes === 0);
+  }
+  for (const number of all("[data-deletions]", form)) number.textContent = String(Number(number.dataset.deletions) - unticked("[data-action=delete]"));
+}
+
+/** @param {HTMLElement} form */
+export function followBoxes(form) {
+  form.onchange = ({ target }) => {
+    if (target instanceof HTMLInputElement && target.matches("[data-all]")) {
+      for (const box of boxes(target.closest(".group") ?? form)) box.checked = target.checked;
+    }
+    update(form);
+  };
+  update(form);
+}

@@ -1,0 +1,3 @@
+// The library that `assets/charts.js` uses.
+
+export { default as uPlot } from "uplot";

@@ -1,0 +1,116 @@
+//! What was deleted, by whom, and the way back.
+
+use crate::parts::{
+    age, below_form, failure, field, hidden, key, keys, notice, shortened, staleness, table, tabs,
+    time, until_backup_is_read,
+};
+use crate::visit::{Reply, Visit, link, to_lines};
+use drystone_inspect::text::escape;
+use drystone_inspect::{Deleted, Deletions, Result, by_whom, now_ms};
+use maud::{Markup, html};
+
+/// The value of the parameter, its title, and its hours. The first is the default.
+const SPANS: [(&str, &str, u64); 3] =
+    [("", "Last hour", 1), ("1d", "Last day", 24), ("7d", "Last week", 168)];
+pub(super) const LONGEST_SPAN_LINK: &str = "./deleted?span=7d";
+const TITLES: [&str; 4] = ["What", "When", "Who", "#Action"];
+
+pub(crate) async fn page(visit: &Visit) -> Reply {
+    let (span, _, hours) =
+        *SPANS.iter().find(|(name, ..)| *name == visit.text("span")).unwrap_or(&SPANS[0]);
+    let form = html! {
+        @if !visit.is_part() {
+            form.filter {
+                (field(visit, "Prefix", "prefix", ""))
+                (field(visit, "Kubernetes namespace", "namespace", ""))
+                (hidden("span", span))
+                button { "Show" }
+            }
+            (tabs(visit, "Time", "span", span, SPANS.map(|(name, title, _)| (name, title.to_owned()))))
+        }
+    };
+    below_form(&form, content(visit, now_ms().saturating_sub(hours * 3_600_000)).await)
+}
+
+async fn content(visit: &Visit, since_ms: u64) -> Result<Markup> {
+    let (inspector, selection) = (visit.inspector(), visit.selection()?);
+    let (found, backup_error) =
+        match Deletions::find(inspector, &selection, since_ms, visit.has("backup")).await {
+            Err(error) if visit.has("backup") => {
+                (Deletions::find(inspector, &selection, since_ms, false).await?, Some(error))
+            }
+            found => (found?, None),
+        };
+    let lacks_authors = found.groups.iter().any(|group| group.author.operation.is_empty());
+    let may_know_more = inspector.backup().is_some()
+        && !visit.has("backup")
+        && (found.unknown_until > 0 || lacks_authors);
+    let (leased, others): (Vec<_>, Vec<_>) = found.groups.iter().partition(|group| group.had_lease);
+    let empty = if found.unknown_until > 0 {
+        "Nothing was deleted in the history that is known."
+    } else {
+        "Nothing was deleted."
+    };
+    let content = html! {
+        (staleness(&found.now))
+        @if let Some(error) = &backup_error { (failure(error)) }
+        @if found.unknown_until > 0 && !may_know_more {
+            (notice("warn", &format!("Deletions up to revision {} may be missing", found.unknown_until), match inspector.backup() {
+                Some(_) => "That history is compacted, and the backup does not have all of it.",
+                None => "That history is compacted. Start the console with `--backup URL` to read it from the continuous backup.",
+            }))
+        }
+        (table("Deleted", &TITLES, empty, html! { @for group in others { (row(group)) } }))
+        @if !leased.is_empty() { (table("Keys that had a lease", &TITLES, "", html! { @for group in leased { (row(group)) } })) }
+        @if found.has_more { p.muted { "Older deletions are left out. Give a prefix or a namespace to see them." } }
+    };
+    Ok(if may_know_more { until_backup_is_read(visit, &content) } else { content })
+}
+
+fn row(group: &Deleted) -> Markup {
+    let author = by_whom(&group.author);
+    html! {
+        tr {
+            td.wide {
+                @if let Some(name) = &group.namespace {
+                    p { "The namespace " strong.key { (escape(name)) } " with its objects" }
+                } @else if group.keys > 1 {
+                    p { strong { (keys(group.keys)) } @if !group.prefix.is_empty() { " in " (key("keys", &group.prefix, 0)) } }
+                }
+                @for name in &group.first_keys { p { (key("history", name, 0)) } }
+                @if group.exists_again { p { span.tag { "exists again" } } }
+            }
+            td.short { p { (age(group.author.time_ms)) } p.muted { (time(group.author.time_ms)) } p.muted { "revision " (group.author.revision) } }
+            td.short {
+                @match author.rsplit_once(" from ") {
+                    Some((user, address)) => { p { (shortened(user)) } p.muted { "from " (address) } }
+                    None if author.is_empty() => span.muted { "unknown" },
+                    None => (shortened(&author)),
+                }
+            }
+            td.number { a.button href=(restore_link(group)) { "Restore" } }
+        }
+    }
+}
+
+/// The plan only puts back what is missing, so nothing that was written since is touched.
+fn restore_link(group: &Deleted) -> String {
+    let namespace = group.namespace.as_deref().map(escape).unwrap_or_default();
+    let are_all_named = group.namespace.is_none() && group.keys == group.first_keys.len() as u64;
+    let (prefix, only) = match &group.first_keys[..] {
+        [key] if are_all_named => (key, escape(key)),
+        keys if are_all_named => (&group.prefix, to_lines(keys)),
+        _ => (&group.prefix, String::new()),
+    };
+    let to = (group.author.revision - 1).to_string();
+    link(
+        "revert",
+        &[
+            ("prefix", &escape(prefix)),
+            ("namespace", &namespace),
+            ("only", &only),
+            ("to", &to),
+            ("missing", "1"),
+        ],
+    )
+}

@@ -1,0 +1,52 @@
+//! One member.
+
+use super::load::slow_calls;
+use super::overview::{REFRESH_MS, program, role};
+use crate::health::Health;
+use crate::parts::{count, facts, live};
+use crate::visit::Visit;
+use crate::{charts, problems};
+use drystone_go::format_bytes;
+use drystone_inspect::{Error, Member, Reached, Recent, Result};
+use maud::{Markup, html};
+
+pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
+    let health = Health::of(visit.inspector().cluster()?).await?;
+    let is_wanted =
+        |it: &&Member| format!("{:x}", it.id) == visit.text("id") || it.name == visit.text("name");
+    let member = health.members.iter().find(is_wanted);
+    let member = member.ok_or_else(|| Error::Invalid("the cluster has no such member".into()))?;
+    let recent = Recent::of(std::slice::from_ref(member)).await.ok();
+    let sync_ms = visit.session.counters.lock().sync_ms.get(&member.id).copied();
+    let content = html! {
+        p { strong { (member.name) } " " (role(&health, member)) " " (program(&health, member)) " " code.muted { (format!("{:x}", member.id)) } }
+        @for problem in problems::of_member(&health, member, sync_ms) { (problem) }
+        @if let Ok(reached) = &member.reached { (figures(&health, member.id, reached)) }
+        @if let Some(recent) = &recent { (charts::of_recent(recent, &[])) (slow_calls(recent)) }
+    };
+    Ok(live(visit, REFRESH_MS, content))
+}
+
+fn figures(health: &Health, id: u64, Reached { client, status, .. }: &Reached) -> Markup {
+    let or_dash = |text: Option<String>| text.unwrap_or_else(|| "–".to_owned());
+    let metric = |name| health.metrics.get(&id)?.value(name, &[]);
+    #[expect(clippy::cast_possible_truncation, reason = "the metric counts whole bytes")]
+    let memory = metric("process_resident_memory_bytes").map(|bytes| format_bytes(bytes as u64));
+    html! {
+        (facts(&[
+            ("Reached at", or_dash(client.config().endpoints.first().map(|it| it.as_str().to_owned()))),
+            ("Term", status.raft_term.to_string()),
+            ("Applied index", status.raft_applied_index.to_string()),
+            ("Lag in entries", count(health.lag(status))),
+            ("Revision", status.revision().to_string()),
+        ]))
+        (facts(&[
+            ("In use", format_bytes(status.db_size_in_use.unsigned_abs())),
+            ("On disk", format_bytes(status.db_size.unsigned_abs())),
+            ("Quota used", or_dash(health.quota_share(id, status).map(|share| format!("{:.1} %", 100.0 * share)))),
+            ("Memory", or_dash(memory)),
+            ("Watchers", or_dash(metric("etcd_debugging_mvcc_watcher_total").map(count))),
+            ("Clock, from the console's", or_dash(health.clock_offsets_ms.get(&id).map(|offset_ms| format!("{offset_ms:+} ms")))),
+        ]))
+    }
+}

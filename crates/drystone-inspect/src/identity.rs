@@ -1,0 +1,110 @@
+//! Which cluster a command is meant for.
+
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+use drystone_api::activitypb::IdentifyRequest;
+use drystone_api::activitypb::activity_client::ActivityClient;
+use drystone_client::Code;
+use std::fmt;
+use std::str::FromStr;
+
+/// The id of a cluster, and its history id. Clusters with the same flags have the same id, and so has a
+/// restored one, in which revisions mean something else. It prints as `ID` or `ID-HISTORY`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Identity {
+    /// As in the header of each response.
+    pub id: u64,
+    /// 0 for etcd, behind a gRPC proxy, and in the first seconds of a cluster.
+    pub history: u64,
+}
+
+impl Identity {
+    /// False if `other` is known to be another cluster, or this one before or after a restore.
+    pub(crate) fn may_be(self, other: Self) -> bool {
+        let is_unknown = self.history == 0 || other.history == 0;
+        self.id == other.id && (is_unknown || self.history == other.history)
+    }
+
+    /// Fails unless `found` is known to be this cluster. `what` names the thing that belongs to it.
+    pub(crate) fn check(self, found: Self, what: &str) -> Result<()> {
+        let id = self.id;
+        let problem = match found {
+            _ if found.id != id => format!("the endpoints lead to the cluster {found}"),
+            _ if self.history == 0 || self.history == found.history => return Ok(()),
+            Self { history: 0, .. } => format!(
+                "the endpoints do not say which history they have. If they are the right ones, give --cluster-id={id:x}"
+            ),
+            _ => format!(
+                "the endpoints lead to {found}, which is another cluster or was restored since"
+            ),
+        };
+        Err(Error::Invalid(format!("{what} is for the cluster {self}, but {problem}")))
+    }
+}
+
+impl Cluster {
+    /// The user must be allowed to read `key`.
+    ///
+    /// # Errors
+    /// Those of the calls.
+    #[doc(hidden)]
+    pub async fn identity(&self, key: &[u8]) -> Result<Identity> {
+        let id = self.header(key, true).await?.cluster_id;
+        Ok(Identity { id, history: self.history_id().await? })
+    }
+
+    /// See [`Identity::history`].
+    ///
+    /// # Errors
+    /// Those of the call.
+    #[doc(hidden)]
+    pub async fn history_id(&self) -> Result<u64> {
+        let attempt = |transport, request| async move {
+            ActivityClient::new(transport).identify(request).await
+        };
+        match self.hedged(|| self.client.read_with("identify", IdentifyRequest {}, attempt)).await {
+            Ok(response) => Ok(response.history_id),
+            Err(error) if error.code() == Code::Unimplemented => Ok(0),
+            Err(error) => Err(error.into()),
+        }
+    }
+}
+
+impl fmt::Display for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:x}", self.id)?;
+        if self.history == 0 { Ok(()) } else { write!(f, "-{:x}", self.history) }
+    }
+}
+
+impl FromStr for Identity {
+    type Err = Error;
+
+    fn from_str(text: &str) -> Result<Self> {
+        let (id, history) = text.trim().split_once('-').unwrap_or((text.trim(), "0"));
+        match [id, history].map(|hex| u64::from_str_radix(hex, 16)) {
+            [Ok(id), Ok(history)] => Ok(Self { id, history }),
+            _ => Err(Error::Invalid(format!("{text:?} is not a cluster's id as a plan prints it"))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_cluster_that_is_known_to_be_the_same_passes() {
+        for (meant, found, passes) in [
+            ("a", "a", true),
+            ("a", "a-1", true),
+            ("a-1", "a-1", true),
+            ("a-1", "a-2", false),
+            ("a-1", "a", false),
+            ("a", "b", false),
+        ] {
+            let [meant, found] = [meant, found].map(|text| text.parse::<Identity>().unwrap());
+            assert_eq!(meant.check(found, "it").is_ok(), passes, "{meant} {found}");
+        }
+    }
+}

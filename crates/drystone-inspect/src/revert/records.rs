@@ -1,0 +1,193 @@
+//! The directories with the records of reverts.
+//!
+//! A record is removed when a revert begins more than 30 days after its last write. Only files whose names are
+//! those of records are touched.
+
+use super::plan::{Options, Plan};
+use super::record::{Header, RecordReader, RecordWriter};
+use crate::error::{Error, Result};
+use crate::identity::Identity;
+use crate::time::now_ms;
+use bytes::Bytes;
+use drystone_types::KeySelection;
+use sha2::{Digest as _, Sha256};
+use std::cmp::Reverse;
+use std::fs::{self, DirBuilder};
+use std::io;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+const EXTENSION: &str = "revert";
+const ID_DIGITS: usize = 12;
+const KEPT_FOR: Duration = Duration::from_secs(30 * 24 * 3_600);
+/// The newest records that are listed.
+const LISTED_MAX: usize = 200;
+
+/// Where records are. A new one goes into the first directory that can be written.
+#[derive(Clone, Debug, Default)]
+pub struct Records {
+    dirs: Vec<PathBuf>,
+}
+
+/// A revert that has a record.
+#[derive(Clone, Debug)]
+pub struct Recorded {
+    /// Who has reverted what.
+    pub header: Header,
+    /// The keys that it is known to have written.
+    pub keys: u64,
+    /// The revision of its last write; 0 if none is confirmed.
+    pub last_revision: i64,
+}
+
+/// Covers all that decides which keys a revert writes. So only the command that continues a revert has the same
+/// id, and the same record.
+pub(super) fn record_id(
+    cluster: Identity,
+    selection: &KeySelection,
+    (to, since): (&str, i64),
+    options: &Options,
+) -> String {
+    let mut hash = Sha256::new();
+    hash.update(
+        [cluster.id, cluster.history, since.cast_unsigned()].map(u64::to_le_bytes).concat(),
+    );
+    let Options { detach_leases, include_owned, include_unreadable, only_deleted, .. } = *options;
+    hash.update([detach_leases, include_owned, include_unreadable, only_deleted].map(u8::from));
+    let to = Bytes::copy_from_slice(to.as_bytes());
+    let lists = [
+        vec![&to, selection.prefix()],
+        Vec::from_iter(selection.patterns()),
+        Vec::from_iter(selection.keys()),
+        Vec::from_iter(selection.excluded()),
+        Vec::from_iter(selection.namespace()),
+    ];
+    for list in lists {
+        hash.update((list.len() as u64).to_le_bytes());
+        for item in list {
+            hash.update((item.len() as u64).to_le_bytes());
+            hash.update(item);
+        }
+    }
+    hash.finalize()[..ID_DIGITS / 2].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+fn is_id(text: &str) -> bool {
+    text.len() == ID_DIGITS && text.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn path_in(dir: &Path, id: &str) -> PathBuf {
+    dir.join(id).with_extension(EXTENSION)
+}
+
+/// The records in a directory, with the times of their last writes.
+fn files_in(dir: &Path) -> impl Iterator<Item = (SystemTime, PathBuf)> {
+    fs::read_dir(dir).into_iter().flatten().flatten().filter_map(|entry| {
+        let path = entry.path();
+        let is_record = path.extension()? == EXTENSION && is_id(path.file_stem()?.to_str()?);
+        let metadata = entry.metadata().ok().filter(|it| is_record && it.is_file())?;
+        Some((metadata.modified().ok()?, path))
+    })
+}
+
+impl Records {
+    /// None of the directories has to exist.
+    #[must_use]
+    pub fn new(dirs: Vec<PathBuf>) -> Self {
+        Self { dirs }
+    }
+
+    fn find(&self, id: &str) -> Option<PathBuf> {
+        self.dirs
+            .iter()
+            .filter(|_| is_id(id))
+            .map(|dir| path_in(dir, id))
+            .find(|path| path.is_file())
+    }
+
+    pub(super) fn has(&self, id: &str) -> bool {
+        self.find(id).is_some()
+    }
+
+    pub(super) fn read(&self, id: &str) -> Result<RecordReader> {
+        let Some(path) = self.find(id) else {
+            let dirs =
+                Vec::from_iter(self.dirs.iter().map(|dir| dir.display().to_string())).join(" or ");
+            return Err(Error::Invalid(format!(
+                "there is no record {id:?} in {dirs}. It is on the machine that made the revert: run this there, or copy its file and give --record-dir"
+            )));
+        };
+        RecordReader::open(&path).map_err(|error| unreadable(id, &error))
+    }
+
+    /// The newest reverts of a cluster since it was founded or restored, the newest first.
+    #[must_use]
+    pub fn list(&self, cluster: Identity) -> Vec<Recorded> {
+        let mut files = Vec::from_iter(self.dirs.iter().flat_map(|dir| files_in(dir)));
+        files.sort_by_key(|(modified, _)| Reverse(*modified));
+        let summarize = |(_, path): (SystemTime, PathBuf)| {
+            let mut reader =
+                RecordReader::open(&path).ok().filter(|it| it.header.cluster().may_be(cluster))?;
+            let (keys, last_revision) = reader.count().ok()?;
+            Some(Recorded { header: reader.header, keys, last_revision })
+        };
+        files.into_iter().filter_map(summarize).take(LISTED_MAX).collect()
+    }
+
+    /// When the reverts of a cluster began that have written within `span`. This reads only their headers.
+    #[must_use]
+    pub fn times_ms(&self, cluster_id: u64, span: Duration) -> Vec<u64> {
+        let files = self.dirs.iter().flat_map(|dir| files_in(dir));
+        let recent = files.filter(|(modified, _)| !modified.elapsed().is_ok_and(|age| age > span));
+        let headers = recent.filter_map(|(_, path)| Some(RecordReader::open(&path).ok()?.header));
+        headers
+            .filter(|it| it.cluster_id == cluster_id)
+            .map(|it| it.time_ms)
+            .take(LISTED_MAX)
+            .collect()
+    }
+
+    /// Opens the record of a plan. It is removed again if nothing is written.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if the same revert is running, and [`Error::Unreadable`] if no directory can be written.
+    pub fn begin(&self, plan: &Plan, user: &str) -> Result<RecordWriter> {
+        let header = Header { user: user.to_owned(), time_ms: now_ms(), ..plan.header.clone() };
+        let paths = match self.find(&header.id) {
+            Some(begun) => vec![begun],
+            None => self.dirs.iter().map(|dir| path_in(dir, &header.id)).collect(),
+        };
+        let mut failures = Vec::new();
+        for path in paths {
+            let dir = path.parent().unwrap_or(&path);
+            let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+            match created.and_then(|()| RecordWriter::open(&path, &header)) {
+                Ok(Some(writer)) => {
+                    remove_old(dir, &path);
+                    return Ok(writer);
+                }
+                Ok(None) => {
+                    return Err(Error::Invalid(
+                        "the same revert is running in another process".into(),
+                    ));
+                }
+                Err(error) => failures.push(format!("{}: {error}", dir.display())),
+            }
+        }
+        Err(Error::Unreadable(format!("cannot record the revert ({})", failures.join("; "))))
+    }
+}
+
+fn remove_old(dir: &Path, kept: &Path) {
+    for (modified, path) in files_in(dir) {
+        if path != kept && modified.elapsed().is_ok_and(|age| age > KEPT_FOR) {
+            // One that stays does no harm.
+            drop(fs::remove_file(path));
+        }
+    }
+}
+
+pub(super) fn unreadable(id: &str, error: &io::Error) -> Error {
+    Error::Unreadable(format!("cannot read the record {id}: {error}"))
+}

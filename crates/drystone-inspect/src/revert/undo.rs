@@ -1,0 +1,134 @@
+//! Takes back a revert by its record.
+//!
+//! Only keys in the record are written, and each only if the revert's write is still its last change. A put
+//! shows that by its revision. A missing key has none, so the kept history is searched for a later deletion.
+
+use super::newer::KEYS_PER_READ;
+use super::plan::{Options, Plan, PlanBuilder};
+use super::record::{Header, RecordReader, UNCONFIRMED, Write};
+use super::records::{record_id, unreadable};
+use crate::diff::Change;
+use crate::error::{Error, Result};
+use crate::inspector::Inspector;
+use crate::temp_table::{TableWriter, TempTable};
+use bytes::Bytes;
+use drystone_api::mvccpb::KeyValue;
+use drystone_types::KeySelection;
+use prost::Message as _;
+use redb::ReadableTable as _;
+use std::collections::BTreeSet;
+
+/// Encoded [`Write`]s by their keys.
+type Writes = TempTable<&'static [u8], &'static [u8]>;
+
+impl Plan {
+    /// The plan that takes back the revert with this id, but for the `excluded` keys. It needs no history, and
+    /// changes nothing.
+    ///
+    /// # Errors
+    /// If there is no such record, it is of another cluster, or the cluster has no quorum.
+    #[doc(hidden)]
+    pub async fn undo(
+        inspector: &Inspector,
+        id: &str,
+        excluded: &BTreeSet<Bytes>,
+        options: &Options,
+    ) -> Result<Self> {
+        let cluster = inspector.cluster()?;
+        let mut reader = options.records.read(id)?;
+        let revert = reader.header.clone();
+        let selection = KeySelection::new(revert.prefix.clone(), Vec::new());
+        // The record has values.
+        cluster.check_readable(&selection.range()).await?;
+        let identity = cluster.identity(&revert.prefix).await?;
+        // An operator can give the id without the history, where the endpoints do not show that.
+        let meant = options
+            .cluster
+            .filter(|given| given.id == revert.cluster_id)
+            .unwrap_or(revert.cluster());
+        meant.check(identity, "that record")?;
+        options.cluster.map_or(Ok(()), |given| given.check(identity, "this command"))?;
+        let options = Options {
+            undo: true,
+            include_owned: options.include_owned || revert.include_owned,
+            ..options.clone()
+        };
+        let writes = last_writes(&mut reader)?;
+        let now = inspector.confirmed(&revert.prefix).await?;
+        let deletions = cluster.deletions(&selection, revert.revision, now.revision).await?;
+        let mut builder = PlanBuilder::new(cluster, &now, &options)?;
+        if !reader.is_closed() {
+            builder.warnings.insert("The record has no end: the revert was killed, or still runs, or its file is cut. Only the writes in the file are taken back.");
+        }
+        let is_recorded = |key: &Bytes| matches!(writes.rows.get(&key[..]), Ok(Some(_)));
+        builder.note_unknown("--except", excluded.iter().find(|key| !is_recorded(key)));
+        let oldest = cluster.oldest_revision(&revert.prefix).await?;
+        let mut rows = writes.rows.iter().map_err(Error::temporary)?;
+        let mut compared = 0;
+        loop {
+            let some = rows.by_ref().take(KEYS_PER_READ).map(|row| {
+                Write::decode(row.map_err(Error::temporary)?.1.value()).map_err(Error::temporary)
+            });
+            let some = some.collect::<Result<Vec<_>>>()?;
+            let keys = Vec::from_iter(some.iter().map(|write| write.key.clone()));
+            if keys.is_empty() {
+                break;
+            }
+            let (mut changes, mut newer) = (Vec::new(), BTreeSet::new());
+            for (write, current) in some.into_iter().zip(now.get_all(&keys).await?) {
+                if excluded.contains(&write.key) {
+                    continue;
+                }
+                if !is_last_change(&write, current.as_ref(), deletions.last_revision(&write.key)?) {
+                    newer.insert(write.key.clone());
+                } else if write.revision == UNCONFIRMED {
+                    builder.warnings.insert("The revert has no answer for some of its writes. They count as its own where the key is as it would have left it.");
+                } else if current.is_none() && write.revision < oldest {
+                    builder.warnings.insert("Revisions after the revert are compacted. A key that it deleted is put again, also if somebody created and deleted it in those.");
+                }
+                changes.push(Change { key: write.key, before: current, after: write.old });
+            }
+            builder.add(changes, &newer).await?;
+            compared += keys.len() as u64;
+            inspector.progress().set("keys compared", compared);
+        }
+        let undone =
+            KeySelection::new(id.to_owned(), Vec::new()).without_keys(excluded.iter().cloned());
+        let header = Header {
+            id: record_id(identity, &undone, ("undo", now.revision), &options),
+            selection: revert.selection,
+            target: format!("before {id}"),
+            undoes: id.to_owned(),
+            ..Header::new(identity, &revert.prefix, &now, &options)
+        };
+        builder.finish(now.at(revert.revision), revert.revision.to_string(), now.revision, header)
+    }
+}
+
+/// A revert that was continued may have sent a key twice.
+fn last_writes(reader: &mut RecordReader) -> Result<Writes> {
+    let table = TableWriter::<&[u8], &[u8]>::new()?;
+    while let Some(writes) =
+        reader.next_writes().map_err(|error| unreadable(&reader.header.id, &error))?
+    {
+        let encoded = Vec::from_iter(writes.iter().map(Write::encode_to_vec));
+        table.insert(
+            writes.iter().zip(&encoded).map(|(write, encoded)| (&write.key[..], &encoded[..])),
+        )?;
+    }
+    table.finish()
+}
+
+/// `deleted_at` is the key's last deletion since the revert's plan that is still kept, or 0.
+fn is_last_change(write: &Write, current: Option<&KeyValue>, deleted_at: i64) -> bool {
+    let old_revision = write.old.as_ref().map_or(0, |old| old.mod_revision);
+    match (&write.new, current, write.revision) {
+        (Some(new), Some(current), UNCONFIRMED) => {
+            current.value == new.value && current.mod_revision > old_revision
+        }
+        (Some(_), Some(current), revision) => current.mod_revision == revision,
+        (None, None, UNCONFIRMED) => true,
+        (None, None, revision) => deleted_at <= revision,
+        (Some(_), None, _) | (None, Some(_), _) => false,
+    }
+}

@@ -1,0 +1,270 @@
+//! The audit trail of real members, and the authors that the tools show.
+
+use super::{Site, WAIT_MAX, drystone};
+use drystone_client::etcdserverpb::WatchCreateRequest;
+use drystone_client::{Client, Config, Credentials, Keys, WatchOptions};
+use drystone_cluster::{Cluster, Launch, Stop};
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::time::{Duration, Instant};
+use tokio::task::JoinSet;
+use tokio::time::sleep;
+
+const FLAGS: [&str; 4] = [
+    "--audit-log-path=$PWD/audit.log",
+    "--bcrypt-cost=4",
+    "--backup-url=file://$PWD/b",
+    "--backup-interval=100ms",
+];
+
+fn parse(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+/// The lines of a trail, once it has this revision.
+async fn trail_up_to(path: &Path, revision: i64) -> Vec<Value> {
+    let began = Instant::now();
+    loop {
+        let text = std::fs::read_to_string(path).unwrap();
+        if text.contains(&format!("\"revision\":{revision},")) && text.ends_with('\n') {
+            return parse(&text);
+        }
+        assert!(began.elapsed() < WAIT_MAX, "{text}");
+        sleep(Duration::from_millis(100)).await;
+    }
+}
+
+async fn start_with_backup(flags: &[&str]) -> Site {
+    let site = Site::start(&drystone(), flags).await;
+    site.wait_for("drystone utl backup list file://$PWD/b -w json | grep '\"images\":1'");
+    site
+}
+
+async fn client_of(cluster: &Cluster, user: &str) -> Client {
+    let credentials = Credentials::Password { user: user.into(), password: "p".into() };
+    Client::connect(Config { credentials, ..Config::parse(cluster.endpoints()).unwrap() })
+        .await
+        .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_kills_each_trail_has_exactly_the_changes_that_a_watcher_saw_with_their_users() {
+    let launch = Launch { flags: vec!["--bcrypt-cost=4".into()], ..Launch::of(3) };
+    let cluster = Cluster::start(&drystone(), &launch).await.unwrap();
+    let mut site = Site { kv: cluster.client().kv(), cluster, dir: tempfile::tempdir().unwrap() };
+    let paths = [0, 1, 2].map(|m| site.dir.path().join(format!("audit{m}.log")));
+    for (m, path) in paths.iter().enumerate() {
+        let member = site.cluster.member_mut(m);
+        member.set_flags(&["--bcrypt-cost=4", &format!("--audit-log-path={}", path.display())]);
+        member.restart(Stop::Terminate).await.unwrap();
+    }
+    site.run("for u in root ann bob; do ctl user add $u:p; ctl user grant-role $u root; done; ctl auth enable");
+    let root = client_of(&site.cluster, "root").await;
+    let all = WatchCreateRequest {
+        key: "/".into(),
+        range_end: "0".into(),
+        start_revision: 1,
+        ..Default::default()
+    };
+    let mut watch = root.watch(all, WatchOptions::default());
+    let watcher = tokio::spawn(async move {
+        let mut seen = BTreeSet::new();
+        loop {
+            for pair in
+                watch.next().await.unwrap().unwrap().events.into_iter().filter_map(|event| event.kv)
+            {
+                let key = String::from_utf8(pair.key.to_vec()).unwrap();
+                let (user, is_last) =
+                    (key.split('/').nth(1).unwrap().to_owned(), key == "/root/end");
+                seen.insert((
+                    pair.mod_revision,
+                    key,
+                    if pair.version == 0 { "deleted" } else { "put" },
+                    user,
+                ));
+                if is_last {
+                    return seen;
+                }
+            }
+        }
+    });
+    let mut writers = JoinSet::new();
+    for user in ["ann", "bob"] {
+        let kv = client_of(&site.cluster, user).await.kv();
+        writers.spawn(async move {
+            for n in 0.. {
+                let key = |n: u32| format!("/{user}/{}/{}", n % 3, n % 11);
+                // A call that fails may have been applied all the same.
+                match n % 7 {
+                    0 => drop(kv.delete(Keys::prefix(format!("/{user}/{}/", n % 3))).await),
+                    1 | 2 => {
+                        drop(kv.txn().then(kv.put(key(n), "v")).then(kv.delete(key(n + 1))).await)
+                    }
+                    _ => drop(kv.put(key(n), "v").await),
+                }
+                sleep(Duration::from_millis(10)).await;
+            }
+        });
+    }
+    for round in 0..6 {
+        sleep(Duration::from_millis(400 + 300 * round as u64)).await;
+        site.cluster.member_mut(round % 3).restart(Stop::Kill).await.unwrap();
+    }
+    writers.shutdown().await;
+    site.wait_for("ctl put /root/end v --user root:p");
+    let seen = Vec::from_iter(watcher.await.unwrap());
+    assert!(seen.len() > 50, "{seen:?}");
+    let last = seen.last().unwrap().0;
+    for path in &paths {
+        let mut changes = Vec::new();
+        for line in trail_up_to(path, last).await {
+            assert_ne!(line["operation"], "gap");
+            let Some(revision) = line["revision"].as_i64().filter(|it| *it <= last) else {
+                continue;
+            };
+            for kind in ["put", "deleted"] {
+                let keys = line[kind].as_array().into_iter().flatten();
+                changes.extend(keys.map(|key| {
+                    (
+                        revision,
+                        key.as_str().unwrap().to_owned(),
+                        kind,
+                        line["user"].as_str().unwrap().to_owned(),
+                    )
+                }));
+            }
+        }
+        changes.sort();
+        assert_eq!(changes, seen);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_kind_of_change_says_what_it_changed_and_the_backup_has_the_same_lines() {
+    let site = start_with_backup(&FLAGS).await;
+    site.run(
+        r#"ctl user add root:hunter2; ctl user grant-role root root; ctl role add r; ctl role grant-permission r read /a --prefix
+        ctl auth enable; ! ctl get a --user root:hunter3 || exit; ctl auth disable --user root:hunter2
+        id=$(ctl member add x --learner --peer-urls http://127.0.0.1:1 | awk '/^Member/ { print $2 }'); ctl member remove $id
+        ctl put /a hunter4; ctl del /nothing; ctl get /a; ctl compaction 2
+        ctl put /leased v --lease $(ctl lease grant 5 | cut -d' ' -f2)"#,
+    );
+    let lines = trail_up_to(&site.dir.path().join("audit.log"), 4).await;
+    let lines = &lines[lines.iter().position(|line| line["operation"] == "user_add").unwrap()..];
+    let is_own = |line: &&Value| {
+        line["operation"] == "member_publish" || line["operation"] == "cluster_version"
+    };
+    let shown = [
+        "operation",
+        "user",
+        "target_user",
+        "role",
+        "permission",
+        "key",
+        "learner",
+        "automatic",
+        "put",
+        "deleted",
+    ];
+    let summary = |line: &Value| {
+        Value::from_iter(shown.iter().map(|name| line[name].clone()).filter(|it| !it.is_null()))
+    };
+    assert_eq!(
+        Value::from_iter(lines.iter().filter(|line| !is_own(line)).map(summary)),
+        json!([
+            ["user_add", "root"],
+            ["user_grant_role", "root", "root"],
+            ["role_add", "r"],
+            ["role_grant_permission", "r", "read", "/a"],
+            ["auth_enable"],
+            ["login_failed", "root"],
+            ["login", "root"],
+            ["auth_disable", "root"],
+            ["member_add", true],
+            ["member_remove"],
+            ["put", ["/a"]],
+            ["compact"],
+            ["lease_grant"],
+            ["put", ["/leased"]],
+            ["lease_expire", true, ["/leased"]],
+        ])
+    );
+    assert!(lines.iter().all(|line| line["automatic"] == true
+        || line["address"].as_str().unwrap().starts_with("127.0.0.1:")));
+    assert!(!site.run("cat audit.log").contains("hunter"));
+
+    site.wait_for("drystone utl backup log file://$PWD/b | grep lease_expire");
+    let without_trail = |line: &Value| {
+        Value::from_iter(
+            line.as_object().unwrap().clone().into_iter().filter(|(name, _)| name != "trail"),
+        )
+    };
+    let logged = Vec::from_iter(
+        parse(&site.run("drystone utl backup log file://$PWD/b")).iter().map(without_trail),
+    );
+    assert!(logged.ends_with(&Vec::from_iter(lines.iter().map(without_trail))), "{logged:?}");
+    site.fails(
+        "drystone utl backup log file://$(ls -d $PWD/b/*/ | head -1)",
+        1,
+        "a folder inside the archive",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn history_and_diff_name_the_authors_from_the_trail_or_after_a_compaction_from_the_backup() {
+    for (flags, source) in [(&FLAGS[..], ""), (&FLAGS[1..], "--backup file://$PWD/b")] {
+        let site = start_with_backup(flags).await;
+        site.run(
+            "for u in root ann bob; do ctl user add $u:p; ctl user grant-role $u root; done; ctl auth enable
+            ctl put /a 1 --user ann:p; ctl put /b 1 --user ann:p; ctl del /a --user bob:p; ctl put /c 1 --user root:p",
+        );
+        site.wait_for("drystone utl backup log file://$PWD/b | grep '\"revision\":5'");
+        if source.is_empty() {
+            trail_up_to(&site.dir.path().join("audit.log"), 5).await;
+        } else {
+            site.run("ctl compaction --physical 5 --user root:p");
+        }
+        let records = |command: &str, kind, fields| {
+            site.records(&format!("ctl {command} {source} --user root:p"), kind, fields)
+        };
+        assert_eq!(
+            records("history /a", "version", &["revision", "change", "user"]),
+            json!([[2, "added", "ann"], [4, "deleted", "bob"]])
+        );
+        assert!(records("history /a", "version", &["time"])[1][0].is_string());
+        assert_eq!(
+            records("diff --from 2", "change", &["key", "user"]),
+            json!([["/a", "bob"], ["/b", "ann"], ["/c", "root"]])
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_while_the_trail_was_off_are_a_gap_that_a_metric_reports() {
+    let mut site = Site::start(&drystone(), &FLAGS[..1]).await;
+    let path = site.dir.path().join("audit.log");
+    let flag = format!("--audit-log-path={}", path.display());
+    for (flags, script) in [
+        (&[&*flag][..], "ctl put a 1"),
+        (&[], "ctl put a 2; ctl put a 3"),
+        (&[&*flag], "ctl put a 4"),
+    ] {
+        site.cluster.member_mut(0).set_flags(flags);
+        site.cluster.member_mut(0).restart(Stop::Terminate).await.unwrap();
+        site.run(script);
+    }
+    let lines = trail_up_to(&path, 5).await;
+    let lines =
+        lines.iter().filter(|line| line["operation"] == "gap" || line["operation"] == "put");
+    let revisions =
+        lines.map(|line| json!([line["revision"], line["first_revision"], line["after_revision"]]));
+    assert_eq!(
+        Value::from_iter(revisions),
+        json!([[2, null, null], [null, 3, 4], [5, null, null]])
+    );
+    for _ in 0..2 {
+        site.run("curl -s $ETCDCTL_ENDPOINTS/metrics | grep '^drystone_audit_gap_seconds [1-9]'");
+        site.cluster.member_mut(0).restart(Stop::Terminate).await.unwrap();
+    }
+}
