@@ -135,9 +135,13 @@ spec:
             timeoutSeconds: 15
           volumeMounts:
             - {name: data, mountPath: /var/lib/drystone}
+            # For the temporary files of `drystone ctl diff` and `revert`.
+            - {name: tmp, mountPath: /tmp}
             - {name: client-certificates, mountPath: /etc/drystone/client, readOnly: true}
             - {name: peer-certificates, mountPath: /etc/drystone/peer, readOnly: true}
       volumes:
+        - name: tmp
+          emptyDir: {}
         - name: client-certificates
           secret: {secretName: drystone-client-tls}
         - name: peer-certificates

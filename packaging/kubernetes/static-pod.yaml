@@ -77,7 +77,12 @@ spec:
         - name: certificates
           mountPath: /etc/kubernetes/pki/etcd
           readOnly: true
+        # For the temporary files of `drystone ctl diff` and `revert`.
+        - name: tmp
+          mountPath: /tmp
   volumes:
+    - name: tmp
+      emptyDir: {}
     - name: data
       hostPath:
         path: /var/lib/etcd

@@ -92,6 +92,19 @@ monitoring:
   # A ConfigMap for Grafana's sidecar. One dashboard shows all releases.
   dashboard: false
 
+# The web console, as the Service RELEASE-drystone-console on port 2390. Put a proxy with TLS in front of it.
+console:
+  # The address that browsers use: https://example.com/drystone/. Turns the console on.
+  publicUrl: ""
+  # Whether visitors may change keys.
+  write: false
+  # Visitors log in as users of the cluster. Or the proxy names them in this header, and all act as root.
+  userHeader: ""
+  # A Secret whose key `secret` the proxy sends in the header X-Drystone-Secret. userHeader needs it.
+  proxySecret: ""
+  # A claim for the records of reverts. Without it they end with the pod.
+  recordsClaim: ""
+
 # Further flags of the server: ["--quota-backend-bytes=4294967296"]
 extraArgs: []
 # As in a pod. Credentials for backup and restore go here, or in the service account's annotations.

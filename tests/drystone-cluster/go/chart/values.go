@@ -29,6 +29,8 @@ func checkBadValues() {
 		"extraArgs={--force-new-cluster}": "extraArgs cannot",
 		"storage.ephemeral=true":          "needs replicas=1",
 		"fullnameOverride=a.b":            "fullnameOverride",
+		"console.publicUrl=http://a":      "publicUrl",
+		"console.publicUrl=https://a":     "nobody could log in",
 	} {
 		expectError(deploy("bad", value), message)
 	}
@@ -86,6 +88,8 @@ func checkCommonValues() {
 		count        int
 	}{
 		{"fullnameOverride=etcd", "a-drystone", 0},
+		{"console.publicUrl=https://a,auth.rootSecret=r", `name: "a-drystone-console"`, 2},
+		{"console.publicUrl=https://a,console.userHeader=U,console.proxySecret=s", "--secret-file=", 1},
 		{"fullnameOverride=etcd", "serviceName: etcd-peers", 1},
 		{"service.type=NodePort", "type: NodePort", 1},
 		{"service.annotations.k=v", `annotations: {"k":"v"}`, 1},
