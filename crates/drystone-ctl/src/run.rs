@@ -119,7 +119,8 @@ async fn dispatch(
                 (Connections::default(), SharedWriter::share(&mut io.stderr));
             let mut context =
                 Context { io, flags, shows_progress, connections: connections.clone() };
-            let command = commands::run(action, &mut context);
+            // Boxed, so that the futures of the callers stay small.
+            let command = Box::pin(commands::run(action, &mut context));
             let result = connections.log_errors(stderr.clone(), command).await;
             io.stderr = stderr.take();
             result

@@ -198,7 +198,7 @@ fn a_login_from_etcd_names_its_user() {
     let mut site = Site::new();
     let add = pb::AuthUserAddRequest {
         name: "root".into(),
-        options: Some(drystone_api::authpb::UserAddOptions { no_password: true }),
+        hashed_password: "aGFzaA==".into(),
         ..Default::default()
     };
     site.propose(InternalRaftRequest { auth_user_add: Some(add), ..Default::default() });

@@ -9,9 +9,7 @@ use super::step::{Action, Step};
 use crate::error::Result;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::response_op::Response;
-use drystone_api::etcdserverpb::{
-    PutRequest, RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse,
-};
+use drystone_api::etcdserverpb::{RangeRequest, RequestOp, ResponseOp, TxnRequest, TxnResponse};
 use drystone_api::mvccpb::KeyValue;
 use drystone_client::{Code, Error as CallError, ErrorKind, EtcdError};
 use std::time::Duration;
@@ -240,7 +238,7 @@ impl Writer<'_> {
     }
 
     /// For a value that fits into a put, but not into a transaction with its guard. The key is read just before.
-    /// If somebody writes it in between, the put's response has that value, and it is put back.
+    /// If somebody writes it in between, the revision before the put has that value, and it is put back.
     async fn put_alone(&mut self, step: &Step) -> std::result::Result<Sent, CallError> {
         let client = &self.plan.cluster.client;
         let Some(put) = step.put() else { return Ok(Sent::Failed(Outcome::TooLarge)) };
@@ -252,13 +250,16 @@ impl Writer<'_> {
         if found.kvs.first().map_or(0, |pair| pair.mod_revision) != step.mod_revision() {
             return Ok(Sent::Failed(Outcome::Changed));
         }
-        let response = client.put(PutRequest { prev_kv: true, ..put }).await?;
-        let revision = response.revision();
-        if response.prev_kv.as_ref().map_or(0, |pair| pair.mod_revision) == step.mod_revision() {
+        // Not even `prev_kv` may fit into the request.
+        let revision = client.put(put).await?.revision();
+        let before =
+            RangeRequest { key: step.key.clone(), revision: revision - 1, ..Default::default() };
+        let replaced = client.range(before).await?.kvs.pop();
+        if replaced.as_ref().map_or(0, |pair| pair.mod_revision) == step.mod_revision() {
             return Ok(Sent::Written(revision));
         }
         let ours = step.wanted.clone().map(|pair| KeyValue { mod_revision: revision, ..pair });
-        let back = Step { current: ours, wanted: response.prev_kv, ..step.clone() };
+        let back = Step { current: ours, wanted: replaced, ..step.clone() };
         let txn = TxnRequest {
             compare: vec![back.guard()],
             success: vec![back.write()],

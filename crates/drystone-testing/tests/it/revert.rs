@@ -64,7 +64,7 @@ async fn run(sim: Simulation, seed: u64) -> (usize, usize) {
     let (mut options, dir) = (Options::default(), tempfile::tempdir().unwrap());
     (options.include_owned, options.records) = (true, Records::new(vec![dir.path().into()]));
     let mut plan = Plan::new(&inspector, selection.clone(), &point, &options).await.unwrap();
-    let planned = plan.revision;
+    let (planned, record) = (plan.revision, plan.header.id.clone());
     options.unchanged_since = Some(Point::Revision(planned));
     let [asked, mut patience] =
         [8_000, 300].map(|ms| Duration::from_millis(random.random_range(1..ms)));
@@ -91,7 +91,7 @@ async fn run(sim: Simulation, seed: u64) -> (usize, usize) {
     let counts = check(&inspector, &kv, to, planned).await;
     let written_by_others = keys_of_others(&inspector, planned).await;
     let (at_plan, (before_undo, _)) = (state(&kv, planned).await.0, state(&kv, 0).await);
-    let undo = Plan::undo(&inspector, &plan.header.id, &BTreeSet::new(), &options).await.unwrap();
+    let undo = Plan::undo(&inspector, &record, &BTreeSet::new(), &options).await.unwrap();
     apply(&undo, &options).await.unwrap();
     let (end, _) = state(&kv, 0).await;
     for key in (0..KEYS).map(|n| key(n).into_bytes()) {
