@@ -24,7 +24,7 @@ export function openPalette() {
 }
 
 input.oninput = () => (searching ??= search());
-dialog.onclick = (/** @type {Event} */ event) => event.target === dialog && dialog.close();
+dialog.addEventListener("click", (event) => event.target === dialog && dialog.close());
 dialog.onkeydown = async (/** @type {KeyboardEvent} */ event) => {
   if (event.key === "Enter" && event.target === input) {
     await searching;

@@ -370,6 +370,18 @@ describe("the console", () => {
     assert.deepEqual(await store.get(), { ...before, "/a/1001": "theirs" });
   });
 
+  test("a long plan says what it does not list, and a second tab keeps its result", async (tab, store, page) => {
+    const revision = await store.put({ "/kept": "v" });
+    for (const folder of ["/a/", "/b/", "/c/"]) await store.put(filled(numbered(folder, 70)));
+    const plan = `revert?to=${revision}&since=${revision + 3}`;
+    await tab.open(plan, "Not listed, and written too: 10 keys", "/c/ 60 keys listed");
+    assert.equal(await page.locator("[data-all]").count(), 0);
+    const form = await page.$eval("form.plan", (it) => it.outerHTML);
+    await tab.submit({ "This deletes 210 keys. Type that number": "210" }, "Revert 210 keys", "Reverted 210 of 210", "--record-dir=");
+    await page.$eval("main", (main, html) => main.insertAdjacentHTML("beforeend", html), form);
+    await tab.submit({ "This deletes 210 keys. Type that number": "210" }, "Revert 210 keys", "Reverted 210 of 210");
+  });
+
   test("load names hot keys and watchers", async (tab, store, page) => {
     store.client("ctl", "watch", `/watched${MARKUP}`);
     await tab.follow("Load");

@@ -46,7 +46,11 @@ async fn content(visit: &Visit, since_ms: u64) -> Result<Markup> {
         && !visit.has("backup")
         && (found.unknown_until > 0 || lacks_authors);
     let (leased, others): (Vec<_>, Vec<_>) = found.groups.iter().partition(|group| group.had_lease);
-    let empty = if found.unknown_until > 0 {
+    let empty = if !leased.is_empty() {
+        "Only keys that had a lease."
+    } else if may_know_more {
+        "Nothing so far."
+    } else if found.unknown_until > 0 {
         "Nothing was deleted in the history that is known."
     } else {
         "Nothing was deleted."
@@ -87,6 +91,7 @@ fn row(group: &Deleted) -> Markup {
                     None if author.is_empty() => span.muted { "unknown" },
                     None => (shortened(&author)),
                 }
+                @if group.namespace.is_some() && !author.is_empty() { p.muted { "The API server's audit log has the person." } }
             }
             td.number { a.button href=(restore_link(group)) { "Restore" } }
         }

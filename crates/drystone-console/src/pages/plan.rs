@@ -89,12 +89,15 @@ pub(super) async fn show(visit: &Visit, plan: &Plan) -> Result<Markup> {
         true => "A key that is not as the revert left it stays as it is.".to_owned(),
         false => format!("A key that changed after revision {} is left as it is.", plan.revision),
     };
+    let writes = plan.counts.iter().filter(|(action, _)| action.writes());
+    let unlisted: u64 = writes.map(|(_, count)| count.saturating_sub(ROWS_MAX as u64)).sum();
     let left_out = visit.lines("except")?.len() as u64;
     Ok(html! {
         (staleness(&plan.target))
         p { (subject(visit, plan)) " back to " (state(&plan.target, visit.inspector().time_of(&plan.target).await)) "." }
         (notice("info", &plan.summary(), &spared))
         @for warning in plan.warnings.iter().copied().chain(plan.notes.iter().map(String::as_str)) { (notice("warn", "Before you revert", warning)) }
+        @if unlisted > 0 { (notice("warn", &format!("Not listed, and written too: {}", keys(unlisted)), "To leave a folder out, revert the other folders one by one.")) }
         @if left_out > 0 { p { (keys(left_out)) " left out by you. " a href=(visit.with(&[("except", "")])) { "Include all" } } }
         form.stack.plan method="post" action="revert" {
             (fields(visit, plan))
@@ -155,6 +158,8 @@ impl List<'_> {
             folders.entry(folder(&step.key)).or_default().push(self.row(&step));
         }
         let (all, name) = (plan.counts[&action], action.name());
+        // A box for a folder would seem to cover its keys that are not listed.
+        let is_whole = all <= ROWS_MAX as u64;
         Ok(html! {
             section.card data-action=(name) {
                 h2 { span.tag.(tone(name)) { (name) } " " (keys(all)) }
@@ -162,14 +167,15 @@ impl List<'_> {
                     .group {
                         @if rows.len() > 1 {
                             label.check {
-                                @if self.has_boxes(action) { input type="checkbox" checked data-all hidden; }
+                                @if self.has_boxes(action) && is_whole { input type="checkbox" checked data-all hidden; }
                                 strong.key { (escape(&folder[..folder.len().min(KEY_BYTES_MAX)])) } " " (keys(rows.len() as u64))
+                                @if !is_whole { " listed" }
                             }
                         }
                         @for row in rows { (row) }
                     }
                 }
-                @if all > ROWS_MAX as u64 { p.empty { "And " (count(all - ROWS_MAX as u64)) " more. " code { "drystone ctl revert --dry-run" } " lists all." } }
+                @if !is_whole { p.empty { "And " (count(all - ROWS_MAX as u64)) " more. " code { "drystone ctl revert --dry-run" } " lists all." } }
             }
         })
     }

@@ -6,7 +6,7 @@ use crate::visit::{Reply, Visit, link};
 use axum::http::StatusCode;
 use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_inspect::revert::{Outcome, Plan, Recorded, Report, Step};
-use drystone_inspect::text::escape;
+use drystone_inspect::text::{escape, shell_word};
 use drystone_inspect::{Error, Identity, Result};
 use drystone_types::KeyRange;
 use maud::{Markup, html};
@@ -51,12 +51,18 @@ pub(crate) async fn apply(posted: &Visit) -> Result<Reply> {
             html! { (problem) (plan::show(visit, &plan).await?) },
         ));
     }
+    // The result is a page of its own, to which the browser can go back.
+    let result = Reply::Redirect(link("reverted", &[("id", &plan.header.id)]));
+    let has_result = visit.session.results.lock().iter().any(|(id, _)| *id == plan.header.id);
+    if has_result && plan.writes() == 0 {
+        // The form was sent again, as from a second tab.
+        return Ok(result);
+    }
     let content = write(visit, &plan).await?;
     let mut results = visit.session.results.lock();
     results.push_front((plan.header.id.clone(), content));
     results.truncate(RESULTS_MAX);
-    // The result is a page of its own, to which the browser can go back.
-    Ok(Reply::Redirect(link("reverted", &[("id", &plan.header.id)])))
+    Ok(result)
 }
 
 async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
@@ -97,15 +103,15 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
     Ok(html! {
         @if let Err(error) = &ended { (failure(error)) }
         (notice(if report.reverted == all { "good" } else { "warn" }, &format!("Reverted {} of {}", count(report.reverted), count(all)), &format!("The state to return to was {}.", plan.target.name())))
-        @if let Some(error) = &unrecorded { (notice("warn", "This revert has no record", &format!("Its undo needs the history, and cannot be exact. Start the console with `--record-dir`. The error: {error}."))) }
+        @if let Some(error) = &unrecorded { (notice("warn", "This revert has no record", &format!("Its undo needs the history, and cannot be exact. Give the console a `--record-dir` that it can write. The error: {error}."))) }
         form.actions method="post" action="revert" {
             @if ended.is_err() { (plan::fields(visit, plan)) button.primary { "Continue" } }
             @if report.reverted > 0 { a.button href=(link("changes", &changes)) { "Show the changes" } }
             @if has_written && record.is_some() { a.button href=(undo_link(&header.id)) { "Undo" } }
             @else if has_written && !visit.has("undo") && !visit.has("record") { a.button href=(visit.with(&[("undo", "1"), ("detach", "")])) { "Undo" } }
         }
-        @if has_written && record.is_some() {
-            p.muted { "On the console's machine, this undoes it too: " code { "drystone ctl revert --undo --record " (header.id) " --cluster-id=" (header.cluster()) } }
+        @if let Some(dir) = record.as_ref().and_then(|it| it.path().parent()).filter(|_| has_written) {
+            p.muted { "On the console's machine, this undoes it too: " code { "drystone ctl revert --undo --record " (header.id) " --cluster-id=" (header.cluster()) " --record-dir=" (shell_word(dir.as_os_str().as_encoded_bytes())) } }
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }
     })

@@ -241,7 +241,15 @@ impl Plan {
         }
         let mut diff = Diff::new(now, target.clone(), selection.clone());
         while let Some(mut changes) = diff.next_page().await? {
-            changes.retain(|change| !options.only_deleted || change.before.is_none());
+            changes.retain(|change| match change {
+                _ if !options.only_deleted => true,
+                Change { after, .. } if options.undo => after.is_none(),
+                Change { before: None, .. } => true,
+                // It was missing when the plan was first made, and is named as changed since.
+                Change { before: Some(current), after, .. } => {
+                    after.is_some() && current.create_revision > revision
+                }
+            });
             let newer = newer.among(&changes).await?;
             builder.add(changes, &newer).await?;
         }

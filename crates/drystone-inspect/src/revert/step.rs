@@ -168,6 +168,13 @@ impl Step {
                  remembers deleted owners, and may delete their restored dependents again.",
             ),
             (
+                self.action == Action::Delete
+                    && is_of_kubernetes
+                    && ObjectKey::parse(&self.key).is_some_and(|object| object.is_namespace()),
+                "This deletes a Namespace, but none of its objects that are skipped or not in the plan. They would \
+                 stay without it. `kubectl delete namespace` removes all.",
+            ),
+            (
                 writes && is_of_kubernetes && is_being_deleted(value),
                 "Some objects were being deleted at that point, and Kubernetes will delete them again. An \
                  earlier point has them whole.",

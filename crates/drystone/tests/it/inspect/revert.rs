@@ -356,3 +356,22 @@ async fn a_plan_warns_of_a_named_key_that_is_none_and_of_what_an_undo_cannot_kno
     site.run("truncate -s -1 drystone/reverts/*.revert");
     assert!(site.run(&undo).contains("The record has no end"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restore_of_missing_keys_names_one_that_came_back_and_is_undone_without_its_record() {
+    let site = Site::start(&drystone(), &[]).await;
+    site.run("ctl put a 1; ctl put b 1; ctl put c 1; ctl del a c; ctl put c 2; ctl put b theirs");
+    let revert = "ctl revert '' --to 4 --unchanged-since 6 --only-deleted --yes";
+    let steps = site.records(revert, "step", &["action", "key"]);
+    assert_eq!(steps, json!([["create", "a"], ["skip (changed since)", "b"]]));
+    site.run(&format!("rm -r drystone; {revert} --undo"));
+    assert_eq!(site.run("ctl get --prefix ''"), "b\ntheirs\nc\n2\n");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_plan_that_deletes_a_namespace_warns_of_the_objects_that_stay() {
+    let site = Site::start(&drystone(), &[]).await;
+    let plan =
+        site.run("ctl put /registry/namespaces/shop v; ctl revert /registry/ --to 1 --dry-run");
+    assert!(plan.contains("kubectl delete namespace"), "{plan}");
+}
