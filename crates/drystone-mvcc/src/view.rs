@@ -227,8 +227,7 @@ impl<'a> View<'a> {
             rows.truncate(limit);
         }
         result.kvs = if query.keys_only {
-            let lease = query.sort_target == SortTarget::Value;
-            rows.iter().map(|row| without_value(row, lease)).collect()
+            rows.iter().map(without_value).collect()
         } else if rows.first().is_some_and(|row| row.pair.is_some()) {
             rows.into_iter().filter_map(|row| row.pair).collect()
         } else {
@@ -415,10 +414,9 @@ fn sort(rows: &mut [Row<'_>], target: SortTarget, descend: bool) -> Result<(), E
     Ok(())
 }
 
-fn without_value(row: &Row<'_>, lease: bool) -> Bytes {
-    let numbers = row.numbers();
-    let lease = if lease { numbers.lease } else { 0 };
-    codec::encode(&row.key.to_vec(), Numbers { lease, ..numbers }, b"")
+/// With its lease, as in etcd up to 3.6. etcd 3.7 leaves that out by mistake (its issue 22209).
+fn without_value(row: &Row<'_>) -> Bytes {
+    codec::encode(&row.key.to_vec(), row.numbers(), b"")
 }
 
 fn order_of(target: &CompareTarget, numbers: Numbers) -> Ordering {

@@ -3,7 +3,7 @@
 use super::{Row, View, without_value};
 use crate::error::{Error, OpError};
 use crate::outcome::Page;
-use crate::request::{RangeQuery, SortTarget};
+use crate::request::RangeQuery;
 use bytes::Bytes;
 use drystone_types::Revision;
 use std::ops::ControlFlow;
@@ -94,8 +94,7 @@ impl View<'_> {
             return Ok(self.values.get_many(rows.iter().map(|row| row.at), false)?);
         }
         self.complete(rows, query, false, at)?;
-        let lease = query.sort_target == SortTarget::Value;
-        Ok(rows.iter().map(|row| without_value(row, lease)).collect())
+        Ok(rows.iter().map(without_value).collect())
     }
 }
 

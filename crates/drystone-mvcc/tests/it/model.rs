@@ -131,9 +131,6 @@ impl Model {
             .map(|mut pair| {
                 if query.keys_only {
                     pair.value = Bytes::new();
-                    if query.sort_target != SortTarget::Value {
-                        pair.lease = 0;
-                    }
                 }
                 pair.encode()
             })

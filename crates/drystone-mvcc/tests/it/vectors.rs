@@ -103,7 +103,7 @@ fn keys_only_and_count_only_say_less() {
         let found = pairs(&rig.range(&query).unwrap().kvs).pop().unwrap();
         let version = if revision == 0 { 2 } else { 1 };
         assert_eq!((found.version, found.create_revision), (version, 2));
-        assert_eq!((found.value.as_ref(), found.lease), (&b""[..], 0));
+        assert_eq!((found.value.as_ref(), found.lease), (&b""[..], 5));
         let query = RangeQuery { sort_target: SortTarget::Value, ..query };
         assert_eq!(pairs(&rig.range(&query).unwrap().kvs).pop().unwrap().lease, 5);
         let counted = RangeQuery { count_only: true, limit: 1, revision, ..range("a", "\0") };

@@ -33,8 +33,9 @@ type Sent = Result<Frame<Bytes>, Status>;
 
 /// The trailers of a successful call.
 pub(crate) fn ok_trailers() -> HeaderMap {
-    let mut trailers = HeaderMap::with_capacity(1);
+    let mut trailers = HeaderMap::with_capacity(2);
     trailers.insert("grpc-status", HeaderValue::from_static("0"));
+    trailers.insert("grpc-message", HeaderValue::from_static(""));
     debug_assert_eq!(Code::Ok as i32, 0);
     trailers
 }

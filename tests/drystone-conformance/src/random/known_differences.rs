@@ -10,8 +10,8 @@ pub(super) use table::{
 };
 
 use self::table::{
-    CUT_DELETION, CUT_HASH, ERROR_ORDER, HASH_REVISION, IDLE_TOKENS, KEYS_ONLY_LEASE,
-    NEGATIVE_START, ODD_GRANTS, ONE_REFUSAL, RAW_REFUSAL, ROOT_ROLE, SILENCED, SORT_ENUMS,
+    CUT_DELETION, CUT_HASH, ERROR_ORDER, HASH_REVISION, IDLE_TOKENS, NEGATIVE_START, ODD_GRANTS,
+    ONE_REFUSAL, RAW_REFUSAL, ROOT_ROLE, SILENCED, SORT_ENUMS,
 };
 use super::call::{AuthAnswer, AuthCall, Call, Reply};
 use super::rights::ROOT;
@@ -137,8 +137,8 @@ const PUT_FAULTS: [&str; 2] =
 pub(super) fn plain(call: &Call, reply: Reply, theirs: Option<Version>) -> Result<Reply, String> {
     let mut reply = reply;
     match (call.bare(), &mut reply) {
-        (Call::Range(request), Reply::Range(answer)) => plain_range(request, answer, theirs),
-        (Call::Txn(request), Reply::Txn(answer)) => plain_txn(request, answer, theirs),
+        (Call::Range(request), Reply::Range(answer)) => plain_range(request, answer),
+        (Call::Txn(request), Reply::Txn(answer)) => plain_txn(request, answer),
         (Call::TimeToLive(_), Reply::TimeToLive(answer)) => plain_left(answer)?,
         (Call::GrantAny(_) | Call::Lock(_) | Call::Elect(..), Reply::All(replies)) => {
             for reply in replies {
@@ -227,29 +227,24 @@ fn plain_hash(
     Ok(())
 }
 
-fn plain_txn(request: &pb::TxnRequest, answer: &mut pb::TxnResponse, theirs: Option<Version>) {
+fn plain_txn(request: &pb::TxnRequest, answer: &mut pb::TxnResponse) {
     let taken = if answer.succeeded { &request.success } else { &request.failure };
     for (op, response) in taken.iter().zip(&mut answer.responses) {
         match (&op.request, &mut response.response) {
             (Some(Request::RequestRange(request)), Some(Response::ResponseRange(answer))) => {
-                plain_range(request, answer, theirs);
+                plain_range(request, answer);
             }
             (Some(Request::RequestTxn(request)), Some(Response::ResponseTxn(answer))) => {
-                plain_txn(request, answer, theirs);
+                plain_txn(request, answer);
             }
             _ => {}
         }
     }
 }
 
-fn plain_range(
-    request: &pb::RangeRequest,
-    answer: &mut pb::RangeResponse,
-    theirs: Option<Version>,
-) {
+fn plain_range(request: &pb::RangeRequest, answer: &mut pb::RangeResponse) {
     let target = request.sort_target;
-    let old = theirs.is_some_and(|version| version.has(&KEYS_ONLY_LEASE));
-    if old && request.keys_only && target != SortTarget::Value as i32 {
+    if request.keys_only && target != SortTarget::Value as i32 {
         for kv in &mut answer.kvs {
             kv.lease = 0;
         }

@@ -198,14 +198,11 @@ fn by_target(request: &RangeRequest, left: &KeyValue, right: &KeyValue) -> Order
     if descend { order.reverse() } else { order }
 }
 
-/// With keys only, leases are left out too, unless the pairs are sorted by value (etcd 3.7).
+/// With keys only, a pair keeps its lease. etcd 3.7 leaves that out (its issue 22209).
 fn as_asked(request: &RangeRequest, pair: &KeyValue) -> KeyValue {
     let mut pair = pair.clone();
     if request.keys_only {
         pair.value = Bytes::new();
-        if request.sort_target != SortTarget::Value as i32 {
-            pair.lease = 0;
-        }
     }
     pair
 }

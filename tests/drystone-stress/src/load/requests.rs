@@ -104,7 +104,8 @@ pub(super) fn range(
             let end = if config.sort_ties { KEY_PREFIX_END.into() } else { leased(0) };
             (range.key, range.range_end) = (KEY_PREFIX.into(), end);
             range.limit = random.random_range(1..10);
-            range.keys_only = random.random_ratio(1, 2);
+            // etcd 3.7 leaves the lease out, so only keys that have none are read without their values.
+            range.keys_only = random.random_ratio(1, 2) && !config.sort_ties;
             range.sort_target = SortTarget::Mod.into();
             range.sort_order = SortOrder::Descend.into();
         }

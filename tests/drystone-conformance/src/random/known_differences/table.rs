@@ -74,8 +74,9 @@ pub(in crate::random) const TIES: KnownDifference = KnownDifference {
 pub(in crate::random) const KEYS_ONLY_LEASE: KnownDifference = KnownDifference {
     what: "the lease of a pair read with keys_only",
     treatment: Treatment::Masked,
-    before: Some([3, 7, 0]),
-    reason: "0 since 3.7, unless sorted by value; Drystone must give 0",
+    before: None,
+    reason: "etcd 3.7 leaves it out unless sorted by value (its issue 22209); Drystone gives it, as 3.6 \
+             does",
 };
 pub(in crate::random) const HASH_REVISION: KnownDifference = KnownDifference {
     what: "hash_revision of a HashKV",

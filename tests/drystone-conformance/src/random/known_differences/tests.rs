@@ -1,7 +1,5 @@
 use super::*;
 
-const OLD: Version = Version([3, 5, 1]);
-
 fn kv(key: &'static str, version: i64) -> KeyValue {
     KeyValue { key: key.into(), version, lease: 7, ..Default::default() }
 }
@@ -28,17 +26,13 @@ fn equals_may_come_in_any_order_and_nothing_else() {
 }
 
 #[test]
-fn only_an_old_etcd_may_give_leases_with_keys_alone() {
-    let request = pb::RangeRequest { keys_only: true, ..Default::default() };
-    let call = Call::Range(request);
-    let answer = || Reply::Range(pb::RangeResponse { kvs: vec![kv("a", 1)], ..Default::default() });
-    let lease = |reply: Reply| match reply {
-        Reply::Range(answer) => answer.kvs[0].lease,
-        _ => -1,
-    };
-    assert_eq!(lease(plain(&call, answer(), Some(OLD)).unwrap()), 0);
-    assert_eq!(lease(plain(&call, answer(), Some(Version([3, 7, 0]))).unwrap()), 7);
-    assert_eq!(lease(plain(&call, answer(), None).unwrap()), 7);
+fn only_the_lease_of_a_read_of_keys_alone_is_masked() {
+    for (keys_only, expected) in [(true, 0), (false, 7)] {
+        let call = Call::Range(pb::RangeRequest { keys_only, ..Default::default() });
+        let answer = pb::RangeResponse { kvs: vec![kv("a", 1)], ..Default::default() };
+        let Ok(Reply::Range(answer)) = plain(&call, Reply::Range(answer), None) else { panic!() };
+        assert_eq!(answer.kvs[0].lease, expected);
+    }
 }
 
 #[test]
