@@ -19,6 +19,7 @@ const ALL: u8 = 255;
 fn main() -> std::io::Result<()> {
     archive()?;
     bolt()?;
+    write("chain", "three", &drystone_tls::fuzzing::seed())?;
     checkpoint()?;
     config()?;
     etcd_log()?;

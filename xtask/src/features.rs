@@ -10,7 +10,8 @@ use std::process::Command;
 
 /// The crates that `etcd-client` needs without TLS.
 const CLIENT_CRATES_MAX: usize = 93;
-const NOT_IN_TESTING: [&str; 4] = ["object_store", "opentelemetry", "pprof", "rocksdb"];
+/// Released programs use backup, tracing and profiles without naming a feature.
+const IN_EACH_SERVER: [&str; 3] = ["object_store", "opentelemetry", "pprof"];
 const CLIENT_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-gnu"];
 
 pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
@@ -20,11 +21,11 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         client <= CLIENT_CRATES_MAX,
         "drystone-client needs {client} crates without features; at most {CLIENT_CRATES_MAX} are allowed"
     );
-    for package in dependencies(root, &["drystone-testing"])? {
-        ensure!(
-            !NOT_IN_TESTING.iter().any(|it| package.starts_with(it)),
-            "drystone-testing builds {package}; put that behind a feature"
-        );
+    for package in [&["drystone-testing"][..], &["drystone-server", "--no-default-features"]] {
+        let built = dependencies(root, package)?;
+        let has = |name: &str| built.iter().any(|it| it.starts_with(name));
+        ensure!(!has("rocksdb"), "{package:?} builds rocksdb; put that behind a feature");
+        ensure!(IN_EACH_SERVER.into_iter().all(has), "{package:?} must build {IN_EACH_SERVER:?}");
     }
     let check = |name: &str, features| {
         Step::cargo(root).args("check --quiet --package").arg(name).arg(features)

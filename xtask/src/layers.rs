@@ -76,6 +76,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
         "tokio",
         &[
             "drystone",
+            "drystone-go",
             "drystone-tls",
             "drystone-archive",
             "drystone-discovery",

@@ -81,8 +81,17 @@ pub enum Phase {
     List,
 }
 
+fn parse_size<const MAX: u32>(text: &str) -> Result<u32, String> {
+    // Unlike etcd's flags, these have no octal numbers.
+    let bytes = text.parse().or_else(|_| drystone_go::read::size(text))?;
+    u32::try_from(bytes)
+        .ok()
+        .filter(|bytes| *bytes <= MAX)
+        .ok_or_else(|| format!("it must be at most {MAX}"))
+}
+
 fn parse_interval(text: &str) -> Result<Duration, String> {
-    let interval = humantime::parse_duration(text).map_err(|error| error.to_string())?;
+    let interval = drystone_go::read::duration(text)?;
     if !(Duration::from_millis(10)..=Duration::from_secs(86_400)).contains(&interval) {
         return Err("it must be between 10ms and 24h".to_owned());
     }
@@ -149,16 +158,16 @@ pub struct Common {
     #[arg(long, global = true)]
     pub total: Option<u64>,
     /// How long to run, for example 30s.
-    #[arg(long, global = true, value_parser = humantime::parse_duration)]
+    #[arg(long, global = true, value_parser = drystone_go::read::duration)]
     pub duration: Option<Duration>,
     /// Requests per second of all clients together; 0 for no limit.
     #[arg(long, global = true, default_value_t = 0)]
     pub rate: u32,
     /// Size of a key in bytes.
-    #[arg(long, global = true, default_value_t = 32, value_parser = clap::value_parser!(u32).range(..=65_536))]
+    #[arg(long, global = true, default_value_t = 32, value_parser = parse_size::<65_536>)]
     pub key_size: u32,
     /// Size of a value in bytes.
-    #[arg(long, global = true, default_value_t = 256, value_parser = clap::value_parser!(u32).range(..=1_048_576))]
+    #[arg(long, global = true, default_value_t = 256, value_parser = parse_size::<1_048_576>)]
     pub val_size: u32,
     /// The number of different keys.
     #[arg(long, global = true, default_value_t = 100_000, value_parser = clap::value_parser!(u64).range(1..))]
@@ -182,7 +191,7 @@ pub struct Common {
     #[arg(long, global = true)]
     pub clean: bool,
     /// Timeout of a request.
-    #[arg(long, global = true, value_parser = humantime::parse_duration, default_value = "60s")]
+    #[arg(long, global = true, value_parser = drystone_go::read::duration, default_value = "60s")]
     pub request_timeout: Duration,
     /// The number of errors after which to stop.
     #[arg(long, global = true, default_value_t = 1000)]

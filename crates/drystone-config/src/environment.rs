@@ -2,6 +2,7 @@
 
 use super::args::refuse_two_names;
 use super::flags::{Flag, OLD_NAMES, all, find, is_old, variable};
+use super::gates::Gates;
 use super::note::Note;
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
@@ -45,6 +46,8 @@ pub(super) fn merge(
 ) -> Result<(), UsageError> {
     let known = known();
     let mut old = Vec::new();
+    let has_backup = !values.text("backup-url").is_empty()
+        || environment.get(&variable("backup-url")).is_some_and(|url| !url.is_empty());
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with("ETCD_")) {
         if name == VERSION {
             notes.push(Note::warn("cannot set special environment variable").with("key", VERSION));
@@ -58,6 +61,15 @@ pub(super) fn merge(
             continue;
         };
         if value.is_empty() {
+            continue;
+        }
+        if !has_backup
+            && flag.name.starts_with("backup-")
+            && !is_usable_for_backup(flag, value, values)
+        {
+            // People's own backup scripts use these names, for a count or for minutes.
+            let note = Note::warn("ignored environment variable: --backup-url is not set");
+            notes.push(note.with("environment-variable", name));
             continue;
         }
         if is_old(spelling) {
@@ -91,6 +103,15 @@ pub(super) fn merge(
         }
     }
     Ok(())
+}
+
+fn is_usable_for_backup(flag: &Flag, value: &str, values: &Values) -> bool {
+    let mut tried = Values::default();
+    let given = Given { text: value.to_owned(), source: Source::Variable, spelled: String::new() };
+    tried.set(flag, given);
+    !values.is_set(flag.name)
+        && flag.kind.check(value).is_ok()
+        && super::backup::check(&tried, &Gates::default()).is_ok()
 }
 
 fn take(name: &str, value: &str, flag: &Flag, values: &mut Values, notes: &mut Vec<Note>) {

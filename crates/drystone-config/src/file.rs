@@ -315,13 +315,24 @@ fn text_of(path: &str, flag: &Flag, node: Node) -> Result<Option<String>, UsageE
         (_, Node::Null) => Ok(None),
         (Kind::Bool, Node::Bool(value)) => Ok(Some(value.to_string())),
         (Kind::Bool, other) => wrong_type(&other, "bool"),
+        (Kind::Uint | Kind::Uint32 | Kind::Int, Node::Number(number))
+            if drystone_go::read::with_exponent(&number).is_some() =>
+        {
+            Ok(Some(number))
+        }
+        (Kind::Size | Kind::SignedSize, Node::Number(text) | Node::Text(text))
+            if flag.kind.check(&text).is_ok() =>
+        {
+            Ok(Some(text))
+        }
+        (Kind::Size, other) => wrong_type(&other, "uint"),
+        (Kind::SignedSize, other) => wrong_type(&other, "int64"),
         (Kind::Uint, Node::Number(number)) if number.parse::<u64>().is_ok() => Ok(Some(number)),
         (Kind::Uint, other) if flag.name == "snapshot-count" => wrong_type(&other, "uint64"),
         (Kind::Uint, other) => wrong_type(&other, "uint"),
         (Kind::Uint32, Node::Number(number)) if number.parse::<u32>().is_ok() => Ok(Some(number)),
         (Kind::Uint32, other) => wrong_type(&other, "uint32"),
         (Kind::Int, Node::Number(number)) if number.parse::<i64>().is_ok() => Ok(Some(number)),
-        (Kind::Int, other) if flag.name == "quota-backend-bytes" => wrong_type(&other, "int64"),
         (Kind::Int, other) => wrong_type(&other, "int"),
         (Kind::Duration, Node::Number(number)) if number.parse::<i64>().is_ok() => {
             Ok(Some(format!("{number}ns")))

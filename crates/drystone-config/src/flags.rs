@@ -97,7 +97,7 @@ const STORAGE: &[Flag] = &[
     ),
     used(
         "quota-backend-bytes",
-        Kind::Int,
+        Kind::SignedSize,
         "0",
         "maximum live bytes of the store; 0 is 2 GiB, negative disables the quota",
     ),
@@ -105,7 +105,7 @@ const STORAGE: &[Flag] = &[
     idle("backend-batch-interval", Kind::Duration, "0", NO_BBOLT),
     idle("backend-batch-limit", Kind::Int, "0", NO_BBOLT),
     used("max-txn-ops", Kind::Uint, "128", "maximum number of operations in a transaction"),
-    used("max-request-bytes", Kind::Uint, "1572864", "maximum size of a client request in bytes"),
+    used("max-request-bytes", Kind::Size, "1572864", "maximum size of a client request in bytes"),
     used(
         "max-concurrent-streams",
         Kind::Uint32,
@@ -619,7 +619,7 @@ const OWN: &[Flag] = &[
         "drystone-max-connections-per-address",
         Kind::Uint,
         "0",
-        "maximum number of client connections per IP address; 0 is half of all connections",
+        "maximum number of client connections per IP address; 0 is half of all, or more if they are few",
     ),
     used(
         "drystone-connections-per-second-per-address",
@@ -655,12 +655,12 @@ const OWN: &[Flag] = &[
     ),
     used(
         "value-cache-bytes",
-        Kind::Uint,
+        Kind::Size,
         "134217728",
         "size of the cache for current values, in bytes",
     ),
-    used("block-cache-bytes", Kind::Uint, "33554432", "size of RocksDB's block cache, in bytes"),
-    used("write-buffer-bytes", Kind::Uint, "33554432", "size of RocksDB's write buffers, in bytes"),
+    used("block-cache-bytes", Kind::Size, "33554432", "size of RocksDB's block cache, in bytes"),
+    used("write-buffer-bytes", Kind::Size, "33554432", "size of RocksDB's write buffers, in bytes"),
 ];
 
 /// Flags that etcd has removed and that manifests for older versions still set.

@@ -67,6 +67,8 @@ const GATES: &[Gate] = &[
     gate(INITIAL_CORRUPT_CHECK, Stage::Alpha, true),
     idle(LEASE_CHECKPOINT, Stage::Alpha, true, "remaining TTLs are always replicated"),
     idle(LEASE_CHECKPOINT_PERSIST, Stage::Alpha, true, "remaining TTLs are always stored"),
+    // Of etcd 3.8.
+    idle("NonBlockingDefrag", Stage::Beta, true, "defragmentation interrupts nothing"),
     idle("PriorityRequest", Stage::Alpha, false, "lease revokes are never refused for overload"),
     idle("SetMemberLocalAddr", Stage::Alpha, false, "the system chooses the local address"),
     idle("StopGRPCServiceOnDefrag", Stage::Alpha, false, "defragmentation interrupts nothing"),

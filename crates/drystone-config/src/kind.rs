@@ -1,8 +1,6 @@
 //! Types of flag values.
 
-use super::numbers::{
-    OUT_OF_RANGE, PARSE_ERROR, parse_bool, parse_int, parse_uint, parse_with_days,
-};
+use super::numbers::{OUT_OF_RANGE, PARSE_ERROR, parse_bool, parse_int, parse_uint};
 use super::{gates::Gates, parse_urls};
 
 /// The type of a flag's value.
@@ -18,6 +16,10 @@ pub(crate) enum Kind {
     Uint32,
     /// A signed 64-bit number.
     Int,
+    /// A number of bytes, with or without a unit: `8589934592`, `8Gi`.
+    Size,
+    /// The same, or a negative number.
+    SignedSize,
     /// A duration as Go writes it, or with days: `1h30m`, `100ms`, `0`, `30d`.
     Duration,
     /// Comma-separated URLs.
@@ -50,7 +52,11 @@ impl Kind {
                 other => other.map(drop).or_else(invalid),
             },
             Kind::Int => parse_int(value).map(drop).or_else(invalid),
-            Kind::Duration if parse_with_days(value).is_err() => invalid(PARSE_ERROR),
+            Kind::Size => Kind::Uint.check(&self.canonical(value)),
+            Kind::SignedSize => Kind::Int.check(&self.canonical(value)),
+            Kind::Duration if drystone_go::read::nanoseconds(value).is_err() => {
+                invalid(PARSE_ERROR)
+            }
             Kind::Urls if !value.is_empty() => parse_urls(value).map(drop),
             Kind::Origins if !matches!(value, "" | "*") => parse_urls(value).map(drop),
             Kind::LogLevel if log_level(value).is_none() => invalid("invalid value"),
@@ -74,6 +80,9 @@ impl Kind {
         let one = match self {
             Kind::Bool => parse_bool(value).map(|value| value.to_string()),
             Kind::LogLevel => log_level(value).map(str::to_owned),
+            Kind::Size | Kind::SignedSize if parse_uint(value).is_err() => {
+                drystone_go::read::size(value).ok().map(|bytes| bytes.to_string())
+            }
             _ => None,
         };
         one.unwrap_or_else(|| value.to_owned())
@@ -87,6 +96,7 @@ impl Kind {
             Kind::Uint => "a number, 0 or greater".to_owned(),
             Kind::Uint32 => "a number from 0 to 4294967295".to_owned(),
             Kind::Int => "a number".to_owned(),
+            Kind::Size | Kind::SignedSize => "a size such as 1048576, 128MiB or 8G".to_owned(),
             Kind::Duration => "a duration such as 100ms or 1h30m".to_owned(),
             Kind::Urls => "comma-separated URLs such as http://host:port".to_owned(),
             Kind::Origins => "* or comma-separated URLs such as http://host:port".to_owned(),

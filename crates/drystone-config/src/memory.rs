@@ -13,11 +13,13 @@ static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
     let Some(text) = std::env::var_os(VARIABLE).filter(|text| !text.is_empty()) else {
         return Ok(of_cgroup(|path| std::fs::read_to_string(path).ok()));
     };
-    let bytes = text.to_str().and_then(|text| text.trim().parse().ok());
+    let bytes = text.to_str().and_then(|text| {
+        usize::try_from(text.trim().parse().or_else(|_| drystone_go::read::size(text)).ok()?).ok()
+    });
     // A number of MiB is a likely mistake.
     let bytes = bytes.filter(|it| !(1..1 << 20).contains(it)).ok_or_else(|| {
         format!(
-            "{VARIABLE} is {text:?}; give a number of bytes, such as 134217728, or 0 for no limit"
+            "{VARIABLE} is {text:?}; give a number of bytes, such as 134217728 or 128Mi, or 0 for no limit"
         )
     })?;
     Ok((bytes > 0).then_some(bytes))

@@ -1,5 +1,6 @@
 //! Booleans, numbers and durations in the syntax of Go's `flag` package.
 
+use drystone_go::read;
 use std::time::Duration;
 
 pub use drystone_go::{format_nanoseconds, parse_nanoseconds};
@@ -15,12 +16,13 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 }
 
 /// Reads an unsigned number: with the prefixes `0x`, `0o`, `0b` and `0` (octal), and with single
-/// underscores between digits.
+/// underscores between digits. Or with an exponent, as Helm prints it.
 ///
 /// # Errors
 /// Go's error message.
 pub(super) fn parse_uint(text: &str) -> Result<u64, &'static str> {
-    drystone_go::parse_u64_any_base(text, u64::MAX).map_err(|error| shortened(&error))
+    drystone_go::parse_u64_any_base(text, u64::MAX)
+        .or_else(|error| read::with_exponent(text).ok_or(shortened(&error)))
 }
 
 /// Reads a signed number in the syntax of [`parse_uint`].
@@ -28,7 +30,8 @@ pub(super) fn parse_uint(text: &str) -> Result<u64, &'static str> {
 /// # Errors
 /// Go's error message.
 pub(super) fn parse_int(text: &str) -> Result<i64, &'static str> {
-    drystone_go::parse_i64_any_base(text).map_err(|error| shortened(&error))
+    let with_exponent = || i64::try_from(read::with_exponent(text)?).ok();
+    drystone_go::parse_i64_any_base(text).or_else(|error| with_exponent().ok_or(shortened(&error)))
 }
 
 /// What the package `flag` makes of an error of `strconv`.
@@ -36,30 +39,9 @@ fn shortened(error: &str) -> &'static str {
     if error.ends_with(OUT_OF_RANGE) { OUT_OF_RANGE } else { PARSE_ERROR }
 }
 
-/// [`parse_nanoseconds`] for a duration that may begin with days of 24 hours: `30d`, `1d12h`.
-///
-/// # Errors
-/// Go's error message.
-pub(super) fn parse_with_days(text: &str) -> Result<i64, String> {
-    let with_days = || {
-        let (days, rest) = text.split_once('d')?;
-        let is_number = days.chars().all(|c| c.is_ascii_digit() || "+-.".contains(c));
-        let is_rest = rest.is_empty() || rest.starts_with(|c: char| c.is_ascii_digit());
-        if !is_number || !is_rest {
-            return None;
-        }
-        let hours = parse_nanoseconds(&format!("{days}h")).ok()?;
-        // Read as hours, the days count once instead of 24 times.
-        let whole = parse_nanoseconds(&format!("{days}h{rest}")).ok()?;
-        hours.checked_mul(23)?.checked_add(whole)
-    };
-    with_days().map_or_else(|| parse_nanoseconds(text), Ok)
-}
-
 /// Reads a duration; `None` if it is invalid or negative.
 pub(super) fn parse_duration(text: &str) -> Option<Duration> {
-    let nanoseconds = parse_with_days(text).ok()?;
-    u64::try_from(nanoseconds).ok().map(Duration::from_nanos)
+    read::duration(text).ok()
 }
 
 #[cfg(test)]
@@ -69,18 +51,6 @@ mod tests {
     #[test]
     fn a_negative_duration_is_none() {
         assert_eq!(parse_duration("-1s"), None);
-    }
-
-    #[test]
-    fn a_duration_may_begin_with_days() {
-        for (text, hours) in
-            [("30d", "720h"), ("1.5d", "36h"), ("1d2h3m", "26h3m"), ("-1d1h", "-25h")]
-        {
-            assert_eq!(parse_with_days(text), parse_nanoseconds(hours), "{text}");
-        }
-        for text in ["d", "1dd", "1d1d", "1d5", "1h1d", "1d-1h", "1days", "1d.5h", "999999d"] {
-            assert!(parse_with_days(text).is_err(), "{text}");
-        }
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::args::{self, Request};
 use super::flags::variable;
 use super::gates::{COMPACT_HASH_CHECK, INITIAL_CORRUPT_CHECK};
 use super::note::Note;
-use super::numbers::{parse_duration, parse_with_days};
+use super::numbers::parse_duration;
 use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
@@ -344,7 +344,7 @@ fn auto_compaction(values: &Values, notes: &mut Vec<Note>) -> Result<AutoCompact
     let retention = values.text("auto-compaction-retention");
     let number = retention.parse::<i64>().ok().and_then(|number| u64::try_from(number).ok());
     let duration = || {
-        let nanoseconds = parse_with_days(retention).map_err(|reason| {
+        let nanoseconds = drystone_go::read::nanoseconds(retention).map_err(|reason| {
             UsageError::config(format!("error parsing CompactionRetention: {reason}"))
                 .with_hint("give a number, or a duration such as 8h or 30m".to_owned())
         })?;

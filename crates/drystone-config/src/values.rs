@@ -1,7 +1,7 @@
 //! Settings and their sources.
 
 use super::flags::{Flag, all, find, is_old};
-use super::numbers::{parse_bool, parse_duration, parse_int, parse_uint, parse_with_days};
+use super::numbers::{parse_bool, parse_duration, parse_int, parse_uint};
 use super::parse_urls;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -103,7 +103,7 @@ impl Values {
     }
 
     pub(super) fn nanoseconds(&self, name: &str) -> i64 {
-        parse_with_days(self.text(name)).unwrap_or_default()
+        drystone_go::read::nanoseconds(self.text(name)).unwrap_or_default()
     }
 
     pub(super) fn urls(&self, name: &str) -> Vec<String> {

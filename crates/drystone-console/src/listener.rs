@@ -6,6 +6,7 @@ use crate::sessions::Sessions;
 use crate::settings::Settings;
 use axum::{Extension, Router};
 use drystone_client::Stream;
+use drystone_go::half_close::HalfClosable;
 use drystone_inspect::{Error, Inspector, Result};
 use drystone_tls::Acceptor;
 use drystone_types::address::Address;
@@ -130,13 +131,12 @@ async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Route
         }
         None => (Box::new(stream), false),
     };
-    let (stream, service) =
-        (TokioIo::new(stream), TowerToHyperService::new(router.layer(Extension(peer))));
+    let service = TowerToHyperService::new(router.layer(Extension(peer)));
     if !is_http2 {
         // With a timer, hyper closes a connection that sends no request for 30 s.
         return http1::Builder::new()
             .timer(TokioTimer::new())
-            .serve_connection(stream, service)
+            .serve_connection(TokioIo::new(HalfClosable::new(stream)), service)
             .await
             .ok();
     }
@@ -145,7 +145,7 @@ async fn connection(stream: TcpStream, acceptor: Option<Acceptor>, router: Route
         .timer(TokioTimer::new())
         .keep_alive_interval(CONNECTION_AGE_MAX)
         .max_concurrent_streams(STREAMS_MAX);
-    let mut serving = std::pin::pin!(builder.serve_connection(stream, service));
+    let mut serving = std::pin::pin!(builder.serve_connection(TokioIo::new(stream), service));
     timeout(CONNECTION_AGE_MAX, &mut serving).await.err()?;
     serving.as_mut().graceful_shutdown();
     timeout(60 * CONNECTION_AGE_MAX, serving).await.ok()?.ok()

@@ -177,7 +177,7 @@ impl Context<'_> {
         let name = "command-timeout";
         let value = self.io.env.get(&variable(name));
         let given = self.flags.changed(name)
-            || value.is_some_and(|value| go::parse_duration(value).is_ok());
+            || value.is_some_and(|value| go::read::nanoseconds(value).is_ok());
         given.then(|| self.flags.duration(name))
     }
 

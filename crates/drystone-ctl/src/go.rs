@@ -5,7 +5,5 @@ mod argify;
 mod errno;
 
 pub(crate) use argify::{is_space, split_args};
-pub(crate) use drystone_go::{
-    format_duration, parse_duration, parse_hex_i64, parse_hex_u64, parse_i64, quote, scan_quoted,
-};
+pub(crate) use drystone_go::{format_duration, parse_i64, quote, read, scan_quoted};
 pub(crate) use errno::io_error;

@@ -2,10 +2,11 @@
 //!
 //! Members whose own release is older than the cluster's version do not start.
 
+use drystone_backend::{Read, Table};
 use drystone_config::ETCD_VERSION;
 use drystone_machine::Membership;
 use drystone_peer::{ApiVersion, VersionInfo};
-use drystone_types::etcd::MINOR_MIN;
+use drystone_types::etcd::{DOWNGRADE_ADVICE, MINOR_MIN};
 
 /// The server's own version, as other members see it.
 pub const OWN: ApiVersion = ApiVersion::new(3, 7, 1);
@@ -57,7 +58,7 @@ pub fn info(membership: Option<&Membership>) -> VersionInfo {
 #[error(
     "invalid downgrade; server version is lower than determined cluster version: this server \
      has version {OWN}, the cluster {0}; run the cluster's version, or downgrade the cluster first \
-     (etcdctl downgrade enable)"
+     (etcdctl downgrade enable 3.7)"
 )]
 pub struct ServerTooOld(ApiVersion);
 
@@ -67,6 +68,29 @@ pub fn refuse_newer(membership: &Membership) -> Result<(), ServerTooOld> {
         Some(version) if version.release() > OWN.release() => Err(ServerTooOld(version)),
         _ => Ok(()),
     }
+}
+
+/// The same for a snapshot, whose members are not read: no member could start with what is restored from it.
+///
+/// # Errors
+/// Also when it cannot be read.
+#[doc(hidden)]
+pub fn refuse_newer_data(snapshot: &dyn Read) -> anyhow::Result<()> {
+    let version = snapshot.get(Table::Cluster, b"clusterVersion")?;
+    let version = version.and_then(|text| str::from_utf8(&text).ok()?.parse::<ApiVersion>().ok());
+    match version.filter(|version| version.release() > OWN.release()) {
+        Some(version) => anyhow::bail!(
+            "the snapshot is of etcd {version}, and the newest supported version is 3.7: {DOWNGRADE_ADVICE}. Then save another one"
+        ),
+        None => Ok(()),
+    }
+}
+
+/// Whether a downgrade from the next release of etcd to this server's version is active. Drystone is then the
+/// older member that such a downgrade is for.
+#[doc(hidden)]
+pub fn is_downgraded_to_own(membership: &Membership) -> bool {
+    downgrade(membership).is_some_and(|target| target.release() == OWN.release())
 }
 
 /// The target version of an active downgrade.

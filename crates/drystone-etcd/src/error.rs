@@ -114,7 +114,10 @@ pub enum Error {
         found: String,
     },
     /// A newer etcd wrote the data.
-    #[error("the data is in the format of etcd {found}; the newest supported one is 3.7")]
+    #[error(
+        "the data is in the format of etcd {found}; the newest supported one is 3.7: {}",
+        drystone_types::etcd::DOWNGRADE_ADVICE
+    )]
     Newer {
         /// The version.
         found: String,

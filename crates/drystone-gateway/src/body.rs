@@ -4,12 +4,16 @@ use crate::scan::{Progress, Scanner, SyntaxError};
 use bytes::{Buf, Bytes};
 use http_body::Body;
 use http_body_util::BodyExt;
+use std::time::Duration;
 use thiserror::Error;
 use tonic::Status;
 
 /// How much longer a request may be as JSON than as a protobuf message: base64 makes four bytes of
 /// three, the rest is for field names and punctuation.
 pub const BODY_GROWTH: usize = 2;
+
+const DISCARDED_BYTES_MAX: u64 = 256 << 20;
+const DISCARD_MAX: Duration = Duration::from_secs(5);
 
 /// Why there is no value.
 #[derive(Debug, Error)]
@@ -73,6 +77,18 @@ where
             if let Some(value) = self.scan()? {
                 return Ok(Some(value));
             }
+        }
+    }
+
+    /// Reads the rest of a refused body of known length. A client that sends all of it before it reads would
+    /// otherwise get a broken pipe in place of the error.
+    pub(crate) async fn discard_rest(&mut self) {
+        if self.body.size_hint().exact().is_some_and(|bytes| bytes <= DISCARDED_BYTES_MAX) {
+            self.value = Vec::new();
+            let discard = async {
+                while let Some(Ok(_)) = self.body.frame().await.map(|frame| frame.map_err(drop)) {}
+            };
+            let _ = tokio::time::timeout(DISCARD_MAX, discard).await;
         }
     }
 

@@ -109,7 +109,11 @@ where
         let first = next_request(binding, &mut values).await?;
         stream_of(binding, first, values)
     } else {
-        let only = next_request(binding, &mut values).await?;
+        let only = next_request(binding, &mut values).await;
+        if only.as_ref().is_err_and(|status| status.code() == Code::ResourceExhausted) {
+            values.discard_rest().await;
+        }
+        let only = only?;
         // An empty body is treated like an empty object.
         let only = only.unwrap_or_else(|| DynamicMessage::new(binding.input.clone()));
         stream::iter([only]).boxed()

@@ -3,7 +3,7 @@
 //! # What it is
 //! [`flags`] reads command lines as cobra and pflag do, [`net`] opens listeners as `net.Listen`
 //! does, and the functions here read and write values as `strconv` and `time` do, with their error
-//! texts.
+//! texts. The module `read` takes those and more: it is the one reader of times, durations, sizes and ids.
 //!
 //! # What it is not
 //! It knows no command and no flag of etcd. The server's command line follows Go's package `flag`,
@@ -20,9 +20,18 @@
 
 mod duration;
 pub mod flags;
+#[doc(hidden)]
+pub mod grpc;
+#[cfg(feature = "io")]
+#[doc(hidden)]
+pub mod half_close;
 pub mod net;
 mod number;
+#[doc(hidden)]
+pub mod process;
 mod quote;
+#[doc(hidden)]
+pub mod read;
 
 pub use duration::{format_duration, format_nanoseconds, parse_duration, parse_nanoseconds};
 pub use number::{

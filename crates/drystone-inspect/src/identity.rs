@@ -82,7 +82,7 @@ impl FromStr for Identity {
 
     fn from_str(text: &str) -> Result<Self> {
         let (id, history) = text.trim().split_once('-').unwrap_or((text.trim(), "0"));
-        match [id, history].map(|hex| u64::from_str_radix(hex, 16)) {
+        match [id, history].map(drystone_go::read::id) {
             [Ok(id), Ok(history)] => Ok(Self { id, history }),
             _ => Err(Error::Invalid(format!("{text:?} is not a cluster's id as a plan prints it"))),
         }

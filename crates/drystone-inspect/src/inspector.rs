@@ -181,8 +181,12 @@ impl Inspector {
     async fn at_revision(&self, revision: i64, key: &[u8]) -> Result<View> {
         let now = self.now(key).await?;
         if revision > now.revision {
+            let advice = match drystone_go::read::time(&revision.to_string()) {
+                Some(_) => format!("For seconds since 1970, give @{revision}"),
+                None => format!("For one from before a restore, give backup:{revision}"),
+            };
             return Err(Error::Invalid(format!(
-                "there is no revision {revision}: the newest is {now}. For one from before a restore, give backup:{revision}"
+                "there is no revision {revision}: the newest is {now}. {advice}"
             )));
         }
         let oldest = now.oldest_revision(key).await?;

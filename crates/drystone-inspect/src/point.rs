@@ -2,6 +2,7 @@
 
 use crate::error::{Error, Result};
 use crate::time::{Zone, format_time, now_ms};
+use drystone_go::read;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -68,7 +69,7 @@ impl Point {
         }
         let time_ms = match zone {
             Some(zone) => zone.parse(text, chrono::Utc::now()),
-            None => crate::time::parse(text, &chrono::Local::now()),
+            None => read::time(text),
         };
         let reason = match (text.parse(), time_ms) {
             (Ok(revision @ 1..), _) => return Ok(Self::Revision(revision)),
@@ -77,7 +78,7 @@ impl Point {
                 format!("is {}, which is in the future", format_time(time_ms))
             }
             (_, Some(time_ms)) if !text.is_empty() => return Ok(Self::Time(time_ms)),
-            (_, None) if crate::time::parse(text, &chrono::Utc::now()).is_some() => {
+            (_, None) if read::time_at(text, &chrono::Utc::now()).is_some() => {
                 "occurred twice or never, as the clocks were changed: add an offset such as +01:00"
                     .to_owned()
             }

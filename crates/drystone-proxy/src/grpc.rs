@@ -95,7 +95,7 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     let address = values.text("listen-addr");
     serving.spawn(listener::serve(listen::bind(listen::resolve(address)?)?, service, stop));
     tracing::info!(address, "started gRPC proxy");
-    process::notify_ready();
+    drystone_go::process::notify_ready();
 
     let mut background = JoinSet::new();
     let interval = values.duration("endpoints-auto-sync-interval");

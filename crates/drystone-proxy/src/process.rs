@@ -1,8 +1,8 @@
-//! What both proxies do as processes: runtime, signals, open files and the service manager.
+//! What both proxies do as processes: runtime, signals and open files.
 
 use crate::usage::fail;
+use drystone_go::process::die_by;
 use rustix::process::{Resource, Rlimit};
-use sd_notify::NotifyState;
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -49,31 +49,8 @@ where
     runtime.shutdown_timeout(RUNTIME_END_MAX);
     match ended {
         Ok(None) => ExitCode::SUCCESS,
-        Ok(Some(signal)) => die_by(signal),
+        Ok(Some(signal)) => die_by(signal.as_raw_value()),
         Err(error) => fail(&format!("{error:#}")),
-    }
-}
-
-fn die_by(signal: SignalKind) -> ExitCode {
-    // No signal kills the first process of a container by default.
-    if std::process::id() == 1 {
-        return ExitCode::SUCCESS;
-    }
-    match signal_hook::low_level::emulate_default_handler(signal.as_raw_value()) {
-        Ok(()) => ExitCode::FAILURE,
-        Err(error) => fail(&format!("cannot end by the signal: {error}")),
-    }
-}
-
-/// Tells the service manager, if there is one, that clients are served.
-pub(crate) fn notify_ready() {
-    if std::env::var_os("NOTIFY_SOCKET").is_none() {
-        return;
-    }
-    tracing::info!("notifying init daemon");
-    match sd_notify::notify(&[NotifyState::Ready]) {
-        Ok(()) => tracing::info!("successfully notified init daemon"),
-        Err(error) => tracing::error!(%error, "failed to notify systemd for readiness"),
     }
 }
 

@@ -9,7 +9,6 @@ use std::io;
 /// One of them cannot be used. Certificates and keys of tokens may be on another machine.
 pub fn check_files(config: &Config) -> anyhow::Result<()> {
     drystone_config::memory_limit().map_err(anyhow::Error::msg)?;
-    #[cfg(feature = "backup")]
     if let Some(file) = config.backup.as_ref().and_then(|backup| backup.key_file.as_deref()) {
         drystone_archive::Key::read(file)?;
     }

@@ -36,7 +36,6 @@
 
 mod audit;
 mod auth;
-#[cfg_attr(not(feature = "backup"), path = "no_backup.rs")]
 mod backup;
 mod bootstrap;
 mod check_files;

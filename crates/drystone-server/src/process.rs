@@ -7,8 +7,8 @@
 
 use crate::{Server, bootstrap, limits, repair};
 use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
+use drystone_go::process::{die_by, notify_ready};
 use drystone_logging as logging;
-use sd_notify::NotifyState;
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -122,7 +122,7 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
     logging::flush();
     match ended {
         Ok(StopReason::Removed) => ExitCode::SUCCESS,
-        Ok(StopReason::Signal(signal)) => die_by(signal),
+        Ok(StopReason::Signal(signal)) => die_by(signal.as_raw_value()),
         Ok(StopReason::Repair) => {
             crate::member::restart::restart();
             ExitCode::FAILURE
@@ -199,24 +199,6 @@ async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyh
 /// Notifies the service manager, if there is one, once clients are served. Never returns.
 async fn notify_when_ready(server: &Server) -> Infallible {
     server.ready().await;
-    if std::env::var_os("NOTIFY_SOCKET").is_some() {
-        tracing::info!("notifying init daemon");
-        match sd_notify::notify(&[NotifyState::Ready]) {
-            Ok(()) => tracing::info!("successfully notified init daemon"),
-            Err(error) => tracing::error!(%error, "failed to notify systemd for readiness"),
-        }
-    }
+    notify_ready();
     std::future::pending().await
-}
-
-/// Ends the process as the signal would have ended it.
-fn die_by(signal: SignalKind) -> ExitCode {
-    if std::process::id() == 1 {
-        return ExitCode::SUCCESS;
-    }
-    let number = signal.as_raw_value();
-    if let Err(error) = signal_hook::low_level::emulate_default_handler(number) {
-        eprintln!("drystone: cannot end by signal {number}: {error}");
-    }
-    ExitCode::FAILURE
 }

@@ -20,7 +20,6 @@ pub(crate) mod recipe;
 pub(crate) mod shutdown;
 pub(crate) mod snapshot;
 pub(crate) mod stack;
-pub(crate) mod texts;
 pub(crate) mod unary;
 pub(crate) mod watch;
 

@@ -7,7 +7,7 @@ use ring::digest::{Digest, SHA256, digest};
 use std::fs::{File, Metadata};
 use std::io::Read;
 #[cfg(unix)]
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -27,6 +27,7 @@ struct Stamp {
     bytes: u64,
     modified: (i64, i64),
     changed: (i64, i64),
+    is_pipe: bool,
 }
 
 impl Stamp {
@@ -36,7 +37,7 @@ impl Stamp {
             data.modified().ok().and_then(|it| it.duration_since(SystemTime::UNIX_EPOCH).ok());
         let modified =
             time.map_or((0, 0), |it| (it.as_secs().cast_signed(), it.subsec_nanos().into()));
-        Self { device: 0, inode: 0, bytes: data.len(), modified, changed: modified }
+        Self { device: 0, inode: 0, bytes: data.len(), modified, changed: modified, is_pipe: false }
     }
 
     #[cfg(unix)]
@@ -47,6 +48,7 @@ impl Stamp {
             bytes: data.size(),
             modified: (data.mtime(), data.mtime_nsec()),
             changed: (data.ctime(), data.ctime_nsec()),
+            is_pipe: data.file_type().is_fifo(),
         }
     }
 
@@ -159,6 +161,10 @@ impl<T> Watched<T> {
 
     fn refresh(&self, state: &mut State<T>) -> Result<(), Error> {
         let stamps = self.stamps().inspect_err(|_| state.seen = None)?;
+        // A pipe gives its content once, and opening it again would wait for ever.
+        if state.last_good.is_some() && stamps.iter().any(|stamp| stamp.is_pipe) {
+            return Ok(());
+        }
         let same = state.seen.as_ref().filter(|seen| seen.stamps == stamps);
         if same.is_some_and(|seen| seen.settled) {
             return Ok(());

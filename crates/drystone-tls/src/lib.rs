@@ -46,6 +46,7 @@ mod constraints;
 mod error;
 mod files;
 mod key;
+mod key_exchange;
 mod materials;
 mod names;
 mod pair;
@@ -60,6 +61,9 @@ mod signature;
 mod verify;
 mod version;
 
+#[cfg(feature = "testing")]
+#[doc(hidden)]
+pub mod fuzzing;
 #[cfg(feature = "testing")]
 pub mod testing;
 

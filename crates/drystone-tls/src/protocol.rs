@@ -115,11 +115,9 @@ impl Chosen {
         if chooses && min == Version::Tls13 {
             return Err(Error::SuitesOfTls13);
         }
-        #[expect(
-            deprecated,
-            reason = "ring has no post-quantum key exchange, which no peer requires"
-        )]
+        #[expect(deprecated, reason = "ring has no post-quantum key exchange; it is added here")]
         let mut provider = rustls::crypto::ring::default_provider();
+        provider.kx_groups.insert(0, &crate::key_exchange::X25519MlKem768);
         if chooses {
             provider.cipher_suites.retain(|suite| match suite {
                 SupportedCipherSuite::Tls12(_) => wanted.contains(&suite.suite()),

@@ -2,8 +2,14 @@
 
 /// The oldest minor version of etcd 3.
 pub const MINOR_MIN: u64 = 5;
-/// The newest minor version of etcd 3.
+/// The newest version of a cluster. Its members may run the next one, as they do in a downgrade.
 pub const MINOR_MAX: u64 = 7;
+const MINOR_NEXT: u64 = MINOR_MAX + 1;
+
+/// What makes a cluster of the next version write only entries and data that Drystone knows.
+#[doc(hidden)]
+pub const DOWNGRADE_ADVICE: &str = "for etcd 3.8, run `etcdctl downgrade enable 3.7` first, and wait until \
+    `etcdctl endpoint status` shows the storage version 3.7 on all members";
 
 /// The largest store that etcd is asked to hash. It applies nothing meanwhile, and renews no lease as
 /// leader. What is not in the page cache it reads page by page: 2 GiB can take half a minute.
@@ -19,7 +25,7 @@ pub fn obstacle([major, minor, patch]: [u64; 3], has_auth: bool) -> Option<Strin
         (3, 5, ..30) if has_auth => (PERMISSIONS, "3.5.30"),
         (3, 5, ..26) => ("can have wrong members in its database", "3.5.26"),
         (3, 6, ..11) if has_auth => (PERMISSIONS, "3.6.11"),
-        (3, ..=MINOR_MAX, _) => return None,
+        (3, ..=MINOR_NEXT, _) => return None,
         _ => {
             return Some(format!(
                 "etcd {major}.{minor}.{patch} is newer than this Drystone: upgrade Drystone"
@@ -62,7 +68,8 @@ mod tests {
             ([3, 6, 11], (false, false, 2)),
             ([3, 6, 14], (false, false, 0)),
             ([3, 7, 0], (false, false, 1)),
-            ([3, 8, 0], (true, true, 0)),
+            ([3, 8, 0], (false, false, 0)),
+            ([3, 9, 0], (true, true, 0)),
         ] {
             let is_refused = |has_auth| obstacle(version, has_auth).is_some();
             assert_eq!(

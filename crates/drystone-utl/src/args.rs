@@ -94,13 +94,9 @@ pub(crate) struct Restore {
     pub(crate) initial_memory_map_size: u64,
 }
 
-/// A duration as Go writes it, or with the longer names of units, such as `5min`.
 fn timeout(text: &str) -> Result<Duration, String> {
-    let in_go = drystone_go::parse_nanoseconds(text).map(|nanoseconds| {
-        // Zero waits for ever; a negative time has passed already.
-        Duration::from_nanos(u64::try_from(nanoseconds).unwrap_or(1))
-    });
-    in_go.or_else(|error| humantime::parse_duration(text).map_err(|_| error))
+    // Zero waits for ever; a negative time has passed already.
+    Ok(Duration::from_nanos(u64::try_from(drystone_go::read::nanoseconds(text)?).unwrap_or(1)))
 }
 
 /// The command line for `clap`, under this name.

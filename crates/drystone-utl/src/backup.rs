@@ -14,6 +14,7 @@ use crate::print::Format;
 use anyhow::{Context, bail};
 use clap::{Args, Subcommand};
 use drystone_archive::{Archive, Choice, Key, Listing, Target};
+use drystone_go::read;
 use drystone_machine::HistoryId;
 use drystone_types::ClusterId;
 use std::path::PathBuf;
@@ -59,8 +60,8 @@ pub(crate) struct Source {
     any_history: bool,
 }
 
-fn parse_history(text: &str) -> Result<HistoryId, std::num::ParseIntError> {
-    u64::from_str_radix(text, 16).map(HistoryId)
+fn parse_history(text: &str) -> Result<HistoryId, String> {
+    read::id(text).map(HistoryId)
 }
 
 /// The backups of one cluster.
@@ -76,6 +77,9 @@ struct Opened {
 impl Opened {
     fn listings(&self) -> anyhow::Result<Vec<Listing>> {
         let mut listings = self.runtime.block_on(self.archive.listings(self.cluster))?;
+        if self.history.is_some() && listings.is_empty() {
+            bail!("the archive has no backup of the cluster {}", hex(self.cluster.0));
+        }
         if !self.any_history && !listings.is_empty() {
             listings.retain(|listing| !self.is_of_other_history(listing));
             if listings.is_empty() {
@@ -111,7 +115,7 @@ impl Source {
     /// All timelines, or that of `--timeline`.
     fn chosen<'a>(&self, all: &'a [Listing]) -> anyhow::Result<&'a [Listing]> {
         let Some(name) = &self.timeline else { return Ok(all) };
-        let id = u64::from_str_radix(name, 16).ok();
+        let id = read::id(name).ok();
         let found = all.iter().find(|listing| Some(listing.timeline.id) == id);
         found.map(std::slice::from_ref).with_context(|| {
             let names: Vec<String> = all.iter().map(Listing::name).collect();
@@ -146,8 +150,7 @@ impl Source {
         self.refuse_folder_of_cluster(&runtime, &archive)?;
         let cluster = match &self.cluster {
             Some(id) => ClusterId(
-                u64::from_str_radix(id, 16)
-                    .with_context(|| format!("--cluster={id} is not an id"))?,
+                read::id(id).ok().with_context(|| format!("--cluster={id} is not an id"))?,
             ),
             None => match runtime.block_on(archive.clusters())?.as_slice() {
                 [cluster] => *cluster,

@@ -77,6 +77,7 @@ pub(crate) fn finish(
     source: Arc<dyn Backend>,
     options: &RestoreOptions,
 ) -> anyhow::Result<()> {
+    drystone_datadir::version::refuse_newer_data(&*source)?;
     if options.bump_revision == 0 && is_kubernetes(&*source)? {
         eprintln!(
             "note: this is the data of Kubernetes, whose components keep caches by revision. If they \

@@ -14,6 +14,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    drystone_go::process::ignore_signals();
     #[cfg(target_os = "linux")]
     allocator::use_huge_pages_when_large();
     #[cfg(target_os = "linux")]

@@ -64,6 +64,7 @@ pub struct Member {
     /// The server's own address if there is a proxy.
     behind: Option<String>,
     delays: Delays,
+    variable: Option<(&'static str, &'static str)>,
     relays: Relays,
     client: Client,
 }
@@ -86,6 +87,7 @@ impl Member {
             proxy_child: None,
             behind: None,
             delays: program.delays(),
+            variable: program.variable(),
             relays: Relays::default(),
         }
     }
@@ -151,6 +153,7 @@ impl Member {
             .args(["--initial-advertise-peer-urls", &peer_url])
             .args(["--initial-cluster", &self.initial_cluster])
             .args(&self.flags)
+            .envs(self.variable)
             .stdin(Stdio::null())
             .stdout(log().map_err(open)?)
             .stderr(log().map_err(open)?)

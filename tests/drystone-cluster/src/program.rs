@@ -13,6 +13,7 @@ pub struct Program {
     version: String,
     proxy: Option<Proxy>,
     delays: Delays,
+    memory: Option<&'static str>,
 }
 
 /// How long bytes take in each direction.
@@ -69,7 +70,14 @@ impl Program {
         match version {
             Some(version) => {
                 let (kind, version) = (kind.to_owned(), version.to_owned());
-                Ok(Program { path, kind, version, proxy: None, delays: Delays::default() })
+                Ok(Program {
+                    path,
+                    kind,
+                    version,
+                    proxy: None,
+                    delays: Delays::default(),
+                    memory: None,
+                })
             }
             None => Err(mute(format!("{}: {}", output.status, text.trim()))),
         }
@@ -143,6 +151,16 @@ impl Program {
     #[must_use]
     pub fn members_apart(self, delay: Duration) -> Program {
         Program { delays: Delays { members: delay, clients: Duration::ZERO }, ..self }
+    }
+
+    /// The same program with this `DRYSTONE_MEMORY_BYTES`, which etcd ignores.
+    #[must_use]
+    pub fn with_memory(self, memory: Option<&'static str>) -> Program {
+        Program { memory, ..self }
+    }
+
+    pub(crate) fn variable(&self) -> Option<(&'static str, &'static str)> {
+        self.memory.map(|bytes| ("DRYSTONE_MEMORY_BYTES", bytes))
     }
 
     pub(crate) fn delays(&self) -> Delays {

@@ -27,6 +27,7 @@ pub struct SecureCluster {
     folder: TempDir,
     flags: Vec<String>,
     delays: Delays,
+    variable: Option<(&'static str, &'static str)>,
     relays: Relays,
     peer_addresses: Vec<String>,
     client_addresses: Vec<String>,
@@ -52,6 +53,7 @@ impl SecureCluster {
             folder: tempfile::tempdir()?,
             flags: flags.iter().map(|&flag| flag.to_owned()).collect(),
             delays: program.delays(),
+            variable: program.variable(),
             relays: Relays::default(),
             peer_addresses: peers.iter().map(|port| format!("127.0.0.1:{port}")).collect(),
             client_addresses: clients.iter().map(|port| format!("127.0.0.1:{port}")).collect(),
@@ -137,6 +139,7 @@ impl SecureCluster {
             ])
             .arg("--peer-client-cert-auth")
             .args(&self.flags)
+            .envs(self.variable)
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)

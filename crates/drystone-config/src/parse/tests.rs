@@ -404,3 +404,49 @@ fn peer_timeouts_below_the_minimum_are_raised() {
     assert_eq!(raised_notes.len(), 1, "{raised_notes:?}");
     assert!(raised_notes[0].message.starts_with("raft-write-timeout"), "{raised_notes:?}");
 }
+
+#[test]
+fn sizes_and_durations_are_read_alike_in_flags_variables_and_the_file() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let in_file = format!("--config-file={}", file.path().display());
+    for (name, plain, spellings) in [
+        ("quota-backend-bytes", "8589934592", &["8Gi", "8GiB", "8.589934592e+09"][..]),
+        ("max-request-bytes", "2000000", &["2M", "2 MB", "2e+06"]),
+        ("value-cache-bytes", "67108864", &["64MiB"]),
+        ("snapshot-count", "1000000", &["1e+06"]),
+        ("watch-progress-notify-interval", "36h", &["1d12h", "1.5d", "36 hours"]),
+    ] {
+        let read = |text: &str| {
+            std::fs::write(&file, format!("{name}: {text}\n")).unwrap();
+            let by_variable = run(&[], &[(&variable(name), text)]);
+            let all =
+                [run(&[&format!("--{name}={text}")], &[]), by_variable, run(&[&in_file], &[])];
+            all.map(|parsed| format!("{:?}", parsed.unwrap().0))
+        };
+        for text in spellings {
+            assert_eq!(read(text), read(plain), "{text}");
+        }
+    }
+    assert!(refusal(&["--snapshot-count=1k"]).0.ends_with("parse error"));
+}
+
+#[test]
+fn variables_of_somebodys_backup_script_stop_no_start_without_a_backup_url() {
+    for variable in [
+        ("ETCD_BACKUP_RETENTION", "5"),
+        ("ETCD_BACKUP_INTERVAL", "0"),
+        ("ETCD_BACKUP_INTERVAL", "@daily"),
+    ] {
+        let (_, notes) = run(&[], &[variable]).unwrap();
+        assert!(format!("{notes:?}").contains("--backup-url is not set"), "{notes:?}");
+        assert!(run(&["--backup-url=file:///b"], &[variable]).is_err());
+        assert!(run(&[], &[variable, ("ETCD_BACKUP_URL", "file:///b")]).is_err());
+    }
+}
+
+#[test]
+fn the_feature_gate_of_etcd_3_8_is_taken() {
+    for value in ["true", "false"] {
+        run(&[&format!("--feature-gates=NonBlockingDefrag={value}")], &[]).unwrap();
+    }
+}

@@ -53,7 +53,7 @@ pub(crate) fn put_request(flags: &Values) -> Result<pb::PutRequest, Failure> {
             "put command needs only 1 argument when 'ignore-value' is set",
         ));
     }
-    let lease = go::parse_hex_i64(flags.text("lease")).map_err(|reason| {
+    let lease = go::read::lease_id(flags.text("lease")).map_err(|reason| {
         Failure::arguments(format!("bad lease ID ({reason}), expecting ID in Hex"))
     })?;
     Ok(pb::PutRequest {

@@ -74,7 +74,7 @@ pub(crate) async fn keep_alive(context: &mut Context<'_>) -> Result<Exit, Failur
 /// The only argument, as a lease's id.
 fn lease_id(context: &Context<'_>, otherwise: &str) -> Result<i64, Failure> {
     let [id] = context.args() else { return Err(Failure::arguments(otherwise)) };
-    go::parse_hex_i64(&String::from_utf8_lossy(id)).map_err(|reason| {
+    go::read::lease_id(&String::from_utf8_lossy(id)).map_err(|reason| {
         Failure::arguments(format!("bad lease ID arg ({reason}), expecting ID in Hex"))
     })
 }

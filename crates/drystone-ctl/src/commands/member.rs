@@ -88,7 +88,7 @@ pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failu
     let [target] = context.args() else {
         return Err(Failure::arguments("move-leader command needs 1 argument"));
     };
-    let to = go::parse_hex_u64(&String::from_utf8_lossy(target)).map_err(Failure::arguments)?;
+    let to = go::read::id(&String::from_utf8_lossy(target)).map_err(Failure::arguments)?;
     let settings = context.settings(CHANGES, Limit::Command, false)?;
     let endpoints = context.endpoints(&settings).await?;
     for endpoint in &endpoints {
@@ -111,7 +111,7 @@ fn member_id(context: &Context<'_>) -> Result<u64, Failure> {
     let [id] = context.args() else {
         return Err(Failure::arguments("member ID is not provided"));
     };
-    go::parse_hex_u64(&String::from_utf8_lossy(id)).map_err(|reason| {
+    go::read::id(&String::from_utf8_lossy(id)).map_err(|reason| {
         Failure::arguments(format!("bad member ID arg ({reason}), expecting ID in Hex"))
     })
 }

@@ -50,7 +50,10 @@ fn section<T>(
 ) -> Result<Vec<T>, Failure> {
     let mut items = Vec::new();
     loop {
-        let line = read_line(&mut context.io.stdin)?.ok_or_else(|| Failure::input("EOF"))?;
+        // Input that was cut off must not run as a shorter transaction.
+        let line = read_line(&mut context.io.stdin)?.ok_or_else(|| {
+            Failure::input("EOF: the compares, the success requests and the failure requests each end with an empty line")
+        })?;
         let line = line.trim_ascii();
         if line.is_empty() {
             return Ok(items);
@@ -79,16 +82,16 @@ fn compare(line: &[u8]) -> Result<pb::Compare, Failure> {
             quoted(&parts.value)
         )));
     };
-    let number = || {
-        go::parse_i64(&String::from_utf8_lossy(value))
-            .map_err(|_| Failure::input(format!("invalid txn compare request: {shown}")))
-    };
+    let text = String::from_utf8_lossy(value);
+    let invalid = |_| Failure::input(format!("invalid txn compare request: {shown}"));
+    let number = || go::parse_i64(&text).map_err(invalid);
+    let lease = || go::read::lease_id(&text).map_err(invalid);
     let (target, union) = match target.as_ref() {
         "ver" | "version" => (CompareTarget::Version, TargetUnion::Version(number()?)),
         "c" | "create" => (CompareTarget::Create, TargetUnion::CreateRevision(number()?)),
         "m" | "mod" => (CompareTarget::Mod, TargetUnion::ModRevision(number()?)),
         "val" | "value" => (CompareTarget::Value, TargetUnion::Value(value.clone().into())),
-        "lease" => (CompareTarget::Lease, TargetUnion::Lease(number()?)),
+        "lease" => (CompareTarget::Lease, TargetUnion::Lease(lease()?)),
         other => return Err(malformed(format!(" (unknown target {other})"))),
     };
     let result = match operator.as_str() {

@@ -64,10 +64,20 @@ impl Values {
         let value = match flag.kind {
             Kind::Bool => Value::Bool(crate::parse_bool(text)?),
             Kind::Text => Value::Text(text.to_owned()),
-            Kind::Int => Value::Int(crate::parse_i64_any_base(text)?),
+            Kind::Int => Value::Int(crate::parse_i64_any_base(text).or_else(|error| {
+                let size = crate::read::size(text).ok().filter(|_| flag.name.ends_with("-bytes"));
+                size.or(crate::read::with_exponent(text))
+                    .and_then(|it| i64::try_from(it).ok())
+                    .ok_or(error)
+            })?),
             Kind::Uint => unsigned(u64::MAX)?,
             Kind::Uint32 => unsigned(u32::MAX.into())?,
-            Kind::Duration => Value::Duration(crate::parse_duration(text)?),
+            Kind::Duration => {
+                // A negative timeout has passed already.
+                let nanoseconds =
+                    u64::try_from(crate::read::nanoseconds(text)?).unwrap_or_default();
+                Value::Duration(Duration::from_nanos(nanoseconds))
+            }
             Kind::List if self.changed(flag.name) => {
                 Value::List([self.list(flag.name), &csv(text)?].concat())
             }

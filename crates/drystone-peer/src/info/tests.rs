@@ -41,6 +41,8 @@ fn versions_and_hashes() {
         r#"{"header":{"revision":7},"hash":3248259889,"compact_revision":5,"hash_revision":7}"#
     );
     assert_eq!(hash_kv_from_json(json.as_bytes()).unwrap(), hash);
+    let of_etcd_3_8 = json.replace(r#""revision":7}"#, r#""revision":7,"leader_id":9}"#);
+    assert_eq!(hash_kv_from_json(of_etcd_3_8.as_bytes()).unwrap(), hash);
     assert_eq!(hash_kv_request_from_json(b"{\"revision\":9}").unwrap(), 9);
     assert!(hash_kv_request_from_json(b"").is_err());
 }

@@ -3,6 +3,7 @@
 use super::answer;
 use crate::io::{AcceptedStream, Listen, WriteDeadline};
 use crate::transport::Inner;
+use drystone_go::half_close::HalfClosable;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -60,7 +61,7 @@ async fn serve_http(transport: Arc<Inner>, opened: AcceptedStream) {
     let AcceptedStream { stream, is_proven } = opened;
     let shared = Arc::clone(&transport.shared);
     let config = &shared.config;
-    let io = TokioIo::new(WriteDeadline::new(stream, config.write_timeout));
+    let io = TokioIo::new(HalfClosable::new(WriteDeadline::new(stream, config.write_timeout)));
     let service = service_fn(move |request| {
         let transport = Arc::clone(&transport);
         async move { Ok::<_, Infallible>(answer(transport, request, is_proven).await) }

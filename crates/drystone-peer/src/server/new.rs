@@ -3,6 +3,7 @@
 use super::reply;
 use crate::headers::{NEW_MEMBER, NEW_MEMBER_1};
 use crate::{Listen, PendingStream};
+use drystone_go::half_close::HalfClosable;
 use futures::future::join_all;
 use http::StatusCode;
 use hyper::server::conn::http1;
@@ -60,7 +61,9 @@ async fn answer(opening: PendingStream) {
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new());
-    if let Err(error) = http.serve_connection(TokioIo::new(opened.stream), service).await {
+    if let Err(error) =
+        http.serve_connection(TokioIo::new(HalfClosable::new(opened.stream)), service).await
+    {
         tracing::trace!(%error, "a peer's connection ended");
     }
 }

@@ -21,7 +21,7 @@ pub(crate) async fn serve(
     mut stop: watch::Receiver<bool>,
 ) -> anyhow::Result<()> {
     tracing::info!(endpoints = ?backends.addresses(), "ready to proxy client requests");
-    process::notify_ready();
+    drystone_go::process::notify_ready();
     let backends = Arc::new(backends);
     let room = Arc::new(Semaphore::new(process::connections_max(FILES_PER_CONNECTION)));
     let mut connections = JoinSet::new();

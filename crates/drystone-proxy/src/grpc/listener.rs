@@ -3,8 +3,11 @@
 use super::pages::Pages;
 use super::router::Router;
 use super::upstream::Share;
+use drystone_go::grpc::respell_status;
 use drystone_tls::Acceptor;
 use http::{Method, Request, Response, Version, header};
+use http_body_util::BodyExt as _;
+use hyper::body::Body as _;
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
@@ -110,9 +113,11 @@ impl Service {
     {
         let keepalive = self.http2.keepalive_interval;
         let mut builder = Builder::new(TokioExecutor::new());
-        builder.http1().timer(TokioTimer::new()).header_read_timeout(HEAD_MAX);
+        // A probe may close its sending half. No request of HTTP/1 runs for long here.
+        builder.http1().half_close(true).timer(TokioTimer::new()).header_read_timeout(HEAD_MAX);
         builder
             .http2()
+            .auto_date_header(false)
             .timer(TokioTimer::new())
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -146,8 +151,23 @@ impl Service {
             && request.version() == Version::HTTP_2
             && request.method() == Method::POST;
         match self.router {
-            Some(router) if is_grpc => router.oneshot(request.map(Body::new)).await,
+            Some(router) if is_grpc => {
+                router.oneshot(request.map(Body::new)).await.map(with_status_of_go)
+            }
             _ => Ok(self.pages.answer(&request).await),
         }
     }
+}
+
+fn with_status_of_go(mut response: Response<Body>) -> Response<Body> {
+    respell_status(response.headers_mut());
+    if response.body().is_end_stream() {
+        return response;
+    }
+    response.map(|body| {
+        Body::new(body.map_frame(|mut frame| {
+            frame.trailers_mut().map(respell_status);
+            frame
+        }))
+    })
 }

@@ -35,7 +35,9 @@ impl Pages {
     pub(crate) async fn answer<B>(&self, request: &Request<B>) -> Response<Body> {
         let path = request.uri().path();
         match path {
-            "/proxy/health" | "/proxy/metrics" | "/metrics" if request.method() != Method::GET => {
+            "/proxy/health" | "/proxy/metrics" | "/metrics"
+                if !matches!(*request.method(), Method::GET | Method::HEAD) =>
+            {
                 text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed\n".to_owned())
             }
             "/health" => health(KvClient::new(self.upstream.transport()).range(probe())).await,

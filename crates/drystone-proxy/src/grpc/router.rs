@@ -17,6 +17,7 @@ use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::raw::watch_server::WatchServer;
 use drystone_api::v3electionpb::election_server::ElectionServer;
 use drystone_api::v3lockpb::lock_server::LockServer;
+use drystone_go::grpc::{name_unknown_method, respell_status};
 use futures::future::{BoxFuture, FutureExt as _};
 use http::{HeaderValue, Method, Request, Response, header};
 use http_body_util::BodyExt as _;
@@ -72,7 +73,10 @@ impl Router {
     async fn answer(self, request: Request<Body>) -> Result<Response<Body>, Infallible> {
         let path = request.uri().path();
         let Some(kind) = Kind::of(path) else {
-            return Ok(Status::unimplemented("the proxy does not know this method").into_http());
+            let mut refusal = Status::unimplemented("").into_http();
+            respell_status(refusal.headers_mut());
+            name_unknown_method(refusal.headers_mut(), path);
+            return Ok(refusal);
         };
         let (advertised, upstream) = (&self.advertised, &self.upstream);
         let answer = match kind {

@@ -20,6 +20,7 @@ use drystone_auth::{Auth, Identity, Need};
 use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert, needs};
 use drystone_peer::PassedOn;
 use drystone_types::LeaseId;
+use std::borrow::Cow;
 use std::fmt;
 use std::sync::Arc;
 use tonic::metadata::MetadataMap;
@@ -31,6 +32,9 @@ const BEARER: &str = "Bearer ";
 /// Header that the JSON gateway sets on its calls. Their connection's certificate does not identify
 /// the caller.
 const OF_GATEWAY: &str = "grpcgateway-accept";
+
+/// Root may do everything, so the needs of its requests are not computed.
+static ROOT_NEEDS: [Need; 1] = [Need::Root];
 
 /// The credentials of a call.
 #[derive(Clone, Default)]
@@ -229,18 +233,16 @@ struct OnBehalf {
 /// Does not print the hash.
 impl fmt::Debug for Authority {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Authority")
-            .field("who", &self.who)
-            .field("auth_state", &self.auth_state)
-            .finish_non_exhaustive()
+        f.debug_struct("Authority").field("who", &self.who).finish_non_exhaustive()
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone)]
 enum AuthState {
     ThisMember,
     AuthOff,
-    Revision(u64),
+    /// The revision of users and roles, and what the caller needed then.
+    Revision(u64, Cow<'static, [Need]>),
 }
 
 impl Authority {
@@ -270,7 +272,7 @@ impl Authority {
             self.record.as_deref().map(Record::connection).unwrap_or_default();
         let (name, kind) = match (&self.on_behalf, &self.who) {
             (Some(on_behalf), _) => (on_behalf.user.as_str(), on_behalf.kind),
-            _ if self.auth_state == AuthState::ThisMember => ("", AuthorKind::Member),
+            _ if matches!(self.auth_state, AuthState::ThisMember) => ("", AuthorKind::Member),
             (None, Some(_)) => ("", AuthorKind::Client),
             (None, None) => (common_name, AuthorKind::Client),
         };
@@ -315,18 +317,28 @@ impl Authority {
         self.password_hash.as_ref()
     }
 
-    /// Checks that permissions have not changed since it was granted. A snapshot taken before this
-    /// check contains nothing that was written after a permission was revoked.
+    /// Checks that the caller still has the permissions that it was granted with. A snapshot taken before
+    /// this check contains nothing that was written after one of them was revoked.
     ///
     /// # Errors
-    /// [`EtcdError::AuthOldRevision`] when users, roles or permissions have changed.
+    /// [`EtcdError::AuthOldRevision`] when it has lost one, or its login has ended.
     pub(crate) fn holds(&self, auth: &Auth) -> Result<(), EtcdError> {
-        let holds = match self.auth_state {
+        let holds = match &self.auth_state {
             AuthState::ThisMember => true,
             AuthState::AuthOff => !auth.is_enabled(),
-            AuthState::Revision(revision) => !auth.is_enabled() || auth.revision() == revision,
+            AuthState::Revision(revision, needs) => {
+                !auth.is_enabled()
+                    || auth.revision() == *revision
+                    || self.is_granted_again(auth, *revision, needs)
+            }
         };
         if holds { Ok(()) } else { Err(EtcdError::AuthOldRevision) }
+    }
+
+    fn is_granted_again(&self, auth: &Auth, granted_at: u64, needs: &[Need]) -> bool {
+        let Some(Identity { user, .. }) = &self.who else { return false };
+        let now = Identity { user: user.clone(), revision: auth.revision() };
+        !has_ended(auth, user, granted_at) && auth.decide(Some(&now), needs).is_ok()
     }
 }
 
@@ -441,7 +453,15 @@ pub(crate) fn check(
     {
         record.authenticated(&who.user);
     }
-    decide(auth, who.as_ref(), &request.call(), &NoAttachments)?;
+    let auth_state = if !auth.is_enabled() {
+        AuthState::AuthOff
+    } else if auth.is_open_to(who.as_ref()) {
+        AuthState::Revision(auth.revision(), Cow::Borrowed(&ROOT_NEEDS))
+    } else {
+        let needs = needs(&request.call(), &NoAttachments);
+        auth.decide(who.as_ref(), &needs).map_err(convert::denial)?;
+        AuthState::Revision(auth.revision(), needs.into())
+    };
     let mut password_hash = None;
     if let Some(who) = who.as_ref().filter(|_| caller.token.is_some()) {
         check_login(auth, who, &request.call())?;
@@ -450,8 +470,6 @@ pub(crate) fn check(
             password_hash = user.map(|user| Bytes::copy_from_slice(user.password_hash()));
         }
     }
-    let auth_state =
-        if auth.is_enabled() { AuthState::Revision(auth.revision()) } else { AuthState::AuthOff };
     Ok(Authority {
         who,
         password_hash,

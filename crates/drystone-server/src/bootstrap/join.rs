@@ -4,11 +4,12 @@
 use crate::bootstrap::lost::was_started;
 use crate::member::transport::parse_urls;
 use crate::migration::programs::supported;
-use anyhow::{Context, anyhow, bail};
+use anyhow::{Context, anyhow, bail, ensure};
 use drystone_config::Config;
 use drystone_datadir::version::OWN;
 use drystone_discovery::{same_text, same_urls};
 use drystone_peer::{ApiVersion, ClusterInfo, Fetch, MemberInfo, PeerUrl, Program, VersionInfo};
+use drystone_types::etcd::DOWNGRADE_ADVICE;
 use drystone_types::{ClusterId, MemberId};
 use futures::future::join_all;
 use std::time::Duration;
@@ -176,6 +177,16 @@ pub(crate) async fn check_versions(
     let programs = programs.context("incompatible with current running cluster")?;
     let is_downgraded = downgrade.into_iter().flatten().any(|enabled| enabled);
     let versions: Vec<VersionInfo> = versions.into_iter().flatten().collect();
+    let is_newer =
+        |program: &Program| matches!(program, Program::Etcd(it) if it.release() > OWN.release());
+    if programs.iter().any(is_newer) {
+        // The cluster must have this member's version already, and so write nothing newer.
+        ensure!(
+            versions_go_together(&versions, false),
+            "incompatible with current running cluster: {DOWNGRADE_ADVICE}"
+        );
+        return Ok(programs);
+    }
     if versions_go_together(&versions, is_downgraded) && !programs.is_empty() {
         return Ok(programs);
     }

@@ -10,9 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 /// Pause after a connection could not be accepted, as when descriptors ran out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
+/// The least time between two warnings about refused connections.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Serves connections until `stop` is set, then closes each one when its open calls have ended.
 /// Dropping the future closes them at once.
@@ -38,6 +41,7 @@ async fn accept_all<C: Connection>(
     let mut incoming = pin!(incoming);
     let for_sessions = stop.clone();
     let mut failing = false;
+    let mut warned: Option<Instant> = None;
     loop {
         let accepted = async {
             let room = admission.room().await;
@@ -63,10 +67,14 @@ async fn accept_all<C: Connection>(
         failing = false;
         let address = connection.address();
         let Some(slot) = admission.slot(room, address) else {
-            tracing::debug!(
-                ?address,
-                "rejected connection: too many open connections from this address"
-            );
+            if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
+                warned = Some(Instant::now());
+                tracing::warn!(
+                    ?address,
+                    "rejected connection: too many open connections from this address; raise \
+                     --drystone-max-connections-per-address, or the limit of open files"
+                );
+            }
             endpoint.ended("address");
             continue;
         };

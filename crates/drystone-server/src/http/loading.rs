@@ -4,6 +4,7 @@ use super::answers::{self, PLAIN_TEXT, not_found, text};
 use super::session::open;
 use crate::limits::connection::{Accept, Connection, Guarded};
 use crate::observability::metrics::Metrics;
+use drystone_go::half_close::HalfClosable;
 use futures::StreamExt as _;
 use futures::stream::select_all;
 use http::{Request, Response, StatusCode};
@@ -59,7 +60,7 @@ pub(crate) async fn while_loading<A: Accept<C> + Unpin, C: Connection, T>(
 /// Answers one request and closes the connection, so that the next one reaches the started server.
 async fn session<C: Connection>(connection: C, metrics: Arc<Metrics>) {
     let Ok((stream, first, _)) = open(connection).await else { return };
-    let io = TokioIo::new(Guarded::new(stream, first, None));
+    let io = TokioIo::new(HalfClosable::new(Guarded::new(stream, first, None)));
     let answered = Notify::new();
     let service = service_fn(|request: Request<Incoming>| {
         answered.notify_one();

@@ -138,7 +138,7 @@ impl Checks {
             None => return None,
             Some(name) => Some(*self.checks.iter().find(|check| check.name() == name)?),
         };
-        if head.method != Method::GET {
+        if !matches!(head.method, Method::GET | Method::HEAD) {
             return Some(method_not_allowed("GET"));
         }
         let checks = match one {
@@ -188,7 +188,7 @@ async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) ->
 
 /// `/health`, the older health check.
 pub(crate) async fn health(reader: &Reader, head: &Parts) -> Response<Body> {
-    if head.method != Method::GET {
+    if !matches!(head.method, Method::GET | Method::HEAD) {
         return method_not_allowed("GET");
     }
     let serializable = values(head, "serializable").next().is_some_and(|value| value == "true");

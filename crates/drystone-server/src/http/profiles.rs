@@ -4,7 +4,6 @@
 //! works. What only Go's runtime has (goroutines, its traces) is missing. A profile contains names
 //! of functions and threads, but no keys or values.
 
-#[cfg(feature = "profiler")]
 mod cpu;
 mod heap;
 mod page;
@@ -29,9 +28,6 @@ pub(crate) async fn answer(head: &Parts) -> Response<Body> {
         "" => page::index(),
         "cmdline" => answers::text(StatusCode::OK, super::vars::command_line().join("\0")),
         "heap" => heap::answer().await,
-        #[cfg(not(feature = "profiler"))]
-        "profile" => refusal(StatusCode::NOT_FOUND, "needs a build with the feature `profiler`"),
-        #[cfg(feature = "profiler")]
         "profile" => cpu::answer(head.uri.query().unwrap_or_default()).await,
         _ => refusal(StatusCode::NOT_FOUND, "Unknown profile"),
     }

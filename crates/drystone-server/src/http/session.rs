@@ -8,6 +8,7 @@ use crate::limits::connection::{
 };
 use crate::limits::metered::Metered;
 use crate::services::unary::UnaryService;
+use drystone_go::half_close::HalfClosable;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::error::Error;
@@ -87,7 +88,7 @@ pub(crate) async fn serve_connection<C: Connection>(
             Err(error) => failed(address, &error, None),
         };
     }
-    let io = TokioIo::new(guarded);
+    let io = TokioIo::new(HalfClosable::new(guarded));
     let mut served = pin!(http1().serve_connection(io, service).with_upgrades());
     let outcome = tokio::select! {
         outcome = &mut served => outcome,

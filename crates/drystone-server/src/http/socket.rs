@@ -186,8 +186,8 @@ async fn read_messages(
         let bytes = match message {
             Message::Text(text) => Bytes::from(text),
             Message::Binary(bytes) => bytes,
-            Message::Close(_) => return,
-            Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => continue,
+            // The next read sends the reply to a Close, and ends the stream.
+            Message::Close(_) | Message::Ping(_) | Message::Pong(_) | Message::Frame(_) => continue,
         };
         let mut line = BytesMut::from(&bytes[..]);
         line.extend_from_slice(b"\n");
@@ -264,6 +264,7 @@ fn token(headers: &HeaderMap) -> Option<HeaderValue> {
     let cookies = headers.get_all(COOKIE).into_iter();
     let mut pairs = cookies.filter_map(|cookies| cookies.to_str().ok()).flat_map(|c| c.split(';'));
     let cookie = pairs.find_map(|pair| pair.trim().strip_prefix(TOKEN_COOKIE)?.strip_prefix('='));
+    let cookie = cookie.map(|cookie| cookie.trim_matches('"'));
     let token = cookie.or(named.map(|(_, token)| token.trim_matches(' ')))?;
     HeaderValue::from_str(&format!("{BEARER} {token}")).ok()
 }
@@ -284,6 +285,7 @@ mod tests {
             ("Bearer,abc", "a=b; c=d", Some("Bearer abc")),
             ("Bearer, Bearer,abc", "", Some("Bearer Bearer,abc")),
             ("Bearer, abc", "a=b; token=def; token=x", Some("Bearer def")),
+            ("", "token=\"def\"", Some("Bearer def")),
             ("chat", "mytoken=x; tokens=y", None),
             ("", "", None),
         ] {

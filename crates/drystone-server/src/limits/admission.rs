@@ -22,6 +22,8 @@ const STORE_SHARE: u64 = 8;
 const STORES: u64 = 2;
 /// Connections for health checks and metrics. They use the reserved descriptors.
 const PROBE_CONNECTIONS_MAX: usize = 64;
+/// Up to this number, one address may have all connections but a sixteenth.
+const FEW_CONNECTIONS: usize = 4096;
 /// An IPv6 network counts as one address, since one client can use all of its addresses.
 const NETWORK_BITS: u32 = 64;
 
@@ -74,7 +76,7 @@ impl Admission {
     }
 
     /// As many connections as `descriptors` allow, and `per_address_max` from one address, where 0
-    /// means half of all.
+    /// means half of all, or more of few.
     fn new(
         descriptors: u64,
         per_address_max: usize,
@@ -90,7 +92,10 @@ impl Admission {
         }
         let all = usize::try_from(descriptors - reserved).unwrap_or(usize::MAX);
         let all = all.min(Semaphore::MAX_PERMITS);
-        let per_address_max = if per_address_max == 0 { all.div_ceil(2) } else { per_address_max };
+        // With few descriptors, half would be too little for the one address of a proxy.
+        let most = (all - all.div_ceil(16)).min(FEW_CONNECTIONS);
+        let usual = all.div_ceil(2).max(if all >= 16 { most } else { 0 });
+        let per_address_max = if per_address_max == 0 { usual } else { per_address_max };
         Ok(Self::of(all, per_address_max, pace))
     }
 
@@ -170,6 +175,14 @@ mod tests {
 
     /// The largest limit of descriptors that leaves none for clients.
     const LEAST: u64 = 190;
+
+    #[test]
+    fn with_few_descriptors_one_address_may_have_most_connections() {
+        for (descriptors, expected) in [(1_024, 615), (8_192, 4_096), (65_536, 31_669)] {
+            let admission = Admission::new(descriptors, 0, AcceptRate::new(0)).unwrap();
+            assert_eq!(admission.per_address_max, expected);
+        }
+    }
 
     fn of(clients: u64, per_address_max: usize) -> Arc<Admission> {
         Admission::new(LEAST + clients, per_address_max, AcceptRate::new(100)).unwrap()

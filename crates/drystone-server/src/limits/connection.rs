@@ -72,11 +72,20 @@ impl ConnectionInfo {
 pub(crate) struct ConnectionMemory {
     pub(super) requests: AtomicUsize,
     pub(super) responses: AtomicUsize,
+    /// The part of `responses` that streams hold.
+    pub(super) streams: AtomicUsize,
     /// `requests` may reach this, even if the share has shrunk below it.
     pub(super) promised: AtomicUsize,
-    /// Reads wait here in order. Only the one that holds it looks for room.
-    pub(super) queue: Mutex<()>,
-    /// Notified when `responses` has shrunk.
+    pub(super) unary_queue: Queue,
+    pub(super) stream_queue: Queue,
+}
+
+/// Reads that wait for memory.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// They wait for it in order. Only the one that holds it looks for room.
+    pub(super) turn: Mutex<()>,
+    /// Notified when the connection's responses have shrunk.
     pub(super) released: Notify,
 }
 

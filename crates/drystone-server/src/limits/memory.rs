@@ -11,11 +11,14 @@
 //! ones less than small ones: a read waits for it before any work is done, while the connection goes
 //! on taking calls.
 //!
+//! A client may leave a stream unread until a unary call is answered. So a unary call never waits for
+//! the streams of its own connection, or behind one that waits.
+//!
 //! Requests wait at the client: HTTP/2's flow control holds them back well below the share
 //! (`http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
 //! which clients retry. A response that the client has begun to read is never cut off.
 
-use crate::limits::connection::{ConnectionInfo, ConnectionMemory};
+use crate::limits::connection::{ConnectionInfo, ConnectionMemory, Queue};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use http::{Request, Response};
@@ -62,6 +65,14 @@ pub(crate) const REQUEST_STREAMS: [&str; 6] = [
     "/v3/lease/keepalive",
     "/v3beta/watch",
     "/v3beta/lease/keepalive",
+];
+
+/// Calls with streaming responses that can hold much memory.
+const RESPONSE_STREAMS: [&str; 4] = [
+    "/etcdserverpb.Watch/Watch",
+    "/etcdserverpb.KV/RangeStream",
+    "/etcdserverpb.Maintenance/Snapshot",
+    "/v3electionpb.Election/Observe",
 ];
 
 /// The memory of all calls.
@@ -121,6 +132,8 @@ pub(crate) struct Reservation {
     response: AtomicUsize,
     /// What the response holds at least, until the call ends.
     expected: AtomicUsize,
+    /// Whether the response is a stream.
+    is_stream: bool,
     connection: Arc<ConnectionMemory>,
     all: Arc<Budget>,
 }
@@ -131,9 +144,11 @@ impl Reservation {
         all: &Arc<Budget>,
         connection: Arc<ConnectionMemory>,
         bytes: usize,
+        is_stream: bool,
     ) -> Option<Arc<Self>> {
         let [request, response, expected] = [0; 3].map(AtomicUsize::new);
-        let reservation = Self { request, response, expected, connection, all: all.clone() };
+        let reservation =
+            Self { request, response, expected, is_stream, connection, all: all.clone() };
         reservation.add_request(bytes).then(|| Arc::new(reservation))
     }
 
@@ -175,19 +190,27 @@ impl Reservation {
             true => (bytes_max, 0, SMALL_SHARE),
             false => (soft_max, soft_max / SPARED, LARGE_SHARE),
         };
-        let left = all.saturating_sub(self.all.used() + spared);
-        let responses = self.connection.responses.load(Ordering::Acquire);
-        if responses == own {
-            // A connection's only response may exceed its share, or no client could ever read it.
-            return more <= left / 2 || self.all.used() <= all / 2;
+        let ignored =
+            if self.is_stream { 0 } else { self.connection.streams.load(Ordering::Acquire) };
+        let used = self.all.used().saturating_sub(ignored);
+        let left = all.saturating_sub(used + spared);
+        let responses = self.connection.responses.load(Ordering::Acquire).saturating_sub(ignored);
+        let (others, share_bytes) = (responses.saturating_sub(own), left / share);
+        if others == 0 || (more > share_bytes && others <= share_bytes / 2) {
+            // One response may exceed the connection's share, or no client could ever read it.
+            return more <= left / 2 || used <= all / 2;
         }
-        responses.saturating_add(more) <= left / share && self.is_within_share(more, usize::MAX)
+        responses.saturating_add(more) <= share_bytes && self.is_within_share(more, responses)
+    }
+
+    fn queue(&self) -> &Queue {
+        if self.is_stream { &self.connection.stream_queue } else { &self.connection.unary_queue }
     }
 
     /// Reserves memory for a response that is not made yet, if it need not wait.
     pub(crate) fn try_expect(&self, bytes: usize) -> bool {
         // Large responses take turns; small ones pass them.
-        let is_next = bytes <= SMALL_BYTES_MAX || self.connection.queue.try_lock().is_ok();
+        let is_next = bytes <= SMALL_BYTES_MAX || self.queue().turn.try_lock().is_ok();
         is_next && self.expect_if_room(bytes)
     }
 
@@ -196,9 +219,9 @@ impl Reservation {
         if self.try_expect(bytes) {
             return;
         }
-        let _first = self.connection.queue.lock().await;
+        let _first = self.queue().turn.lock().await;
         while !self.expect_if_room(bytes) {
-            let _ = tokio::time::timeout(RECHECK, self.connection.released.notified()).await;
+            let _ = tokio::time::timeout(RECHECK, self.queue().released.notified()).await;
         }
     }
 
@@ -236,8 +259,12 @@ impl Reservation {
         for counter in [&self.connection.responses, &self.all.used] {
             counter.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
         }
+        if self.is_stream {
+            self.connection.streams.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
+        }
         if held < before {
-            self.connection.released.notify_one();
+            self.connection.unary_queue.released.notify_one();
+            self.connection.stream_queue.released.notify_one();
         }
     }
 }
@@ -274,13 +301,13 @@ impl MemoryLimitLayer {
         Uploads { all: self.all.clone(), connection: connection.memory.clone() }
     }
 
-    /// Reserves the memory of a call whose request is complete; `None` if there is too little.
+    /// Reserves the memory of a unary call whose request is complete; `None` if there is too little.
     pub(crate) fn reserve(
         &self,
         connection: &ConnectionInfo,
         bytes: usize,
     ) -> Option<Arc<Reservation>> {
-        Reservation::begin(&self.all, connection.memory.clone(), bytes)
+        Reservation::begin(&self.all, connection.memory.clone(), bytes, false)
     }
 }
 
@@ -317,7 +344,9 @@ where
     fn call(&mut self, mut request: Request<Body>) -> Answer {
         let connection = request.extensions().get::<ConnectionInfo>();
         let connection = connection.map(|known| known.memory.clone()).unwrap_or_default();
-        let Some(reservation) = Reservation::begin(&self.all, connection, head_bytes(&request))
+        let is_stream = RESPONSE_STREAMS.contains(&request.uri().path());
+        let Some(reservation) =
+            Reservation::begin(&self.all, connection, head_bytes(&request), is_stream)
         else {
             let refusal = Status::from(EtcdError::Busy).into_http();
             return Box::pin(std::future::ready(Ok(refusal)));

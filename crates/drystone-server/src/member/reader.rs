@@ -87,7 +87,7 @@ impl Reader {
     /// A snapshot of the keys for an authorized read.
     ///
     /// # Errors
-    /// [`EtcdError::AuthOldRevision`] when permissions changed since the read was authorized;
+    /// [`EtcdError::AuthOldRevision`] when the caller has lost a permission for the read;
     /// [`EtcdError::TimeoutWaitAppliedIndex`], which clients try again, while a snapshot is
     /// installed.
     pub(crate) fn snapshot(&self, authority: &Authority) -> Result<Snapshot, EtcdError> {

@@ -147,7 +147,11 @@ fn preflight(
              members and use `drystone utl import`"
         );
     }
-    ensure!(!membership.downgrade().enabled, "a downgrade is in progress: finish or cancel it");
+    ensure!(
+        !membership.downgrade().enabled
+            || drystone_datadir::version::is_downgraded_to_own(&membership),
+        "a downgrade is in progress: finish or cancel it"
+    );
     if let Some((member, alarm)) = Alarms::load(records)?.list(None).next() {
         let alarm = alarm.name();
         bail!("member {member} has the alarm {alarm}: start etcd, remove the cause, and disarm it");

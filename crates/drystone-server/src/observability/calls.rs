@@ -9,7 +9,6 @@ mod content;
 mod frames;
 mod record;
 mod sampler;
-#[cfg_attr(not(feature = "opentelemetry"), path = "calls/no_spans.rs")]
 mod spans;
 mod stats;
 

@@ -21,8 +21,7 @@ pub(crate) fn length(bytes: &[u8]) -> Option<usize> {
 
 /// Go's error for a message that is too long.
 pub(crate) fn too_large(length: impl Display, bytes_max: impl Display) -> Status {
-    let text = format!("grpc: received message larger than max ({length} vs. {bytes_max})");
-    Status::resource_exhausted(text)
+    Status::resource_exhausted(drystone_go::grpc::too_large(length, bytes_max))
 }
 
 /// Decodes the first message of a request.

@@ -81,8 +81,14 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
     let inner = CallChecks { inner, cluster: services.cluster.clone() };
     let inner = Deadline { inner };
     let inner = ShutdownService { inner, closing: services.cluster.closing.clone() };
-    let inner = MapResponse::new(inner, crate::services::texts::go_texts as fn(_) -> _);
+    let inner = MapResponse::new(inner, with_status_of_go as fn(_) -> _);
     // Around all layers that may refuse a call, so that refused calls are observed too.
     let inner = CallObserver { inner, observers: services.observers.clone() };
     GzipService::new(inner, receive_max, &services.memory_limit)
+}
+
+/// Observers, the JSON gateway and gRPC-web see the status here, before HTTP/2 would respell it.
+fn with_status_of_go(mut response: Response<Body>) -> Response<Body> {
+    drystone_go::grpc::respell_status(response.headers_mut());
+    response
 }

@@ -91,3 +91,16 @@ fn a_file_without_end_is_not_read_to_its_end() {
     let (watched_file, _) = watched(Path::new("/dev/zero"));
     assert!(matches!(watched_file.open().unwrap_err(), Error::TooLong { .. }));
 }
+
+#[test]
+fn a_pipe_is_read_once() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("pipe");
+    assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
+    let watched =
+        Watched::new("pipe", WhileInvalid::UseLastValid, &[&path], |it| Ok(it[0].clone()));
+    std::thread::spawn(move || std::fs::write(path, "once"));
+    for _ in 0..2 {
+        assert_eq!(*watched.open().unwrap(), b"once");
+    }
+}

@@ -15,7 +15,7 @@ pub(crate) struct Image {
     #[command(flatten)]
     source: Source,
     /// How long to wait for the image.
-    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = drystone_go::read::duration)]
     timeout: Duration,
 }
 

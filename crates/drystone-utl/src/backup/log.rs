@@ -2,7 +2,7 @@
 
 mod printer;
 
-use super::moment::{Moment, parse_time};
+use super::moment::{Moment, read_time};
 use super::replay::{needed_bytes, replay_observed};
 use super::{Opened, Source};
 use crate::space::check_space;
@@ -40,11 +40,7 @@ pub(crate) struct Log {
 
 impl Log {
     fn filter(&self) -> anyhow::Result<Filter> {
-        let time = |text: &String| {
-            parse_time(text).with_context(|| {
-                format!("--from-time={text} is not a time such as 2026-01-31T12:00:00Z")
-            })
-        };
+        let time = |text: &String| read_time("--from-time", text);
         let from_ms = self.from_time.as_ref().map(time).transpose()?.unwrap_or(0);
         let prefix = match &self.values_of {
             Some(hex) => Some(from_hex(hex).context("--values-of takes hexadecimal digits")?),
@@ -75,8 +71,8 @@ pub(super) fn run(args: &Log) -> anyhow::Result<()> {
     };
     let first = starts.iter().rposition(is_early_enough).unwrap_or(0);
     let is_read = |listing: &Listing| starts.iter().any(|(it, _)| std::ptr::eq(*it, listing));
-    let earlier = listings.iter().filter(|it| it.timeline.id < end.listing.timeline.id);
-    if let Some(other) = earlier.filter(|it| first == 0 && !is_read(it)).next_back() {
+    let mut earlier = listings.iter().filter(|it| it.timeline.id < end.listing.timeline.id);
+    if let Some(other) = earlier.rfind(|it| first == 0 && !is_read(it)) {
         let name = other.name();
         eprintln!(
             "note: an earlier history, as before a restore, is left out; see --timeline={name}"

@@ -22,7 +22,7 @@ pub(crate) struct Verify {
     #[arg(long, value_name = "DIR")]
     temp_dir: Option<PathBuf>,
     /// Fail if the newest state is older than this, such as 10m.
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", value_parser = drystone_go::read::duration)]
     max_age: Option<Duration>,
     /// Also read every object of every timeline, and fail if one is damaged or missing.
     #[arg(long)]

@@ -30,6 +30,11 @@ fn drystone_joins_and_leaves_etcd_3_7() {
 }
 
 #[test]
+fn drystone_replaces_etcd_3_8_after_its_downgrade() {
+    run("etcd-3.8", "-test.run=TestNextRelease");
+}
+
+#[test]
 fn a_random_stream_leaves_the_same_buckets_as_in_etcd_3_5() {
     run("etcd-3.5", STREAM);
 }

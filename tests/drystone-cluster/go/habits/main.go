@@ -40,6 +40,8 @@ var habits = map[string]habit{
 	"big-puts":    {run: putLargeAtOnce},
 	"pages":       {needs: pageOfValues, run: readPages},
 	"slow":        {needs: largeValues, run: readSlowly},
+	"mixed":       {needs: largePage, run: mixOnOneConnection},
+	"mixed-small": {needs: largePage, run: mixOnOneConnection},
 	"connections": {run: connectForEachCall},
 	"reconnects":  {run: reconnect},
 
@@ -100,6 +102,7 @@ func main() {
 		file := func(name string) string { return filepath.Join(*certs, name) }
 		info := transport.TLSInfo{TrustedCAFile: file("ca.crt"), CertFile: file("client.crt"), KeyFile: file("client.key")}
 		t.tls = must(info.ClientConfig())
+		t.tls.VerifyConnection = requirePostQuantum
 	}
 	t.ctx = context.Background()
 	t.prefix = fmt.Sprintf("%s/%d/", flag.Arg(0), time.Now().UnixNano())
@@ -126,6 +129,14 @@ func main() {
 		t.Errors["election"] = int(elections)
 	}
 	check(json.NewEncoder(os.Stdout).Encode(t))
+}
+
+// requirePostQuantum fails a handshake unless the member has taken the key share that Go offers first.
+func requirePostQuantum(state tls.ConnectionState) error {
+	if state.CurveID != tls.X25519MLKEM768 || state.HelloRetryRequest {
+		return fmt.Errorf("the key exchange is %v; HelloRetryRequest: %v", state.CurveID, state.HelloRetryRequest)
+	}
+	return nil
 }
 
 func (t *trial) members(endpoints, pids []string) []member {

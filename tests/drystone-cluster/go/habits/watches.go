@@ -85,6 +85,34 @@ func readSlowly(t *trial) {
 
 // leaveWatchesUnread opens streams that watch one key and are never read, and puts 4 KB there 50
 // times a second.
+// mixOnOneConnection makes large calls on a connection whose streams nobody reads, as a program does
+// that handles each item of a stream with further calls.
+func mixOnOneConnection(t *trial) {
+	const streams = 30
+	c, watched := t.connect(t.leader, smallWindows), t.prefix+"watched"
+	end := clientv3.GetPrefixRangeEnd(largePagePrefix)
+	list := &pb.RangeRequest{Key: []byte(largePagePrefix), RangeEnd: []byte(end)}
+	for range streams {
+		if _, err := pb.NewKVClient(c.ActiveConnection()).RangeStream(t.ctx, list); err != nil {
+			t.count("failed call", 1)
+		}
+		if stream := c.watchStream(t.ctx); stream != nil {
+			createWatch(stream, watched)
+		}
+	}
+	put, newestFirst := clientv3.OpPut(watched, value(megabyte)), clientv3.WithSort(clientv3.SortByModRevision, clientv3.SortDescend)
+	for range 2 {
+		each(4, 4, func(int) { t.do(c, t.longTimeout(), put) })
+		each(3, 3, func(n int) {
+			if n == 0 {
+				t.read(c, t.longTimeout(), 1, watched)
+			} else {
+				t.read(c, t.longTimeout(), t.size, largePagePrefix, clientv3.WithPrefix(), newestFirst)
+			}
+		})
+	}
+}
+
 func leaveWatchesUnread(t *trial) {
 	c, watched := t.connect(t.leader, smallWindows), t.prefix+"watched"
 	for range t.size {

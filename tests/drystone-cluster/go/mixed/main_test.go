@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 }
 
 // since tells whether etcd has at least the patch given for its minor version.
-func since(of35, of36, of37 int) bool { return patch >= []int{of35, of36, of37}[minor-5] }
+func since(of35, of36, of37 int) bool { return patch >= []int{of35, of36, of37, 0}[minor-5] }
 
 // A failure is the panic of a check. report turns it into a failed test.
 type failure string

@@ -198,3 +198,23 @@ async fn a_client_talks_to_a_server_in_the_same_process() {
     assert_eq!(listed.kvs.len(), 1);
     server.stop().await;
 }
+
+/// `cargo xtask features` checks that this needs no feature.
+#[tokio::test]
+async fn a_test_cluster_takes_the_flags_of_backup_and_tracing() {
+    let archive = tempfile::tempdir().unwrap();
+    let collector = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let cluster = drystone_testing::Cluster::builder()
+        .flag(format!("--backup-url=file://{}", archive.path().display()))
+        .flag("--enable-distributed-tracing")
+        .flag(format!("--distributed-tracing-address={}", collector.local_addr().unwrap()))
+        .start()
+        .unwrap();
+    cluster.client().kv().put("a", "1").await.unwrap();
+    let archived = async {
+        while std::fs::read_dir(&archive).unwrap().next().is_none() {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), archived).await.unwrap();
+}

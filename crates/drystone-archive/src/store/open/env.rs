@@ -175,7 +175,7 @@ impl Variable {
     }
 
     fn timeout(&self) -> Result<Duration, Error> {
-        let timeout = humantime::parse_duration(self.text()?).ok();
+        let timeout = drystone_go::read::duration(self.text()?).ok();
         let timeout = timeout.filter(|timeout| !timeout.is_zero() && *timeout <= IDLE_TIMEOUT_MAX);
         timeout.ok_or_else(|| self.invalid("is not a duration such as 20s, of at most 1h"))
     }

@@ -25,12 +25,18 @@ pub(super) fn obstacles(survey: &Survey) -> Vec<String> {
     let has_auth =
         survey.reached().any(|(_, it)| it.auth.as_ref().is_some_and(|auth| auth.enabled));
     let mut minors = BTreeSet::new();
+    let own = format!("3.{}.0", etcd::MINOR_MAX);
     for (member, reached) in survey.reached() {
         if reached.status.leader == 0 {
             all.push(format!("{member} has no leader: a majority must run, and reach it"));
         }
         let Some(version) = reached.etcd() else { continue };
-        minors.insert(format!("{}.{}", version[0], version[1]));
+        // A newer etcd counts as the version that it was downgraded to.
+        let minor = version[1].min(etcd::MINOR_MAX);
+        if minor < version[1] && reached.status.storage_version != own {
+            all.push(format!("{member}: {}", etcd::DOWNGRADE_ADVICE));
+        }
+        minors.insert(format!("{}.{minor}", version[0]));
         all.extend(etcd::obstacle(version, has_auth).map(|text| format!("{member}: {text}")));
     }
     let held = survey.drystones().next().map(|(_, it)| it.cluster_version.trim_end_matches(".0"));
@@ -42,10 +48,9 @@ pub(super) fn obstacles(survey: &Survey) -> Vec<String> {
         [_] => {}
         minors => all.push(format!("members run etcd {}: finish that upgrade", minors.join(" and "))),
     }
-    if survey
-        .reached()
-        .any(|(_, it)| it.status.downgrade_info.as_ref().is_some_and(|it| it.enabled))
-    {
+    if survey.reached().any(|(_, it)| {
+        it.status.downgrade_info.as_ref().is_some_and(|it| it.enabled && it.target_version != own)
+    }) {
         all.push(
             "a downgrade is in progress: finish it, or run `etcdctl downgrade cancel`".to_owned(),
         );

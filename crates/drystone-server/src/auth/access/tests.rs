@@ -172,3 +172,32 @@ fn reasons_are_those_that_clients_look_for() {
         assert_eq!(cancel_reason(error), reason);
     }
 }
+
+#[test]
+fn a_read_goes_on_unless_a_change_takes_its_permission_or_ends_its_login() {
+    use drystone_auth::{Permission, PermissionKind};
+    type Change = fn(&mut Auth, &mut drystone_backend::Batch);
+    fn reads(key: &'static str) -> Permission {
+        Permission { kind: PermissionKind::Read, key: key.into(), range_end: Bytes::new() }
+    }
+    // Whether the reads of alice and of bob, who is root, go on.
+    let changes: [(Change, [bool; 2]); 6] = [
+        (|auth, out| auth.add_user(out, "tenant", None, true).unwrap(), [true, true]),
+        (|auth, out| auth.grant_permission(out, "reader", reads("b")).unwrap(), [true, true]),
+        (|auth, out| auth.revoke_role(out, "alice", "reader").unwrap(), [false, true]),
+        (|auth, out| auth.delete_user(out, "alice").unwrap(), [false, true]),
+        (|auth, out| auth.revoke_role(out, "bob", "root").unwrap(), [true, false]),
+        (|auth, out| auth.change_password(out, "bob", Some("new".into())).unwrap(), [true, false]),
+    ];
+    for (number, (change, expected)) in changes.into_iter().enumerate() {
+        let (mut auth, out) = (auth(true), &mut drystone_backend::Batch::new());
+        auth.add_role(out, "reader").unwrap();
+        auth.grant_permission(out, "reader", reads("a")).unwrap();
+        auth.grant_role(out, "alice", "reader").unwrap();
+        let read = pb::RangeRequest { key: "a".into(), ..Default::default() };
+        let granted = [by_certificate(&[]), by_certificate(&[("token", "t")])]
+            .map(|caller| check(&auth, &caller, &read, bob).unwrap());
+        change(&mut auth, out);
+        assert_eq!(granted.map(|it| it.holds(&auth).is_ok()), expected, "change {number}");
+    }
+}

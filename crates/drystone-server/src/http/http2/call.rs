@@ -9,6 +9,7 @@ use crate::limits::memory::Reservation;
 use crate::range::pieces::ok_trailers;
 use crate::services::unary::Reply;
 use bytes::{Buf as _, Bytes};
+use drystone_go::grpc::{name_unknown_method, respell_status};
 use drystone_http2::{ErrorCode, HeaderBlock, StreamId, Timeout};
 use futures::future::BoxFuture;
 use http::{HeaderValue, Method, Response, header};
@@ -136,7 +137,11 @@ impl Call {
                     Reply::Response(mut response) => {
                         let end =
                             response.body().is_end_stream() || route.head.method == Method::HEAD;
-                        protocol.send_headers(stream, &headers(&mut response), end);
+                        protocol.send_headers(
+                            stream,
+                            &headers(&mut response, route.head.uri.path()),
+                            end,
+                        );
                         if end {
                             return Poll::Ready(());
                         }
@@ -159,8 +164,9 @@ impl Call {
                             *unsent = data;
                             continue;
                         }
-                        Some(Ok(Err(frame))) => {
-                            let Some(trailers) = frame.trailers_ref() else { continue };
+                        Some(Ok(Err(mut frame))) => {
+                            let Some(trailers) = frame.trailers_mut() else { continue };
+                            respell_status(trailers);
                             protocol.send_headers(stream, &HeaderBlock::trailers(trailers), true);
                         }
                         Some(Err(_)) => protocol.reset(stream, ErrorCode::Internal),
@@ -174,9 +180,11 @@ impl Call {
 }
 
 /// The headers of a response. Except in gRPC, its date and a known length are added.
-fn headers(response: &mut Response<Body>) -> HeaderBlock {
+fn headers(response: &mut Response<Body>, path: &str) -> HeaderBlock {
     let length = response.body().size_hint().exact().filter(|length| *length > 0);
     let headers = response.headers_mut();
+    respell_status(headers);
+    name_unknown_method(headers, path);
     if headers.get(header::CONTENT_TYPE).is_none_or(|kind| kind != "application/grpc") {
         if let Ok(date) = HeaderValue::try_from(httpdate::fmt_http_date(SystemTime::now())) {
             headers.entry(header::DATE).or_insert(date);

@@ -116,7 +116,7 @@ async fn all_connections_together_are_bounded_too() {
 async fn an_answer_counts_until_it_was_taken() {
     let all = Budget::of(400_000);
     let one = connection();
-    let reservation = || Reservation::begin(&all, one.memory.clone(), 0).unwrap();
+    let reservation = || Reservation::begin(&all, one.memory.clone(), 0, false).unwrap();
     let answer = |bytes: usize| Response::new(Body::new(Full::new(Bytes::from(vec![7; bytes]))));
     let first = counted_response(answer(80_000), reservation());
     assert!(!refused(&first));
@@ -136,7 +136,8 @@ async fn an_answer_counts_until_it_was_taken() {
 async fn large_reads_wait_in_order_for_unread_responses_and_small_ones_pass_them() {
     let all = Budget::of(ALL_BYTES_MAX);
     let (one, other) = (connection(), connection());
-    let call = |on: &ConnectionInfo| Reservation::begin(&all, on.memory.clone(), 3_000).unwrap();
+    let call =
+        |on: &ConnectionInfo| Reservation::begin(&all, on.memory.clone(), 3_000, false).unwrap();
     let unread = call(&one);
     assert!(unread.try_expect(usize::MAX), "the only response may have any size");
     let [first, second] = [call(&one), call(&one)];
@@ -222,4 +223,33 @@ fn above_the_soft_limit_only_uploads_and_large_responses_wait() {
     assert!(call.try_expect(SMALL_BYTES_MAX) && !call.try_expect(4 << 20));
     drop(unread);
     assert!(call.try_expect(4 << 20));
+}
+
+#[tokio::test]
+async fn a_unary_read_never_waits_for_the_streams_of_its_connection() {
+    for soft_max in [ALL_BYTES_MAX, 32 << 20] {
+        for (streams, bytes) in [1, 30, 100].into_iter().flat_map(|n| [(n, 1 << 20), (n, 65 << 20)])
+        {
+            let all =
+                Arc::new(Budget { bytes_max: ALL_BYTES_MAX, soft_max, used: AtomicUsize::new(0) });
+            let one = connection();
+            let call =
+                |is_stream| Reservation::begin(&all, one.memory.clone(), 3_000, is_stream).unwrap();
+            let unread = Vec::from_iter((0..streams).map(|_| call(true)));
+            unread.iter().for_each(|stream| stream.hold(1 << 20));
+            let stream = call(true);
+            let mut waiting = Box::pin(stream.expect(3 << 20));
+            let _ = waiting.as_mut().now_or_never();
+            let read = call(false);
+            assert!(read.try_expect(bytes) && read.answer(bytes), "{soft_max} {streams} {bytes}");
+        }
+    }
+}
+
+#[test]
+fn one_response_may_exceed_the_share_beside_a_few_that_are_unread() {
+    let (layer, one) = (MemoryLimitLayer::new(), connection());
+    let [unread, large, next] = [0; 3].map(|_| layer.reserve(&one, 3_000).unwrap());
+    assert!(unread.try_expect(1 << 20) && large.try_expect(65 << 20));
+    assert!(!next.try_expect(65 << 20));
 }

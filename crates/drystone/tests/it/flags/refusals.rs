@@ -95,7 +95,7 @@ fn values_of_the_wrong_type_are_refused_with_etcds_error_in_every_way() {
             let Some((value, message, code)) = by_kind(row, way) else { continue };
             let mut server = Command::new(env!("CARGO_BIN_EXE_drystone"));
             let text = file(&[(row, value.to_owned())]);
-            give(&mut server, folder.path(), way, &[(row, value)], &text);
+            give(&mut server, folder.path(), way, &with_companions(row, value), &text);
             refused(server, &message, code, &format!("{} by {way:?}", row.name));
         }
     }

@@ -85,6 +85,8 @@ const SECURITY: &str = "securityConfig";
 const SECURE: &str = "SecureConfig";
 const CLIENT: &str = "ConfigSpec";
 const INVALID: Kind = Kind::Choice("invalid value");
+/// Without it, an invalid variable for the backup is ignored.
+const BACKUP_URL: &[(&str, &str)] = &[("backup-url", "file:///tmp/none")];
 
 /// The table. `every_flag_has_its_row` fails while a flag is missing here.
 pub(crate) const ROWS: &[Row] = &[
@@ -289,10 +291,12 @@ pub(crate) const ROWS: &[Row] = &[
         "--backup-url=/dir is invalid; use file:///dir or s3://bucket/prefix (or gs://, az://)",
     ),
     row("backup-interval", Kind::Duration, "7s")
+        .with(BACKUP_URL)
         .bad("0s", "--backup-interval must be longer than 0"),
     row("backup-base-interval", Kind::Duration, "7s")
+        .with(BACKUP_URL)
         .bad("0s", "--backup-base-interval must be longer than 0"),
-    row("backup-retention", Kind::Duration, "7s"),
+    row("backup-retention", Kind::Duration, "7s").with(BACKUP_URL),
     row("backup-key-file", Kind::Text, "/tmp/none"),
     row("quota-warning-percent", UINT, "7")
         .bad("101", "--quota-warning-percent=101 is invalid; use 1 to 100, or 0 for no warning"),

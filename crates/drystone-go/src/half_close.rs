@@ -1,0 +1,140 @@
+//! Answers an HTTP/1 client that closes its sending half after the request, as `nc` does. Go's server does so.
+//!
+//! hyper takes the end of the input for a client that has left, and drops its request. Its own setting for
+//! half-closed connections would keep the watches and lock requests of clients that have really left.
+
+use std::io::{self, IoSlice};
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::{Sleep, sleep};
+
+/// Longer than a health check takes without a quorum.
+const ANSWER_WAIT_MAX: Duration = Duration::from_secs(15);
+
+/// A connection that withholds the end of its input from a `GET` or `HEAD` until a response is flushed.
+#[derive(Debug)]
+pub struct HalfClosable<S> {
+    stream: S,
+    phase: Phase,
+    /// Runs while the end is withheld.
+    withheld: Option<Pin<Box<Sleep>>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Idle,
+    OtherRequest,
+    Probe,
+    /// A part of the probe's response is written.
+    Answering,
+}
+
+impl<S> HalfClosable<S> {
+    /// Nothing may have been read from it yet.
+    pub fn new(stream: S) -> Self {
+        Self { stream, phase: Phase::Idle, withheld: None }
+    }
+
+    fn begin_write(&mut self) {
+        self.phase = match self.phase {
+            Phase::Probe | Phase::Answering => Phase::Answering,
+            Phase::Idle | Phase::OtherRequest => Phase::Idle,
+        };
+    }
+}
+
+impl<S: AsyncRead + Unpin> AsyncRead for HalfClosable<S> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let before = buffer.filled().len();
+        let read = ready!(Pin::new(&mut self.stream).poll_read(cx, buffer));
+        // TLS reports an end without `close_notify` as an error.
+        if read.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::UnexpectedEof) {
+            return Poll::Ready(read);
+        }
+        match (self.phase, &buffer.filled()[before..]) {
+            (Phase::Probe | Phase::Answering, []) => {
+                let wait = self.withheld.get_or_insert_with(|| Box::pin(sleep(ANSWER_WAIT_MAX)));
+                ready!(wait.as_mut().poll(cx));
+            }
+            (Phase::Idle, [b'G' | b'H', ..]) => self.phase = Phase::Probe,
+            (Phase::Idle, [_, ..]) => self.phase = Phase::OtherRequest,
+            _ => {}
+        }
+        Poll::Ready(read)
+    }
+}
+
+impl<S: AsyncWrite + Unpin> AsyncWrite for HalfClosable<S> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.begin_write();
+        Pin::new(&mut self.stream).poll_write(cx, bytes)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        slices: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.begin_write();
+        Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.stream.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+        if self.phase == Phase::Answering {
+            self.phase = Phase::Idle;
+            if self.withheld.take().is_some() {
+                cx.waker().wake_by_ref();
+            }
+        }
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.stream).poll_shutdown(cx)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, duplex};
+    use tokio::time::Instant;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_probe_without_a_response_delays_the_end_and_not_for_ever() {
+        for (request, is_answered, delay) in [
+            ("GET /", false, ANSWER_WAIT_MAX),
+            ("HEAD /", false, ANSWER_WAIT_MAX),
+            ("GET /", true, Duration::ZERO),
+            ("POST /", false, Duration::ZERO),
+        ] {
+            let (mut client, server) = duplex(64);
+            let mut server = HalfClosable::new(server);
+            client.write_all(request.as_bytes()).await.unwrap();
+            client.shutdown().await.unwrap();
+            assert_eq!(server.read(&mut [0; 64]).await.unwrap(), request.len());
+            if is_answered {
+                server.write_all(b"ok").await.unwrap();
+            }
+            server.flush().await.unwrap();
+            let began = Instant::now();
+            assert_eq!(server.read(&mut [0; 64]).await.unwrap(), 0);
+            assert_eq!(began.elapsed(), delay, "{request}");
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! What a Go program does as a process: at signals, and for the service manager.
+
+use signal_hook::consts::{SIGALRM, SIGIO, SIGPROF, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ};
+use std::ffi::{OsStr, c_int};
+use std::io;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::process::ExitCode;
+use std::sync::Arc;
+
+/// They end other programs. Lines for log rotation send the first two.
+const IGNORED: [c_int; 8] =
+    [SIGUSR1, SIGUSR2, SIGALRM, SIGVTALRM, SIGPROF, SIGIO, SIGXCPU, SIGXFSZ];
+/// `SIGPWR`, and the real-time signals that libc does not use itself.
+const IGNORED_ON_LINUX: [std::ops::RangeInclusive<c_int>; 2] = [30..=30, 35..=64];
+
+/// Lets the process survive the signals that Go's runtime ignores. A handler that does nothing is used, because
+/// a program that this one starts would inherit `SIG_IGN`.
+pub fn ignore_signals() {
+    let on_linux = IGNORED_ON_LINUX.into_iter().flatten().filter(|_| cfg!(target_os = "linux"));
+    for signal in IGNORED.into_iter().chain(on_linux) {
+        // valgrind and qemu keep some signals for themselves.
+        drop(signal_hook::flag::register(signal, Arc::default()));
+    }
+}
+
+/// Ends the process as the signal would have, so that a shell sees 143 or 130 as with etcd. No signal kills the
+/// first process of a container by default, so that one ends with 0.
+#[must_use]
+pub fn die_by(signal: c_int) -> ExitCode {
+    if std::process::id() == 1 {
+        return ExitCode::SUCCESS;
+    }
+    if let Err(error) = signal_hook::low_level::emulate_default_handler(signal) {
+        eprintln!("drystone: cannot end by signal {signal}: {error}");
+    }
+    ExitCode::FAILURE
+}
+
+/// Tells the service manager, if there is one, that clients are served.
+pub fn notify_ready() {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET").filter(|it| !it.is_empty()) else {
+        return;
+    };
+    tracing::info!("notifying init daemon");
+    match send_ready(&socket) {
+        Ok(()) => tracing::info!("successfully notified init daemon"),
+        Err(error) => tracing::error!(%error, "failed to notify systemd for readiness"),
+    }
+}
+
+fn send_ready(socket: &OsStr) -> io::Result<()> {
+    UnixDatagram::unbound()?.send_to_addr(b"READY=1\n", &address(socket)?).map(drop)
+}
+
+/// A name that begins with `@` is an abstract socket.
+fn address(socket: &OsStr) -> io::Result<SocketAddr> {
+    #[cfg(target_os = "linux")]
+    if let Some(name) = socket.as_encoded_bytes().strip_prefix(b"@") {
+        use std::os::linux::net::SocketAddrExt as _;
+        return SocketAddr::from_abstract_name(name);
+    }
+    SocketAddr::from_pathname(socket)
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+    use std::os::linux::net::SocketAddrExt as _;
+
+    #[test]
+    fn a_manager_is_notified_at_a_path_or_an_abstract_name() {
+        let dir = tempfile::tempdir().unwrap();
+        let name = format!("{}/socket", dir.path().display());
+        for (variable, address) in [
+            (name.clone(), SocketAddr::from_pathname(&name)),
+            (format!("@{name}"), SocketAddr::from_abstract_name(&name)),
+        ] {
+            let manager = UnixDatagram::bind_addr(&address.unwrap()).unwrap();
+            send_ready(variable.as_ref()).unwrap();
+            let mut message = [0; 8];
+            manager.recv(&mut message).unwrap();
+            assert_eq!(&message, b"READY=1\n");
+        }
+    }
+}

@@ -1,0 +1,69 @@
+package mixed
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+const downgradeAdvice = "etcdctl downgrade enable 3.7"
+
+func TestNextRelease(t *testing.T) {
+	if minor != 8 {
+		t.Skip("needs etcd 3.8")
+	}
+	t.Parallel()
+	defer report(t)
+	c := newCluster(t, shortLog...)
+	x, y, z := c.threeEtcds()
+	x.populate()
+	importFrom := func(m *member) error {
+		return errOf(run(drystone, "utl", "import", "--from-data-dir", m.dir, "--data-dir", m.dir+".new"))
+	}
+	var d *member
+
+	row(t, "before a downgrade every way in is refused with that advice", func() {
+		x.migrate("check", false, downgradeAdvice)
+		d = x.addLearner()
+		contains(d.failsToStart(drystone), downgradeAdvice)
+		x.remove(d)
+		z.stop()
+		contains(z.failsToStart(drystone), downgradeAdvice)
+		refused(importFrom(z), downgradeAdvice)
+		restore := []string{"utl", "snapshot", "restore", z.dir + "/member/snap/db", "--skip-hash-check"}
+		refused(errOf(run(drystone, append(restore, "--data-dir", z.dir+".restored")...)), downgradeAdvice)
+		z.start(etcd)
+	})
+	row(t, "after it check passes", func() {
+		eventually(func() { must(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"})) })
+		c.hasVersion(7)
+		x.migrate("check", true, "save a snapshot")
+	})
+	row(t, "Drystone joins, and leads", func() {
+		d = x.addLearner()
+		d.start(drystone)
+		d.promote(x.client, x)
+		d.lead()
+		d.put("led", "by Drystone")
+		c.holds("led", "by Drystone")
+		c.holds("held", "leased")
+	})
+	row(t, "its data is imported and converted, also without the .snap files", func() {
+		for _, m := range []*member{z, y, x} {
+			m.stop()
+			for _, file := range must(filepath.Glob(m.dir + "/member/snap/*.snap")) {
+				ok(os.Remove(file))
+			}
+			ok(importFrom(m))
+			m.start(drystone)
+			c.holds("held", "leased")
+		}
+	})
+	row(t, "the downgrade ends with the last etcd, and finish closes the cluster", func() {
+		d.migrate("finish", true, "closed to etcd")
+		eventually(func() { same(d.status().DowngradeInfo.GetEnabled(), false) })
+		c.hasVersion(7)
+	})
+}
