@@ -27,10 +27,12 @@ pub struct Habit {
     sizes: [u32; 2],
     /// How long its loop runs, or the TTL of its leases: in the table, and in a quick run.
     seconds: [u32; 2],
+    /// The memory limit of Drystone's members.
+    memory: Option<&'static str>,
 }
 
 const fn habit(name: &'static str, sizes: [u32; 2], text: &'static str) -> Habit {
-    Habit { name, text, sizes, seconds: [2, 1] }
+    Habit { name, text, sizes, seconds: [2, 1], memory: None }
 }
 
 /// All rows, in the order in which they share a cluster. Leases are last, since their expiry would
@@ -49,6 +51,19 @@ pub const HABITS: &[Habit] = &[
     ),
     habit("large-reads", [300, 50], "gets N values of 1 MB at once"),
     habit("slow", [8, 8], "leaves N lists and watches unread, and reads one watch slowly"),
+    habit(
+        "mixed",
+        [64, 16],
+        "on one connection, leaves 30 lists and 30 watches unread, and puts, gets and sorts N MB",
+    ),
+    Habit {
+        memory: Some("512Mi"),
+        ..habit(
+            "mixed-small",
+            [16, 16],
+            "does that with N MB while Drystone's members have 512 MiB",
+        )
+    },
     habit("connections", [4_500, 100], "makes N calls, 1,000 a second, each on a new connection"),
     habit("reconnects", [600, 50], "loses N connections with a watch each at once, twice"),
     habit("small-puts", [40_000, 1_000], "sends N puts of 100 bytes at once"),
@@ -173,6 +188,7 @@ pub async fn run(
     let mut testbed = Testbed::new(program.clone().delayed(network.delay), network.path, flags);
     let mut seen = Vec::new();
     for habit in habits {
+        testbed.limit_memory(habit.memory);
         seen.push(testbed.run(habit.load(size)).await?);
     }
     Ok(seen)

@@ -6,6 +6,7 @@
 //! [`sequences`]: requests after which a cluster must still run, with equal members and all of its
 //! data. [`random`]: a stream of random requests that both do in step, with equal answers, events
 //! and hashes. Beside them [`gateway`]: requests as JSON whose answers are known from etcd 3.7.
+//! [`raw`] compares what no client library shows: headers, trailers, endings and signals.
 //! [`tools`] compares `drystone ctl` and `drystone utl` with etcd's `etcdctl` and `etcdutl`.
 //! [`Comparison`] runs them, and [`Report`] writes `docs/use/compatibility.md`. [`scrapes`] compares
 //! the metrics of both, and [`monitoring`] runs Prometheus on them. [`habits`] counts the errors
@@ -47,6 +48,7 @@ pub mod habits;
 pub mod monitoring;
 pub mod proxied;
 pub mod random;
+pub mod raw;
 mod report;
 pub mod rows;
 pub mod rpcs;

@@ -7,7 +7,7 @@ use clap::Parser;
 use drystone_cluster::{Program, Proxy, parse_delay};
 use drystone_conformance::commands::Runner;
 use drystone_conformance::tools::Tools;
-use drystone_conformance::{Comparison, Report, gateway, habits, proxied, random};
+use drystone_conformance::{Comparison, Report, gateway, habits, proxied, random, raw};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -37,7 +37,7 @@ struct Args {
     /// Delay in each direction between members, and between clients and members, such as 2ms.
     #[arg(long, value_parser = parse_delay, default_value = "0ms")]
     delay: Duration,
-    /// Run these tables only: commands, tools, rows, gateway, sequences, random, rpcs.
+    /// Run these tables only: commands, tools, rows, gateway, raw, sequences, random, rpcs.
     #[arg(long, value_delimiter = ',')]
     table: Vec<String>,
     /// Run only stories and rows whose names contain this.
@@ -135,6 +135,9 @@ async fn run(args: &Args) -> anyhow::Result<Report> {
             let of_it = gateway::compare(&comparison.drystone, &comparison.etcd, story).await?;
             report.gateway.extend(of_it);
         }
+    }
+    if wanted("raw") && args.behind.is_none() {
+        report.raw = raw::compare(&comparison.drystone, &comparison.etcd).await?;
     }
     if wanted("sequences") {
         report.sequences = comparison.sequences(3).await?;

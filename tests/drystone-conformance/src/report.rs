@@ -22,6 +22,8 @@ pub struct Report {
     pub rows: Vec<Finding>,
     /// The JSON table.
     pub gateway: Vec<Finding>,
+    /// Headers, trailers, endings and signals.
+    pub raw: Vec<Finding>,
     /// The sequences.
     pub sequences: Vec<Finding>,
     /// The random stream.
@@ -36,7 +38,13 @@ impl Report {
         let commands = self.commands.iter().flat_map(|(members, findings)| {
             findings.iter().map(move |finding| (format!("etcdctl, {members} member(s), "), finding))
         });
-        let rest = self.tools.iter().chain(&self.rows).chain(&self.gateway).chain(&self.sequences);
+        let rest = self
+            .tools
+            .iter()
+            .chain(&self.rows)
+            .chain(&self.gateway)
+            .chain(&self.raw)
+            .chain(&self.sequences);
         let rest = rest.map(|finding| (String::new(), finding));
         let mut faults: Vec<String> = commands
             .chain(rest)
@@ -63,6 +71,7 @@ impl Report {
         findings(&mut page, "Tools", &self.tools, TOOLS);
         findings(&mut page, "gRPC", &self.rows, GRPC);
         findings(&mut page, "JSON over HTTP", &self.gateway, JSON);
+        self.raw(&mut page);
         findings(&mut page, "Requests that crash etcd", &self.sequences, SEQUENCES);
         self.random(&mut page);
         page
@@ -100,6 +109,7 @@ impl Report {
         line("tools".into(), count(&mut self.tools.iter()));
         line("gRPC".into(), count(&mut self.rows.iter()));
         line("JSON over HTTP".into(), count(&mut self.gateway.iter()));
+        line("bytes and signals".into(), count(&mut self.raw.iter()));
         line("sequences".into(), count(&mut self.sequences.iter()));
         page.push('\n');
     }
@@ -119,6 +129,35 @@ impl Report {
                 Presence::Silent => "no answer",
             };
             let _ = writeln!(page, "| `{name}` | {} | {} |", text(ours), text(theirs));
+        }
+        page.push('\n');
+    }
+
+    /// One row for the places at which a case has the same result.
+    fn raw(&self, page: &mut String) {
+        if self.raw.is_empty() {
+            return;
+        }
+        let mut rows: Vec<(&Finding, Vec<&str>)> = Vec::new();
+        for finding in &self.raw {
+            let is_same =
+                |first: &Finding| first.name == finding.name && first.verdict == finding.verdict;
+            match rows.iter_mut().find(|(first, _)| is_same(first)) {
+                Some((_, places)) => places.push(&finding.group),
+                None => rows.push((finding, vec![&finding.group])),
+            }
+        }
+        rows.sort_by_key(|(finding, _)| self.raw.iter().position(|it| it.name == finding.name));
+        let _ = writeln!(
+            page,
+            "## Bytes and signals\n\n{RAW}\n| case | where | result |\n|---|---|---|"
+        );
+        for (finding, places) in rows {
+            let result = match &finding.verdict {
+                Verdict::Otherwise { reason } => reason.clone(),
+                _ => cell(finding),
+            };
+            let _ = writeln!(page, "| {} | {} | {result} |", finding.name, places.join("; "));
         }
         page.push('\n');
     }
@@ -306,6 +345,10 @@ were recorded from etcd 3.7.1. Drystone must answer the same bytes, except for n
 with time; so must the installed etcd, unless the row gives a reason. The shapes of refusals \
 before etcd 3.6 are translated. The cases are text, in \
 `tests/drystone-conformance/testdata/gateway/`.\n";
+const RAW: &str = "\
+What client libraries hide, and some clients depend on: the bytes and the order of gRPC's status, the \
+other headers, how streams, connections and WebSockets end, and what a signal does. Each program is \
+behind its own proxies.\n";
 const SEQUENCES: &str = "\
 Sequences of requests, on three Drystone members. Afterwards every member must be alive, all must \
 answer the same and have equal hashes, and must still do so after each was stopped and started, \

@@ -78,13 +78,22 @@ pub(super) struct Testbed {
     path: Path,
     flags: Vec<&'static str>,
     members: Option<Members>,
+    memory: Option<&'static str>,
 }
 
 impl Testbed {
     pub(super) fn new(program: Program, path: Path, flags: &[&'static str]) -> Testbed {
         // The relays take two descriptors for each connection.
         process::raise_descriptors();
-        Testbed { program, path, flags: [&[QUOTA], flags].concat(), members: None }
+        Testbed { program, path, flags: [&[QUOTA], flags].concat(), members: None, memory: None }
+    }
+
+    /// Another limit needs another cluster.
+    pub(super) fn limit_memory(&mut self, memory: Option<&'static str>) {
+        if std::mem::replace(&mut self.memory, memory) != memory {
+            self.program = self.program.clone().with_memory(memory);
+            self.members = None;
+        }
     }
 
     async fn start(&self) -> anyhow::Result<Members> {

@@ -59,6 +59,17 @@ async fn grpc_rows() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn headers_trailers_endings_and_signals() {
+    let _turn = turn().await;
+    let Comparison { drystone, etcd, .. } = comparison();
+    if !etcd.version().starts_with("3.7.") {
+        return eprintln!("skipped: the differences are those to etcd 3.7, which needs Go");
+    }
+    let raw = drystone_conformance::raw::compare(&drystone, &etcd).await.unwrap();
+    check(&Report { raw, ..Report::default() });
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn sequences_that_end_an_etcd() {
     let _turn = turn().await;
     let sequences = comparison().sequences(3).await.unwrap();

@@ -1,0 +1,151 @@
+//! HTTP/1 and WebSocket, as bytes on a socket.
+
+use super::site::{Listener, Site, Stream, WAIT_MAX};
+use std::io;
+use std::time::Duration;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::time::timeout;
+
+/// Their values change from one response to the next.
+const CHANGING: [&str; 2] = ["date", "content-length"];
+const HANDSHAKE: &str = "Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n\
+                         Sec-WebSocket-Key: ZHJ5c3RvbmUgY29tcGFyZQ==\r\n";
+/// A WebSocket that lasts so long counts as open.
+const SOCKET_WAIT_MAX: Duration = Duration::from_secs(10);
+/// The first bytes of frames of WebSocket.
+const TEXT: u8 = 0x81;
+const CLOSE: u8 = 0x88;
+const PING: u8 = 0x89;
+
+/// Names of cases, and what happened.
+pub(super) async fn observe(
+    site: &Site,
+    listener: &Listener,
+) -> anyhow::Result<Vec<(String, String)>> {
+    let Some(path) = listener.probe else { return Ok(Vec::new()) };
+    let connect = || site.connect(listener, "http/1.1");
+    let request = |method: &str, path: &str, more: &str| {
+        format!("{method} {path} HTTP/1.1\r\nHost: localhost\r\n{more}\r\n")
+    };
+    let last = |method, path| request(method, path, "Connection: close\r\n");
+    let mut seen = Vec::new();
+    let mut add = |name: &str, text: String| seen.push((name.to_owned(), text));
+    let probe = Exchange::of(connect().await?, &last("GET", path), false).await;
+    add("a probe", probe.outcome());
+    add("headers of a probe", probe.headers());
+    add(
+        "a probe with HEAD",
+        Exchange::of(connect().await?, &last("HEAD", path), false).await.outcome(),
+    );
+    for (name, text) in [
+        ("a probe that closes its sending half", request("GET", path, "")),
+        ("the same in HTTP/1.0", format!("GET {path} HTTP/1.0\r\n\r\n")),
+    ] {
+        add(name, Exchange::of(connect().await?, &text, true).await.outcome());
+    }
+    if !listener.has_json {
+        return Ok(seen);
+    }
+    let body = format!(r#"{{"key":"aw==","value":"{}"}}"#, "A".repeat(20_000_000));
+    let more = format!("Connection: close\r\nContent-Length: {}\r\n", body.len());
+    let put = request("POST", "/v3/kv/put", &more) + &body;
+    add("a JSON put of 20 MB", Exchange::of(connect().await?, &put, false).await.outcome());
+    for (name, path, frames) in [
+        ("a WebSocket that the client closes", "/v3/watch", vec![(CLOSE, &[3, 232][..])]),
+        ("a WebSocket that is pinged and closed", "/v3/watch", vec![(PING, b"p"), (CLOSE, b"")]),
+        ("a WebSocket whose call ends", "/v3/kv/range", vec![(TEXT, br#"{"key":"eA=="}"#)]),
+    ] {
+        let exchange = socket(connect().await?, request("GET", path, HANDSHAKE), frames);
+        add(name, timeout(SOCKET_WAIT_MAX, exchange).await.unwrap_or(Ok("stays open".to_owned()))?);
+    }
+    Ok(seen)
+}
+
+pub(super) async fn is_ok(site: &Site, listener: &Listener, path: &str) -> bool {
+    let Ok(stream) = site.connect(listener, "http/1.1").await else { return false };
+    let exchange = Exchange::of(stream, &format!("GET {path} HTTP/1.0\r\n\r\n"), false).await;
+    exchange.outcome().contains(" 200 ")
+}
+
+/// A request, and all that came back.
+struct Exchange {
+    head: String,
+    ending: String,
+}
+
+impl Exchange {
+    async fn of(mut stream: Box<dyn Stream>, request: &str, closes_half: bool) -> Self {
+        let mut response = Vec::new();
+        let exchange = async {
+            stream.write_all(request.as_bytes()).await?;
+            if closes_half {
+                stream.shutdown().await?
+            } else {
+                stream.flush().await?
+            }
+            stream.read_to_end(&mut response).await
+        };
+        let ending = timeout(WAIT_MAX, exchange).await.map_or("stays open".to_owned(), ending);
+        let response = String::from_utf8_lossy(&response);
+        Self { head: response.split("\r\n\r\n").next().unwrap_or_default().to_owned(), ending }
+    }
+
+    fn outcome(&self) -> String {
+        format!("{}, {}", self.head.lines().next().unwrap_or("no response"), self.ending)
+    }
+
+    fn headers(&self) -> String {
+        let shown = |line: &str| match line.split_once(':') {
+            Some((name, _)) if CHANGING.contains(&&*name.to_lowercase()) => name.to_owned(),
+            _ => line.to_owned(),
+        };
+        let mut lines = Vec::from_iter(self.head.lines().skip(1).map(shown));
+        lines.sort();
+        lines.join(", ")
+    }
+}
+
+fn ending(read: io::Result<usize>) -> String {
+    read.map_or_else(|error| error.kind().to_string(), |_| "closed".to_owned())
+}
+
+/// Sends short frames, and describes the control frames that come back. Each ping waits for its answer.
+async fn socket(
+    mut stream: Box<dyn Stream>,
+    handshake: String,
+    frames: Vec<(u8, &[u8])>,
+) -> io::Result<String> {
+    stream.write_all(handshake.as_bytes()).await?;
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await?);
+    }
+    let mut seen = Vec::from_iter(String::from_utf8_lossy(&head).lines().next().map(str::to_owned));
+    for (kind, payload) in frames {
+        let length = u8::try_from(payload.len()).map_err(io::Error::other)?;
+        // The mask of zeros changes nothing.
+        stream.write_all(&[&[kind, 0x80 | length, 0, 0, 0, 0], payload].concat()).await?;
+        if kind == PING {
+            seen.push(frame(&mut stream).await?);
+        }
+    }
+    while let Ok(frame) = frame(&mut stream).await {
+        seen.push(frame);
+    }
+    Ok(seen.join(", ") + ", closed")
+}
+
+async fn frame(stream: &mut Box<dyn Stream>) -> io::Result<String> {
+    let kind = stream.read_u8().await?;
+    let length = match stream.read_u8().await? {
+        126 => stream.read_u16().await?.into(),
+        length => usize::from(length),
+    };
+    let mut payload = vec![0; length];
+    stream.read_exact(&mut payload).await?;
+    Ok(match kind {
+        TEXT => "text".to_owned(),
+        CLOSE => format!("close {:?}", payload.first_chunk().map(|code| u16::from_be_bytes(*code))),
+        _ => format!("frame {kind:#x} {payload:?}"),
+    })
+}
