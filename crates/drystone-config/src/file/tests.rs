@@ -151,7 +151,7 @@ fn wrong_types_are_refused_with_etcds_error() {
         ("name: yes", "bool into Go struct field configYAML.Config.name of type string"),
         ("pre-vote: 'true'", "string into Go struct field configYAML.Config.pre-vote of type bool"),
         (
-            "grpc-keepalive-interval: 10 minutes",
+            "grpc-keepalive-interval: often",
             "string into Go struct field configYAML.Config.grpc-keepalive-interval of type time.Duration",
         ),
         (

@@ -19,7 +19,7 @@ const ASKED: &[(&str, &str, &[&str])] = &[
     ("GET", "/health?serializable=true", &[]),
     ("GET", "/health?exclude=NOSPACE&exclude=NOBODY", &[]),
     ("POST", "/health", &[]),
-    ("HEAD", "/health", &[]),
+    ("HEAD", "/version", &[]),
     ("POST", "/version", &[]),
     ("DELETE", "/debug/vars", &[]),
     ("GET", "/", &[]),

@@ -19,12 +19,22 @@ async fn a_path_that_leads_nowhere_is_answered_as_go_answers_it() {
         assert_eq!(answer.header("x-content-type-options"), "nosniff");
     }
     for path in ["/health", "/livez", "/readyz/non_learner", "/version", "/debug/vars"] {
-        for method in ["POST", "PUT", "HEAD"] {
+        for method in ["POST", "PUT"] {
             let answer = ask(to, method, path, &[]).await;
             assert_eq!((answer.status, answer.header("allow")), (405, "GET"), "{method} {path}");
-            let body = if method == "HEAD" { "" } else { "Method Not Allowed\n" };
-            assert_eq!(answer.body, body);
+            assert_eq!(answer.body, "Method Not Allowed\n");
         }
+    }
+    // Unlike etcd's, the probes also answer `wget --spider`.
+    for (path, status) in [
+        ("/health", 200),
+        ("/livez", 200),
+        ("/readyz/non_learner", 200),
+        ("/version", 405),
+        ("/debug/vars", 405),
+    ] {
+        let answer = ask(to, "HEAD", path, &[]).await;
+        assert_eq!((answer.status, &*answer.body), (status, ""), "HEAD {path}");
     }
     server.stop().await;
 }
@@ -41,7 +51,7 @@ async fn only_grpc_is_served_over_plaintext_http_2() {
         let answer = channel.ready().await.unwrap().call(request).await.unwrap();
         let header = |name: &str| answer.headers()[name].to_str().unwrap().to_owned();
         assert_eq!((answer.status().as_u16(), header("grpc-status")), (415, "3".to_owned()));
-        let expected = format!("invalid%20gRPC%20request%20content-type%20%22{kind}%22");
+        let expected = format!("invalid gRPC request content-type {kind:?}");
         assert_eq!(header("grpc-message"), expected, "{path}");
     }
     server.stop().await;
