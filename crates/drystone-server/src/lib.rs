@@ -31,8 +31,8 @@
 //! # Invariants
 //! * A write is acknowledged after a majority has synced it and this member has applied it.
 //! * A failure of the log or the store ends the process.
-//! * Every queue is bounded. If the member's queue is full, requests are refused; slow watchers
-//!   read their events from the store.
+//! * Every queue is bounded. If the member's queue is full, requests wait until their deadline; slow
+//!   watchers read their events from the store.
 
 mod audit;
 mod auth;
@@ -42,11 +42,10 @@ mod check_files;
 mod deprecated;
 mod http;
 mod integrity;
-mod limits;
 mod member;
 mod membership;
 mod migration;
-mod observability;
+mod milestones;
 mod observe;
 mod peers;
 mod periodic;
@@ -73,7 +72,8 @@ pub use drystone_datadir::{
 pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
 /// A connection between members.
 pub use drystone_peer::Stream as PeerStream;
-pub use limits::connection::{Accept, Connection, PeerIdentity};
+#[doc(inline)]
+pub use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 pub use member::shrink::set_allocator_release;
 pub use observe::{Load, Observer};
 pub use process::run;

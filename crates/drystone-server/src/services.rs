@@ -23,7 +23,7 @@ pub(crate) mod stack;
 pub(crate) mod unary;
 pub(crate) mod watch;
 
-use crate::limits::memory::MemoryLimitLayer;
+use drystone_limits::memory::MemoryLimitLayer;
 use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
 use crate::member::proposer::Proposer;
@@ -31,7 +31,7 @@ use crate::member::reader::Reader;
 use crate::member::snapshots::Received;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
-use crate::observability::calls::Observers;
+use drystone_observability::calls::Observers;
 use crate::services::authorizer::Authorizer;
 use drystone_audit::AuditLog;
 use drystone_config::Listeners;

@@ -8,11 +8,11 @@
 //! which never enter it. A proposal is checked again by the state machine when it is applied.
 
 use crate::auth::tokens::TokenOwner;
-use crate::limits::connection::ConnectionInfo;
-use crate::limits::fair::ClientId;
-use crate::limits::memory::Reservation;
-use crate::limits::read_batch::ReadBatch;
-use crate::observability::calls::Record;
+use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::fair::ClientId;
+use drystone_limits::memory::Reservation;
+use drystone_limits::read_batch::ReadBatch;
+use drystone_observability::calls::Record;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;

@@ -1,7 +1,7 @@
 //! Hashing of passwords on blocking threads, a limited number at a time.
 
-use crate::limits::fair::ClientId;
-use crate::limits::pool::Pool;
+use drystone_limits::fair::ClientId;
+use drystone_limits::pool::Pool;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{

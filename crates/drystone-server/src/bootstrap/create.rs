@@ -2,7 +2,7 @@
 
 use crate::bootstrap::founding::StartMode;
 use crate::bootstrap::recover::{Parts, Store, log_settings, resume};
-use crate::observability::metrics::Metrics;
+use drystone_observability::metrics::Metrics;
 use drystone_backend::Batch;
 use drystone_config::Config;
 use drystone_datadir::{Layout, OpenLog, founding_log, make_room, move_folder};

@@ -15,7 +15,7 @@ pub(crate) use store::open_store;
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::lost::Lost;
 use crate::member::inputs::ReadToken;
-use crate::observability::metrics::{LogDisk, Metrics};
+use drystone_observability::metrics::{LogDisk, Metrics};
 use anyhow::Context;
 use deferred::DeferredStore;
 use drystone_backend::Backend as _;

@@ -2,8 +2,8 @@
 
 use super::endpoint::Endpoint;
 use super::session::serve_connection;
-use crate::limits::admission::Admission;
-use crate::limits::connection::{Accept, Connection};
+use drystone_limits::admission::Admission;
+use drystone_limits::connection::{Accept, Connection};
 use futures::StreamExt as _;
 use std::pin::pin;
 use std::sync::Arc;

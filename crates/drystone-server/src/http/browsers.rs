@@ -7,7 +7,7 @@
 use super::answers;
 use super::gateway::PREFIX;
 use super::web::is_web;
-use crate::limits::connection::PeerIdentity;
+use drystone_limits::connection::PeerIdentity;
 use crate::member::cluster::Cluster;
 use drystone_config::Config;
 use http::header::{

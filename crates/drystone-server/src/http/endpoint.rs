@@ -6,7 +6,7 @@ use super::gateway::{JsonGateway, gateway};
 use super::mux;
 use super::socket::Upgraded;
 use super::web::{self, is_web};
-use crate::limits::connection::ConnectionInfo;
+use drystone_limits::connection::ConnectionInfo;
 use crate::services::Services;
 use crate::services::stack::{Grpc, grpc};
 use futures::future::{BoxFuture, Either, FutureExt as _, ready};

@@ -1,6 +1,6 @@
 //! The JSON gateway under `/v3/`, in front of the gRPC services.
 
-use crate::limits::memory::MemoryLimit;
+use drystone_limits::memory::MemoryLimit;
 use crate::services::Services;
 use crate::services::stack::Grpc;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;

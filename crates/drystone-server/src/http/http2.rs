@@ -12,9 +12,9 @@ mod wake;
 
 pub(super) use route::Router;
 
-use crate::limits::connection::{CLOSE_MAX, close};
-use crate::limits::memory::Uploads;
-use crate::limits::turn;
+use drystone_limits::connection::{CLOSE_MAX, close};
+use drystone_limits::memory::Uploads;
+use drystone_limits::turn;
 use backpressure::Backpressure;
 use call::Call;
 use drystone_config::Config;

@@ -2,8 +2,8 @@
 
 use super::answers::{self, PLAIN_TEXT, not_found, text};
 use super::session::open;
-use crate::limits::connection::{Accept, Connection, Guarded};
-use crate::observability::metrics::Metrics;
+use drystone_limits::connection::{Accept, Connection, Guarded};
+use drystone_observability::metrics::Metrics;
 use drystone_go::half_close::HalfClosable;
 use futures::StreamExt as _;
 use futures::stream::select_all;
@@ -101,7 +101,7 @@ fn answer(path: &str, metrics: &Metrics) -> Response<Body> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::connection::PeerIdentity;
+    use drystone_limits::connection::PeerIdentity;
     use std::io;
     use std::net::SocketAddr;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

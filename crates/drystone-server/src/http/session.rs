@@ -3,10 +3,10 @@
 use super::endpoint::{Calls, Endpoint};
 use super::http2::{self, Router};
 use super::socket::Upgraded;
-use crate::limits::connection::{
+use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
-use crate::limits::metered::Metered;
+use drystone_limits::metered::Metered;
 use crate::services::unary::UnaryService;
 use drystone_go::half_close::HalfClosable;
 use hyper::server::conn::http1;

@@ -7,7 +7,7 @@
 
 use super::answers;
 use super::gateway::JsonGateway;
-use crate::limits::connection::ConnectionInfo;
+use drystone_limits::connection::ConnectionInfo;
 use crate::member::cluster::Cluster;
 use bytes::{Bytes, BytesMut};
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;

@@ -1,7 +1,7 @@
 //! `/debug/vars`: the variables of Go programs, as far as they exist here.
 
 use super::answers;
-use crate::limits::admission::descriptors;
+use drystone_limits::admission::descriptors;
 use crate::member::cluster::Cluster;
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::json;

@@ -5,7 +5,7 @@ use crate::member::histories::PeerHistories;
 use crate::member::quarantine::QuarantineState;
 use crate::member::times::Times;
 use crate::member::view::View;
-use crate::observability::metrics::Metrics;
+use drystone_observability::metrics::Metrics;
 use drystone_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;

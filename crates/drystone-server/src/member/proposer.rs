@@ -1,7 +1,7 @@
 //! Proposals, and other requests to the member's threads.
 
 use crate::auth::access::Authority;
-use crate::limits::fair::{ClientId, Permit};
+use drystone_limits::fair::{ClientId, Permit};
 use crate::member::alarm::AlarmGuard;
 use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
@@ -14,7 +14,7 @@ use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
 use crate::member::times::Times;
 use crate::member::writes::WriteQueues;
-use crate::observability::metrics::{Kind, kind_of};
+use drystone_observability::metrics::{Kind, kind_of};
 use bytes::Bytes;
 use crossbeam_channel::Sender;
 use dashmap::DashMap;

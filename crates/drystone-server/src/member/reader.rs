@@ -1,8 +1,8 @@
 //! Reads: their confirmation by the leader, and snapshots of the keys.
 
 use crate::auth::access::Authority;
-use crate::limits::pool::Pool;
-use crate::limits::read_batch::ReadBatch;
+use drystone_limits::pool::Pool;
+use drystone_limits::read_batch::ReadBatch;
 use crate::member::cluster::Cluster;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::Input;

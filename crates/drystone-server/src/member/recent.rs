@@ -3,7 +3,7 @@
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::times::Times;
-use crate::observability::metrics::INTERVAL_MS;
+use drystone_observability::metrics::INTERVAL_MS;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::activitypb::{Interval, RecentResponse};
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Admission of clients' writes. The log keeps the order of proposals, so each waits for all earlier
 //! ones. Only a few MiB are therefore proposed at a time, and the rest wait where clients take turns.
 
-use crate::limits::fair::{ClientId, FairQueue, Permit};
+use drystone_limits::fair::{ClientId, FairQueue, Permit};
 use drystone_api::errors::EtcdError;
 use std::sync::Arc;
 use tokio::time::Instant;

@@ -1,6 +1,6 @@
 //! How far a database from or for etcd is, in the log and in metrics.
 
-use crate::observability::metrics::Metrics;
+use drystone_observability::metrics::Metrics;
 use anyhow::Context as _;
 use bytes::Bytes;
 use drystone_backend::{Backend, BackendError, KeyBounds, Read, Table, Visit};

@@ -2,7 +2,7 @@
 //! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
 
 use crate::auth::access::{Authority, Caller};
-use crate::limits::turn;
+use drystone_limits::turn;
 use crate::member::reader::Reader;
 use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use crate::audit::AuditStart;
 use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
-use crate::limits::memory::MemoryLimitLayer;
+use drystone_limits::memory::MemoryLimitLayer;
 use crate::member::cluster::{Cluster, Resumed};
 use crate::member::hub::{HubHandle, HubThread};
 use crate::member::proposer::Proposer;
@@ -13,8 +13,8 @@ use crate::member::threads::{
 use crate::member::transport::{follow, parse_urls};
 use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
-use crate::observability::calls::Observers;
-use crate::observability::metrics::Metrics;
+use drystone_observability::calls::Observers;
+use drystone_observability::metrics::Metrics;
 use crate::peers::PeerHandler;
 use crate::repair::proof::Prover;
 use crate::services::Services;

@@ -1,6 +1,6 @@
 //! gRPC's framing of a request: a flag for compression and a length before each message.
 
-use crate::limits::memory::REQUEST_STREAMS;
+use drystone_limits::memory::REQUEST_STREAMS;
 use crate::range::pieces::FRAME_HEADER_BYTES;
 use bytes::Bytes;
 use http::Request;

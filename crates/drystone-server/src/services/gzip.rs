@@ -2,7 +2,7 @@
 //!
 //! The decompressed size counts against the connection's memory limit and the maximum request size.
 
-use crate::limits::memory::{MemoryLimit, MemoryLimitLayer};
+use drystone_limits::memory::{MemoryLimit, MemoryLimitLayer};
 use crate::range::pieces::FRAME_HEADER_BYTES;
 use crate::services::framing::{length, too_large};
 use bytes::{BufMut, Bytes, BytesMut};

@@ -3,7 +3,7 @@
 use crate::auth::access::{Authority, split};
 use crate::member::hub::{Command, HubHandle};
 use crate::member::reader::Reader;
-use crate::observability::calls::Sampler;
+use drystone_observability::calls::Sampler;
 use crate::range::read_error;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;

@@ -9,7 +9,7 @@ use crate::member::cluster::Cluster;
 use crate::member::etcd_checks::{check_compaction, check_txn};
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
-use crate::observability::metrics::Kind;
+use drystone_observability::metrics::Kind;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
 use crate::range::streamed::{self, RangeReply};

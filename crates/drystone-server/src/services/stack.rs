@@ -3,9 +3,9 @@
 //! Most calls of KV take [`super::unary`] instead. A new rule for all calls belongs in
 //! [`super::checks::CallRules`], which both use.
 
-use crate::limits::deadline::Deadline;
-use crate::limits::memory::MemoryLimit;
-use crate::observability::calls::CallObserver;
+use drystone_limits::deadline::Deadline;
+use drystone_limits::memory::MemoryLimit;
+use drystone_observability::calls::CallObserver;
 use crate::services::Services;
 use crate::services::activity::ActivityService;
 use crate::services::auth::AuthService;

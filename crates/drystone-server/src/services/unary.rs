@@ -6,11 +6,11 @@
 //! layers, which have the errors for it.
 
 use crate::auth::access::Caller;
-use crate::limits::connection::ConnectionInfo;
-use crate::limits::memory::{Reservation, counted_response, head_bytes};
-use crate::limits::read_batch::ReadBatch;
-use crate::observability::calls::CallEnd;
-use crate::observability::metrics::CallCounters;
+use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::memory::{Reservation, counted_response, head_bytes};
+use drystone_limits::read_batch::ReadBatch;
+use drystone_observability::calls::CallEnd;
+use drystone_observability::metrics::CallCounters;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::range::streamed::RangeReply;
 use crate::services::Services;

@@ -7,7 +7,7 @@ pub(crate) use wire::Wire;
 use crate::auth::access::{Caller, cancel_reason};
 use crate::member::cluster::Cluster;
 use crate::member::hub::{Command, HubHandle, Piece, PieceReceiver, pieces};
-use crate::observability::metrics::Sent;
+use drystone_observability::metrics::Sent;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};

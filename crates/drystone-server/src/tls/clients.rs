@@ -2,7 +2,7 @@
 
 use super::listen::{BoundSocket, RawConnection};
 use super::{already_logged, log_rejected};
-use crate::limits::connection::{Accept, Connection, PeerIdentity};
+use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 use drystone_config::ClientTls;
 use drystone_peer::Stream;
 use std::io;

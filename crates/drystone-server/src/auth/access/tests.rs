@@ -1,7 +1,7 @@
 //! Callers, identified by their tokens and by their connections.
 
 use super::*;
-use crate::limits::connection::PeerIdentity;
+use drystone_limits::connection::PeerIdentity;
 use parking_lot::Mutex;
 
 fn caller(pairs: &[(&'static str, &'static str)]) -> Option<String> {

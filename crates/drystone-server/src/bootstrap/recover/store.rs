@@ -2,7 +2,7 @@
 
 use super::deferred::{DeferredStore, Open};
 use crate::bootstrap::error::StartError;
-use crate::observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
+use drystone_observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
 use drystone_backend::{Backend, MemBackend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
@@ -113,7 +113,7 @@ fn open_rocksdb(
     metrics: &StoreMetrics,
     dir: &Path,
 ) -> Result<Arc<dyn Backend>, StartError> {
-    use crate::limits::admission::{descriptors, store_files};
+    use drystone_limits::admission::{descriptors, store_files};
     let settings = drystone_rocks::Config {
         block_cache_bytes: config.block_cache_bytes,
         write_buffer_bytes: config.write_buffer_bytes,

@@ -8,7 +8,7 @@
 
 use super::route::Route;
 use super::{CONNECTION_WINDOW_BYTES, Protocol};
-use crate::limits::memory::Uploads;
+use drystone_limits::memory::Uploads;
 use crate::services::framing;
 use drystone_http2::{NARROW_WINDOW_BYTES, StreamId};
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@ use super::backpressure::Upload;
 use super::body::{self, BodySender};
 use super::route::{Route, Router};
 use super::wake::{CallWaker, ReadyCalls};
-use crate::limits::memory::Reservation;
+use drystone_limits::memory::Reservation;
 use crate::range::pieces::ok_trailers;
 use crate::services::unary::Reply;
 use bytes::{Buf as _, Bytes};

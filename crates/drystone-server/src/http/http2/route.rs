@@ -1,7 +1,7 @@
 //! Decides how the requests of a connection are served.
 
 use crate::http::endpoint::Calls;
-use crate::limits::memory::REQUEST_STREAMS;
+use drystone_limits::memory::REQUEST_STREAMS;
 use crate::services::unary::{Reply, UnaryRoute, UnaryService};
 use bytes::Bytes;
 use drystone_http2::{Head, HeaderBlock, Timeout};

@@ -3,7 +3,7 @@
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
-use crate::observability::metrics::{peers, process};
+use drystone_observability::metrics::{peers, process};
 use crate::services::Services;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
@@ -198,7 +198,7 @@ fn cluster(cluster: &Cluster, registry: &Registry) {
 }
 
 #[cfg(feature = "rocksdb")]
-fn engine(metrics: &crate::observability::metrics::Metrics, registry: &Registry) {
+fn engine(metrics: &drystone_observability::metrics::Metrics, registry: &Registry) {
     let Some(engine) = metrics.store.engine() else { return };
     number(registry, metric!("etcd_mvcc_db_open_read_transactions"), engine.views);
     number(registry, metric!("drystone_store_memory_table_bytes"), engine.memory_table_bytes);

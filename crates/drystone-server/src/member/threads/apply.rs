@@ -13,7 +13,7 @@ use crate::member::snapshots::Received;
 use crate::member::times::Times;
 use crate::member::view::View;
 use crate::member::wait::receive;
-use crate::observability::metrics::Batch;
+use drystone_observability::metrics::Batch;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;

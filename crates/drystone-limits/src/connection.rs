@@ -1,0 +1,292 @@
+//! Connections of clients: their identity, their protocol, and a timeout for clients that are gone.
+//!
+//! HTTP/2's keep-alive starts only after the preface, and when it gives up it still waits for
+//! pending writes. So both have timeouts here, on the byte stream.
+
+use crate::fair::ClientId;
+use drystone_http2::PREFACE;
+use futures::Stream;
+use std::io;
+use std::net::SocketAddr;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadBuf};
+use tokio::sync::{Mutex, Notify};
+use tokio::time::{Sleep, sleep};
+
+/// How long a client may take to send its first bytes (gRPC's Go library: 120 s).
+pub const FIRST_BYTES_MAX: Duration = Duration::from_secs(120);
+/// Timeout for closing a connection, and the input that is dropped meanwhile.
+pub const CLOSE_MAX: Duration = Duration::from_secs(1);
+const CLOSE_BYTES_MAX: u64 = 64 << 10;
+
+/// The identity of the peer of a connection: a client's address and certificate.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PeerIdentity {
+    /// The peer's address; `None` for Unix sockets.
+    pub address: Option<SocketAddr>,
+    /// Whether the connection is encrypted.
+    pub is_secure: bool,
+    /// The common name in a client certificate that was verified; empty if it has none.
+    pub common_name: Option<Arc<str>>,
+}
+
+impl PeerIdentity {
+    /// A peer on a plaintext connection.
+    #[must_use]
+    pub fn plaintext(address: Option<SocketAddr>) -> Self {
+        Self { address, is_secure: false, common_name: None }
+    }
+
+    /// The former name of [`PeerIdentity::plaintext`].
+    #[deprecated(note = "renamed to `plaintext`")]
+    #[must_use]
+    pub fn in_clear(address: Option<SocketAddr>) -> Self {
+        Self::plaintext(address)
+    }
+}
+
+/// The connection of a request. Every request has it among its extensions.
+#[derive(Clone, Debug)]
+pub struct ConnectionInfo {
+    pub peer: Arc<PeerIdentity>,
+    /// The memory that calls of this connection take.
+    pub memory: Arc<ConnectionMemory>,
+    /// The client of calls that have no user.
+    pub client: ClientId,
+}
+
+impl ConnectionInfo {
+    pub fn new(peer: PeerIdentity) -> Self {
+        let name = peer.common_name.as_deref().filter(|name| !name.is_empty());
+        let client = name.map_or_else(ClientId::anonymous, ClientId::named);
+        Self { peer: Arc::new(peer), memory: Arc::default(), client }
+    }
+}
+
+/// The memory of the calls of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct ConnectionMemory {
+    pub(super) requests: AtomicUsize,
+    pub(super) responses: AtomicUsize,
+    /// The part of `responses` that streams hold.
+    pub(super) streams: AtomicUsize,
+    /// `requests` may reach this, even if the share has shrunk below it.
+    pub(super) promised: AtomicUsize,
+    pub(super) unary_queue: Queue,
+    pub(super) stream_queue: Queue,
+}
+
+/// Reads that wait for memory.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    /// They wait for it in order. Only the one that holds it looks for room.
+    pub(super) turn: Mutex<()>,
+    /// Notified when the connection's responses have shrunk.
+    pub(super) released: Notify,
+}
+
+/// An accepted connection, before any byte was read.
+pub trait Connection: Send + 'static {
+    /// The byte stream for HTTP.
+    type Stream: AsyncRead + AsyncWrite + Unpin + Send + 'static;
+
+    /// The client's address, if it is known already.
+    fn address(&self) -> Option<SocketAddr>;
+
+    /// Prepares the connection for HTTP, for example by a TLS handshake. Runs in a task of its own
+    /// and is dropped after a timeout.
+    ///
+    /// # Errors
+    /// Why the connection is not to be served.
+    fn open(self) -> impl Future<Output = io::Result<(Self::Stream, PeerIdentity)>> + Send;
+}
+
+/// A source of client connections. An error concerns one connection only.
+pub trait Accept<C>: Stream<Item = io::Result<C>> + Send + 'static {}
+
+impl<C, T: Stream<Item = io::Result<C>> + Send + 'static> Accept<C> for T {}
+
+/// The first bytes of a connection: as many as are needed to recognise HTTP/2's preface.
+#[derive(Clone, Copy, Debug)]
+pub struct FirstBytes {
+    bytes: [u8; PREFACE.len()],
+    count: usize,
+}
+
+impl FirstBytes {
+    /// Reads the first bytes. The caller sets a timeout.
+    pub async fn read(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Self> {
+        let mut first = Self { bytes: [0; PREFACE.len()], count: 0 };
+        while first.count < PREFACE.len() && first.may_be_http2() {
+            let read = stream.read(&mut first.bytes[first.count..]).await?;
+            if read == 0 {
+                break;
+            }
+            first.count += read;
+        }
+        Ok(first)
+    }
+
+    /// The number of bytes.
+    pub fn count(&self) -> usize {
+        self.count
+    }
+
+    fn may_be_http2(&self) -> bool {
+        self.bytes[..self.count] == PREFACE[..self.count]
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.count == 0
+    }
+
+    /// False if they are an unknown method followed by something that is not a path or URL.
+    pub fn may_be_http(&self) -> bool {
+        let mut words = self.bytes[..self.count].split(|byte| *byte == b' ');
+        matches!(
+            words.next(),
+            Some(b"GET" | b"HEAD" | b"POST" | b"PUT" | b"DELETE" | b"CONNECT" | b"OPTIONS")
+        ) || words.next().and_then(<[u8]>::first).is_none_or(|first| b"/*hH".contains(first))
+    }
+
+    /// Whether the client uses HTTP/2. Anything else is treated as HTTP/1.
+    pub fn is_http2(&self) -> bool {
+        self.count == PREFACE.len() && self.may_be_http2()
+    }
+}
+
+/// Closes this side, and waits for the client to close its side. Closing with unread input would reset
+/// the connection, which can discard the last output. The caller sets a timeout.
+pub async fn close(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Result<()> {
+    stream.shutdown().await?;
+    tokio::io::copy(&mut stream.take(CLOSE_BYTES_MAX), &mut tokio::io::sink()).await.map(drop)
+}
+
+/// A connection that fails if its client neither reads nor sends anything for too long. It returns
+/// the [`FirstBytes`] again before all others. Unlike the peers' write deadline, it counts a
+/// read as progress.
+pub struct Guarded<C> {
+    connection: C,
+    first: FirstBytes,
+    /// Bytes of `first` that were returned again.
+    again: usize,
+    /// How long a write may be blocked while nothing is received; `None` for no limit.
+    silence_max: Option<Duration>,
+    stalled: Option<Pin<Box<Sleep>>>,
+}
+
+impl<C> Guarded<C> {
+    pub fn new(connection: C, first: FirstBytes, silence_max: Option<Duration>) -> Self {
+        Self { connection, first, again: 0, silence_max, stalled: None }
+    }
+
+    /// Returns the outcome of a write, or an error once it was blocked for too long.
+    fn watch<R>(
+        &mut self,
+        cx: &mut Context<'_>,
+        outcome: Poll<io::Result<R>>,
+    ) -> Poll<io::Result<R>> {
+        if outcome.is_ready() {
+            self.stalled = None;
+            return outcome;
+        }
+        let Some(limit) = self.silence_max else { return Poll::Pending };
+        let stalled = self.stalled.get_or_insert_with(|| Box::pin(sleep(limit)));
+        // The timer is polled only while a write is blocked; any progress resets it.
+        ready!(stalled.as_mut().poll(cx));
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "the client reads nothing")))
+    }
+}
+
+impl<C: AsyncRead + Unpin> AsyncRead for Guarded<C> {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.again < self.first.count {
+            let end = self.first.count.min(self.again + buf.remaining());
+            buf.put_slice(&self.first.bytes[self.again..end]);
+            self.again = end;
+            return Poll::Ready(Ok(()));
+        }
+        let outcome = Pin::new(&mut self.connection).poll_read(cx, buf);
+        if outcome.is_ready() {
+            self.stalled = None;
+        }
+        outcome
+    }
+}
+
+impl<C: AsyncWrite + Unpin> AsyncWrite for Guarded<C> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        buf: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        let outcome = Pin::new(&mut self.connection).poll_write(cx, buf);
+        self.watch(cx, outcome)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        cx: &mut Context<'_>,
+        bufs: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let outcome = Pin::new(&mut self.connection).poll_write_vectored(cx, bufs);
+        self.watch(cx, outcome)
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        self.connection.is_write_vectored()
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let outcome = Pin::new(&mut self.connection).poll_flush(cx);
+        self.watch(cx, outcome)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let outcome = Pin::new(&mut self.connection).poll_shutdown(cx);
+        self.watch(cx, outcome)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    async fn first(bytes: &[u8]) -> (FirstBytes, Vec<u8>) {
+        let (mut near, mut far) = tokio::io::duplex(7);
+        let sent = bytes.to_vec();
+        let sender = tokio::spawn(async move {
+            let _ = near.write_all(&sent).await;
+        });
+        let first = FirstBytes::read(&mut far).await.unwrap();
+        let mut all = Vec::new();
+        Guarded::new(far, first, None).read_to_end(&mut all).await.unwrap();
+        sender.await.unwrap();
+        (first, all)
+    }
+
+    #[tokio::test]
+    async fn the_protocol_is_detected_and_no_byte_is_lost() {
+        let preface = [&PREFACE[..], b"\0\0\0\x04\0\0\0\0\0"].concat();
+        let cases: [(&[u8], bool); 5] = [
+            (&preface, true),
+            (b"GET /health HTTP/1.1\r\n\r\n", false),
+            (b"PRI * HTTP/1.1\r\nHost: a\r\n\r\n", false),
+            (b"PRI", false),
+            (b"", false),
+        ];
+        for (bytes, is_http2) in cases {
+            let (first, all) = first(bytes).await;
+            assert_eq!(first.is_http2(), is_http2, "{}", bytes.escape_ascii());
+            assert_eq!(all, bytes);
+        }
+    }
+}

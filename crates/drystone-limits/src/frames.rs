@@ -1,0 +1,288 @@
+//! Rate limit for HTTP/2 frames that are not part of calls.
+//!
+//! Such frames (pings, settings, window updates, resets) cost the server work and the client
+//! nothing. HTTP/2 does not limit them. Good clients send them
+//! in response to data: to acknowledge settings, to extend a window, to measure the round trip. So
+//! a connection earns frames by the bytes that it receives, and some more with every second.
+//!
+//! Each call may be reset once for free: a cancelled call costs no more than one that is answered.
+
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// Size of the burst.
+const AT_ONCE: i64 = 2_000;
+/// Frames earned every second. Libraries ping at most once for each round trip, and only while data
+/// flows.
+const PER_SECOND: i64 = 1_000;
+/// Sent bytes that earn one frame. The response to a ping or to settings is shorter, so that a
+/// flood of them does not earn its own frames. A watch event, which Go's client answers with a
+/// window update and a ping, is twice as long.
+const BYTES_PER_FRAME: usize = 32;
+/// Maximum number of earned frames.
+const EARNED_MAX: i64 = 20_000;
+/// A connection over its limit is not read until it has earned this many frames.
+const AHEAD: i64 = 50;
+/// How long a client may exceed the limit, while it is slowed down, before its connection is ended.
+const FLOOD_MAX: Duration = Duration::from_secs(10);
+/// A client that kept the limit for so long is no longer considered to flood.
+const QUIET: Duration = Duration::from_secs(5);
+/// Bytes of headers that are free. Normal calls have fewer, even with a token.
+const HEADERS_BYTES: usize = 2 << 10;
+/// Each so many bytes of headers beyond that cost one frame.
+const MORE_HEADERS_BYTES: usize = 512;
+
+/// Bytes of a frame before its payload (RFC 9113, 4.1).
+const HEAD_BYTES: usize = 9;
+const DATA: u8 = 0;
+const HEADERS: u8 = 1;
+const RST_STREAM: u8 = 3;
+const CONTINUATION: u8 = 9;
+const END_STREAM: u8 = 1;
+
+/// Finds frames in the bytes of a connection.
+#[derive(Debug)]
+pub struct Frames {
+    head: [u8; HEAD_BYTES],
+    /// Bytes of `head` that are filled.
+    filled: usize,
+    /// Bytes to skip before the next frame's header.
+    skip: usize,
+    /// Calls that were opened, less the resets.
+    free_resets: u64,
+}
+
+impl Frames {
+    /// Starts after `preface` bytes that are not frames.
+    pub fn after(preface: usize) -> Self {
+        Self { head: [0; HEAD_BYTES], filled: 0, skip: preface, free_resets: 0 }
+    }
+
+    /// Parses the next bytes of the connection. Returns the cost of the frames that begin in them.
+    pub fn read(&mut self, mut bytes: &[u8]) -> i64 {
+        let mut received = 0;
+        loop {
+            let skipped = self.skip.min(bytes.len());
+            self.skip -= skipped;
+            bytes = &bytes[skipped..];
+            if bytes.is_empty() {
+                return received;
+            }
+            let taken = (HEAD_BYTES - self.filled).min(bytes.len());
+            self.head[self.filled..self.filled + taken].copy_from_slice(&bytes[..taken]);
+            self.filled += taken;
+            bytes = &bytes[taken..];
+            if self.filled < HEAD_BYTES {
+                return received;
+            }
+            self.filled = 0;
+            let [a, b, c, kind, flags, ..] = self.head;
+            let length = usize::from(a) << 16 | usize::from(b) << 8 | usize::from(c);
+            self.skip = length;
+            received += self.cost(kind, flags, length);
+        }
+    }
+
+    /// The cost of a frame.
+    fn cost(&mut self, kind: u8, flags: u8, length: usize) -> i64 {
+        let more_headers = length.saturating_sub(HEADERS_BYTES) / MORE_HEADERS_BYTES;
+        let of_headers = || i64::try_from(more_headers).unwrap_or(i64::MAX);
+        match kind {
+            DATA => i64::from(length == 0 && flags & END_STREAM == 0),
+            HEADERS => {
+                self.free_resets += 1;
+                of_headers()
+            }
+            CONTINUATION => 1 + of_headers(),
+            RST_STREAM if self.free_resets > 0 => {
+                self.free_resets -= 1;
+                0
+            }
+            // SETTINGS, PING, WINDOW_UPDATE, PRIORITY, further resets and unknown frames.
+            _ => 1,
+        }
+    }
+}
+
+/// The frames that a connection may still send.
+#[derive(Debug)]
+pub(crate) struct Allowance {
+    left: i64,
+    /// Sent bytes that have not earned a frame yet.
+    bytes: usize,
+    /// When frames were last added for elapsed time.
+    given: Instant,
+    /// Set while the client exceeds the limit.
+    flooding: Option<Flooding>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Flooding {
+    since: Instant,
+    last: Instant,
+}
+
+/// What to do with a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// Read on.
+    Go,
+    /// Do not read before this time.
+    Wait(Instant),
+    /// End the connection.
+    End,
+}
+
+impl Allowance {
+    pub fn new(now: Instant) -> Self {
+        Self { left: AT_ONCE, bytes: 0, given: now, flooding: None }
+    }
+
+    /// Adds frames for bytes that were sent to the client.
+    pub(crate) fn earn(&mut self, bytes: usize) {
+        self.bytes += bytes;
+        if self.bytes >= BYTES_PER_FRAME {
+            let frames = i64::try_from(self.bytes / BYTES_PER_FRAME).unwrap_or(EARNED_MAX);
+            self.bytes %= BYTES_PER_FRAME;
+            self.left = self.left.saturating_add(frames).min(EARNED_MAX);
+        }
+    }
+
+    /// Subtracts the cost of received frames. The clock is read only if the limit is reached.
+    pub(crate) fn spend(&mut self, cost: i64, now: impl FnOnce() -> Instant) -> Verdict {
+        self.left = self.left.saturating_sub(cost);
+        if self.left >= 0 {
+            return Verdict::Go;
+        }
+        let now = now();
+        let millis = i64::try_from((now - self.given).as_millis()).unwrap_or(i64::MAX);
+        let frames = millis.saturating_mul(PER_SECOND) / 1_000;
+        // Elapsed time refills the allowance up to the burst.
+        self.left = self.left.saturating_add(frames).min(self.left.max(AT_ONCE));
+        self.given = now;
+        if self.left >= 0 {
+            return Verdict::Go;
+        }
+        let flooding = match self.flooding {
+            Some(flooding) if now - flooding.last < QUIET => Flooding { last: now, ..flooding },
+            _ => Flooding { since: now, last: now },
+        };
+        if now - flooding.since >= FLOOD_MAX {
+            return Verdict::End;
+        }
+        let millis = (AHEAD - self.left).saturating_mul(1_000) / PER_SECOND;
+        let until = now + Duration::from_millis(millis.unsigned_abs());
+        self.flooding = Some(Flooding { last: until, ..flooding });
+        Verdict::Wait(until)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PING: u8 = 6;
+    const WINDOW_UPDATE: u8 = 8;
+
+    fn frame(kind: u8, flags: u8, length: usize) -> Vec<u8> {
+        let [.., a, b, c] = length.to_be_bytes();
+        let mut bytes = vec![a, b, c, kind, flags, 0, 0, 0, 1];
+        bytes.resize(HEAD_BYTES + length, 0xff);
+        bytes
+    }
+
+    #[test]
+    fn frames_are_found_however_bytes_come() {
+        let all = [
+            vec![b'P'; 24],
+            frame(PING, 0, 8),
+            frame(DATA, 0, 300),
+            frame(DATA, 0, 0),
+            frame(DATA, END_STREAM, 0),
+            frame(HEADERS, 4, 70),
+            frame(HEADERS, 4, 16 << 10),
+            frame(RST_STREAM, 0, 4),
+            frame(CONTINUATION, 0, 0),
+            frame(200, 0, 0),
+        ]
+        .concat();
+        let expected = 1 + 1 + 28 + 1 + 1;
+        for size in [1, 2, 7, 9, 10, 1_000, all.len()] {
+            let mut frames = Frames::after(24);
+            let mut received = 0;
+            for piece in all.chunks(size) {
+                received += frames.read(piece);
+            }
+            assert_eq!(received, expected, "{size}");
+        }
+    }
+
+    /// Simulates a client that sends `cost` every `step`, and obeys [`Verdict::Wait`].
+    fn spent(cost: i64, step: Duration, time: Duration) -> (i64, Verdict) {
+        let begun = Instant::now();
+        let (mut now, mut taken) = (begun, 0);
+        let mut allowance = Allowance::new(now);
+        loop {
+            match allowance.spend(cost, || now) {
+                Verdict::Wait(until) => now = until,
+                Verdict::Go => {}
+                Verdict::End => return (taken, Verdict::End),
+            }
+            taken += cost;
+            now += step;
+            if now - begun > time {
+                return (taken, Verdict::Go);
+            }
+        }
+    }
+
+    #[test]
+    fn a_flood_is_slowed_down_and_then_ended() {
+        let (taken, verdict) = spent(900, Duration::from_micros(50), Duration::from_secs(60));
+        assert_eq!(verdict, Verdict::End);
+        let most = AT_ONCE + 900 + PER_SECOND * 12;
+        assert!(taken < most, "{taken} frames");
+    }
+
+    #[test]
+    fn a_client_that_keeps_to_its_rate_is_never_stopped() {
+        let (_, verdict) = spent(9, Duration::from_millis(10), Duration::from_secs(600));
+        assert_eq!(verdict, Verdict::Go);
+    }
+
+    #[test]
+    fn each_call_is_reset_once_for_free() {
+        let mut frames = Frames::after(0);
+        assert_eq!(frames.read(&frame(HEADERS, 4, 70).repeat(50_000)), 0);
+        assert_eq!(frames.read(&frame(RST_STREAM, 0, 4).repeat(50_003)), 3);
+    }
+
+    /// Go's library answers each event with a window update and a ping while it measures the round
+    /// trip.
+    #[test]
+    fn a_client_that_answers_every_event_is_never_made_to_wait() {
+        let now = Instant::now();
+        let mut allowance = Allowance::new(now);
+        let answer = [frame(WINDOW_UPDATE, 0, 4), frame(PING, 0, 8)].concat();
+        let mut frames = Frames::after(0);
+        for _ in 0..1_000_000 {
+            // A frame's header, a message's header, a response's header and a small event.
+            allowance.earn(HEAD_BYTES + 5 + 25 + 30);
+            let received = frames.read(&answer);
+            // No time passes, so only earned frames count.
+            assert_eq!(allowance.spend(received, || now), Verdict::Go);
+        }
+    }
+
+    #[test]
+    fn the_answers_to_a_flood_do_not_pay_for_it() {
+        let now = Instant::now();
+        let mut allowance = Allowance::new(now);
+        let mut taken = 0;
+        while allowance.spend(1, || now) == Verdict::Go {
+            taken += 1;
+            assert!(taken < 3 * AT_ONCE, "it goes on for ever");
+            allowance.earn(HEAD_BYTES + 8);
+        }
+    }
+}

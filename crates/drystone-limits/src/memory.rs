@@ -1,0 +1,473 @@
+//! Limits on the memory that calls take: for each connection, and for all together.
+//!
+//! A call is counted from its headers until the client has read the whole response. Each call also
+//! has a fixed cost, since a client may open calls without sending anything on them. Of a response,
+//! the bytes count that the transport holds and those that are ready to follow. Unread bytes of
+//! requests are limited by HTTP/2's flow control. Of streaming requests (watch, keep-alive) only
+//! the headers count: they are read one message at a time.
+//!
+//! A connection may use a quarter of the memory that is still free. So something is always left for
+//! new connections, however many take all they can. Responses get only a part of that share, large
+//! ones less than small ones: a read waits for it before any work is done, while the connection goes
+//! on taking calls.
+//!
+//! A client may leave a stream unread until a unary call is answered. So a unary call never waits for
+//! the streams of its own connection, or behind one that waits.
+//!
+//! Requests wait at the client: HTTP/2's flow control holds them back well below the share
+//! (`http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
+//! which clients retry. A response that the client has begun to read is never cut off.
+
+use crate::connection::{ConnectionInfo, ConnectionMemory, Queue};
+use bytes::Bytes;
+use drystone_api::errors::EtcdError;
+use http::{Request, Response};
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use std::convert::Infallible;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll};
+use std::time::Duration;
+use tonic::Status;
+use tonic::body::Body;
+use tower::{Layer, Service};
+
+/// Memory that all calls together may take.
+const ALL_BYTES_MAX: usize = 512 << 20;
+/// One connection may use the memory that it leaves free, divided by this.
+const SHARE: usize = 3;
+/// The same for its responses, when a small one or a large one is added.
+const SMALL_SHARE: usize = 6;
+const LARGE_SHARE: usize = 8;
+/// Responses above this are large.
+const SMALL_BYTES_MAX: usize = 128 << 10;
+/// Large responses leave all memory divided by this to requests and small responses.
+const SPARED: usize = 8;
+/// Promises leave all memory divided by this to other connections.
+const UNPROMISED: usize = 32;
+/// How often a read that waits looks for memory that other connections have released.
+const RECHECK: Duration = Duration::from_millis(50);
+/// Fixed cost of a call beside its headers: its future, its stream and their buffers.
+const CALL_BYTES: usize = 2 << 10;
+/// Cost of a header beside its name and value (RFC 9113, 6.5.2).
+const HEADER_OVERHEAD_BYTES: usize = 32;
+/// The error for a response that is much larger than was expected, and has no room. With this code
+/// etcd's Go client retries reads but not writes.
+const UNREAD_RESPONSES: &str = "too many responses wait for clients to read them";
+/// Calls with streaming requests.
+pub const REQUEST_STREAMS: [&str; 6] = [
+    "/etcdserverpb.Watch/Watch",
+    "/etcdserverpb.Lease/LeaseKeepAlive",
+    // The same calls as JSON.
+    "/v3/watch",
+    "/v3/lease/keepalive",
+    "/v3beta/watch",
+    "/v3beta/lease/keepalive",
+];
+
+/// Calls with streaming responses that can hold much memory.
+const RESPONSE_STREAMS: [&str; 4] = [
+    "/etcdserverpb.Watch/Watch",
+    "/etcdserverpb.KV/RangeStream",
+    "/etcdserverpb.Maintenance/Snapshot",
+    "/v3electionpb.Election/Observe",
+];
+
+/// The memory of all calls.
+#[derive(Debug)]
+struct Budget {
+    bytes_max: usize,
+    /// The limit for uploads and large responses, which can wait. It is lower under a memory limit.
+    /// Refusing at it would let a few unread responses lock all clients out.
+    soft_max: usize,
+    /// May exceed `bytes_max`, since responses that have begun are not cut off, and since threads
+    /// may find room at the same time.
+    used: AtomicUsize,
+}
+
+impl Budget {
+    fn of(bytes_max: usize) -> Arc<Self> {
+        Arc::new(Self {
+            bytes_max,
+            soft_max: drystone_config::scaled(bytes_max),
+            used: AtomicUsize::new(0),
+        })
+    }
+
+    fn used(&self) -> usize {
+        self.used.load(Ordering::Acquire)
+    }
+
+    fn left(&self) -> usize {
+        self.bytes_max.saturating_sub(self.used())
+    }
+}
+
+/// The memory of one connection, for the flow control of its requests.
+pub struct Uploads {
+    all: Arc<Budget>,
+    connection: Arc<ConnectionMemory>,
+}
+
+impl Uploads {
+    /// What is free of the first quarter of all memory. The rest is for responses, and for the data
+    /// that many connections have under way when they are told to wait.
+    pub fn spare_bytes(&self) -> usize {
+        (self.all.soft_max / 4).saturating_sub(self.all.used())
+    }
+
+    /// Lets the connection's requests grow by so many bytes, whatever becomes of its share.
+    pub fn promise(&self, bytes: Option<usize>) {
+        let requests = self.connection.requests.load(Ordering::Acquire);
+        self.connection.promised.store(bytes.map_or(0, |more| requests + more), Ordering::Release);
+    }
+}
+
+/// The memory that one call has reserved. It is released on drop.
+#[derive(Debug)]
+pub struct Reservation {
+    request: AtomicUsize,
+    response: AtomicUsize,
+    /// What the response holds at least, until the call ends.
+    expected: AtomicUsize,
+    /// Whether the response is a stream.
+    is_stream: bool,
+    connection: Arc<ConnectionMemory>,
+    all: Arc<Budget>,
+}
+
+impl Reservation {
+    /// Reserves the cost of a new call; `None` if the connection has used up its share.
+    fn begin(
+        all: &Arc<Budget>,
+        connection: Arc<ConnectionMemory>,
+        bytes: usize,
+        is_stream: bool,
+    ) -> Option<Arc<Self>> {
+        let [request, response, expected] = [0; 3].map(AtomicUsize::new);
+        let reservation =
+            Self { request, response, expected, is_stream, connection, all: all.clone() };
+        reservation.add_request(bytes).then(|| Arc::new(reservation))
+    }
+
+    /// Whether the connection may take `bytes` more. Its responses count up to `responses_max`.
+    fn is_within_share(&self, bytes: usize, responses_max: usize) -> bool {
+        let responses = self.connection.responses.load(Ordering::Acquire).min(responses_max);
+        let used = self.connection.requests.load(Ordering::Acquire) + responses;
+        used.saturating_add(bytes) <= self.all.left().saturating_sub(bytes) / SHARE
+    }
+
+    /// Reserves a part of the request, if the connection's share allows it.
+    fn add_request(&self, bytes: usize) -> bool {
+        // One response that exceeds the share must not make the other calls fail.
+        let has_room =
+            self.is_within_share(bytes, self.all.left() / SMALL_SHARE) || self.is_promised(bytes);
+        if has_room {
+            for counter in [&self.request, &self.connection.requests, &self.all.used] {
+                counter.fetch_add(bytes, Ordering::AcqRel);
+            }
+        }
+        has_room
+    }
+
+    fn is_promised(&self, bytes: usize) -> bool {
+        let ConnectionMemory { requests, promised, .. } = &*self.connection;
+        requests.load(Ordering::Acquire) + bytes <= promised.load(Ordering::Acquire)
+            && self.all.left() >= bytes + self.all.bytes_max / UNPROMISED
+    }
+
+    /// Whether the response may grow to `bytes`.
+    fn has_room(&self, bytes: usize) -> bool {
+        let own = self.response.load(Ordering::Acquire);
+        let more = bytes.saturating_sub(CALL_BYTES + own);
+        if more == 0 {
+            return true;
+        }
+        let Budget { bytes_max, soft_max, .. } = *self.all;
+        let (all, spared, share) = match bytes <= SMALL_BYTES_MAX {
+            true => (bytes_max, 0, SMALL_SHARE),
+            false => (soft_max, soft_max / SPARED, LARGE_SHARE),
+        };
+        let ignored =
+            if self.is_stream { 0 } else { self.connection.streams.load(Ordering::Acquire) };
+        let used = self.all.used().saturating_sub(ignored);
+        let left = all.saturating_sub(used + spared);
+        let responses = self.connection.responses.load(Ordering::Acquire).saturating_sub(ignored);
+        let (others, share_bytes) = (responses.saturating_sub(own), left / share);
+        if others == 0 || (more > share_bytes && others <= share_bytes / 2) {
+            // One response may exceed the connection's share, or no client could ever read it.
+            return more <= left / 2 || used <= all / 2;
+        }
+        responses.saturating_add(more) <= share_bytes && self.is_within_share(more, responses)
+    }
+
+    fn queue(&self) -> &Queue {
+        if self.is_stream { &self.connection.stream_queue } else { &self.connection.unary_queue }
+    }
+
+    /// Reserves memory for a response that is not made yet, if it need not wait.
+    pub fn try_expect(&self, bytes: usize) -> bool {
+        // Large responses take turns; small ones pass them.
+        let is_next = bytes <= SMALL_BYTES_MAX || self.queue().turn.try_lock().is_ok();
+        is_next && self.expect_if_room(bytes)
+    }
+
+    /// Reserves memory for a response that is not made yet. Waits until clients have read others.
+    pub async fn expect(&self, bytes: usize) {
+        if self.try_expect(bytes) {
+            return;
+        }
+        let _first = self.queue().turn.lock().await;
+        while !self.expect_if_room(bytes) {
+            let _ = tokio::time::timeout(RECHECK, self.queue().released.notified()).await;
+        }
+    }
+
+    fn expect_if_room(&self, bytes: usize) -> bool {
+        if bytes <= CALL_BYTES {
+            return true;
+        }
+        // An estimate may be far too high, and must not take all memory from other clients.
+        let bytes = bytes.min(self.all.soft_max / (SHARE + 1));
+        let has_room = self.has_room(bytes);
+        if has_room {
+            self.expected.fetch_max(bytes, Ordering::AcqRel);
+            self.hold(0);
+        }
+        has_room
+    }
+
+    /// Counts a response that is made, in place of what was expected. False if it has no room.
+    fn answer(&self, bytes: usize) -> bool {
+        let expected = self.expected.swap(0, Ordering::AcqRel);
+        let has_room = bytes / 2 <= expected
+            || self.has_room(bytes)
+            || self.is_within_share(bytes, usize::MAX);
+        self.hold(if has_room { bytes } else { 0 });
+        has_room
+    }
+
+    /// Sets the bytes of the response that are in memory. The call's fixed cost covers a short one.
+    pub fn hold(&self, bytes: usize) {
+        let held = bytes.max(self.expected.load(Ordering::Acquire)).saturating_sub(CALL_BYTES);
+        if held == self.response.load(Ordering::Acquire) {
+            return;
+        }
+        let before = self.response.swap(held, Ordering::AcqRel);
+        for counter in [&self.connection.responses, &self.all.used] {
+            counter.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
+        }
+        if self.is_stream {
+            self.connection.streams.fetch_add(held.wrapping_sub(before), Ordering::AcqRel);
+        }
+        if held < before {
+            self.connection.unary_queue.released.notify_one();
+            self.connection.stream_queue.released.notify_one();
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        *self.expected.get_mut() = 0;
+        self.hold(0);
+        let request = *self.request.get_mut();
+        for counter in [&self.connection.requests, &self.all.used] {
+            counter.fetch_sub(request, Ordering::AcqRel);
+        }
+    }
+}
+
+/// Counts the memory of calls, and gives each its [`Reservation`] among its extensions.
+#[derive(Clone, Debug)]
+pub struct MemoryLimitLayer {
+    all: Arc<Budget>,
+}
+
+impl MemoryLimitLayer {
+    /// One limit that all listeners of a server share.
+    pub fn new() -> Self {
+        Self { all: Budget::of(ALL_BYTES_MAX) }
+    }
+
+    /// The memory that calls take, and the limit.
+    pub fn bytes(&self) -> (usize, usize) {
+        (self.all.used(), self.all.bytes_max)
+    }
+
+    pub fn uploads(&self, connection: &ConnectionInfo) -> Uploads {
+        Uploads { all: self.all.clone(), connection: connection.memory.clone() }
+    }
+
+    /// Reserves the memory of a unary call whose request is complete; `None` if there is too little.
+    pub fn reserve(
+        &self,
+        connection: &ConnectionInfo,
+        bytes: usize,
+    ) -> Option<Arc<Reservation>> {
+        Reservation::begin(&self.all, connection.memory.clone(), bytes, false)
+    }
+}
+
+impl<S> Layer<S> for MemoryLimitLayer {
+    type Service = MemoryLimit<S>;
+
+    fn layer(&self, inner: S) -> MemoryLimit<S> {
+        MemoryLimit { inner, all: self.all.clone() }
+    }
+}
+
+/// See [`MemoryLimitLayer`].
+#[derive(Clone, Debug)]
+pub struct MemoryLimit<S> {
+    inner: S,
+    all: Arc<Budget>,
+}
+
+type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+
+impl<S> Service<Request<Body>> for MemoryLimit<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = Answer;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Answer {
+        let connection = request.extensions().get::<ConnectionInfo>();
+        let connection = connection.map(|known| known.memory.clone()).unwrap_or_default();
+        let is_stream = RESPONSE_STREAMS.contains(&request.uri().path());
+        let Some(reservation) =
+            Reservation::begin(&self.all, connection, head_bytes(&request), is_stream)
+        else {
+            let refusal = Status::from(EtcdError::Busy).into_http();
+            return Box::pin(std::future::ready(Ok(refusal)));
+        };
+        request.extensions_mut().insert(reservation.clone());
+        // A stream of requests may last for days: its messages are not added up.
+        let request = if REQUEST_STREAMS.contains(&request.uri().path()) {
+            request
+        } else {
+            let reservation = reservation.clone();
+            request.map(|body| Body::new(CountedRequest { body, reservation }))
+        };
+        let answer = self.inner.call(request);
+        Box::pin(async move {
+            let Ok(answer) = answer.await;
+            Ok(counted_response(answer, reservation))
+        })
+    }
+}
+
+/// Counts a response until the client has read it, or refuses it.
+pub fn counted_response(
+    answer: Response<Body>,
+    reservation: Arc<Reservation>,
+) -> Response<Body> {
+    if answer.body().is_end_stream() {
+        return answer;
+    }
+    let (parts, body) = answer.into_parts();
+    // A body that is made while it is sent keeps what was expected.
+    let buffered = buffered_bytes(&body);
+    if buffered > 0 && !reservation.answer(buffered) {
+        return Status::unavailable(UNREAD_RESPONSES).into_http();
+    }
+    Response::from_parts(parts, Body::new(CountedBody { body, reservation, last: 0 }))
+}
+
+/// Bytes of a response that are already in memory.
+fn buffered_bytes(body: &Body) -> usize {
+    usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX)
+}
+
+/// The cost of a call before its body arrives.
+pub fn head_bytes(request: &Request<Body>) -> usize {
+    let headers = request.headers().iter();
+    let headers: usize = headers
+        .map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD_BYTES)
+        .sum();
+    CALL_BYTES + request.uri().path().len() + headers
+}
+
+/// The body of a request. Reserves memory for each frame.
+struct CountedRequest {
+    body: Body,
+    reservation: Arc<Reservation>,
+}
+
+impl HttpBody for CountedRequest {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = std::task::ready!(Pin::new(&mut self.body).poll_frame(context));
+        if let Some(Ok(frame)) = &frame
+            && let Some(data) = frame.data_ref()
+            && !self.reservation.add_request(data.len())
+        {
+            return Poll::Ready(Some(Err(EtcdError::Busy.into())));
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// The body of a response. Counts what the transport holds of it and what is ready to follow.
+struct CountedBody {
+    body: Body,
+    reservation: Arc<Reservation>,
+    /// Size of the previous frame. The transport requests the next frame before it has written the
+    /// previous one, so both are in memory.
+    last: usize,
+}
+
+impl HttpBody for CountedBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = std::task::ready!(Pin::new(&mut self.body).poll_frame(context));
+        if let Some(Ok(frame)) = &frame
+            && let Some(data) = frame.data_ref()
+        {
+            let before = std::mem::replace(&mut self.last, data.len());
+            let bytes = before + data.len();
+            let bytes = bytes.saturating_add(buffered_bytes(&self.body));
+            self.reservation.hold(bytes);
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,292 @@
+//! Observes calls for metrics, the access log, traces, warnings and `top`.
+//!
+//! One layer wraps everything that may refuse a call. It reads the passing bytes and keeps only the
+//! first of them. They are decoded only for calls that are logged.
+
+mod access;
+mod answer;
+mod content;
+mod frames;
+mod record;
+mod sampler;
+mod spans;
+mod stats;
+
+pub use access::AccessLog;
+pub use frames::Seen;
+pub use record::Record;
+pub use sampler::{Sampler, short_key};
+pub use spans::Spans;
+
+use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
+use crate::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
+use answer::ResponseSummary;
+use anyhow::Context as _;
+use bytes::Bytes;
+use drystone_config::Config;
+use frames::Frames;
+use http::{HeaderMap, Request, Response};
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use spans::CallSpan;
+use std::convert::Infallible;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{self, Poll, ready};
+use std::time::Duration;
+use tonic::Status;
+use tonic::body::Body;
+use tower::Service;
+
+/// Where calls are reported to.
+#[derive(Debug)]
+pub struct Observers {
+    pub calls: Arc<Calls>,
+    /// Unary calls that take longer are logged as warnings.
+    pub slow: Duration,
+    pub access: Option<AccessLog>,
+    pub(crate) spans: Option<Spans>,
+    pub sampler: Arc<Sampler>,
+}
+
+impl Observers {
+    /// Opens all observers that are configured.
+    ///
+    /// # Errors
+    /// The access log or the connection to the trace collector cannot be opened.
+    pub fn open(config: &Config, calls: Arc<Calls>) -> anyhow::Result<Arc<Self>> {
+        Ok(Arc::new(Self {
+            calls,
+            slow: config.warning_unary_request_duration,
+            access: AccessLog::open(config).context("--drystone-access-log")?,
+            spans: config.tracing.as_ref().map(Spans::open).transpose()?,
+            sampler: Arc::default(),
+        }))
+    }
+
+    /// Reports a new call, with its request if that is one `message` and complete.
+    pub fn begin(
+        self: &Arc<Self>,
+        counters: &CallCounters,
+        peer: Option<&PeerIdentity>,
+        headers: &HeaderMap,
+        message: Option<&Bytes>,
+    ) -> CallEnd {
+        // A stream may outlast the start of the sampler.
+        let needs_user = self.access.is_some() || message.is_none() || self.sampler.is_on();
+        let mut record = Record::new(counters.begin(), peer, needs_user);
+        if let Some(message) = message {
+            record.received_message(message);
+        }
+        CallEnd {
+            observers: self.clone(),
+            span: self.spans.as_ref().and_then(|spans| spans.begin(&record, headers)),
+            record: Arc::new(record),
+            summary: ResponseSummary::default(),
+            took: None,
+            is_reported: false,
+        }
+    }
+
+    /// Flushes the access log and traces, with a timeout. Blocks.
+    pub fn close(&self) {
+        if let Some(access) = &self.access {
+            access.flush();
+        }
+        if let Some(spans) = &self.spans {
+            spans.close();
+        }
+    }
+}
+
+/// Reports all calls to the observers. It must wrap all layers that may refuse a call.
+#[derive(Clone, Debug)]
+pub struct CallObserver<S> {
+    pub inner: S,
+    pub observers: Arc<Observers>,
+}
+
+type Answer = Pin<Box<dyn Future<Output = Result<Response<Body>, Infallible>> + Send>>;
+
+impl<S> Service<Request<Body>> for CallObserver<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
+    S::Future: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = Infallible;
+    type Future = Answer;
+
+    fn poll_ready(&mut self, context: &mut task::Context<'_>) -> Poll<Result<(), Infallible>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, mut request: Request<Body>) -> Answer {
+        let Some(counters) = self.observers.calls.counters(request.uri().path(), request.headers())
+        else {
+            return Box::pin(self.inner.call(request));
+        };
+        let peer = request.extensions().get::<ConnectionInfo>().map(|info| &*info.peer);
+        let end = self.observers.begin(&counters, peer, request.headers(), None);
+        let record = end.record.clone();
+        request.extensions_mut().insert(record.clone());
+        let request =
+            request.map(|body| Body::new(Received { body, frames: Frames::default(), record }));
+        let answer = self.inner.call(request);
+        Box::pin(async move { Ok(end.observe(answer.await?)) })
+    }
+}
+
+fn code_in(headers: &HeaderMap) -> Option<usize> {
+    let code = headers.get("grpc-status")?.to_str().ok()?.parse().ok()?;
+    Some(if code < CODES.len() { code } else { UNKNOWN })
+}
+
+/// Reports the end of a call once. On drop the call counts as cancelled.
+pub struct CallEnd {
+    observers: Arc<Observers>,
+    record: Arc<Record>,
+    summary: ResponseSummary,
+    /// Time until the response was ready.
+    took: Option<Duration>,
+    span: Option<Box<CallSpan>>,
+    is_reported: bool,
+}
+
+impl CallEnd {
+    pub fn record(&self) -> &Arc<Record> {
+        &self.record
+    }
+
+    /// Reports a successful call whose response is one message.
+    pub fn succeeded(mut self, message: &[u8]) {
+        let seen = Seen::message(message);
+        self.record.series.sent(seen);
+        self.summary.see(seen, message);
+        self.report(tonic::Code::Ok as usize);
+    }
+
+    /// Reports the call when this response ends.
+    pub fn observe(mut self, response: Response<Body>) -> Response<Body> {
+        self.took = Some(self.record.began.elapsed());
+        if let Some(code) = code_in(response.headers()) {
+            self.report(code);
+            return response;
+        }
+        response.map(|body| Body::new(Sent { body, frames: Frames::default(), end: self }))
+    }
+
+    fn report(&mut self, code: usize) {
+        if std::mem::replace(&mut self.is_reported, true) {
+            return;
+        }
+        let record = &self.record;
+        let took = self.took.unwrap_or_else(|| record.began.elapsed());
+        record.series.ended(code, record.began);
+        if record.series.method.form.is_unary() {
+            let seen = Seen { messages: 1, bytes: record.received_bytes() + self.summary.bytes };
+            self.observers.sampler.offer(record, seen, took, &[]);
+        }
+        stats::count_recent(&self.observers.calls, record, took, code);
+        stats::log_steps(record, took);
+        stats::log_request(record, &self.summary, took, self.observers.slow);
+        if let Some(access) = &self.observers.access {
+            access.log(record, &self.summary, code);
+        }
+        if let (Some(spans), Some(span)) = (&self.observers.spans, self.span.take()) {
+            spans.end(*span, record, took, code);
+        }
+    }
+}
+
+impl Drop for CallEnd {
+    fn drop(&mut self) {
+        self.report(CANCELED);
+    }
+}
+
+/// The body of a request. Counts its bytes and keeps the first ones.
+struct Received {
+    body: Body,
+    frames: Frames,
+    record: Arc<Record>,
+}
+
+impl HttpBody for Received {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut task::Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        if let Some(Ok(frame)) = &frame
+            && let Some(data) = frame.data_ref()
+        {
+            let seen = self.frames.see(data);
+            self.record.received(seen, data);
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// The body of a response. Counts its bytes and reports its status.
+struct Sent {
+    body: Body,
+    frames: Frames,
+    end: CallEnd,
+}
+
+impl HttpBody for Sent {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut task::Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
+        let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
+        match &frame {
+            Some(Ok(frame)) => {
+                if let Some(data) = frame.data_ref() {
+                    let seen = self.frames.see(data);
+                    self.end.record.series.sent(seen);
+                    self.end.summary.see(seen, data);
+                    if !self.end.record.series.method.form.is_unary() {
+                        self.end.observers.sampler.offer(
+                            &self.end.record,
+                            seen,
+                            Duration::ZERO,
+                            data,
+                        );
+                    }
+                }
+                if let Some(trailers) = frame.trailers_ref() {
+                    self.end.report(code_in(trailers).unwrap_or(UNKNOWN));
+                }
+            }
+            Some(Err(_)) | None => self.end.report(UNKNOWN),
+        }
+        Poll::Ready(frame)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,171 @@
+//! The data that is collected during a call.
+
+use super::frames::{HEAD_BYTES, Seen};
+use drystone_limits::connection::PeerIdentity;
+use crate::metrics::Series;
+use bytes::Bytes;
+use parking_lot::Mutex;
+use std::borrow::Cow;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+/// Maximum number of kept bytes of a request.
+const KEPT_BYTES_MAX: usize = 1 << 10;
+/// Maximum length of a reported user name.
+const USER_BYTES_MAX: usize = 128;
+
+/// The record of one call. It is among the request's extensions, so that services can add
+/// information.
+#[derive(Debug)]
+pub struct Record {
+    pub(super) series: Arc<Series>,
+    pub(super) began: Instant,
+    /// The client's address.
+    pub(super) peer: Option<SocketAddr>,
+    common_name: Option<Arc<str>>,
+    kept: Mutex<Bytes>,
+    received_bytes: AtomicU64,
+    count: AtomicI64,
+    /// Whether the user is needed.
+    needs_user: bool,
+    user: OnceLock<Box<str>>,
+    /// When the leadership was confirmed for a read.
+    confirmed: OnceLock<Instant>,
+    /// When a change was proposed, and when its answer came.
+    proposed: OnceLock<(Instant, Instant)>,
+}
+
+impl Record {
+    /// Starts the record of a new call.
+    pub(super) fn new(series: Arc<Series>, peer: Option<&PeerIdentity>, needs_user: bool) -> Self {
+        Self {
+            series,
+            began: Instant::now(),
+            peer: peer.and_then(|peer| peer.address),
+            common_name: peer.and_then(|peer| peer.common_name.clone()),
+            kept: Mutex::default(),
+            received_bytes: AtomicU64::new(0),
+            count: AtomicI64::new(0),
+            needs_user,
+            user: OnceLock::new(),
+            confirmed: OnceLock::new(),
+            proposed: OnceLock::new(),
+        }
+    }
+
+    /// Records a request that is one message.
+    pub(super) fn received_message(&mut self, message: &Bytes) {
+        let seen = Seen::message(message);
+        self.series.received(seen);
+        *self.received_bytes.get_mut() = seen.bytes;
+        *self.kept.get_mut() = message.slice(..message.len().min(KEPT_BYTES_MAX));
+    }
+
+    /// Records the next piece of the request.
+    pub(super) fn received(&self, seen: Seen, data: &[u8]) {
+        self.series.received(seen);
+        let before = self.received_bytes.fetch_add(seen.bytes, Ordering::Relaxed);
+        if before < KEPT_BYTES_MAX as u64 {
+            let mut kept = self.kept.lock();
+            let room = KEPT_BYTES_MAX.saturating_sub(kept.len());
+            *kept = [&kept, &data[..data.len().min(room)]].concat().into();
+        }
+    }
+
+    /// Received bytes of the request's messages.
+    pub(super) fn received_bytes(&self) -> u64 {
+        self.received_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Calls `look` with the kept part of the request's first message; empty if it is compressed.
+    pub(super) fn with_message<T>(&self, look: impl FnOnce(&[u8]) -> T) -> T {
+        let kept = self.kept.lock();
+        let message = match kept.split_at_checked(usize::from(HEAD_BYTES)) {
+            Some(([0, length @ ..], rest)) => {
+                let length = length.iter().fold(0, |length, byte| length << 8 | usize::from(*byte));
+                &rest[..rest.len().min(length)]
+            }
+            _ => &[],
+        };
+        look(message)
+    }
+
+    /// Records how many keys the service found.
+    pub fn counted(&self, keys: i64) {
+        self.count.store(keys, Ordering::Relaxed);
+    }
+
+    /// Records the authenticated user. Only the first one counts.
+    pub fn authenticated(&self, user: &str) {
+        if self.needs_user {
+            let _ = self.user.set(user.into());
+        }
+    }
+
+    /// The user, if known and needed.
+    pub(super) fn user(&self) -> Option<&str> {
+        self.user.get().map(AsRef::as_ref)
+    }
+
+    /// The client's address, and its user or else its certificate's name. Empty where unknown.
+    pub fn client(&self) -> (String, String) {
+        let user = self.user().or(self.common_name.as_deref()).unwrap_or_default();
+        (
+            self.peer.map(|peer| peer.to_string()).unwrap_or_default(),
+            truncated_user(user).into_owned(),
+        )
+    }
+
+    /// The client's address, and the name in its certificate.
+    pub fn connection(&self) -> (Option<SocketAddr>, &str) {
+        (self.peer, self.common_name.as_deref().unwrap_or_default())
+    }
+
+    /// Records that a linearizable read was confirmed.
+    pub fn confirmed(&self) {
+        let _ = self.confirmed.set(Instant::now());
+    }
+
+    /// Records when a proposal was sent and when its result arrived.
+    pub fn proposed(&self, sent: Instant, answered: Instant) {
+        let _ = self.proposed.set((sent, answered));
+    }
+
+    /// The recorded steps in their order, each with the time when it ended.
+    pub(super) fn steps(&self) -> Vec<(Instant, &'static str)> {
+        let mut steps = Vec::new();
+        if let Some(at) = self.confirmed.get() {
+            steps.push((*at, "agreement among raft nodes before linearized reading"));
+        }
+        if let Some((sent, answered)) = self.proposed.get() {
+            steps.push((*sent, "Send raft proposal"));
+            steps.push((*answered, "Receive raft result"));
+        }
+        steps
+    }
+
+    /// How many keys the service found, if it is a read.
+    pub(super) fn count(&self) -> i64 {
+        self.count.load(Ordering::Relaxed)
+    }
+}
+
+/// The first bytes of a user name.
+pub(super) fn truncated_user(user: &str) -> Cow<'_, str> {
+    String::from_utf8_lossy(&user.as_bytes()[..user.len().min(USER_BYTES_MAX)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_name_is_cut_also_inside_a_character() {
+        assert_eq!(truncated_user("root"), "root");
+        let before = "a".repeat(USER_BYTES_MAX - 1);
+        let long = format!("{before}é{}", "b".repeat(100_000));
+        assert_eq!(truncated_user(&long), format!("{before}\u{fffd}"));
+    }
+}

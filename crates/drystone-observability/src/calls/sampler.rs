@@ -1,0 +1,136 @@
+//! Samples calls for `top`, only while someone asks.
+//!
+//! The first calls of a second are all taken, and later ones ever more rarely. Each sample stands for
+//! the calls that were skipped, so sums are unbiased. Large calls are more likely to be taken: a few of
+//! them may be the whole load.
+
+use super::content::{first_event_key, first_key};
+use super::frames::Seen;
+use super::record::Record;
+use bytes::Bytes;
+use drystone_api::drystonepb::{CallSample, LoadResponse};
+use parking_lot::Mutex;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+use tokio::sync::broadcast;
+use tokio::time::{Instant, sleep};
+
+const WINDOW: Duration = Duration::from_secs(1);
+/// The chance of a call halves after so many samples.
+const SAMPLES_PER_STEP: usize = 500;
+/// Enough for more calls than any machine serves in a window.
+const SAMPLES_MAX: usize = 24 * SAMPLES_PER_STEP;
+/// So many bytes add the chance of one small call.
+const BYTES_PER_CHANCE: u64 = 4 << 10;
+const KEY_BYTES_MAX: usize = 256;
+
+#[derive(Debug, Default)]
+pub struct Sampler {
+    /// One of so many small calls is taken: a power of two, or 0 for none.
+    one_in: AtomicU64,
+    window: Mutex<Option<Window>>,
+}
+
+#[derive(Debug)]
+struct Window {
+    samples: Vec<CallSample>,
+    callers: broadcast::Sender<LoadResponse>,
+}
+
+impl Sampler {
+    pub(super) fn is_on(&self) -> bool {
+        self.one_in.load(Ordering::Relaxed) != 0
+    }
+
+    /// Samples for a second. Callers share a window, so several cost the calls no more than one.
+    pub fn measure(self: &Arc<Self>) -> broadcast::Receiver<LoadResponse> {
+        let begin = || {
+            self.one_in.store(1, Ordering::Relaxed);
+            tokio::spawn(self.clone().end_window(Instant::now()));
+            Window { samples: Vec::new(), callers: broadcast::Sender::new(1) }
+        };
+        self.window.lock().get_or_insert_with(begin).callers.subscribe()
+    }
+
+    async fn end_window(self: Arc<Self>, began: Instant) {
+        sleep(WINDOW).await;
+        let mut window = self.window.lock();
+        self.one_in.store(0, Ordering::Relaxed);
+        if let Some(Window { samples, callers }) = window.take() {
+            let seconds = began.elapsed().as_secs_f64();
+            // All callers may have left.
+            let _ = callers.send(LoadResponse { seconds, samples, ..Default::default() });
+        }
+    }
+
+    /// Takes or skips a call that has ended, or messages of a stream, whose bytes are `sent`.
+    #[inline]
+    pub(super) fn offer(&self, record: &Record, seen: Seen, took: Duration, sent: &[u8]) {
+        let one_in = self.one_in.load(Ordering::Relaxed);
+        let chances = 1 + seen.bytes / BYTES_PER_CHANCE;
+        if one_in != 0 && u64::from(rand::random::<u32>()) & (one_in - 1) < chances {
+            self.take(record, seen, took, sent, (one_in as f64 / chances as f64).max(1.0));
+        }
+    }
+
+    #[cold]
+    fn take(&self, record: &Record, seen: Seen, took: Duration, sent: &[u8], weight: f64) {
+        let method = record.series.method;
+        let event_key = first_event_key(sent);
+        let key = match (method.service, method.name) {
+            ("drystonepb.Inspection", "Load") => return,
+            // The pieces of a long response count for the stream's first watcher.
+            (_, "Watch") if event_key.is_some() => event_key.map(short_key),
+            (service, name) => {
+                record.with_message(|it| first_key(service, name, it).map(short_key))
+            }
+        };
+        let (address, user) = record.client();
+        let sample = CallSample {
+            address,
+            user,
+            method: method.name.to_owned(),
+            key: key.unwrap_or_default(),
+            calls: weight * seen.messages as f64,
+            bytes: weight * seen.bytes as f64,
+            seconds: weight * took.as_secs_f64(),
+        };
+        if let Some(Window { samples, .. }) = &mut *self.window.lock()
+            && samples.len() < SAMPLES_MAX
+        {
+            samples.push(sample);
+            self.one_in.store(1 << (samples.len() / SAMPLES_PER_STEP), Ordering::Relaxed);
+        }
+    }
+}
+
+/// A copy of the first bytes of a key, which does not hold on to its request.
+pub fn short_key(key: &[u8]) -> Bytes {
+    Bytes::copy_from_slice(&key[..key.len().min(KEY_BYTES_MAX)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Calls;
+
+    #[tokio::test(start_paused = true)]
+    async fn few_samples_give_the_sum_of_many_calls_and_keep_a_large_one() {
+        let calls = Calls::new(&Arc::new(drystone_metrics::Registry::new()), false);
+        let counters = calls.counters("/etcdserverpb.KV/Put", &Default::default()).unwrap();
+        let (sampler, record) =
+            (Arc::<Sampler>::default(), Record::new(counters.begin(), None, false));
+        let call = |bytes| sampler.offer(&record, Seen { messages: 1, bytes }, Duration::ZERO, &[]);
+        let (mut first, mut second) = (sampler.measure(), sampler.measure());
+        (0..200_000).for_each(|_| call(100));
+        call(10_000_000);
+        let load = first.recv().await.unwrap();
+        assert_eq!(second.recv().await.unwrap(), load);
+        assert!(load.samples.len() < 5_000 && !sampler.is_on());
+        assert_eq!(load.samples.last().unwrap().bytes, 1e7);
+        // More than seven standard deviations.
+        let sum: f64 = load.samples.iter().map(|sample| sample.calls).sum();
+        assert!((160_000.0..240_000.0).contains(&sum), "{sum}");
+    }
+}
