@@ -6,6 +6,8 @@ use serde::{Deserialize, Serialize};
 
 /// Letters that a name takes from a rule, at most.
 const RULE_CHARS_MAX: usize = 40;
+/// The spaces before a step in a file.
+const STEP_INDENT: usize = 6;
 
 /// A plan that failed when it was saved.
 ///
@@ -34,12 +36,26 @@ impl SavedPlan {
         format!("{checker}-{}-{}.json", rule.trim_end_matches('-'), self.seed)
     }
 
-    /// The file's text.
+    /// The file's text, with one line for each setting and each step.
     ///
     /// # Errors
     /// None that is known: every plan can be written.
     pub fn to_json(&self) -> serde_json::Result<String> {
-        serde_json::to_string_pretty(self).map(|text| text + "\n")
+        let mut text = String::new();
+        for line in serde_json::to_string_pretty(self)?.lines() {
+            let content = line.trim_start();
+            let indent = line.len() - content.len();
+            let ends_step = indent == STEP_INDENT && content.starts_with(['}', ']']);
+            if indent > STEP_INDENT || ends_step {
+                text.pop();
+                text.push(' ');
+                text.push_str(content);
+            } else {
+                text.push_str(line);
+            }
+            text.push('\n');
+        }
+        Ok(text)
     }
 
     /// Reads a file's text.
