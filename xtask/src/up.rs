@@ -14,8 +14,9 @@ const CLIENT_PORT: u16 = 2379;
 const PORT_STEP: u16 = 10_000;
 /// How long members usually take to elect a leader.
 const START_TIME: Duration = Duration::from_secs(3);
-/// Libraries that the binary consists of. They can be built before RocksDB is available.
-const LIBRARIES: &[&str] = &["drystone-server", "drystone-ctl", "drystone-bench"];
+/// The large libraries of the binary, which can be built before RocksDB is. The binary is selected too, so
+/// that all crates get the features that it needs, and are not compiled again.
+const LIBRARIES: &str = "--lib --package drystone --package drystone-server --package drystone-ctl --package drystone-bench";
 
 /// Arguments of `cargo xtask up`.
 #[derive(clap::Args)]
@@ -81,7 +82,7 @@ fn start_console(binary: &Path, endpoints: &str) -> anyhow::Result<(Child, Strin
 
 /// Builds the binary and returns its path.
 pub(crate) fn build(root: &Path, release: bool) -> anyhow::Result<PathBuf> {
-    compile(root, &["drystone"], release)?;
+    compile(root, "--package drystone", release)?;
     Ok(binary(root, if release { "release" } else { "debug" }))
 }
 
@@ -100,11 +101,8 @@ pub(crate) fn binary(root: &Path, profile: &str) -> PathBuf {
     root.join(target).join(profile).join("drystone")
 }
 
-fn compile(root: &Path, packages: &[&str], release: bool) -> anyhow::Result<()> {
-    let mut step = Step::cargo(root).arg("build");
-    for package in packages {
-        step = step.arg("--package").arg(package);
-    }
+fn compile(root: &Path, targets: &str, release: bool) -> anyhow::Result<()> {
+    let step = Step::cargo(root).arg("build").args(targets);
     if release { step.arg("--release") } else { step }.run()
 }
 
