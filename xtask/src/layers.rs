@@ -1,9 +1,9 @@
-//! The layers of the workspace: which crate may depend on which, and their table in
-//! `ARCHITECTURE.md`.
+//! The layers of the workspace: which crate may depend on which, and who uses it.
+
+mod page;
 
 use anyhow::{Context, bail};
 use cargo_metadata::{DependencyKind, MetadataCommand};
-use std::cmp::Reverse;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -56,6 +56,37 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (5, "simulator", &["drystone-sim"]),
     (3, "test harness", &["drystone-cluster"]),
     (1, "checkers", &["drystone-judge"]),
+];
+
+/// The crates that `docs/use/embedding.md` offers to users. Only they get new public items.
+pub(crate) const LIBRARIES: &[&str] = &[
+    "drystone-api",
+    "drystone-auth",
+    "drystone-backend",
+    "drystone-bolt",
+    "drystone-client",
+    "drystone-http2",
+    "drystone-lease",
+    "drystone-mvcc",
+    "drystone-raft",
+    "drystone-raft-wal",
+    "drystone-server",
+    "drystone-testing",
+    "drystone-types",
+    "drystone-wal",
+    "drystone-watch",
+];
+
+/// The binary, and the crates that it needs only for its commands. All others are parts of the server.
+const TOOLS: &[&str] = &[
+    "drystone",
+    "drystone-bench",
+    "drystone-console",
+    "drystone-ctl",
+    "drystone-inspect",
+    "drystone-proxy",
+    "drystone-utl",
+    "drystone-values",
 ];
 
 /// The only dependencies of the product on `tests/` other than dev-dependencies. They must be
@@ -126,11 +157,6 @@ const LINTED: [&str; 9] = [
     "drystone-watch",
 ];
 
-const PAGE: &str = "ARCHITECTURE.md";
-const BEGIN: &str =
-    "<!-- Written by `cargo xtask fix` from xtask/src/layers.rs and the manifests. -->\n";
-const END: &str = "<!-- End of the generated tables. -->\n";
-
 /// What a manifest says.
 struct Crate {
     name: String,
@@ -148,7 +174,7 @@ enum Need {
     InTests,
 }
 
-/// Fails on a forbidden dependency, an import cycle, or an outdated table in `ARCHITECTURE.md`.
+/// Fails on a forbidden dependency, an import cycle, or an outdated page of crates.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let crates = crates(root)?;
     let mut errors: Vec<_> = crates.iter().flat_map(|it| violations(it, &crates)).collect();
@@ -156,23 +182,18 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     if !errors.is_empty() {
         bail!("dependencies differ from xtask/src/layers.rs:\n  {}", errors.join("\n  "));
     }
-    let page = read_page(root)?;
-    if with_tables(&page, &crates)? != page {
-        bail!("the tables of crates in {PAGE} are outdated: run `cargo xtask fix`");
+    if fs::read_to_string(root.join(page::PATH)).ok() != Some(page::text(&crates)) {
+        bail!("{} is outdated: run `cargo xtask fix`", page::PATH);
     }
     check_lint_settings(root)?;
     eprintln!("layers: {} crates, no forbidden dependency", crates.len());
     crate::modules::run(root)
 }
 
-/// Writes the tables of crates into `ARCHITECTURE.md`.
+/// Writes the page of crates.
 pub(crate) fn write(root: &Path) -> anyhow::Result<()> {
-    let page = with_tables(&read_page(root)?, &crates(root)?)?;
-    fs::write(root.join(PAGE), page).with_context(|| format!("cannot write {PAGE}"))
-}
-
-fn read_page(root: &Path) -> anyhow::Result<String> {
-    fs::read_to_string(root.join(PAGE)).with_context(|| format!("cannot read {PAGE}"))
+    let text = page::text(&crates(root)?);
+    fs::write(root.join(page::PATH), text).with_context(|| format!("cannot write {}", page::PATH))
 }
 
 fn crates(root: &Path) -> anyhow::Result<Vec<Crate>> {
@@ -229,9 +250,9 @@ fn violations(from: &Crate, crates: &[Crate]) -> Vec<String> {
     errors
 }
 
-/// Entries of [`LAYERS`] and [`EXTERNAL`] that no manifest needs.
+/// Entries of the tables above that no manifest needs.
 fn unused_rows(crates: &[Crate]) -> Vec<String> {
-    let names = LAYERS.iter().flat_map(|(_, _, names)| *names);
+    let names = LAYERS.iter().flat_map(|(_, _, names)| *names).chain(LIBRARIES).chain(TOOLS);
     let missing = names.filter(|name| find(crates, name).is_none());
     let mut errors: Vec<_> = missing.map(|name| format!("no such crate: {name}")).collect();
     for (to, users) in EXTERNAL {
@@ -241,32 +262,6 @@ fn unused_rows(crates: &[Crate]) -> Vec<String> {
             .extend(unused.map(|user| format!("allowed but not used, remove it: {user} -> {to}")));
     }
     errors
-}
-
-/// The page with new text between its two markers.
-fn with_tables(page: &str, crates: &[Crate]) -> anyhow::Result<String> {
-    let parts =
-        page.split_once(BEGIN).and_then(|(head, rest)| Some((head, rest.split_once(END)?.1)));
-    let (head, tail) = parts.with_context(|| format!("{PAGE} lacks these lines:\n{BEGIN}{END}"))?;
-    let (product, others) = (table(crates, true), table(crates, false));
-    Ok(format!(
-        "{head}{BEGIN}\nThe product, in `crates/`:\n\n{product}\n\
-         What tests and builds it, in `tests/` and `xtask/`:\n\n{others}\n{END}{tail}"
-    ))
-}
-
-fn table(crates: &[Crate], is_product: bool) -> String {
-    let mut layers = LAYERS.to_vec();
-    layers.sort_by_key(|(rank, ..)| Reverse(*rank));
-    let mut table = "| rank | layer | crate | purpose |\n|---|---|---|---|\n".to_owned();
-    for (rank, layer, names) in layers {
-        let listed = names.iter().filter_map(|name| find(crates, name));
-        for (at, it) in listed.filter(|it| it.is_product == is_product).enumerate() {
-            let layer = if at == 0 { format!("| {rank} | {layer} |") } else { "| | |".to_owned() };
-            table += &format!("{layer} `{}` | {} |\n", it.name, it.description);
-        }
-    }
-    table
 }
 
 /// Fails if the core crates have different settings for clippy, which cannot include a common file.
@@ -287,6 +282,7 @@ fn check_lint_settings(root: &Path) -> anyhow::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
 
     fn package(name: &str, is_product: bool, dependencies: &[(&str, Need)]) -> Crate {
         let dependencies =
@@ -335,12 +331,22 @@ mod tests {
     }
 
     #[test]
-    fn only_the_text_between_the_markers_is_replaced() {
-        let crates = [package("drystone-types", true, &[])];
-        let page = with_tables(&format!("a\n{BEGIN}outdated\n{END}b\n"), &crates).unwrap();
-        assert!(page.starts_with("a\n") && page.ends_with("b\n") && !page.contains("outdated"));
-        assert!(page.contains("| 0 | common types | `drystone-types` | Text |\n"));
-        assert_eq!(with_tables(&page, &crates).unwrap(), page);
-        assert!(with_tables("a\n", &crates).is_err());
+    fn the_page_has_each_crate_once_under_its_heading() {
+        let names = ["drystone-wal", "drystone-peer", "drystone-ctl", "drystone-sim"];
+        let page = page::text(&names.map(|name| package(name, name != "drystone-sim", &[])));
+        let sections: Vec<&str> = page.split("\n## ").skip(1).collect();
+        assert_eq!(sections.len(), names.len());
+        for (section, name) in sections.iter().zip(names) {
+            assert!(section.contains(&format!("[{name}](")), "{section}");
+            assert_eq!(section.matches("| Text |").count(), 1, "{section}");
+        }
+    }
+
+    #[test]
+    fn the_libraries_are_those_that_the_manual_offers() {
+        let manual = include_str!("../../docs/use/embedding.md");
+        let links = manual.split("../../crates/").skip(1);
+        let offered = BTreeSet::from_iter(links.filter_map(|link| link.split('/').next()));
+        assert_eq!(offered, LIBRARIES.iter().copied().collect());
     }
 }

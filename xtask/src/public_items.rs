@@ -2,9 +2,13 @@
 //!
 //! [`LIST`] has each item's path, and below it what a program may rely on, one fact a line. A change
 //! may add items and lines. A line that goes is a break.
+//!
+//! Only the crates that the manual offers to users add lines. The others keep what is listed, and
+//! hide their new items.
 
 mod rustdoc;
 
+use crate::layers::LIBRARIES;
 use anyhow::{Context as _, ensure};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -21,11 +25,18 @@ const IMPLEMENTS: &str = "implements ";
 /// Facts by the path of their item.
 type Items = BTreeMap<String, BTreeSet<String>>;
 
-/// Fails on rustdoc's warnings, on a break, and on new items that are not in the list.
+/// The public items of the code.
+#[derive(Default)]
+struct Current {
+    all: Items,
+    /// Without those that are `#[doc(hidden)]`.
+    shown: Items,
+}
+
+/// Fails on rustdoc's warnings, on a break, and on new items that are neither listed nor hidden.
 pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
-    let (listed, current) = compare(root)?;
-    let new = current.iter().filter(|(path, facts)| listed.get(*path) != Some(facts));
-    let new = Vec::from_iter(new.map(|(path, _)| path.as_str())).join(", ");
+    let new = new_promises(root)?;
+    let new = Vec::from_iter(new.into_keys()).join(", ");
     ensure!(
         new.is_empty(),
         "new public items in {new}: keep them private, or add them to {LIST} with `cargo xtask fix`"
@@ -44,16 +55,66 @@ pub(crate) fn check_release(root: &Path, release: &str) -> anyhow::Result<()> {
     ensure_kept(&parse(&String::from_utf8(shown.stdout)?), &listed(root)?)
 }
 
-/// Adds new items to the list. Fails on a break.
+/// Adds the new items of the libraries for users to the list. Fails on a break.
 pub(crate) fn write(root: &Path) -> anyhow::Result<()> {
-    Ok(fs::write(root.join(LIST), format(&compare(root)?.1))?)
+    let mut items = listed(root)?;
+    for (path, facts) in new_promises(root)? {
+        items.entry(path).or_default().extend(facts);
+    }
+    Ok(fs::write(root.join(LIST), format(&items))?)
 }
 
-/// The listed and the current items, unless there is a break.
-fn compare(root: &Path) -> anyhow::Result<(Items, Items)> {
-    let (listed, current) = (listed(root)?, rustdoc::of_workspace(root)?);
-    ensure_kept(&listed, &current)?;
-    Ok((listed, current))
+/// What the list lacks of the libraries for users. Fails on a break, and if another crate shows a new item.
+fn new_promises(root: &Path) -> anyhow::Result<Items> {
+    let listed = listed(root)?;
+    let current = rustdoc::of_workspace(root)?;
+    ensure_kept(&listed, &current.all)?;
+    let (promises, internal): (Items, Items) =
+        additions(&listed, &current).into_iter().partition(|(path, _)| is_offered(path));
+    let unhidden = to_hide(&internal).join("\n");
+    ensure!(
+        unhidden.is_empty(),
+        "mark these new items of internal crates #[doc(hidden)]:\n{unhidden}"
+    );
+    Ok(promises)
+}
+
+/// The facts that the documentation shows and the list lacks.
+fn additions(listed: &Items, current: &Current) -> Items {
+    let mut new = Items::new();
+    for (path, facts) in &current.shown {
+        let source = facts.first().and_then(|fact| fact.strip_prefix(USE));
+        let facts = match (source, listed.get(path)) {
+            // Facts about a re-export are listed once: at its source, or here if it has moved.
+            (Some(_), Some(_)) => continue,
+            (Some(source), None) if !listed.contains_key(source) => {
+                resolve(&current.all, path).unwrap_or(facts).clone()
+            }
+            (_, None) => facts.clone(),
+            (None, Some(known)) => facts - known,
+        };
+        if !facts.is_empty() {
+            new.insert(path.clone(), facts);
+        }
+    }
+    new
+}
+
+/// Whether users get the item from a library of theirs. Items of `tests/` come here only as its re-exports.
+fn is_offered(path: &str) -> bool {
+    let name = path.split("::").next().unwrap_or(path).replace('_', "-");
+    LIBRARIES.contains(&name.as_str())
+        || !crate::repository_root().join("crates").join(name).exists()
+}
+
+/// An implementation of a trait cannot be hidden if it is derived, and is not promised.
+fn to_hide(items: &Items) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (path, facts) in items {
+        let facts = facts.iter().filter(|fact| !fact.starts_with(IMPLEMENTS));
+        lines.extend(facts.map(|fact| format!("{path}: {fact}")));
+    }
+    lines
 }
 
 fn listed(root: &Path) -> anyhow::Result<Items> {

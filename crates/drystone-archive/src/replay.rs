@@ -179,7 +179,7 @@ impl Replay {
         self.write(&mut waiting)?;
         if self.machine.applied().index > applied_before && !self.is_done {
             self.link = link.unwrap_or_default();
-            let mark_before = mark_before.filter(|_| batch.first == applied_before.next());
+            let mark_before = if batch.first == applied_before.next() { mark_before } else { None };
             let state = State::between(mark_before, self.mark());
             if batch.header.is_some_and(|header| header.state.contradicts(state)) {
                 return Err(Error::OtherState { object: object.to_owned() });

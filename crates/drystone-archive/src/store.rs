@@ -133,7 +133,7 @@ impl Archive {
         let mut bases = self.objects(&folder.clone().join("base"), None, BaseName::parse).await?;
         bases.sort_by_key(|base| base.name);
         let logs = folder.join("log");
-        let from = bases.last().filter(|_| newest_only);
+        let from = if newest_only { bases.last() } else { None };
         let from = from.map(|base| logs.clone().join(format!("{:016x}", base.name.index.0)));
         let mut logs = match self.objects(&logs, from.as_ref(), LogName::parse).await {
             // Some stores refuse a listing that begins after a name.

@@ -45,6 +45,7 @@ mod backup;
 mod bootstrap;
 mod checks;
 mod config;
+mod deprecated;
 mod describe;
 mod environment;
 mod file;

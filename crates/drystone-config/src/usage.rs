@@ -86,12 +86,6 @@ impl UsageError {
         matches!(self.channel, Channel::Log | Channel::Shadowed(_))
     }
 
-    /// The old name of [`UsageError::report`].
-    #[deprecated(note = "renamed to `report`")]
-    pub fn tell(&self) {
-        self.report();
-    }
-
     /// Reports the error on stderr or in the log, as etcd does.
     pub fn report(&self) {
         if self.goes_to_the_log() {

@@ -1,4 +1,8 @@
 //! A data directory while a restore or an import writes it.
+//!
+//! It is marked as unfinished before any data is written, and the mark is removed after the store and the log
+//! are synced. So no member starts from a part of it. Only a directory that is empty or has that mark
+//! is used, under its lock, so clearing it cannot remove the data of a member.
 
 use crate::layout::Layout;
 use anyhow::{Context, bail};

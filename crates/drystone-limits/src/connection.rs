@@ -40,13 +40,6 @@ impl PeerIdentity {
     pub fn plaintext(address: Option<SocketAddr>) -> Self {
         Self { address, is_secure: false, common_name: None }
     }
-
-    /// The former name of [`PeerIdentity::plaintext`].
-    #[deprecated(note = "renamed to `plaintext`")]
-    #[must_use]
-    pub fn in_clear(address: Option<SocketAddr>) -> Self {
-        Self::plaintext(address)
-    }
 }
 
 /// The connection of a request. Every request has it among its extensions.

@@ -98,12 +98,7 @@ impl FairQueue {
     }
 
     /// Waits for `size` of the resource, or for all of it if that is less.
-    pub async fn acquire(
-        self: &Arc<Self>,
-        client: ClientId,
-        size: usize,
-        cost: usize,
-    ) -> Permit {
+    pub async fn acquire(self: &Arc<Self>, client: ClientId, size: usize, cost: usize) -> Permit {
         let size = size.min(self.capacity);
         let (permit, granted) = oneshot::channel();
         let position = self.state.lock().insert(Waiter { client, size, cost: cost as u64, permit });

@@ -1,14 +1,11 @@
 //! Limits on what clients may use: connections, frames, memory and time.
-//!
-//! # Invariants
-//! * At a limit, a call waits. It is refused only at its deadline.
-//! * A call never waits for memory that only its own client can release.
 
 #![doc(hidden)]
 
 pub mod admission;
 pub mod connection;
 pub mod deadline;
+mod deprecated;
 pub mod fair;
 pub mod frames;
 pub mod memory;

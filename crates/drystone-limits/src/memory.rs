@@ -15,7 +15,7 @@
 //! the streams of its own connection, or behind one that waits.
 //!
 //! Requests wait at the client: HTTP/2's flow control holds them back well below the share
-//! (`http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
+//! (the server's `http/http2/backpressure.rs`). One that arrives beyond it fails with [`EtcdError::Busy`], after
 //! which clients retry. A response that the client has begun to read is never cut off.
 
 use crate::connection::{ConnectionInfo, ConnectionMemory, Queue};
@@ -302,11 +302,7 @@ impl MemoryLimitLayer {
     }
 
     /// Reserves the memory of a unary call whose request is complete; `None` if there is too little.
-    pub fn reserve(
-        &self,
-        connection: &ConnectionInfo,
-        bytes: usize,
-    ) -> Option<Arc<Reservation>> {
+    pub fn reserve(&self, connection: &ConnectionInfo, bytes: usize) -> Option<Arc<Reservation>> {
         Reservation::begin(&self.all, connection.memory.clone(), bytes, false)
     }
 }
@@ -368,10 +364,7 @@ where
 }
 
 /// Counts a response until the client has read it, or refuses it.
-pub fn counted_response(
-    answer: Response<Body>,
-    reservation: Arc<Reservation>,
-) -> Response<Body> {
+pub fn counted_response(answer: Response<Body>, reservation: Arc<Reservation>) -> Response<Body> {
     if answer.body().is_end_stream() {
         return answer;
     }

@@ -39,7 +39,7 @@ impl Change {
             }
             Self::Add(member) => (Kind::ConfChangeAddNode, member.member_id(), of(member)),
         };
-        let learners_max = learners_max.filter(|_| kind == Kind::ConfChangeAddLearnerNode);
+        let learners_max = if kind == Kind::ConfChangeAddLearnerNode { learners_max } else { None };
         let context = context.map_or_else(Vec::new, |context| {
             serde_json::to_vec(&LimitedContext { context, learners_max })
                 .expect("a member of strings and numbers is JSON")

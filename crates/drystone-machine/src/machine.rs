@@ -754,7 +754,7 @@ impl Machine {
     ) -> Result<(), MachineError> {
         let (id, change, carried) = Change::decode_with_limit(&entry.data)
             .map_err(|reason| unknown(entry.index, &reason))?;
-        let carried = carried.filter(|_| !mutant!("machine.local_settings_applied"));
+        let carried = if mutant!("machine.local_settings_applied") { None } else { carried };
         let learners_max = carried.unwrap_or(self.fallback.learners_max);
         let answer = match self.membership.check(&change, learners_max) {
             Ok(()) => {

@@ -1,4 +1,19 @@
 //! Whether a cluster is open to members of etcd (`docs/internals/formats/feature-levels.md`).
+//!
+//! Members of etcd apply the same log, so in an open cluster an entry must do exactly what it does there, even
+//! where etcd does worse. This differs from a closed cluster:
+//!
+//! * **Rules.** The feature level stays at [`FeatureLevel::ETCD_RULES`], and there is no history id. Entries of
+//!   etcd carry no settings, so stored fallback settings apply (`machine/rules.rs`).
+//! * **Entries.** An alarm has no mark of who raised it, and remaining times of leases are not logged
+//!   (`machine.rs`). A grant of a permission and a failing transaction have etcd's flaws (`machine/auth.rs`,
+//!   `machine/etcd_txn.rs`).
+//! * **Requests.** The server proposes nothing at which etcd would panic, and allows one learner
+//!   (its `member/etcd_checks.rs` and `membership/reconfigure.rs`).
+//! * **Snapshots** for and from etcd are converted (the server's `migration/snapshots.rs`).
+//! * **Comparison.** etcd has no digests. Members compare hashes instead, one pair at a time
+//!   (`drystone_member::open_cluster`).
+//! * **Backup.** Nothing is archived while etcd leads.
 
 use crate::corrupt::corrupt;
 use crate::extension::Extension;

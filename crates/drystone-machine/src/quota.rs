@@ -4,6 +4,11 @@
 //! Nothing here affects how entries are applied: there, only the replicated alarm counts. Members
 //! may have different quotas.
 
+mod deprecated;
+
+#[doc(hidden)]
+pub use deprecated::*;
+
 use crate::alarm::RaisedBy;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, PutRequest, RequestOp, TxnRequest, request_op::Request,
@@ -56,13 +61,6 @@ pub struct QuotaCheck {
     /// The member's own alarm should be cleared: propose it, as a command without a waiting client.
     pub release: bool,
 }
-
-/// The former name of [`QuotaMonitor`].
-pub type Room = QuotaMonitor;
-
-/// The former name of [`QuotaCheck`].
-#[deprecated(note = "renamed to `QuotaCheck`")]
-pub type Look = QuotaCheck;
 
 impl QuotaMonitor {
     /// A monitor without history.
@@ -119,11 +117,6 @@ impl QuotaMonitor {
             self.next_release = now + RELEASE_PAUSE;
         }
         QuotaCheck { warn, release }
-    }
-
-    /// The former name of [`QuotaMonitor::check`].
-    pub fn look(&mut self, now: Duration, live_bytes: u64, alarm: Option<RaisedBy>) -> QuotaCheck {
-        self.check(now, live_bytes, alarm)
     }
 }
 

@@ -1,5 +1,8 @@
 //! Compares a member with others by what etcd shows its peers: a hash, and two revisions.
 
+#[doc(hidden)]
+pub mod decision;
+
 use crate::corruption::PeriodicAnswer;
 use drystone_mvcc::HashKv;
 

@@ -277,9 +277,11 @@ fn membership(entries: &[Entry], checked: &[(LogIndex, bool)]) -> Vec<(LogIndex,
     checked
         .iter()
         .map(|(index, valid)| {
+            if !*valid && !mutant!("member.refused_change_carried_out") {
+                return (*index, ConfChange::nothing());
+            }
             let entry = entries.iter().find(|entry| entry.index == *index);
             let change = entry
-                .filter(|_| *valid || mutant!("member.refused_change_carried_out"))
                 .and_then(|entry| ConfChange::decode(&entry.data).ok())
                 .unwrap_or_else(ConfChange::nothing);
             (*index, change)

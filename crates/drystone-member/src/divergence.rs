@@ -1,4 +1,8 @@
 //! Which members write something else, and from which revision on.
+//!
+//! A member that is in the minority stops serving, so that verdict needs proof: a majority of all members
+//! differs from it, and agrees among itself. A member that did not answer counts for neither side. So
+//! of two groups that differ, at most one can make the other stop.
 
 use drystone_mvcc::DigestMark;
 use drystone_types::{LogIndex, MemberId};

@@ -14,12 +14,14 @@
 
 mod apply;
 mod consensus;
-mod deprecated;
 mod inbox;
 mod log;
 mod pause;
 mod watch;
 
+#[doc(hidden)]
+#[expect(deprecated, reason = "released items stay")]
+pub use crate::deprecated::{CommitRate, DirectRounds, SyncDelay};
 pub use apply::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyInput, ApplyLoop, ApplyLoopConfig, ApplyStep,
     Swept,
@@ -27,8 +29,6 @@ pub use apply::{
 pub use consensus::{
     ConsensusAnswer, ConsensusDriver, ConsensusLoop, ConsensusLoopConfig, Input, Progress, Round,
 };
-#[expect(deprecated, reason = "released items stay")]
-pub use deprecated::{CommitRate, DirectRounds, SyncDelay};
 pub use inbox::Inbox;
 pub use log::{LogInput, LogLoop, LogLoopConfig};
 pub use pause::HubPause;

@@ -58,6 +58,7 @@ mod applier;
 mod bootstrap;
 mod compactor;
 mod corruption;
+mod deprecated;
 mod divergence;
 pub mod drive;
 mod force;
@@ -76,12 +77,12 @@ pub mod start;
 mod term_limit;
 mod watch;
 
+#[doc(hidden)]
+pub use agreement::decision as open_cluster;
 pub use agreement::{Agreement, Difference, HashVerdict, NoSuchRevision};
 pub use applier::{Applier, ApplierConfig, Done};
 pub use bootstrap::{Founding, FoundingError};
 pub use compactor::{Compactor, Retention};
-/// Former name of [`check_periodic`].
-pub use corruption::check_periodic as judge_periodic;
 pub use corruption::{CompactionVerdict, Fault, PeriodicAnswer, StartVerdict, check_periodic};
 pub use divergence::{Comparison, DigestStatus, compare};
 #[doc(hidden)]
@@ -97,9 +98,6 @@ pub use quarantine::{Quarantine, QuarantineRecord};
 pub use term_limit::TermLimit;
 pub use watch::{EventBatch, Feed, LazyHistory, watch_create, watch_response};
 
-/// The earlier name of [`DigestStatus`].
-#[deprecated(note = "it is called `DigestStatus`")]
-pub type Standing = DigestStatus;
-/// The earlier name of [`EventBatch`].
-#[deprecated(note = "it is called `EventBatch`")]
-pub type Fed = EventBatch;
+#[doc(hidden)]
+#[expect(deprecated, reason = "released items stay")]
+pub use deprecated::{Fed, Standing, judge_periodic};

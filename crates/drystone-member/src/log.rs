@@ -191,7 +191,9 @@ impl LogReader {
     pub fn read(&mut self, wanted: &[Applied]) -> Vec<Entry> {
         let wanted: Vec<Marker> = wanted.iter().map(|at| Marker::from(*at)).collect();
         let entries = self.read_at(&wanted);
-        if let Some(first) = wanted.first().filter(|_| entries.is_empty()) {
+        if entries.is_empty()
+            && let Some(first) = wanted.first()
+        {
             tracing::warn!(
                 index = first.index.0,
                 "an entry that a member lacks is not in the log on disk, so that member gets a \

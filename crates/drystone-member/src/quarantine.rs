@@ -31,7 +31,8 @@ impl Quarantine {
         if record.is_some() {
             mark!("member.started_in_quarantine");
         }
-        Self { store, record: record.filter(|_| !mutant!("member.quarantine_ends_at_restart")) }
+        let record = if mutant!("member.quarantine_ends_at_restart") { None } else { record };
+        Self { store, record }
     }
 
     /// The store in use. Read it before a comparison with other members.

@@ -1,4 +1,15 @@
 //! `--auto-join`: what a member that cannot resume does in a cluster that is running.
+//!
+//! Such a member discards what is left of its data, and returns as a learner under a new id. This is why
+//! that is safe:
+//!
+//! * It never votes under an id whose log it has lost. It may have voted or acknowledged entries under that
+//!   id, and would not know. If it loses the log of its new id, it takes yet another one.
+//! * It keeps its id only if the cluster has never seen it start, and no data says that it has run.
+//! * If data is left although the cluster has never seen it start, the cluster was founded or restored again.
+//!   That data may be the only copy, so the member stops and keeps it.
+//! * Before it removes a store, the server checks that the cluster has that store's history
+//!   ([`check_same_history`](crate::health::check_same_history)). If that is unknown, it only moves the store.
 
 use drystone_machine::Member;
 use drystone_probe::mutant;

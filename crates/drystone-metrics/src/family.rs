@@ -26,12 +26,6 @@ impl Kind {
             Self::Summary => "summary",
         }
     }
-
-    /// Former name of [`Kind::type_name`].
-    #[must_use]
-    pub fn word(self) -> &'static str {
-        self.type_name()
-    }
 }
 
 /// How Drystone implements one of etcd's metrics.

@@ -33,6 +33,7 @@
 //! * What is rendered is sorted, by name and by labels, so that two scrapes can be compared.
 
 mod bounds;
+mod deprecated;
 mod family;
 mod histogram;
 mod number;

@@ -18,12 +18,12 @@ pub use record::Record;
 pub use sampler::{Sampler, short_key};
 pub use spans::Spans;
 
-use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
 use crate::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
 use answer::ResponseSummary;
 use anyhow::Context as _;
 use bytes::Bytes;
 use drystone_config::Config;
+use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
 use frames::Frames;
 use http::{HeaderMap, Request, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};

@@ -39,12 +39,6 @@ impl AcceptedStream {
     pub fn unauthenticated(stream: impl Stream + 'static) -> Self {
         Self { stream: Box::new(stream), is_proven: false }
     }
-
-    /// The former name of [`AcceptedStream::unauthenticated`].
-    #[must_use]
-    pub fn by_anybody(stream: impl Stream + 'static) -> Self {
-        Self::unauthenticated(stream)
-    }
 }
 
 impl std::fmt::Debug for AcceptedStream {

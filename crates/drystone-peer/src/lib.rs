@@ -56,6 +56,7 @@ mod clock;
 pub mod codec;
 mod commit;
 mod config;
+mod deprecated;
 mod digest;
 mod direct;
 mod error;
@@ -97,12 +98,12 @@ pub use info::{
     version_to_json,
 };
 pub use io::{AcceptedStream, Dial, Listen, PendingStream, Stream, TcpDialer};
-// Former names, kept for existing users.
-pub use handler::ForwardedClient as PassedOn;
-pub use io::{AcceptedStream as Opened, PendingStream as Opening};
 pub use renewals::RENEWALS_MAX;
 pub use server::serve_as_new;
 pub use status::PeerStatus;
 pub use transport::Transport;
 pub use url::{PeerUrl, Scheme, UrlError};
 pub use version::{ApiVersion, VersionError};
+
+#[doc(hidden)]
+pub use deprecated::*;

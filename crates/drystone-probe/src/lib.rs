@@ -60,14 +60,6 @@ macro_rules! mutant {
     };
 }
 
-/// Former name of [`mutant!`].
-#[macro_export]
-macro_rules! planted {
-    ($name:literal) => {
-        $crate::mutant!($name)
-    };
-}
-
 /// Counts a mark of this thread. Use [`mark!`].
 pub fn count(name: &'static str) {
     MARKS.with_borrow_mut(|marks| *marks.entry(name).or_default() += 1);
@@ -90,5 +82,6 @@ pub fn is_mutant_active(name: &str) -> bool {
     MUTANT.get() == Some(name)
 }
 
-// Former names, kept for existing users.
-pub use crate::{is_mutant_active as is_planted, set_mutant as plant};
+mod deprecated;
+#[doc(hidden)]
+pub use deprecated::*;

@@ -246,7 +246,10 @@ impl Log {
         let gone = self.early_sizes.len().saturating_sub(kept);
         self.early_bytes -= self.early_sizes.drain(..gone).sum::<u64>();
         self.release(index);
-        let Some(term) = self.term_of(index).filter(|_| index > self.start.index.0) else { return };
+        if index <= self.start.index.0 {
+            return;
+        }
+        let Some(term) = self.term_of(index) else { return };
         self.released -= index - self.start.index.0;
         self.start = Applied { index: LogIndex(index), term: Term(term) };
         while self.released_terms.get(1).is_some_and(|next| next.index <= self.start.index.next()) {

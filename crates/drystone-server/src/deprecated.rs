@@ -1,4 +1,4 @@
-//! Former names of public items.
+//! Former names of public items. Released programs use them.
 
 use crate::{PeerIdentity, set_allocator_report};
 

@@ -59,6 +59,7 @@ mod wakeups;
 
 pub use self::http::set_allocator_report;
 pub use check_files::check_files;
+#[doc(hidden)]
 pub use deprecated::*;
 /// The configuration, as [`drystone_config`] reads it.
 pub use drystone_config::{
@@ -69,11 +70,11 @@ pub use drystone_config::{
 pub use drystone_datadir::{
     DataDir, NewDataDir, Storage, check_unused, import, restore, storage_version,
 };
+#[doc(inline)]
+pub use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 pub use drystone_logging::{OpenError, flush as flush_log, start as start_logging};
 /// A connection between members.
 pub use drystone_peer::Stream as PeerStream;
-#[doc(inline)]
-pub use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 pub use member::shrink::set_allocator_release;
 pub use observe::{Load, Observer};
 pub use process::run;

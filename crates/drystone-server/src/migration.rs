@@ -2,7 +2,6 @@
 
 pub(crate) mod agreement;
 pub(crate) mod convert;
-mod decision;
 pub(crate) mod programs;
 mod progress;
 pub(crate) mod snapshots;

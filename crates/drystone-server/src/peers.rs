@@ -19,9 +19,10 @@ use drystone_api::etcdserverpb::{
 use drystone_datadir::{Layout, move_folder};
 use drystone_mvcc::OpError;
 use drystone_peer::{
-    Answers, ApiVersion, CommitProof, DigestMark, EtcdSnapshots, HashKv, HashKvRefused, Inbox,
-    LeaseRefused, MemberInfo, PassedOn, PeerHistory, Position, PromoteRefused, ReplaceRefused,
-    Replacement, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer, VersionInfo,
+    Answers, ApiVersion, CommitProof, DigestMark, EtcdSnapshots, ForwardedClient, HashKv,
+    HashKvRefused, Inbox, LeaseRefused, MemberInfo, PeerHistory, Position, PromoteRefused,
+    ReplaceRefused, Replacement, SnapshotFile, SnapshotSource, Snapshots, StepRefused, Transfer,
+    VersionInfo,
 };
 use drystone_raft::Message;
 use drystone_types::{LogIndex, MemberId};
@@ -302,7 +303,7 @@ impl Answers for PeerHandler {
     fn promote_member(
         &self,
         id: MemberId,
-        caller: PassedOn,
+        caller: ForwardedClient,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
         let services = self.services();
         Box::pin(async move {

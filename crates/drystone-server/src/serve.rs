@@ -15,14 +15,10 @@ use crate::bootstrap::open::{self, Opened};
 use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start, terms};
-use drystone_limits::admission::Admission;
-use drystone_limits::connection::{Accept, Connection};
 use crate::member::auto_compact::auto_compact;
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
 use crate::membership::{level, version};
-use drystone_observability::metrics::Metrics;
-use drystone_observability::metrics::peers::follow_peers;
 use crate::milestones::{self, Started};
 use crate::observe::Observer;
 use crate::services::Services;
@@ -31,6 +27,10 @@ use anyhow::Context;
 use drystone_config::{AuditConfig, Config};
 use drystone_datadir::Layout;
 use drystone_datadir::Storage;
+use drystone_limits::admission::Admission;
+use drystone_limits::connection::{Accept, Connection};
+use drystone_observability::metrics::Metrics;
+use drystone_observability::metrics::peers::follow_peers;
 use drystone_peer::{Listen, Transport};
 use launch::{Network, Threads, launch};
 use publish::publish_and_serve;
@@ -391,7 +391,9 @@ impl Server {
         let limit =
             if removed { GRACE_MAX } else { self.services.cluster.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
-        if let Some(backup) = self.backup.as_ref().filter(|_| self.is_leader()) {
+        if let Some(backup) = &self.backup
+            && self.is_leader()
+        {
             backup.flush().await;
         }
         self.services.cluster.stopping.store(true, Ordering::Release);

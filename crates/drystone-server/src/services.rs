@@ -23,7 +23,6 @@ pub(crate) mod stack;
 pub(crate) mod unary;
 pub(crate) mod watch;
 
-use drystone_limits::memory::MemoryLimitLayer;
 use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
 use crate::member::proposer::Proposer;
@@ -31,10 +30,11 @@ use crate::member::reader::Reader;
 use crate::member::snapshots::Received;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
-use drystone_observability::calls::Observers;
 use crate::services::authorizer::Authorizer;
 use drystone_audit::AuditLog;
 use drystone_config::Listeners;
+use drystone_limits::memory::MemoryLimitLayer;
+use drystone_observability::calls::Observers;
 use std::sync::{Arc, OnceLock};
 
 /// The handles from which services are made. Each service takes only those that it needs.

@@ -43,6 +43,7 @@ mod certificate;
 mod chain;
 mod connect;
 mod constraints;
+mod deprecated;
 mod error;
 mod files;
 mod key;
@@ -78,6 +79,6 @@ pub use rustls;
 pub use san::{Resolver, SystemResolver};
 pub use settings::{Pair, Settings};
 pub use version::Version;
-// Former names, kept for existing users.
-pub use accept::HandshakeInfo as FarEnd;
-pub use san::{Resolver as Names, SystemResolver as SystemNames};
+
+#[doc(hidden)]
+pub use deprecated::*;

@@ -173,7 +173,7 @@ fn may_be_silent(family: &Family, there: &Scraped) -> bool {
     let labels: BTreeSet<&str> = family.labels.iter().copied().collect();
     let theirs = labels_of(there);
     let same = theirs.iter().map(String::as_str).eq(labels.iter().copied());
-    !labels.is_empty() && same && family.kind.word() == there.kind
+    !labels.is_empty() && same && family.kind.type_name() == there.kind
 }
 
 /// The labels of a family, without those of its parts.

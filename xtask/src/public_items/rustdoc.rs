@@ -1,6 +1,6 @@
 //! Reads public items from rustdoc's JSON. The crate `public-api` writes their signatures.
 
-use super::{IMPLEMENTS, Items, USE};
+use super::{Current, IMPLEMENTS, Items, USE};
 use crate::process::Step;
 use anyhow::{Context as _, bail};
 use cargo_metadata::MetadataCommand;
@@ -18,7 +18,7 @@ const IGNORED_TRAITS: [&str; 5] =
     ["Freeze", "StructuralPartialEq", "UnsafeUnpin", "UnwindSafe", "RefUnwindSafe"];
 
 /// The items of the libraries in `crates/`. The same run checks the documentation of all crates.
-pub(super) fn of_workspace(root: &Path) -> anyhow::Result<Items> {
+pub(super) fn of_workspace(root: &Path) -> anyhow::Result<Current> {
     Step::cargo(root)
         .args("doc --workspace --all-features --no-deps --document-private-items")
         .env("RUSTDOC", &root.join(RUSTDOC).to_string_lossy())
@@ -26,43 +26,64 @@ pub(super) fn of_workspace(root: &Path) -> anyhow::Result<Items> {
         .run()?;
     let metadata = MetadataCommand::new().current_dir(root).no_deps().exec()?;
     let targets = metadata.packages.iter().flat_map(|package| &package.targets);
-    let (mut items, mut of_tests) = (Items::new(), Items::new());
+    let mut items = Current::default();
+    let mut of_tests = Current::default();
     for library in targets.filter(|target| target.is_lib()) {
         let json = metadata.target_directory.join(format!("doc/{}.json", library.name));
         let is_product = library.src_path.starts_with(root.join("crates"));
         let into = if is_product { &mut items } else { &mut of_tests };
-        into.extend(read(json.as_std_path(), &library.name)?);
+        let found = read(json.as_std_path(), &library.name)?;
+        into.all.extend(found.all);
+        into.shown.extend(found.shown);
     }
     // Of the crates in `tests/`, only what the product re-exports is promised.
-    let sources = Vec::from_iter(items.values().flatten().filter_map(|it| it.strip_prefix(USE)));
-    of_tests.retain(|path, _| sources.contains(&path.as_str()));
-    items.extend(of_tests);
+    let facts = items.shown.values().flatten();
+    let sources = Vec::from_iter(facts.filter_map(|it| it.strip_prefix(USE)));
+    of_tests.shown.retain(|path, _| sources.contains(&path.as_str()));
+    items.all.extend(of_tests.all);
+    items.shown.extend(of_tests.shown);
     Ok(items)
 }
 
-pub(super) fn read(json: &Path, name: &str) -> anyhow::Result<Items> {
+pub(super) fn read(json: &Path, name: &str) -> anyhow::Result<Current> {
     let library: Crate = serde_json::from_slice(&std::fs::read(json)?).context(
         "this rustdoc writes another JSON format: use CI's Rust, as in `cargo +1.95 xtask`",
     )?;
     let api = public_api::Builder::from_rustdoc_json(json).omit_blanket_impls(true).build()?;
     let signatures = api.items().map(|item| (item.id(), signature(item))).collect();
-    let (library, mut items) = (Library { json: library, signatures }, Items::new());
-    library.add(&library.json.index[&library.json.root], name, &mut items)?;
-    Ok(items)
+    let mut library = Library { json: library, signatures, with_hidden: true };
+    let all = library.public_items(name)?;
+    library.with_hidden = false;
+    Ok(Current { all, shown: library.public_items(name)? })
 }
 
 struct Library {
     json: Crate,
     signatures: HashMap<Id, String>,
+    /// Whether items with `#[doc(hidden)]` count.
+    with_hidden: bool,
 }
 
 impl Library {
+    fn public_items(&self, name: &str) -> anyhow::Result<Items> {
+        let mut items = Items::new();
+        self.add(&self.json.index[&self.json.root], name, &mut items)?;
+        Ok(items)
+    }
+
+    fn counts(&self, item: &Item) -> bool {
+        self.with_hidden || !item.attrs.contains(&Attribute::Other("#[doc(hidden)]".to_owned()))
+    }
+
     fn items<'a>(&'a self, ids: &'a [Id]) -> impl Iterator<Item = &'a Item> {
         ids.iter().filter_map(|id| self.json.index.get(id))
     }
 
     /// Adds the item that programs name by `path`, and all items of a module.
     fn add(&self, item: &Item, path: &str, items: &mut Items) -> anyhow::Result<()> {
+        if !self.counts(item) {
+            return Ok(());
+        }
         let ItemEnum::Module(module) = &item.inner else {
             let mut facts = self.facts(item);
             // Without its name, which a re-export may change.
@@ -75,7 +96,9 @@ impl Library {
             return Ok(());
         };
         items.entry(path.to_owned()).or_default().insert("mod".to_owned());
-        for child in self.items(&module.items).filter(|child| is_public(child)) {
+        for child in
+            self.items(&module.items).filter(|child| is_public(child) && self.counts(child))
+        {
             let ItemEnum::Use(import) = &child.inner else {
                 if child.name.is_some() && name(child) != "_" {
                     self.add(child, &format!("{path}::{}", name(child)), items)?;
@@ -135,7 +158,8 @@ impl Library {
             ItemEnum::Variant(_) => format!("{}: ", name(item)),
             _ => String::new(),
         };
-        for member in self.items(members).filter(|member| is_public(member)) {
+        for member in self.items(members).filter(|member| is_public(member) && self.counts(member))
+        {
             facts.extend(self.facts(member).iter().map(|fact| format!("{prefix}{fact}")));
         }
         // A program that builds, matches or implements the item names all of these.
@@ -147,7 +171,7 @@ impl Library {
             let required = self.items(members).filter(|member| !has_default(member)).count();
             facts.push(format!("{prefix}exactly {required} required members"));
         }
-        for block in self.items(impls) {
+        for block in self.items(impls).filter(|block| self.counts(block)) {
             if let ItemEnum::Impl(it) = &block.inner {
                 facts.extend(self.impl_facts(block.id, it, name(item)));
             }
@@ -158,7 +182,8 @@ impl Library {
     fn impl_facts(&self, id: Id, block: &Impl, owner: &str) -> Vec<String> {
         let Some(header) = self.signatures.get(&id) else { return Vec::new() };
         let signature = |member: &Item| self.signatures.get(&member.id);
-        let members = self.items(&block.items).filter(|member| is_public(member));
+        let members =
+            self.items(&block.items).filter(|member| is_public(member) && self.counts(member));
         let Some(implemented) = &block.trait_ else {
             // Bounds on the block are bounds on its methods.
             let is_plain = block.generics.params.is_empty() && !header.contains('<');

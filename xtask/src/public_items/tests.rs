@@ -15,6 +15,10 @@ const RELEASE: &str = "
 ";
 
 fn items(source: &str) -> Items {
+    current(source).all
+}
+
+fn current(source: &str) -> Current {
     let folder = tempfile::tempdir().unwrap();
     fs::write(folder.path().join("drystone_a.rs"), source).unwrap();
     let mut rustdoc = Command::new(crate::repository_root().join(rustdoc::RUSTDOC));
@@ -36,6 +40,7 @@ fn only_changes_that_programs_notice_are_breaks() {
         ("fn private() {}", "pub fn new() {}", ""),
         ("pub fn open", "pub const fn open", ""),
         ("pub fn flush_log() {}", "mod m { pub fn flush() {} } pub use m::flush as flush_log;", ""),
+        ("pub fn flush_log", "#[doc(hidden)] pub fn flush_log", ""),
         ("Full,", "Full, Empty,", ""),
         ("fn sync(&self);", "fn sync(&self); fn flush(&self) {}", ""),
         ("pub use", "use", "Config"),
@@ -65,4 +70,26 @@ fn an_item_may_move_to_another_crate_behind_a_re_export() {
         assert!(with("fn f()").is_empty());
         assert_eq!(with("fn f(u8)"), ["a::m::f: fn f()"]);
     }
+}
+
+#[test]
+#[ignore = "needs the rustdoc of CI's Rust; `cargo xtask ci` runs it"]
+fn an_internal_crate_must_hide_its_new_items() {
+    let listed = items(RELEASE);
+    for new in [
+        "pub fn new() {}",
+        "pub mod new { pub struct New; }",
+        "pub use inner::Config as Settings;",
+        "impl Log { pub fn new() {} }",
+    ] {
+        let lines = |new: &str| to_hide(&additions(&listed, &current(&format!("{RELEASE}{new}"))));
+        assert!(!lines(new).is_empty(), "{new}");
+        assert_eq!(lines(&format!("#[doc(hidden)] {new}")), [""; 0], "{new}");
+    }
+}
+
+#[test]
+fn only_libraries_for_users_add_to_the_list() {
+    assert!(is_offered("drystone_raft_wal::Node") && is_offered("drystone_judge::Verdict"));
+    assert!(!is_offered("drystone_member") && !is_offered("drystone_member::Node"));
 }

@@ -98,7 +98,8 @@ impl<S: Source> Archiver<S> {
         // Nothing shows that objects of format 1 belong together, so those are followed by an image.
         let is_whole = chain != Chain::UNKNOWN
             && listing.restorable(index).is_some_and(|it| it.index == index);
-        let image = listing.timeline.bases.last().map(|base| base.name).filter(|_| is_whole);
+        let newest_image = listing.timeline.bases.last().map(|base| base.name);
+        let image = if is_whole { newest_image } else { None };
         let idle =
             head.filter(|head| head.index == index).map(|head| head.idle).unwrap_or_default();
         Ok(Some(Position {
@@ -154,7 +155,7 @@ impl<S: Source> Archiver<S> {
                 }
             }
         }
-        Ok(newest.filter(|_| is_own))
+        Ok(if is_own { newest } else { None })
     }
 
     /// The applied entry at the place of `other`.

@@ -70,7 +70,7 @@ impl Piece {
 
     /// The time of an entry in the archive.
     fn time(&self, index: LogIndex) -> Now {
-        self.appended(index).filter(|_| self.is_exact).unwrap_or(self.at)
+        if self.is_exact { self.appended(index).unwrap_or(self.at) } else { self.at }
     }
 }
 
@@ -197,8 +197,9 @@ impl Recent {
             // One upper bound for all, so that no time seems to lie between two of them.
             entries.iter_mut().for_each(|logged| logged.time_ms = time_ms);
         }
-        let before = head.marks.0.filter(|_| head.first() == first);
-        let state = State::between(before, Some(end.marks.1).filter(|_| end.last() <= last));
+        let before = if head.first() == first { head.marks.0 } else { None };
+        let after = if end.last() <= last { Some(end.marks.1) } else { None };
+        let state = State::between(before, after);
         Some(BatchEntries {
             entries,
             first_appended: head.appended(first),

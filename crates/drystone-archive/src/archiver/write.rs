@@ -91,7 +91,10 @@ impl<S: Source> Archiver<S> {
 
     /// Whether the timeline `newest` is encrypted, and this member has no key.
     async fn ends_encryption(&self, newest: Option<u64>) -> bool {
-        let Some(newest) = newest.filter(|_| self.archive.key_id() == 0) else { return false };
+        if self.archive.key_id() != 0 {
+            return false;
+        }
+        let Some(newest) = newest else { return false };
         // Who may write but not read can still begin a timeline.
         let head = self.archive.head(self.config.cluster, newest).await;
         head.is_ok_and(|head| head.is_some_and(|head| head.key != 0))

@@ -1,4 +1,7 @@
 //! etcd's data as that of a member whose cluster is open to etcd.
+//!
+//! etcd's files are only read. The new member keeps etcd's id, so it must keep etcd's promises too: the log
+//! gets every entry after the database's, also those that are not committed, and then the term and the vote.
 
 use super::ENTRY_OVERHEAD_BYTES;
 use super::members::Members;

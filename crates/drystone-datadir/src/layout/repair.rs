@@ -1,4 +1,8 @@
 //! The files of a repair (`drystone_member::health`).
+//!
+//! A repair moves the damaged log and store aside, and deletes only what the repair before it has moved.
+//! A marker is synced before the first move and removed last, and no member starts while it exists. So
+//! after a crash the moves are finished, and a member never runs with only one of log and store.
 
 use super::records::{INCOMPLETE, hex, read, remove, write};
 use super::{Layout, make_room, move_folder};

@@ -137,7 +137,8 @@ impl CommittedTerms {
         if span.request == FirstRequest::NotYet {
             // A skipped entry may have been the first request.
             let is_next = newest.is_some_and(|newest| newest.last.next() == index);
-            span.request = match entry.filter(|_| is_next).map(request_id) {
+            let request = if is_next { entry.map(request_id) } else { None };
+            span.request = match request {
                 None => FirstRequest::Unknown,
                 Some(0) => FirstRequest::NotYet,
                 Some(id) => FirstRequest::At { index, id },

@@ -113,7 +113,7 @@ impl<R> Node<R> {
         }
         self.hold_back();
         let quarantined = self.quarantine.as_ref().map(|ticks| ticks.leading);
-        let stalled = stalled.filter(|_| !mutant!("member.stalled_leader_stays"));
+        let stalled = if mutant!("member.stalled_leader_stays") { None } else { stalled };
         let overdue = stalled.map(|(_, ticks)| ticks - election_ticks).max(quarantined);
         if let Some(overdue_ticks) = overdue
             && self.replica.role() == Role::Leader

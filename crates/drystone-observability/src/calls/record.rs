@@ -1,9 +1,9 @@
 //! The data that is collected during a call.
 
 use super::frames::{HEAD_BYTES, Seen};
-use drystone_limits::connection::PeerIdentity;
 use crate::metrics::Series;
 use bytes::Bytes;
+use drystone_limits::connection::PeerIdentity;
 use parking_lot::Mutex;
 use std::borrow::Cow;
 use std::net::SocketAddr;

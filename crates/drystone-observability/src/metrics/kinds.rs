@@ -89,10 +89,7 @@ pub(crate) struct ByKind {
 }
 
 impl ByKind {
-    pub fn new(
-        registry: &Arc<Registry>,
-        make: fn(&Registry, &str, &str) -> Histogram,
-    ) -> Self {
+    pub fn new(registry: &Arc<Registry>, make: fn(&Registry, &str, &str) -> Histogram) -> Self {
         Self { registry: registry.clone(), make, cells: Default::default() }
     }
 

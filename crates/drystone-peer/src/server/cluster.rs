@@ -249,7 +249,8 @@ async fn answer_promote(
              authenticated as a member; set --peer-client-cert-auth"
         );
     }
-    let caller = ForwardedClient { token, common_name: common_name.filter(|_| is_proven) };
+    let common_name = if is_proven { common_name } else { None };
+    let caller = ForwardedClient { token, common_name };
     match shared.handler.promote_member(MemberId(id), caller).await {
         Ok(members) => Ok(reply::body("application/json", members_to_json(&members))),
         Err(error) => Err(refuse_promote(&error)),

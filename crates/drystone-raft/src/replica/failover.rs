@@ -95,9 +95,10 @@ impl Replica {
         if raft.leader_id == request.from.0 && request.term.0 > term {
             raft.become_follower(term, INVALID_ID);
         }
-        let Some(election) = self.ranked.filter(|_| request.term.0 == term + 1) else {
+        let Some(election) = self.ranked else { return true };
+        if request.term.0 != term + 1 {
             return true;
-        };
+        }
         if election.favourite.or(self.may_campaign().then_some(own)) > Some(rank) {
             mark!("raft.worse_candidate_ignored");
             self.ask_for_pre_votes();

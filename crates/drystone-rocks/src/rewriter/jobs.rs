@@ -261,7 +261,10 @@ impl Jobs {
 
     /// What the filter of a manual compaction that begins now may drop.
     pub(crate) fn take_garbage(&mut self) -> Option<Arc<Garbage>> {
-        let garbage = self.offered.clone().filter(|_| self.views.is_empty())?;
+        if !self.views.is_empty() {
+            return None;
+        }
+        let garbage = self.offered.clone()?;
         self.is_dropping = true;
         Some(garbage)
     }

@@ -8,17 +8,17 @@
 //! which never enter it. A proposal is checked again by the state machine when it is applied.
 
 use crate::auth::tokens::TokenOwner;
-use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::fair::ClientId;
-use drystone_limits::memory::Reservation;
-use drystone_limits::read_batch::ReadBatch;
-use drystone_observability::calls::Record;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_auth::{Auth, Identity, Need};
+use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::fair::ClientId;
+use drystone_limits::memory::Reservation;
+use drystone_limits::read_batch::ReadBatch;
 use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert, needs};
-use drystone_peer::PassedOn;
+use drystone_observability::calls::Record;
+use drystone_peer::ForwardedClient;
 use drystone_types::LeaseId;
 use std::borrow::Cow;
 use std::fmt;
@@ -114,8 +114,8 @@ impl Caller {
     }
 
     /// The original caller of a request that another member forwarded.
-    pub(crate) fn passed_on(passed_on: PassedOn) -> Self {
-        let PassedOn { token, common_name } = passed_on;
+    pub(crate) fn passed_on(passed_on: ForwardedClient) -> Self {
+        let ForwardedClient { token, common_name } = passed_on;
         let common_name = common_name.map(Into::into);
         Self { token: token.as_deref().map(strip), common_name, ..Self::default() }
     }
@@ -131,11 +131,11 @@ impl Caller {
 
     /// The credentials for a forwarded request. With a token the common name is ignored, so it is
     /// not sent.
-    pub(crate) fn to_pass_on(&self) -> PassedOn {
+    pub(crate) fn to_pass_on(&self) -> ForwardedClient {
         let owned = |text: &Option<Arc<str>>| text.as_deref().map(str::to_owned);
         let token = owned(&self.token);
         let common_name = if token.is_some() { None } else { owned(&self.common_name) };
-        PassedOn { token, common_name }
+        ForwardedClient { token, common_name }
     }
 }
 

@@ -1,13 +1,13 @@
 //! Hashing of passwords on blocking threads, a limited number at a time.
 
-use drystone_limits::fair::ClientId;
-use drystone_limits::pool::Pool;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{
     COMPARE_COST_MAX, PASSWORD_BYTES_MAX, PasswordError, encode_hash, hash_password,
     password_matches,
 };
+use drystone_limits::fair::ClientId;
+use drystone_limits::pool::Pool;
 use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 

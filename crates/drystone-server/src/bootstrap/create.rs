@@ -2,12 +2,12 @@
 
 use crate::bootstrap::founding::StartMode;
 use crate::bootstrap::recover::{Parts, Store, log_settings, resume};
-use drystone_observability::metrics::Metrics;
 use drystone_backend::Batch;
 use drystone_config::Config;
 use drystone_datadir::{Layout, OpenLog, founding_log, make_room, move_folder};
 use drystone_machine::{Auth, Migration};
 use drystone_member::start::Origin;
+use drystone_observability::metrics::Metrics;
 use drystone_wal::{Identity, Recovered, Wal};
 
 /// Creates a member. What the directories hold is removed: the rest of an interrupted first start, or

@@ -15,7 +15,6 @@ pub(crate) use store::open_store;
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::lost::Lost;
 use crate::member::inputs::ReadToken;
-use drystone_observability::metrics::{LogDisk, Metrics};
 use anyhow::Context;
 use deferred::DeferredStore;
 use drystone_backend::Backend as _;
@@ -28,6 +27,7 @@ use drystone_member::start::{self, OnDisk, ResumeError, Start};
 use drystone_member::{
     Applier, ApplierConfig, ForcedFrom, LogWriter, Node, NodeConfig, TermLimit, force_alone,
 };
+use drystone_observability::metrics::{LogDisk, Metrics};
 use drystone_raft::{Recovered, Replica};
 use drystone_types::{Applied, ClusterId, LogIndex, MemberId};
 use drystone_wal::{Disk, Identity, ReadLog, Wal};
@@ -120,7 +120,7 @@ pub(crate) fn recover(
     if has_log {
         refuse_a_second_process(disk.as_ref(), layout)?;
     }
-    if let Some(identity) = identity.as_ref().filter(|_| has_log) {
+    if has_log && let Some(identity) = &identity {
         current = Store::read(config, layout, metrics, current.dir)?;
         // Entries that the store contains are only needed for members that lag behind.
         let applied = current.applied().unwrap_or_default();

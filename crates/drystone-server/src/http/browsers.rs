@@ -7,9 +7,9 @@
 use super::answers;
 use super::gateway::PREFIX;
 use super::web::is_web;
-use drystone_limits::connection::PeerIdentity;
 use crate::member::cluster::Cluster;
 use drystone_config::Config;
+use drystone_limits::connection::PeerIdentity;
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN,
     ACCESS_CONTROL_EXPOSE_HEADERS, HOST, ORIGIN,

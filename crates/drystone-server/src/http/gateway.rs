@@ -1,10 +1,10 @@
 //! The JSON gateway under `/v3/`, in front of the gRPC services.
 
-use drystone_limits::memory::MemoryLimit;
 use crate::services::Services;
 use crate::services::stack::Grpc;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::{Config, Gateway};
+use drystone_limits::memory::MemoryLimit;
 use tower::Layer as _;
 
 /// Prefix of its paths.

@@ -12,13 +12,13 @@ mod wake;
 
 pub(super) use route::Router;
 
-use drystone_limits::connection::{CLOSE_MAX, close};
-use drystone_limits::memory::Uploads;
-use drystone_limits::turn;
 use backpressure::Backpressure;
 use call::Call;
 use drystone_config::Config;
 use drystone_http2::{Event, StreamId};
+use drystone_limits::connection::{CLOSE_MAX, close};
+use drystone_limits::memory::Uploads;
+use drystone_limits::turn;
 use futures::FutureExt as _;
 use route::Route;
 use std::collections::{BTreeMap, BTreeSet};

@@ -2,9 +2,9 @@
 
 use super::answers::{self, PLAIN_TEXT, not_found, text};
 use super::session::open;
+use drystone_go::half_close::HalfClosable;
 use drystone_limits::connection::{Accept, Connection, Guarded};
 use drystone_observability::metrics::Metrics;
-use drystone_go::half_close::HalfClosable;
 use futures::StreamExt as _;
 use futures::stream::select_all;
 use http::{Request, Response, StatusCode};

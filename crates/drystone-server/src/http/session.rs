@@ -3,12 +3,12 @@
 use super::endpoint::{Calls, Endpoint};
 use super::http2::{self, Router};
 use super::socket::Upgraded;
+use crate::services::unary::UnaryService;
+use drystone_go::half_close::HalfClosable;
 use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
 use drystone_limits::metered::Metered;
-use crate::services::unary::UnaryService;
-use drystone_go::half_close::HalfClosable;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::error::Error;

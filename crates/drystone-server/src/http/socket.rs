@@ -7,11 +7,11 @@
 
 use super::answers;
 use super::gateway::JsonGateway;
-use drystone_limits::connection::ConnectionInfo;
 use crate::member::cluster::Cluster;
 use bytes::{Bytes, BytesMut};
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_gateway::BODY_GROWTH;
+use drystone_limits::connection::ConnectionInfo;
 use futures::future::{BoxFuture, FutureExt as _};
 use futures::{Sink, SinkExt as _, Stream, StreamExt as _};
 use http::header::{

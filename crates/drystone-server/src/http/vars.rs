@@ -1,8 +1,8 @@
 //! `/debug/vars`: the variables of Go programs, as far as they exist here.
 
 use super::answers;
-use drystone_limits::admission::descriptors;
 use crate::member::cluster::Cluster;
+use drystone_limits::admission::descriptors;
 use http::{HeaderValue, Response, StatusCode};
 use serde_json::json;
 use tonic::body::Body;

@@ -11,7 +11,7 @@ use anyhow::Context;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_machine::Alarm;
-use drystone_member::{CompactionVerdict, PeriodicAnswer, judge_periodic};
+use drystone_member::{CompactionVerdict, PeriodicAnswer, check_periodic};
 use drystone_mvcc::{HashKv, OpError, Snapshot};
 use drystone_peer::{FetchError, HashKvRefused};
 use drystone_types::MemberId;
@@ -162,7 +162,7 @@ async fn check_peers(proposer: &Proposer) -> anyhow::Result<()> {
         Some(PeriodicAnswer { member: *member, revision, hash })
     };
     let answers: Vec<PeriodicAnswer> = answers.iter().filter_map(answer).collect();
-    if let Some((member, fault)) = judge_periodic(proposer.cluster.member, first, second, &answers)
+    if let Some((member, fault)) = check_periodic(proposer.cluster.member, first, second, &answers)
     {
         let revision = first.revision;
         tracing::error!(%member, revision, "{}", fault.text());

@@ -1,4 +1,7 @@
 //! A member whose store finds a damaged file takes itself out of service.
+//!
+//! It still votes and keeps its log, so the quorum is not at risk. The only voter goes on serving reads, and
+//! raises the alarm CORRUPT instead.
 
 use crate::auth::access::Authority;
 use crate::integrity::corrupt::raise;

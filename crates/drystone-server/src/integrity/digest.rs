@@ -44,7 +44,7 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
         // Learners that are down do not put the data of a single voter in doubt.
         note_confirmation(&cluster, is_confirmed || cluster.is_only_voter());
         let Some(status) = status else { continue };
-        agreed = state.filter(|_| is_complete && status == DigestStatus::Sound);
+        agreed = if is_complete && status == DigestStatus::Sound { state } else { None };
         match &status {
             DigestStatus::Minority(right) => {
                 let Some(right) = right.first() else { continue };

@@ -1,7 +1,6 @@
 //! Proposals, and other requests to the member's threads.
 
 use crate::auth::access::Authority;
-use drystone_limits::fair::{ClientId, Permit};
 use crate::member::alarm::AlarmGuard;
 use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
@@ -14,14 +13,15 @@ use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
 use crate::member::times::Times;
 use crate::member::writes::WriteQueues;
-use drystone_observability::metrics::{Kind, kind_of};
 use bytes::Bytes;
 use crossbeam_channel::Sender;
 use dashmap::DashMap;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
+use drystone_limits::fair::{ClientId, Permit};
 use drystone_machine::{Alarm, Answer, Author, Change, header, quota};
 use drystone_member::Authors as _;
+use drystone_observability::metrics::{Kind, kind_of};
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;

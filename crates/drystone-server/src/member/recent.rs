@@ -3,9 +3,9 @@
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::times::Times;
-use drystone_observability::metrics::INTERVAL_MS;
 use crate::periodic::sleep_unless_stopped;
 use drystone_api::activitypb::{Interval, RecentResponse};
+use drystone_observability::metrics::INTERVAL_MS;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

@@ -1,8 +1,8 @@
 //! Admission of clients' writes. The log keeps the order of proposals, so each waits for all earlier
 //! ones. Only a few MiB are therefore proposed at a time, and the rest wait where clients take turns.
 
-use drystone_limits::fair::{ClientId, FairQueue, Permit};
 use drystone_api::errors::EtcdError;
+use drystone_limits::fair::{ClientId, FairQueue, Permit};
 use std::sync::Arc;
 use tokio::time::Instant;
 

@@ -2,9 +2,8 @@
 //!
 //! etcd applies nothing while it hashes its store. So one member is asked at a time, and seldom; and for
 //! a large store only for a hash that it took during a compaction, unless `--corrupt-check-time` asks for
-//! more. What follows from a difference is decided in `decision.rs`.
+//! more. What follows from a difference is decided in `drystone_member::open_cluster`.
 
-use super::decision::{Compared, Decision, decide};
 use super::programs::program;
 use crate::auth::access::Authority;
 use crate::integrity::corrupt::{as_kv, frozen, own_hash, raise};
@@ -14,6 +13,7 @@ use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
 use drystone_api::drystonepb::Comparison;
 use drystone_machine::{Member, Membership};
+use drystone_member::open_cluster::{Compared, Decision, decide};
 use drystone_member::{Difference, HashVerdict, NoSuchRevision, PeriodicAnswer};
 use drystone_metrics::metric;
 use drystone_mvcc::Snapshot;

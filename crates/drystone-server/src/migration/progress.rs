@@ -1,10 +1,10 @@
 //! How far a database from or for etcd is, in the log and in metrics.
 
-use drystone_observability::metrics::Metrics;
 use anyhow::Context as _;
 use bytes::Bytes;
 use drystone_backend::{Backend, BackendError, KeyBounds, Read, Table, Visit};
 use drystone_metrics::metric;
+use drystone_observability::metrics::Metrics;
 use drystone_snapshot::SnapshotFile;
 use drystone_types::Applied;
 use std::ops::{ControlFlow, Deref};

@@ -1,4 +1,8 @@
 //! Snapshots from and for members of etcd.
+//!
+//! A database from etcd is checked and converted in a folder of its own. The member's store is replaced only
+//! afterwards, as by any snapshot, so a conversion that fails changes nothing. A database for etcd is written
+//! from a checkpoint at exactly the entry that the message names.
 
 use super::progress::{self, Progress, Stoppable};
 use crate::member::cluster::Cluster;

@@ -2,8 +2,8 @@
 //! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
 
 use crate::auth::access::{Authority, Caller};
-use drystone_limits::turn;
 use crate::member::reader::Reader;
+use drystone_limits::turn;
 use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
 use std::sync::Arc;
 use std::time::Instant;

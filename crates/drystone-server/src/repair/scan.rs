@@ -95,7 +95,7 @@ pub(super) async fn scan_log(cluster: &Cluster) -> bool {
         damage = damage.filter(|first| Some(first) == again.as_ref());
     }
     let was_damaged = cluster.status.is_log_damaged.swap(damage.is_some(), Ordering::AcqRel);
-    if let Some(error) = damage.filter(|_| !was_damaged) {
+    if !was_damaged && let Some(error) = damage {
         tracing::error!(
             error,
             "this member could not start from its log again; if it is alone, save a snapshot now"

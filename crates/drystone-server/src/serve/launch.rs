@@ -3,7 +3,6 @@
 use crate::audit::AuditStart;
 use crate::backup::Backup;
 use crate::bootstrap::recover::{Parts, open_store};
-use drystone_limits::memory::MemoryLimitLayer;
 use crate::member::cluster::{Cluster, Resumed};
 use crate::member::hub::{HubHandle, HubThread};
 use crate::member::proposer::Proposer;
@@ -13,8 +12,6 @@ use crate::member::threads::{
 use crate::member::transport::{follow, parse_urls};
 use crate::membership::reconfigure::Reconfigurer;
 use crate::migration::agreement::Comparer;
-use drystone_observability::calls::Observers;
-use drystone_observability::metrics::Metrics;
 use crate::peers::PeerHandler;
 use crate::repair::proof::Prover;
 use crate::services::Services;
@@ -24,7 +21,10 @@ use crossbeam_channel::{Receiver, Sender};
 use drystone_audit::AuditLog;
 use drystone_config::{Config, scaled};
 use drystone_datadir::Layout;
+use drystone_limits::memory::MemoryLimitLayer;
 use drystone_machine::Membership;
+use drystone_observability::calls::Observers;
+use drystone_observability::metrics::Metrics;
 use drystone_peer::{Dial, Fetch, Transport};
 use drystone_wal::Identity;
 use std::path::Path;

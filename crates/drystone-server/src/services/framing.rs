@@ -1,8 +1,8 @@
 //! gRPC's framing of a request: a flag for compression and a length before each message.
 
-use drystone_limits::memory::REQUEST_STREAMS;
 use crate::range::pieces::FRAME_HEADER_BYTES;
 use bytes::Bytes;
+use drystone_limits::memory::REQUEST_STREAMS;
 use http::Request;
 use http_body::Frame;
 use prost::Message;

@@ -2,10 +2,10 @@
 //!
 //! The decompressed size counts against the connection's memory limit and the maximum request size.
 
-use drystone_limits::memory::{MemoryLimit, MemoryLimitLayer};
 use crate::range::pieces::FRAME_HEADER_BYTES;
 use crate::services::framing::{length, too_large};
 use bytes::{BufMut, Bytes, BytesMut};
+use drystone_limits::memory::{MemoryLimit, MemoryLimitLayer};
 use flate2::Compression;
 use flate2::read::MultiGzDecoder;
 use flate2::write::GzEncoder;

@@ -3,7 +3,6 @@
 use crate::auth::access::{Authority, split};
 use crate::member::hub::{Command, HubHandle};
 use crate::member::reader::Reader;
-use drystone_observability::calls::Sampler;
 use crate::range::read_error;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
@@ -11,6 +10,7 @@ use drystone_api::drystonepb::{self as pb, inspection_server::Inspection};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::SnapshotRequest;
 use drystone_mvcc::{Snapshot, Space};
+use drystone_observability::calls::Sampler;
 use drystone_types::{KeyRange, KeySelection};
 use std::sync::Arc;
 use tokio::sync::oneshot;

@@ -9,7 +9,6 @@ use crate::member::cluster::Cluster;
 use crate::member::etcd_checks::{check_compaction, check_txn};
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
-use drystone_observability::metrics::Kind;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
 use crate::range::streamed::{self, RangeReply};
@@ -25,6 +24,7 @@ use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
 use drystone_machine::{Answer, convert};
 use drystone_mvcc::{RangeQuery, Txn, validate};
+use drystone_observability::metrics::Kind;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
@@ -188,7 +188,7 @@ impl KvService {
             }
             return answer;
         }
-        let for_etcd = Some(txn).filter(|_| self.cluster.is_open_to_etcd());
+        let for_etcd = if self.cluster.is_open_to_etcd() { Some(txn) } else { None };
         let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
         if let Some(txn) = for_etcd {

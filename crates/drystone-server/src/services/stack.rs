@@ -3,9 +3,6 @@
 //! Most calls of KV take [`super::unary`] instead. A new rule for all calls belongs in
 //! [`super::checks::CallRules`], which both use.
 
-use drystone_limits::deadline::Deadline;
-use drystone_limits::memory::MemoryLimit;
-use drystone_observability::calls::CallObserver;
 use crate::services::Services;
 use crate::services::activity::ActivityService;
 use crate::services::auth::AuthService;
@@ -35,6 +32,9 @@ use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_api::raw::kv_server::KvServer;
 use drystone_api::v3electionpb::election_server::ElectionServer;
 use drystone_api::v3lockpb::lock_server::LockServer;
+use drystone_limits::deadline::Deadline;
+use drystone_limits::memory::MemoryLimit;
+use drystone_observability::calls::CallObserver;
 use http::Response;
 use tonic::body::Body;
 use tonic::service::Routes;

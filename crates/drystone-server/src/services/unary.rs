@@ -6,11 +6,6 @@
 //! layers, which have the errors for it.
 
 use crate::auth::access::Caller;
-use drystone_limits::connection::ConnectionInfo;
-use drystone_limits::memory::{Reservation, counted_response, head_bytes};
-use drystone_limits::read_batch::ReadBatch;
-use drystone_observability::calls::CallEnd;
-use drystone_observability::metrics::CallCounters;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::range::streamed::RangeReply;
 use crate::services::Services;
@@ -21,6 +16,11 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::limits::RESPONSE_BYTES_MAX;
+use drystone_limits::connection::ConnectionInfo;
+use drystone_limits::memory::{Reservation, counted_response, head_bytes};
+use drystone_limits::read_batch::ReadBatch;
+use drystone_observability::calls::CallEnd;
+use drystone_observability::metrics::CallCounters;
 use futures::future::BoxFuture;
 use http::{HeaderMap, Request, Response};
 use prost::Message;

@@ -2,8 +2,8 @@
 
 use super::listen::{BoundSocket, RawConnection};
 use super::{already_logged, log_rejected};
-use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 use drystone_config::ClientTls;
+use drystone_limits::connection::{Accept, Connection, PeerIdentity};
 use drystone_peer::Stream;
 use std::io;
 use std::net::SocketAddr;

@@ -5,7 +5,7 @@ use super::{already_logged, log_rejected};
 use anyhow::Context;
 use drystone_config::Config;
 use drystone_discovery::look_up;
-use drystone_peer::{Dial, Listen, Opened, Opening, PeerUrl, Scheme, Stream};
+use drystone_peer::{AcceptedStream, Dial, Listen, PeerUrl, PendingStream, Scheme, Stream};
 use drystone_tls::{Acceptor, Connector};
 use drystone_types::address::{Address, unescape_zone};
 use futures::future::BoxFuture;
@@ -26,16 +26,16 @@ pub(crate) fn listening(bound: BoundSocket, acceptor: Option<&Acceptor>) -> Box<
 }
 
 impl Listen for PeerListener {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<Opening>> {
+    fn accept(&mut self) -> BoxFuture<'_, io::Result<PendingStream>> {
         Box::pin(async move {
             let raw = self.bound.accept().await?;
             let (acceptor, or_clear) = (self.acceptor.clone(), self.bound.is_clear);
-            let opening: Opening = Box::pin(async move {
+            let opening: PendingStream = Box::pin(async move {
                 raw.prepare()?;
                 let address = raw.address();
                 let is_plaintext = acceptor.is_none() || (or_clear && !raw.begins_secure().await?);
                 let Some(acceptor) = acceptor.filter(|_| !is_plaintext) else {
-                    return Ok(Opened::by_anybody(raw.into_stream()));
+                    return Ok(AcceptedStream::unauthenticated(raw.into_stream()));
                 };
                 let remote = address.map(|address| address.ip());
                 let accepted = acceptor.accept(raw.into_stream(), remote).await;
@@ -44,7 +44,7 @@ impl Listen for PeerListener {
                     already_logged()
                 })?;
                 let is_proven = accepted.far_end.verified;
-                Ok(Opened { stream: Box::new(accepted.stream), is_proven })
+                Ok(AcceptedStream { stream: Box::new(accepted.stream), is_proven })
             });
             Ok(opening)
         })

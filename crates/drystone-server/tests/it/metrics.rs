@@ -92,7 +92,7 @@ async fn the_metrics_count_what_a_server_did() {
             assert!(!family.labels.is_empty(), "{} is not there", family.name);
             continue;
         };
-        assert_eq!(found.kind, family.kind.word(), "{}", family.name);
+        assert_eq!(found.kind, family.kind.type_name(), "{}", family.name);
         assert!(found.has_help, "{}", family.name);
     }
     let labelled = |name: &str, labels: &[(&str, &str)], expected: f64| {

@@ -219,7 +219,10 @@ impl Records {
         step: &mut Step<'_>,
     ) -> Result<Checksum, Error> {
         let is_inside = block.first >= self.next && block.last.main <= self.revision;
-        if let Some(checksum) = block.checksum.filter(|_| is_unchanged && is_inside) {
+        if is_unchanged
+            && is_inside
+            && let Some(checksum) = block.checksum
+        {
             if matches!(self.pass, Pass::First { .. }) {
                 self.hasher.append(checksum);
                 self.deleted.add(block.last.main, checksum.bytes, false);
@@ -305,7 +308,7 @@ mod tests {
             for (main, (mib, is_deleted)) in (1..).zip(records) {
                 deleted.add(main, mib << 20, *is_deleted);
             }
-            deleted.range.filter(|_| deleted.is_worth_a_purge())
+            if deleted.is_worth_a_purge() { deleted.range } else { None }
         };
         assert_eq!(purged(&[(900, false), (4, true), (4, true), (900, false)]), Some((2, 3)));
         assert_eq!(purged(&[(4, true), (16, false), (4, true)]), Some((1, 3)));

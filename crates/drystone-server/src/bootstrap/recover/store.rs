@@ -2,10 +2,10 @@
 
 use super::deferred::{DeferredStore, Open};
 use crate::bootstrap::error::StartError;
-use drystone_observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
 use drystone_backend::{Backend, MemBackend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
+use drystone_observability::metrics::{MeasuredStore, Metrics, StoreMetrics};
 use drystone_types::Applied;
 use std::path::Path;
 use std::sync::Arc;

@@ -8,9 +8,9 @@
 
 use super::route::Route;
 use super::{CONNECTION_WINDOW_BYTES, Protocol};
-use drystone_limits::memory::Uploads;
 use crate::services::framing;
 use drystone_http2::{NARROW_WINDOW_BYTES, StreamId};
+use drystone_limits::memory::Uploads;
 use std::collections::BTreeSet;
 
 /// Windows are narrowed when a connection's requests exceed [`Uploads::spare_bytes`] divided by this,

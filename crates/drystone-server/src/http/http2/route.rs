@@ -1,10 +1,10 @@
 //! Decides how the requests of a connection are served.
 
 use crate::http::endpoint::Calls;
-use drystone_limits::memory::REQUEST_STREAMS;
 use crate::services::unary::{Reply, UnaryRoute, UnaryService};
 use bytes::Bytes;
 use drystone_http2::{Head, HeaderBlock, Timeout};
+use drystone_limits::memory::REQUEST_STREAMS;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::{HeaderValue, Request, StatusCode, Version, header};

@@ -3,10 +3,10 @@
 use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
-use drystone_observability::metrics::{peers, process};
 use crate::services::Services;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
+use drystone_observability::metrics::{peers, process};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 

@@ -13,7 +13,6 @@ use crate::member::snapshots::Received;
 use crate::member::times::Times;
 use crate::member::view::View;
 use crate::member::wait::receive;
-use drystone_observability::metrics::Batch;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
@@ -28,6 +27,7 @@ use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
 use drystone_member::{Decision, Work};
+use drystone_observability::metrics::Batch;
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
 use std::path::Path;
@@ -261,7 +261,7 @@ impl ApplyThread {
         if let Some(bytes) = self.proposer.no_space.take_refused() {
             self.quota.refused(live_bytes, bytes);
         }
-        let check = self.quota.look(cluster.now(), live_bytes, alarm);
+        let check = self.quota.check(cluster.now(), live_bytes, alarm);
         if check.warn {
             tracing::warn!(
                 live_bytes,

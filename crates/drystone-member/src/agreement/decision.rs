@@ -5,34 +5,34 @@
 //! itself if a majority differs from it. It blames an etcd only if a majority is equal to itself, at the
 //! revision of the difference or a later one.
 
-use drystone_member::{Agreement, Difference, HashVerdict};
+use super::{Agreement, Difference, HashVerdict};
 use drystone_types::MemberId;
 use std::time::Duration;
 
 /// One comparison with one member.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Compared {
-    pub(super) member: MemberId,
-    pub(super) is_voter: bool,
-    pub(super) is_etcd: bool,
-    pub(super) verdict: HashVerdict,
-    pub(super) revision: i64,
+pub struct Compared {
+    pub member: MemberId,
+    pub is_voter: bool,
+    pub is_etcd: bool,
+    pub verdict: HashVerdict,
+    pub revision: i64,
     /// How long the hashes took; `None` for those that were taken during a compaction.
-    pub(super) hashing: Option<Duration>,
+    pub hashing: Option<Duration>,
 }
 
 impl Compared {
-    pub(super) fn differs(&self) -> bool {
+    pub fn differs(&self) -> bool {
         matches!(self.verdict, HashVerdict::Differs(_))
     }
 
-    pub(super) fn is_equal_voter(&self) -> bool {
+    pub fn is_equal_voter(&self) -> bool {
         self.is_voter && self.verdict == HashVerdict::Equal
     }
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Decision {
+pub enum Decision {
     Nothing,
     /// The data of this member is wrong at that revision.
     Quarantine {
@@ -43,7 +43,7 @@ pub(super) enum Decision {
 }
 
 /// The decision of the member `own`. `round` has each other member at most once.
-pub(super) fn decide(own: MemberId, voters: &[MemberId], round: &[Compared]) -> Decision {
+pub fn decide(own: MemberId, voters: &[MemberId], round: &[Compared]) -> Decision {
     let own_vote = usize::from(voters.contains(&own));
     let differing: Vec<&Compared> = round.iter().filter(|it| it.is_voter && it.differs()).collect();
     let equal: Vec<&Compared> = round.iter().filter(|it| it.is_equal_voter()).collect();

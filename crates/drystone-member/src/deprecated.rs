@@ -1,7 +1,20 @@
-//! Released items that [`Inbox`](super::Inbox) has replaced. All times are since any one origin.
+//! Former names of public items, and the items that `drive::Inbox` has replaced. Released programs use them.
+//! All times are since any one origin.
 #![expect(deprecated, reason = "they are defined here")]
 
+use crate::divergence::DigestStatus;
+use crate::watch::EventBatch;
 use std::time::Duration;
+
+pub use crate::corruption::check_periodic as judge_periodic;
+
+/// The former name of [`DigestStatus`].
+#[deprecated(note = "renamed to `DigestStatus`")]
+pub type Standing = DigestStatus;
+
+/// The former name of [`EventBatch`].
+#[deprecated(note = "renamed to `EventBatch`")]
+pub type Fed = EventBatch;
 
 /// The load is high above one entry in this time, which is 10,000 a second. So waits under high load
 /// cannot slow a member down below that rate.
