@@ -169,7 +169,8 @@ fn format(items: &Items) -> String {
 }
 
 fn parse(text: &str) -> Items {
-    let (mut items, mut path) = (Items::new(), "");
+    let mut items = Items::new();
+    let mut path = "";
     for line in text.lines().filter(|line| !line.starts_with('#') && !line.trim().is_empty()) {
         let Some(fact) = line.strip_prefix("  ") else {
             path = line;

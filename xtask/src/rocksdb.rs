@@ -77,7 +77,8 @@ pub(crate) fn ensure(
         return Ok(());
     }
     let sources = Sources::find(root)?;
-    let (cache, key) = (cache()?, sources.key()?);
+    let cache = cache()?;
+    let key = sources.key()?;
     let folder = FOLDER.get_or_init(|| cache.join("rocksdb").join(key));
     if !folder.is_dir() {
         std::thread::scope(|scope| {
@@ -222,12 +223,14 @@ fn compile_units(
     work: &Path,
     units: VecDeque<PathBuf>,
 ) -> anyhow::Result<Vec<PathBuf>> {
-    let (all, began) = (units.len(), Instant::now());
+    let all = units.len();
+    let began = Instant::now();
     eprintln!(
         "compiling RocksDB {}, once for this machine: {all} parts, some minutes in all",
         sources.version
     );
-    let (units, done) = (Mutex::new(units), AtomicUsize::new(0));
+    let units = Mutex::new(units);
+    let done = AtomicUsize::new(0);
     let next = || units.lock().expect("no thread panics while it holds the lock").pop_front();
     let one = |unit: &Path| -> anyhow::Result<PathBuf> {
         let name = unit.file_stem().unwrap_or_default().to_string_lossy().into_owned();

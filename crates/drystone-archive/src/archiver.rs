@@ -100,7 +100,8 @@ impl Config {
     /// Keeps everything, with an image a day and the seed 0.
     #[must_use]
     pub fn new(cluster: ClusterId, interval: Duration) -> Self {
-        let (base_interval, retention) = (Duration::from_secs(24 * 3600), Duration::ZERO);
+        let base_interval = Duration::from_secs(24 * 3600);
+        let retention = Duration::ZERO;
         Self { cluster, interval, base_interval, retention, settings: Settings::default(), seed: 0 }
     }
 }
@@ -135,7 +136,8 @@ pub async fn archive<S: Source>(
     mut flushes: mpsc::Receiver<oneshot::Sender<()>>,
 ) {
     let mut archiver = Archiver::new(archive, source.clone(), config);
-    let (mut jobs, mut flush) = (Jobs::new(), None);
+    let mut jobs = Jobs::new();
+    let mut flush = None;
     let mut due = Instant::now() + config.interval;
     loop {
         let occasion = tokio::select! {
@@ -178,8 +180,10 @@ pub async fn archive<S: Source>(
 
 /// Runs one round, while the jobs go on and the lag grows.
 async fn drive<S: Source>(archiver: &mut Archiver<S>, occasion: Occasion, jobs: &mut Jobs) {
-    let (source, mut report) = (archiver.source.clone(), archiver.report());
-    let (restorable_ms, mut finished) = (archiver.restorable_ms, Vec::new());
+    let source = archiver.source.clone();
+    let mut report = archiver.report();
+    let restorable_ms = archiver.restorable_ms;
+    let mut finished = Vec::new();
     {
         let mut round = std::pin::pin!(archiver.round(occasion));
         let mut pause = std::pin::pin!(sleep(REPORT_PAUSE));

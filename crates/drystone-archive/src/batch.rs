@@ -83,15 +83,16 @@ impl Header {
     fn numbers(self) -> [u64; HEADER_NUMBERS] {
         let Self { link: Link { history, chain }, idle, has_exact_times, state } = self;
         let [until, since, jumped] = idle.numbers();
-        let (before, after) =
-            (state.revision_before.cast_unsigned(), state.revision.cast_unsigned());
+        let before = state.revision_before.cast_unsigned();
+        let after = state.revision.cast_unsigned();
         let exact = has_exact_times.into();
         [history.0, chain.0, before, after, state.digest, exact, until, since, jumped]
     }
 
     fn from_numbers(numbers: [u64; HEADER_NUMBERS]) -> Self {
         let [history, chain, before, after, digest, exact, idle @ ..] = numbers;
-        let (revision_before, revision) = (before.cast_signed(), after.cast_signed());
+        let revision_before = before.cast_signed();
+        let revision = after.cast_signed();
         Self {
             link: Link { history: HistoryId(history), chain: Chain(chain) },
             idle: Idle::from_numbers(idle),
@@ -181,7 +182,8 @@ impl Batch {
         if bytes[SUM_AT..HEAD_BYTES] != sum_of(bytes).to_le_bytes() {
             return Err(Invalid("its checksum is wrong"));
         }
-        let (first, count) = (number(bytes, 24), number(bytes, 32));
+        let first = number(bytes, 24);
+        let count = number(bytes, 32);
         if first.checked_add(count).is_none() {
             return Err(Invalid("its indexes are too large"));
         }

@@ -138,7 +138,8 @@ pub(crate) fn numbered(
     now_ms: u64,
 ) -> Result<Choice<'_>, Error> {
     let has = |listing: &&Listing| {
-        let (mut bases, last) = (listing.timeline.bases.iter(), listing.last());
+        let mut bases = listing.timeline.bases.iter();
+        let last = listing.last();
         bases.any(|Object { name, .. }| match target {
             Target::Revision(revision) => (name.revision..=last.revision).contains(&revision),
             Target::Index(index) => (name.index..=last.index).contains(&index),

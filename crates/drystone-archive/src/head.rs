@@ -45,8 +45,10 @@ impl Head {
         if index == u64::MAX {
             return Err(Invalid("its index is too large"));
         }
-        let (history, index) = (HistoryId(history), LogIndex(index));
-        let (revision, idle) = (revision.cast_signed(), Idle::from_numbers(idle));
+        let history = HistoryId(history);
+        let index = LogIndex(index);
+        let revision = revision.cast_signed();
+        let idle = Idle::from_numbers(idle);
         let period = record::decode(PERIOD_MAGIC, &bytes[record::bytes(8)..]);
         let [period_ms] = period.unwrap_or([PERIOD_MS_DEFAULT]);
         Ok(Self { history, key, index, revision, time_ms, idle, period_ms })

@@ -148,7 +148,8 @@ impl<F: FnMut(&ImageHeader, &[u8]) -> Result<(), Error>> Unpacker<F> {
             return Err(self.damaged("it is not the image that its name says"));
         }
         let link = Link { history: HistoryId(history), chain: Chain(chain) };
-        let (header, decoder) = (ImageHeader { snapshot_bytes, link }, GzDecoder::new(Vec::new()));
+        let header = ImageHeader { snapshot_bytes, link };
+        let decoder = GzDecoder::new(Vec::new());
         self.state =
             State::Compressed { header, decoder: Box::new(decoder), bytes_left: snapshot_bytes };
         self.push(&first[HEADER_BYTES..])

@@ -52,7 +52,8 @@ impl Archive {
         listings: &'a [Listing],
         (time_ms, now_ms): (u64, u64),
     ) -> Result<Choice<'a>, Error> {
-        let (mut found, mut unread) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut unread = None;
         // The earliest time of all that was written later.
         let mut limit_ms = now_ms.saturating_add(SKEW_MS);
         for listing in listings.iter().rev() {

@@ -42,7 +42,9 @@ impl fmt::Display for BaseName {
 impl fmt::Display for LogName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { first, last, time_ms, revision, term } = self;
-        let (first, last, term) = (first.0, last.0, term.0);
+        let first = first.0;
+        let last = last.0;
+        let term = term.0;
         write!(f, "{first:016x}-{last:016x}-{time_ms:016x}-{revision:016x}-{term:016x}")
     }
 }
@@ -63,7 +65,8 @@ impl LogName {
     pub fn parse(name: &str) -> Option<Self> {
         let [first, last, time_ms, revision, term] = numbers(name)?;
         let revision = i64::try_from(revision).ok()?;
-        let (first, last) = (LogIndex(first), LogIndex(last));
+        let first = LogIndex(first);
+        let last = LogIndex(last);
         let is_valid = first.0 > 0 && first <= last && last.0 < u64::MAX;
         is_valid.then_some(Self { first, last, time_ms, revision, term: Term(term) })
     }

@@ -136,7 +136,8 @@ impl Replay {
         }
         let mut waiting: Vec<Entry> = Vec::new();
         let mut waiting_bytes = 0;
-        let (applied_before, mark_before) = (self.machine.applied().index, self.mark());
+        let applied_before = self.machine.applied().index;
+        let mark_before = self.mark();
         let mut link = batch.header.map(|header| header.link);
         let is_linked = link.is_some_and(|link| link.chain != Chain::UNKNOWN);
         for applied in batch.entries() {

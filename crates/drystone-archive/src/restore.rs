@@ -96,7 +96,8 @@ impl Archive {
         let largest = logs.iter().map(|log| log.bytes).max().unwrap_or_default();
         let ahead = (AHEAD_BYTES_MAX / largest.max(1)).clamp(2, AHEAD_MAX);
         let fetch = move |log: &&Object<LogName>| {
-            let (archive, name) = (self.clone(), log.name);
+            let archive = self.clone();
+            let name = log.name;
             let fetched = tokio::spawn(async move { archive.log(cluster, timeline, name).await });
             async { fetched.await.unwrap_or(Err(Error::Cancelled)) }
         };

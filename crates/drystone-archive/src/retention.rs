@@ -24,7 +24,8 @@ pub fn expired(timelines: &[Timeline], since_ms: u64) -> Vec<Expired> {
         let bases = timeline.bases.iter().filter(|base| base.name.time_ms <= since_ms);
         bases.map(|base| base.name.index).max()
     };
-    let (mut bases, mut logs) = (Vec::new(), Vec::new());
+    let mut bases = Vec::new();
+    let mut logs = Vec::new();
     for timeline in timelines {
         let id = timeline.id;
         let is_replaced = timelines.iter().any(|other| other.id > id && oldest(other).is_some());

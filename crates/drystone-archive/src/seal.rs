@@ -176,7 +176,8 @@ pub(crate) struct Opener {
 
 impl Opener {
     pub(crate) fn new(key: &Key, name: &str) -> Self {
-        let (master, name) = (key.clone(), name.to_owned());
+        let master = key.clone();
+        let name = name.to_owned();
         Self { master, keys: Vec::new(), name, chunk: 0, waiting: Vec::new() }
     }
 
@@ -230,7 +231,8 @@ impl Opener {
 
     fn open(&mut self, mut chunk: Vec<u8>, is_last: bool) -> Result<Vec<u8>, Error> {
         let open = |key: &LessSafeKey, chunk: &mut [u8]| {
-            let (nonce, aad) = (nonce(self.chunk, is_last), Aad::from(self.name.as_bytes()));
+            let nonce = nonce(self.chunk, is_last);
+            let aad = Aad::from(self.name.as_bytes());
             Some(key.open_in_place(nonce, aad, chunk).ok()?.len())
         };
         if self.keys.len() > 1 {

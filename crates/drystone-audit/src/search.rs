@@ -47,7 +47,8 @@ fn first_line_from(
     id: TrailId,
     revision: i64,
 ) -> io::Result<Option<Line>> {
-    let (mut start, mut found) = (0, None);
+    let mut start = 0;
+    let mut found = None;
     while start < end {
         let middle = line_start(file, start.midpoint(end))?;
         let (line, bytes) = line_at(file, middle, id)?;

@@ -29,7 +29,8 @@ impl Position {
     /// The position of a trail that ends with this line.
     #[must_use]
     pub fn after(line: &Line) -> Self {
-        let (index, revision) = (line.index, line.newest_revision());
+        let index = line.index;
+        let revision = line.newest_revision();
         if line.more {
             Self {
                 index: LogIndex(index.saturating_sub(1)),
@@ -86,7 +87,8 @@ impl Trail {
 
     /// The next entry follows this state. False if a line about that was lost.
     pub fn resume(&mut self, index: LogIndex, revision: i64, sink: &mut impl Sink) -> bool {
-        let (from, to) = (self.position, Position { index, parts: 0, revision });
+        let from = self.position;
+        let to = Position { index, parts: 0, revision };
         if index <= from.index {
             return true;
         }
@@ -113,7 +115,8 @@ impl Trail {
 
     /// Adds the lines of an entry. If the sink refuses one, the entry becomes part of a gap.
     pub fn record(&mut self, applied: &AppliedEntry<'_>, sink: &mut impl Sink) {
-        let (index, revision) = (applied.entry.index, applied.revision());
+        let index = applied.entry.index;
+        let revision = applied.revision();
         if index <= self.position.index && !mutant!("audit.replayed_entry_recorded_again") {
             mark!("audit.replayed_entry_skipped");
             return;
@@ -131,7 +134,8 @@ impl Trail {
         let Some(operation) = Operation::of(applied, &author) else { return true };
         self.begin_line(applied, &author, &operation, sink);
         let head_bytes = self.line.len();
-        let (mut part, mut is_whole) = (0, true);
+        let mut part = 0;
+        let mut is_whole = true;
         applied.for_each_key(&mut |key, kind| {
             if self.put.len() + self.deleted.len() >= LINE_KEY_BYTES_MAX {
                 part += 1;

@@ -75,7 +75,8 @@ fn partition(list: &mut [Permission], is_low: impl Fn(&[u8]) -> bool) -> (usize,
 
 /// Swaps the three middle elements with those that a xorshift generator picks.
 fn scatter(list: &mut [Permission]) {
-    let (length, mut state) = (list.len(), list.len() as u64);
+    let length = list.len();
+    let mut state = list.len() as u64;
     for at in (length / 4 * 2 - 1..).take(3) {
         state ^= state << 13;
         state ^= state >> 7;

@@ -235,7 +235,8 @@ impl Role {
             let chosen = permissions.iter().filter(|permission| of(permission.kind));
             Spans::union(chosen.map(Permission::range))
         };
-        let (readable, writable) = (union(PermissionKind::reads), union(PermissionKind::writes));
+        let readable = union(PermissionKind::reads);
+        let writable = union(PermissionKind::writes);
         Self { permissions, readable, writable }
     }
 

@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn several_sets_cover_together() {
-        let (one, two) = (spans(&[("a", "f"), ("k", "m")]), spans(&[("e", "k"), ("m", "\0")]));
+        let one = spans(&[("a", "f"), ("k", "m")]);
+        let two = spans(&[("e", "k"), ("m", "\0")]);
         let covered =
             |key, end| cover(|| [&one, &two].into_iter(), &KeyRange::from_fields(key, end));
         assert!(covered("a", "z") && covered("b", "\0") && covered("q", ""));

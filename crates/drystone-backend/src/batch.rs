@@ -48,7 +48,8 @@ impl Batch {
 
     /// Adds a put.
     pub fn put(&mut self, table: Table, key: impl Into<Bytes>, value: impl Into<Bytes>) {
-        let (key, value) = (key.into(), value.into());
+        let key = key.into();
+        let value = value.into();
         self.bytes += key.len() + value.len();
         self.changes.push(Change::Put { table, key, value });
     }

@@ -344,7 +344,8 @@ impl Backend for MemBackend {
 
     /// Looks at two of every three records only, so that tests meet the gaps that a purge may leave.
     fn purge(&self, garbage: Garbage) -> Result<(), BackendError> {
-        let (mut batch, mut seen) = (Batch::new(), 0);
+        let mut batch = Batch::new();
+        let mut seen = 0;
         self.scan(Table::Key, garbage.bounds(), &mut |key, _| {
             if seen % 3 != 0 && garbage.contains(key) {
                 batch.delete(Table::Key, Bytes::copy_from_slice(key));

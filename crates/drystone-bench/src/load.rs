@@ -168,7 +168,9 @@ pub(crate) async fn drive<M, F>(
 {
     let mut tasks = tokio::task::JoinSet::new();
     for worker in 0..workers {
-        let (budget, recorder, make) = (budget.clone(), recorder.clone(), make.clone());
+        let budget = budget.clone();
+        let recorder = recorder.clone();
+        let make = make.clone();
         tasks.spawn(async move {
             while let Some(turn) = budget.turn().await {
                 match make(worker, turn).await {

@@ -136,7 +136,8 @@ impl Report {
 impl Load {
     pub(crate) fn new(recorder: &Recorder, took: Duration) -> Load {
         let done = recorder.done.load(Ordering::Relaxed);
-        let (seconds, histogram) = (took.as_secs_f64(), recorder.histogram());
+        let seconds = took.as_secs_f64();
+        let histogram = recorder.histogram();
         Load {
             done,
             errors: recorder.failed(),

@@ -18,7 +18,8 @@ pub(crate) trait Scan: Default + Send + Sync + 'static {
 
 /// The length of the whole fields at the start of a part of a message.
 pub(crate) fn whole_fields_len(part: &[u8]) -> usize {
-    let (mut rest, mut len) = (part, 0);
+    let mut rest = part;
+    let mut len = 0;
     while field::take(&mut rest).is_ok() {
         len = part.len() - rest.len();
     }

@@ -54,7 +54,8 @@ impl<'a, R: ReadAt, V: FnMut(Range<u64>) -> Result<(), Error>> Cursor<'a, R, V> 
         let Some(Step { page, index: next }) = self.path.last_mut() else { return Ok(None) };
         let index = *next;
         *next += 1;
-        let (key, item) = (page.key(index), page.item(index));
+        let key = page.key(index);
+        let item = page.item(index);
         Ok(Some(Found { page: page.ids().start, index, key, item }))
     }
 
@@ -124,7 +125,8 @@ impl<'a, R: ReadAt, V: FnMut(Range<u64>) -> Result<(), Error>> Cursor<'a, R, V> 
         let from = self.path.last().map(|step| step.page.key(step.index));
         let to = self.path.iter().rev().find(|step| step.index + 1 < step.page.len());
         let to = to.map(|step| step.page.key(step.index + 1));
-        let (first, last) = (child.key(0), child.key(child.len() - 1));
+        let first = child.key(0);
+        let last = child.key(child.len() - 1);
         if from.is_some_and(|from| first < from) || to.is_some_and(|to| last >= to) {
             return Err(Flaw::Range.of(id));
         }

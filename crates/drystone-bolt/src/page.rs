@@ -106,7 +106,8 @@ impl Page {
 
     /// The number of elements whose keys satisfy `before`, which must be the first ones.
     pub(crate) fn partition(&self, before: impl Fn(&[u8]) -> bool) -> usize {
-        let (mut low, mut high) = (0, self.len());
+        let mut low = 0;
+        let mut high = self.len();
         while low < high {
             let middle = low.midpoint(high);
             if before(self.key(middle)) { low = middle + 1 } else { high = middle }

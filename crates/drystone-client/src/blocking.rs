@@ -36,7 +36,8 @@ impl BlockingClient {
     /// Starts the thread.
     pub fn new(client: Client) -> io::Result<BlockingClient> {
         let own = Builder::new_current_thread().enable_all().build()?;
-        let (runtime, upgrade) = (own.handle().clone(), client.weak());
+        let runtime = own.handle().clone();
+        let upgrade = client.weak();
         let until_unused = async move {
             while upgrade().is_some() {
                 tokio::time::sleep(USE_CHECK_INTERVAL).await;

@@ -34,7 +34,8 @@ impl Client {
     /// Begins to download the answering member's store, as the file that `etcdutl snapshot restore` takes.
     /// [`Client::member`] chooses the member. The timeout limits only the wait for a connection.
     pub async fn snapshot(&self) -> Result<SnapshotStream, Error> {
-        let (begun, mut backoff) = (Instant::now(), Backoff::new(self.config()));
+        let begun = Instant::now();
+        let mut backoff = Backoff::new(self.config());
         while let Err(error) = self.transport().connect().await {
             let is_late =
                 self.timeout.is_some_and(|it| begun.elapsed() + backoff.pause_after(&error) >= it);
@@ -48,7 +49,8 @@ impl Client {
             let mut response = service.snapshot(request).await?;
             // A refusal of the token may come after the headers.
             let first = response.get_mut().message().await?;
-            let (_slot, checksum) = (response.extensions().get().cloned(), Checksum::default());
+            let _slot = response.extensions().get().cloned();
+            let checksum = Checksum::default();
             Ok(response.map(|rest| SnapshotStream { first, rest, bytes: 0, checksum, _slot }))
         };
         self.with_timeout(None).write_with("snapshot", SnapshotRequest {}, attempt).await
@@ -112,7 +114,8 @@ impl Checksum {
             return Ok(());
         }
         let hex = |bytes: &[u8]| bytes.iter().map(|b| format!("{b:02x}")).collect::<String>();
-        let (expected, actual) = (hex(&self.tail), hex(&actual));
+        let expected = hex(&self.tail);
+        let actual = hex(&actual);
         Err(invalid(format!("the snapshot is damaged: expected sha256 {expected}, got {actual}")))
     }
 }

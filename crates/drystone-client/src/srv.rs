@@ -113,7 +113,8 @@ pub async fn discover_endpoints(
     let secure = lookup_srv(&named("etcd-client-ssl"), domain, resolver).await;
     let clear = lookup_srv(&named("etcd-client"), domain, resolver).await;
     if let (Err(secure), Err(clear)) = (&secure, &clear) {
-        let (secure, clear) = (Box::new(secure.clone()), Box::new(clear.clone()));
+        let secure = Box::new(secure.clone());
+        let clear = Box::new(clear.clone());
         return Err(SrvError::Neither { secure, clear });
     }
     let urls = |scheme: &'static str, targets: Result<Vec<SrvTarget>, SrvError>| {

@@ -123,7 +123,8 @@ impl Transport {
     /// may go to a server that hangs, and wait for their deadline.
     pub async fn skip_silent_endpoints(&self) {
         let nodes = self.shared.nodes.read().clone();
-        let (mut attempts, mut begun) = (FuturesUnordered::new(), 0);
+        let mut attempts = FuturesUnordered::new();
+        let mut begun = 0;
         let first = loop {
             if let Some(node) = nodes.get(begun) {
                 attempts.push(async move { node.responds().await.then_some(begun) });

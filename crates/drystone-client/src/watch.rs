@@ -216,8 +216,8 @@ impl Watch {
         let create = RequestUnion::CreateRequest(create);
         // The queue is new and empty, so this cannot fail because it is full.
         let _ = requests.try_send(pb::WatchRequest { request_union: Some(create) });
-        let (transport, queue) =
-            (self.client.transport().for_streams(), ReceiverStream::new(queue));
+        let transport = self.client.transport().for_streams();
+        let queue = ReceiverStream::new(queue);
         match Stream::open(&self.client, transport, queue, self.options.require_leader).await {
             Ok(stream) => {
                 self.source = Some(Source::Own(requests, Box::new(stream)));
@@ -229,7 +229,8 @@ impl Watch {
 
     /// Ends the watch if the cluster has gone back. It would be silent until the same revision comes again.
     async fn check_position(&mut self) -> Result<(), Error> {
-        let (key, revision) = (self.request.key.clone(), self.next_revision - 1);
+        let key = self.request.key.clone();
+        let revision = self.next_revision - 1;
         let read = pb::RangeRequest { key, revision, count_only: true, ..Default::default() };
         let found = self.client.range(read).await;
         self.is_ahead = false;

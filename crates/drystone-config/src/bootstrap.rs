@@ -80,7 +80,8 @@ pub(super) fn bootstrap(
 ) -> Result<(Bootstrap, Members), UsageError> {
     let text = |name: &str| values.text(name).to_owned();
     if !values.text("discovery-srv").is_empty() {
-        let (domain, service) = (text("discovery-srv"), text("discovery-srv-name"));
+        let domain = text("discovery-srv");
+        let service = text("discovery-srv-name");
         let srv = SrvConfig { domain, service, resolver: Resolver::System };
         return Ok((Bootstrap::Srv(srv), Vec::new()));
     }

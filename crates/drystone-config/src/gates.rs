@@ -91,7 +91,8 @@ impl Gates {
         for item in text.split(',').map(str::trim).filter(|item| !item.is_empty()) {
             let (name, value) =
                 item.split_once('=').ok_or_else(|| format!("missing bool value for {item}"))?;
-            let (name, value) = (name.trim(), value.trim());
+            let name = name.trim();
+            let value = value.trim();
             let open = super::numbers::parse_bool(value).ok_or_else(|| {
                 format!(
                     "invalid value of {name}={value}, err: strconv.ParseBool: parsing {value:?}: \

@@ -44,7 +44,8 @@ impl Listeners {
             .then(|| tls(&Settings { check_remote_address: true, ..config.tls.client.clone() }));
         let peer = any_secure(&config.listen_peer_urls)
             .then(|| Acceptor::new(&config.tls.peer).context("TLS for members"));
-        let (client, probes) = (client.transpose()?, probes.transpose()?);
+        let client = client.transpose()?;
+        let probes = probes.transpose()?;
         Ok(Self { client, probes, peer: peer.transpose()? })
     }
 

@@ -137,7 +137,8 @@ pub(super) fn rotation(values: &Values) -> Result<Option<LogRotation>, UsageErro
         0 => MEGABYTES_DEFAULT,
         megabytes => megabytes,
     };
-    let (days_max, backups_max) = (number("maxage")?, number("maxbackups")?);
+    let days_max = number("maxage")?;
+    let backups_max = number("maxbackups")?;
     flag(&given, "localtime").map_err(UsageError::config)?;
     let compress = flag(&given, "compress").map_err(UsageError::config)?;
     Ok(Some(LogRotation { megabytes_max, days_max, backups_max, compress }))

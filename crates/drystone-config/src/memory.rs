@@ -85,7 +85,8 @@ mod tests {
             Some(8)
         );
         assert_eq!(limit("0::/a", &[("a/memory.max", "max"), ("b/memory.max", "1")]), None);
-        let (old, file) = ("5:cpu:/\n4:memory:/docker/a\n0::/", "memory/memory.limit_in_bytes");
+        let old = "5:cpu:/\n4:memory:/docker/a\n0::/";
+        let file = "memory/memory.limit_in_bytes";
         assert_eq!(limit(old, &[(file, "6")]), Some(6));
         assert_eq!(limit(old, &[(file, "9223372036854771712")]), None);
     }

@@ -84,7 +84,9 @@ impl Search {
 
 impl Listing {
     pub(crate) async fn of_folder(view: &View, prefix: &[u8], start: Bytes) -> Result<Self> {
-        let (mut entries, mut next, began) = (Vec::new(), Some(start), Instant::now());
+        let mut entries = Vec::new();
+        let mut next = Some(start);
+        let began = Instant::now();
         // A slash at the very beginning is part of the first name.
         let folder = |key: &Bytes| {
             Some(key.slice(..=(prefix.len().max(1)..key.len()).find(|at| key[*at] == b'/')?))
@@ -124,8 +126,10 @@ impl Listing {
         start: Bytes,
         search: &Search,
     ) -> Result<Self> {
-        let (mut entries, mut next, mut limit, began) =
-            (Vec::new(), Some(start), ENTRIES_MAX, Instant::now());
+        let mut entries = Vec::new();
+        let mut next = Some(start);
+        let mut limit = ENTRIES_MAX;
+        let began = Instant::now();
         while let Some(start) = next.take_if(|_| began.elapsed() < READ_MAX) {
             let page = view
                 .page(KeyRange { start, ..KeyRange::prefix(prefix) }, limit, !search.is_in_values)

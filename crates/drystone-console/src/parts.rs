@@ -140,7 +140,8 @@ pub(crate) fn time(time_ms: u64) -> Markup {
 
 /// Such as `5 min ago`, with the time as its tooltip. Nothing if the time is 0.
 pub(crate) fn age(time_ms: u64) -> Markup {
-    let (text, seconds) = (format_time(time_ms), now_ms().saturating_sub(time_ms) / 1_000);
+    let text = format_time(time_ms);
+    let seconds = now_ms().saturating_sub(time_ms) / 1_000;
     html! { @if time_ms > 0 { time datetime=(text) title=(text) data-seconds=(seconds) { (format_age(time_ms)) } } }
 }
 

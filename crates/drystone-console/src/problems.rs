@@ -118,7 +118,8 @@ pub(crate) fn of_cluster(health: &Health, sync_ms: &BTreeMap<u64, f64>) -> Vec<P
 }
 
 fn of_quorum(health: &Health) -> Option<Problem> {
-    let (voters, quorum) = (health.voters().count(), health.quorum());
+    let voters = health.voters().count();
+    let quorum = health.quorum();
     if health.leader().is_none() && health.statuses().next().is_some() {
         let advice = format!(
             "Nothing can be written until {quorum} of its {voters} voters run and reach each other. Start the missing ones."

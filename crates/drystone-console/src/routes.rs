@@ -109,8 +109,8 @@ async fn respond(
     {
         return Ok(Redirect::to(&console.guard.url()).into_response());
     }
-    let (session, is_post) =
-        (console.sessions.find(request.headers()), request.method() == Method::POST);
+    let session = console.sessions.find(request.headers());
+    let is_post = request.method() == Method::POST;
     if let (Some(session), "progress") = (&session, &*page) {
         return Ok(session.inspector.progress().text().into_response());
     }

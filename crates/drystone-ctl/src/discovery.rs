@@ -59,7 +59,8 @@ mod tests {
         ])
         .await
         .unwrap();
-        let (a, b) = ("http://a.example.test:1".to_owned(), "https://b.example.test:2".to_owned());
+        let a = "http://a.example.test:1".to_owned();
+        let b = "https://b.example.test:2".to_owned();
         let mut discovery = Discovery {
             domain: "example.test".to_owned(),
             suffix: String::new(),

@@ -115,8 +115,8 @@ async fn dispatch(
             Err(message) => Err(bad_usage(program, &resolved, message)),
         },
         Some(action) => {
-            let (connections, stderr) =
-                (Connections::default(), SharedWriter::share(&mut io.stderr));
+            let connections = Connections::default();
+            let stderr = SharedWriter::share(&mut io.stderr);
             let mut context =
                 Context { io, flags, shows_progress, connections: connections.clone() };
             // Boxed, so that the futures of the callers stay small.

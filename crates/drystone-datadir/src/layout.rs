@@ -429,7 +429,8 @@ mod tests {
         }
         assert!(layout.open_to_others().is_empty());
 
-        let (open, log) = (folder.path().join("open"), folder.path().join("log"));
+        let open = folder.path().join("open");
+        let log = folder.path().join("log");
         for folder in [&open, &log] {
             fs::create_dir(folder).unwrap();
         }

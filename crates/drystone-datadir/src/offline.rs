@@ -193,7 +193,8 @@ fn copy_and_open(from: &Path, to: &Path) -> anyhow::Result<Arc<dyn Backend>> {
             if !entry.file_type()?.is_file() {
                 continue;
             }
-            let (path, name) = (entry.path(), entry.file_name());
+            let path = entry.path();
+            let name = entry.file_name();
             // Files with data never change; the others may when the copy is opened.
             let is_data = path.extension().is_some_and(|extension| extension == "sst");
             if !(is_data && fs::hard_link(&path, to.join(&name)).is_ok()) {

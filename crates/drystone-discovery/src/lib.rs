@@ -55,7 +55,8 @@ pub async fn find_members(config: &mut Config) -> anyhow::Result<()> {
 
 /// The URLs that this member has in the cluster must be those that it advertises.
 async fn check_advertised(config: &Config) -> anyhow::Result<()> {
-    let (listed, advertised) = (own_urls(config)?, &config.initial_advertise_peer_urls);
+    let listed = own_urls(config)?;
+    let advertised = &config.initial_advertise_peer_urls;
     if same_text(advertised, listed) {
         return Ok(());
     }

@@ -84,7 +84,8 @@ fn client(registry: &RegistryConfig) -> Result<Client, RegistryError> {
     config.response_bytes_max = RESPONSE_BYTES_MAX;
     config.tls.clone_from(&registry.tls);
     if !registry.user.is_empty() {
-        let (user, password) = (registry.user.clone(), registry.password.clone());
+        let user = registry.user.clone();
+        let password = registry.password.clone();
         config.credentials = Credentials::Password { user, password };
     }
     Client::new(config).map_err(RegistryError::Client)

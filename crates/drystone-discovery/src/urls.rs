@@ -91,19 +91,22 @@ mod tests {
 
     #[tokio::test]
     async fn texts_are_enough_and_their_order_does_not_matter() {
-        let (a, b) = (list(&["http://x:1", "http://y:2"]), list(&["http://y:2", "http://x:1"]));
+        let a = list(&["http://x:1", "http://y:2"]);
+        let b = list(&["http://y:2", "http://x:1"]);
         assert_eq!(same_urls(&a, &b).await, Ok(()));
     }
 
     #[tokio::test]
     async fn one_address_may_be_written_in_several_ways() {
-        let (a, b) = (list(&["http://[::1]:1"]), list(&["http://[0:0:0:0:0:0:0:1]:1"]));
+        let a = list(&["http://[::1]:1"]);
+        let b = list(&["http://[0:0:0:0:0:0:0:1]:1"]);
         assert_eq!(same_urls(&a, &b).await, Ok(()));
     }
 
     #[tokio::test]
     async fn what_differs_is_named_as_etcd_names_it() {
-        let (a, b) = (list(&["http://127.0.0.1:1"]), list(&["http://127.0.0.1:2"]));
+        let a = list(&["http://127.0.0.1:1"]);
+        let b = list(&["http://127.0.0.1:2"]);
         let text = same_urls(&a, &b).await.unwrap_err();
         assert_eq!(text, r#"resolved urls: "http://127.0.0.1:1" != "http://127.0.0.1:2""#);
         let text = same_urls(&a, &[]).await.unwrap_err();

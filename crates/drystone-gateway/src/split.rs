@@ -68,7 +68,8 @@ pub(crate) struct Split<B> {
 
 impl<B> Split<B> {
     fn new(body: B) -> Self {
-        let (held, part) = (BytesMut::new(), BytesMut::new());
+        let held = BytesMut::new();
+        let part = BytesMut::new();
         Self { body: Box::pin(body), held, at: At::Head, part, field: 0 }
     }
 

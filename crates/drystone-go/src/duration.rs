@@ -98,7 +98,8 @@ pub fn format_nanoseconds(nanoseconds: i64) -> String {
         1_000_000..=999_999_999 => ("ms", 1_000_000),
         _ => ("s", 1_000_000_000),
     };
-    let (hours, minutes) = (total / 3_600_000_000_000, total / 60_000_000_000 % 60);
+    let hours = total / 3_600_000_000_000;
+    let minutes = total / 60_000_000_000 % 60;
     let small = if unit == "s" { total % 60_000_000_000 } else { total };
     let mut number = (small / scale).to_string();
     let fraction = format!("{:0width$}", small % scale, width = scale.ilog10() as usize);

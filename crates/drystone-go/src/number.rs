@@ -88,7 +88,8 @@ pub fn format_bytes(bytes: u64) -> String {
     let exponent = bytes.ilog(1000);
     #[expect(clippy::cast_precision_loss, reason = "two digits are shown")]
     let scaled = bytes as f64 / 1000_f64.powi(exponent.cast_signed());
-    let (value, unit) = ((scaled * 10.0 + 0.5).floor() / 10.0, UNITS[exponent as usize]);
+    let value = (scaled * 10.0 + 0.5).floor() / 10.0;
+    let unit = UNITS[exponent as usize];
     if value < 10.0 { format!("{value:.1} {unit}") } else { format!("{value:.0} {unit}") }
 }
 

@@ -182,7 +182,8 @@ mod tests {
     proptest! {
         #[test]
         fn what_is_printed_is_read_back(number: i64, shift in 0..63_u32) {
-            let (signed, unsigned) = (number >> shift, (number >> shift).unsigned_abs());
+            let signed = number >> shift;
+            let unsigned = (number >> shift).unsigned_abs();
             prop_assume!(signed != i64::MIN);
             prop_assert_eq!(nanoseconds(&format_nanoseconds(signed)), Ok(signed));
             let span = Duration::from_secs(unsigned >> 30);

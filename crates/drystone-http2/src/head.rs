@@ -27,7 +27,10 @@ pub struct Head {
 impl Head {
     /// `None` if the request is malformed.
     fn parse<'a>(fields: impl Iterator<Item = (&'a [u8], &'a [u8])>, bytes: usize) -> Option<Self> {
-        let (mut method, mut scheme, mut authority, mut path) = (None, None, None, None);
+        let mut method = None;
+        let mut scheme = None;
+        let mut authority = None;
+        let mut path = None;
         let mut headers = HeaderMap::new();
         for (name, value) in fields {
             let pseudo_header = match name {
@@ -46,7 +49,8 @@ impl Head {
             }
         }
         let method = Method::from_bytes(method?).ok().filter(|method| method != Method::CONNECT)?;
-        let (scheme, path) = (scheme?.try_into().ok()?, path?);
+        let scheme = scheme?.try_into().ok()?;
+        let path = path?;
         if !(path.starts_with(b"/") || (path == b"*" && method == Method::OPTIONS)) {
             return None;
         }

@@ -94,7 +94,9 @@ impl Backup {
 }
 
 pub(crate) async fn open_snapshot(path: &Path, progress: &Progress) -> Result<StoreFile> {
-    let (name, path, progress) = (path.display().to_string(), path.to_owned(), progress.clone());
+    let name = path.display().to_string();
+    let path = path.to_owned();
+    let progress = progress.clone();
     // Opening a pipe would wait for ever.
     if path.metadata().is_ok_and(|found| !found.is_file()) {
         return Err(unreadable(&name, "it is not a regular file; give a file of `snapshot save`"));

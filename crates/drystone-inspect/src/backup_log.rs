@@ -95,7 +95,8 @@ impl Inspector {
         let mut child = command.spawn().map_err(|error| does_not_start(NAME, &error))?;
         let mut changes = BufReader::new(child.stdout.take().expect("it is a pipe"));
         self.progress().set("restoring the backup into a temporary directory", 0);
-        let (mut span, mut count) = (LogSpan::default(), 0);
+        let mut span = LogSpan::default();
+        let mut count = 0;
         while let Some(change) = next_change(&mut changes).await? {
             let revision = change.author.revision;
             if change.key.is_empty() {

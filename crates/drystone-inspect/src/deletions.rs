@@ -46,7 +46,8 @@ impl Deletions {
         let cluster = inspector.cluster()?;
         let members = MemberAuthors::of(inspector).await;
         let since = members.times.revision_at(since_ms).map_or(0, |(revision, _)| revision);
-        let (mut groups, mut known_until) = (Groups::default(), since);
+        let mut groups = Groups::default();
+        let mut known_until = since;
         let mut unknown_until = 0;
         if with_backup {
             let read =

@@ -89,15 +89,16 @@ impl Diff {
         // Both pages are complete up to the end of the one that was cut first.
         let cut = if after.next.is_some() { &after } else { &before };
         (self.next, self.limit) = (cut.next.clone(), cut.next_limit());
-        let (mut before, mut after) =
-            (before.pairs.into_iter().peekable(), after.pairs.into_iter().peekable());
-        let (mut changes, mut written) = (Vec::new(), 0);
+        let mut before = before.pairs.into_iter().peekable();
+        let mut after = after.pairs.into_iter().peekable();
+        let mut changes = Vec::new();
+        let mut written = 0;
         while let Some(key) =
             before.peek().into_iter().chain(after.peek()).map(|it| &it.key).min().cloned()
             && self.next.as_ref().is_none_or(|next| key < next)
         {
-            let (before, after) =
-                (before.next_if(|it| it.key == key), after.next_if(|it| it.key == key));
+            let before = before.next_if(|it| it.key == key);
+            let after = after.next_if(|it| it.key == key);
             let revision = |pair: &Option<KeyValue>| pair.as_ref().map(|pair| pair.mod_revision);
             written += usize::from(revision(&before) != revision(&after));
             if content(before.as_ref()) != content(after.as_ref()) && self.selection.contains(&key)

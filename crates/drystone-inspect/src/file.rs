@@ -51,7 +51,9 @@ impl StoreFile {
         let compacted =
             compacted.map_err(|error| failed(&error))?.and_then(|it| Revision::from_key(&it));
         let oldest_revision = compacted.map_or(1, |(revision, _)| revision.main.max(1));
-        let (mut index, mut revision, mut added) = (IndexWriter::new()?, oldest_revision, Ok(()));
+        let mut index = IndexWriter::new()?;
+        let mut revision = oldest_revision;
+        let mut added = Ok(());
         let mut add = |key: &[u8], value: &[u8]| {
             let (Some((at, _)), Ok(pair)) = (Revision::from_key(key), KeyValue::decode(value))
             else {

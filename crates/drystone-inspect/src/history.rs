@@ -45,7 +45,8 @@ impl History {
     /// # Errors
     /// If the view cannot be read; so for [`History::change`].
     pub async fn of(view: View, key: Bytes, limit: usize) -> Result<Self> {
-        let (limit, range) = (limit.min(Self::VERSIONS_MAX), KeyRange::key(key.clone()));
+        let limit = limit.min(Self::VERSIONS_MAX);
+        let range = KeyRange::key(key.clone());
         let mut history = Self {
             view,
             key,
@@ -64,8 +65,8 @@ impl History {
             return Ok(history);
         }
         history.view.progress.set("reading the history", 0);
-        let (oldest, newest) =
-            (history.view.oldest_revision(&history.key).await?, history.view.revision);
+        let oldest = history.view.oldest_revision(&history.key).await?;
+        let newest = history.view.revision;
         history.oldest_revision = oldest;
         if let Some(first) = history.view.at(oldest.min(newest)).get(&history.key).await? {
             history.push(first.mod_revision);

@@ -95,7 +95,8 @@ impl Index {
         revision: i64,
         mut visit: impl FnMut(&[u8], Revision) -> Result<bool>,
     ) -> Result<()> {
-        let (mut last_key, mut newest) = (Vec::new(), None);
+        let mut last_key = Vec::new();
+        let mut newest = None;
         self.versions(range, revision, |key, version, length| {
             if key != last_key {
                 if let Some(newest) = newest.take()

@@ -177,7 +177,8 @@ impl Load {
                 groups.entry(name).or_default().add(sample);
             }
         }
-        let (mut groups, total) = (Vec::from_iter(groups), self.total());
+        let mut groups = Vec::from_iter(groups);
+        let total = self.total();
         groups.sort_by(|(_, a), (_, b)| {
             b.share(&total, measure).total_cmp(&a.share(&total, measure))
         });
@@ -190,7 +191,9 @@ impl Load {
         let is_in_scope = |sample: &CallSample| grouping.name_of(sample).as_ref() == Some(name);
         self.samples.retain(is_in_scope);
         self.watch_streams.retain(|(_, WatchStream { address, user, key, .. })| {
-            let (address, user, key) = (address.clone(), user.clone(), key.clone());
+            let address = address.clone();
+            let user = user.clone();
+            let key = key.clone();
             is_in_scope(&CallSample {
                 address,
                 user,

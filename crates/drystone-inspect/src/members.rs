@@ -116,11 +116,13 @@ where
     Q: prost::Message + Clone,
     A: Future<Output = std::result::Result<tonic::Response<R>, tonic::Status>>,
 {
-    let (attempt, request) = (&attempt, &request);
+    let attempt = &attempt;
+    let request = &request;
     let ask = |Member { name, reached, .. }| async move {
         (name, async { reached?.client.read_with("inspect", request.clone(), attempt).await }.await)
     };
-    let (mut answers, mut missing) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut missing = Vec::new();
     for (name, answer) in join_all(members.iter().cloned().map(ask)).await {
         match answer {
             Ok(response) => answers.push((name, response)),

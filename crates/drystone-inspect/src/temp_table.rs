@@ -25,7 +25,8 @@ impl<K: Key, V: Value> TableWriter<K, V> {
             let database = Database::builder()
                 .set_cache_size(CACHE_BYTES)
                 .create_with_backend(storage::Storage::default())?;
-            let (mut transaction, table) = (database.begin_write()?, TableDefinition::new("rows"));
+            let mut transaction = database.begin_write()?;
+            let table = TableDefinition::new("rows");
             transaction.set_durability(Durability::None)?;
             transaction.open_table(table)?;
             Ok(Self { transaction, database, table })

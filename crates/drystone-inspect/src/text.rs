@@ -25,7 +25,8 @@ pub fn unescape(text: &str) -> Result<Vec<u8>> {
     let digit = |byte: &u8| {
         char::from(*byte).to_digit(16).and_then(|it| u8::try_from(it).ok()).ok_or_else(invalid)
     };
-    let (mut out, mut rest) = (Vec::new(), text.as_bytes());
+    let mut out = Vec::new();
+    let mut rest = text.as_bytes();
     loop {
         let (byte, length) = match rest {
             [] => return Ok(out),

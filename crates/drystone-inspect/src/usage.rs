@@ -53,7 +53,8 @@ impl View {
             self.progress.set("versions read", index.versions);
             Ok(())
         };
-        let (mut next, mut limit) = (Some(selection.prefix().clone()), FIRST_PAGE_KEYS);
+        let mut next = Some(selection.prefix().clone());
+        let mut limit = FIRST_PAGE_KEYS;
         while let Some(start) = next {
             let page = oldest.page(KeyRange { start, ..selection.range() }, limit, false).await?;
             (limit, next) = (page.next_limit(), page.next);

@@ -168,7 +168,9 @@ impl View {
             Source::File(file) => file.clone(),
         };
         blocking(move || {
-            let (mut pairs, mut bytes, mut more) = (Vec::new(), 0, false);
+            let mut pairs = Vec::new();
+            let mut bytes = 0;
+            let mut more = false;
             file.index.live(&range, revision, |key, version| {
                 more = pairs.len() >= limit || bytes >= PAGE_BYTES;
                 if !more {
@@ -209,7 +211,8 @@ impl View {
     /// Whether any key is selected.
     #[doc(hidden)]
     pub async fn has_any(&self, selection: &KeySelection) -> Result<bool> {
-        let (mut next, mut limit) = (Some(selection.prefix().clone()), FIRST_PAGE_KEYS);
+        let mut next = Some(selection.prefix().clone());
+        let mut limit = FIRST_PAGE_KEYS;
         while let Some(start) = next {
             let page = self.page(KeyRange { start, ..selection.range() }, limit, true).await?;
             if page.pairs.iter().any(|pair| selection.contains(&pair.key)) {

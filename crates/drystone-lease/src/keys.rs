@@ -63,7 +63,8 @@ mod tests {
     proptest! {
         #[test]
         fn behaves_like_a_set(changes in proptest::collection::vec((any::<bool>(), 0_u8..5), 0..40)) {
-            let (mut keys, mut model) = (Keys::default(), BTreeSet::new());
+            let mut keys = Keys::default();
+            let mut model = BTreeSet::new();
             for (insert, key) in changes {
                 let key = Bytes::copy_from_slice(&[key]);
                 if insert {

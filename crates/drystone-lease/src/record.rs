@@ -46,7 +46,8 @@ impl Record {
         while !rest.is_empty() {
             let tag = varint::take_truncating(&mut rest)
                 .ok_or_else(|| corrupt("a field's tag is cut"))?;
-            let (number, wire) = (tag >> 3, tag & 7);
+            let number = tag >> 3;
+            let wire = tag & 7;
             let number = match (number, wire) {
                 (ID, WIRE_VARINT) => 0,
                 (TTL, WIRE_VARINT) => 1,

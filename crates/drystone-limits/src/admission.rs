@@ -107,7 +107,8 @@ impl Admission {
 
     fn of(all: usize, per_address_max: usize, pace: AcceptRate) -> Arc<Self> {
         let room = Arc::new(Semaphore::new(all));
-        let (addresses, pace) = (Mutex::default(), Mutex::new(pace));
+        let addresses = Mutex::default();
+        let pace = Mutex::new(pace);
         Arc::new(Self { room, per_address_max, addresses, pace })
     }
 

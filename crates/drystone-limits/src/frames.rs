@@ -220,7 +220,8 @@ mod tests {
     /// Simulates a client that sends `cost` every `step`, and obeys [`Verdict::Wait`].
     fn spent(cost: i64, step: Duration, time: Duration) -> (i64, Verdict) {
         let begun = Instant::now();
-        let (mut now, mut taken) = (begun, 0);
+        let mut now = begun;
+        let mut taken = 0;
         let mut allowance = Allowance::new(now);
         loop {
             match allowance.spend(cost, || now) {

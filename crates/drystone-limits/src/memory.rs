@@ -195,7 +195,8 @@ impl Reservation {
         let used = self.all.used().saturating_sub(ignored);
         let left = all.saturating_sub(used + spared);
         let responses = self.connection.responses.load(Ordering::Acquire).saturating_sub(ignored);
-        let (others, share_bytes) = (responses.saturating_sub(own), left / share);
+        let others = responses.saturating_sub(own);
+        let share_bytes = left / share;
         if others == 0 || (more > share_bytes && others <= share_bytes / 2) {
             // One response may exceed the connection's share, or no client could ever read it.
             return more <= left / 2 || used <= all / 2;

@@ -88,7 +88,8 @@ impl LogFile {
             // The next rotation does it.
             return;
         }
-        let (path, tidying) = (self.path.clone(), self.tidying.clone());
+        let path = self.path.clone();
+        let tidying = self.tidying.clone();
         let work = move || {
             let done = tidy(&path, &rotation, now);
             tidying.store(false, Ordering::Release);
@@ -136,7 +137,8 @@ fn backup_time(path: &Path, name: &str) -> Option<SystemTime> {
     let month: u8 = date.next()?.parse().ok()?;
     let day = date.next()?.parse().ok()?;
     let date = Date::from_calendar_date(year, Month::try_from(month).ok()?, day).ok()?;
-    let (hour, minute) = (time.next()?.parse().ok()?, time.next()?.parse().ok()?);
+    let hour = time.next()?.parse().ok()?;
+    let minute = time.next()?.parse().ok()?;
     let second = time.next()?.parse().ok()?;
     let time = Time::from_hms_milli(hour, minute, second, milli.parse().ok()?).ok()?;
     Some(PrimitiveDateTime::new(date, time).assume_utc().into())

@@ -53,7 +53,8 @@ impl<'a> Author<'a> {
 
     /// Adds the field to an encoded request or change of membership.
     pub fn append_to(&self, data: &mut Vec<u8>) {
-        let (mut address, address_bytes) = ([0; 18], self.address.map_or(0, address_bytes));
+        let mut address = [0; 18];
+        let address_bytes = self.address.map_or(0, address_bytes);
         if let Some(from) = self.address {
             address[..2].copy_from_slice(&from.port().to_be_bytes());
             match from.ip().to_canonical() {

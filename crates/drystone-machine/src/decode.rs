@@ -78,7 +78,8 @@ pub(crate) fn txn_depth(data: &[u8]) -> usize {
 /// Decodes a request of v3, and escapes its names. Recurses to its [`txn_depth`].
 pub(crate) fn decode_any_depth(data: &[u8]) -> Result<InternalRaftRequest, String> {
     let decode = || -> Result<_, Box<dyn Error>> {
-        let (mut txn, mut others) = (None, Vec::new());
+        let mut txn = None;
+        let mut others = Vec::new();
         for Field { number, content, encoded } in fields(data)? {
             match content {
                 Some(content) if number == TXN => txn = Some(decode_txn(content)?),

@@ -289,7 +289,8 @@ impl Machine {
                     found: entry.index,
                 });
             }
-            let (revision, outcomes) = (self.store.revision(), output.outcomes.len());
+            let revision = self.store.revision();
+            let outcomes = output.outcomes.len();
             self.apply_entry(entry, now, &mut output)?;
             if let Some(auditor) = &self.auditor {
                 auditor.applied(&AppliedEntry {

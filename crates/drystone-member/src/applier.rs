@@ -207,7 +207,8 @@ impl<R> Applier<R> {
         let term = self.leadership.term;
         let decided_at = self.machine.applied().index;
         // A request may get lost, so it is repeated after the lessor's own pause.
-        let (machine, retry) = (&self.machine, self.config.machine.lease.expiry_retry);
+        let machine = &self.machine;
+        let retry = self.config.machine.lease.expiry_retry;
         self.ending.retain(|id, asked_at| {
             now < *asked_at + retry && machine.time_to_live(*id, now, false).is_some()
         });

@@ -127,7 +127,8 @@ mod tests {
                 members.map(|(name, (_, urls))| ((*name).to_owned(), urls)).collect();
             Founding::new(&members, "t").unwrap()
         };
-        let (a, b) = (founded(["a", "0"]), founded(["0", "b"]));
+        let a = founded(["a", "0"]);
+        let b = founded(["0", "b"]);
         assert_ne!(a.log(), b.log());
         assert_eq!(a.without_names().log(), b.without_names().log());
     }

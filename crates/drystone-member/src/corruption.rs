@@ -209,7 +209,8 @@ mod tests {
         let verdict = |b: Option<HashKv>, c: Option<HashKv>| {
             CompactionVerdict::of((A, hash(7, 3)), &[(B, b), (C, c)])
         };
-        let (same, other) = (Some(hash(7, 3)), Some(hash(8, 3)));
+        let same = Some(hash(7, 3));
+        let other = Some(hash(8, 3));
         assert_eq!(verdict(same, same), CompactionVerdict::Whole);
         assert_eq!(verdict(same, None), CompactionVerdict::Part);
         assert_eq!(verdict(same, Some(hash(8, 2))), CompactionVerdict::Part);

@@ -144,7 +144,9 @@ mod tests {
 
     #[test]
     fn only_a_lasting_high_rate_is_high_load() {
-        let (mut rate, mut committed, mut now) = (CommitRate::default(), 0, Duration::ZERO);
+        let mut rate = CommitRate::default();
+        let mut committed = 0;
+        let mut now = Duration::ZERO;
         let mut run = |rounds, millis, entries| {
             let round = |_| {
                 (now, committed) = (now + Duration::from_millis(millis), committed + entries);
@@ -161,7 +163,8 @@ mod tests {
 
     #[test]
     fn direct_rounds_are_for_syncs_and_a_few_proposals_under_low_load() {
-        let (mut direct, second) = (DirectRounds::default(), Duration::from_secs(1));
+        let mut direct = DirectRounds::default();
+        let second = Duration::from_secs(1);
         for (committed, persisted, proposals) in [(0, 0, 4), (1, 0, 0), (1, 1, 4), (200, 2, 0)] {
             let is_high = direct.after_round(committed, persisted, second);
             assert!(!direct.admit(true, Duration::ZERO));
@@ -172,7 +175,8 @@ mod tests {
 
     #[test]
     fn delays_that_do_not_fill_a_batch_become_rare() {
-        let (mut delay, mut now) = (SyncDelay::default(), Duration::ZERO);
+        let mut delay = SyncDelay::default();
+        let mut now = Duration::ZERO;
         let mut waits_at = |now, entries| {
             delay.begin(1, true, now);
             let waits = delay.deadline().is_some();

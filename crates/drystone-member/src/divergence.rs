@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn the_minority_knows_itself_and_the_majority_names_it() {
-        let (good, bad) = (marks(1, 20, sound), marks(3, 19, from_7_on));
+        let good = marks(1, 20, sound);
+        let bad = marks(3, 19, from_7_on);
         let of = |own: &[DigestMark], b: &[DigestMark], c: &[DigestMark]| {
             DigestStatus::of(own, &[(B, b.to_vec()), (C, c.to_vec())], 3)
         };

@@ -191,7 +191,8 @@ impl<R> Node<R> {
     /// [`StepError::UnknownLeader`] the member must end.
     pub fn receive(&mut self, message: Message) -> Result<(), StepError> {
         use MessageKind::{Append, AppendResponse, Heartbeat, HeartbeatResponse, VoteResponse};
-        let (from, kind) = (message.from, message.kind);
+        let from = message.from;
+        let kind = message.kind;
         self.replica.step(message)?;
         // Raft takes responses only from members, so their number is bounded.
         if matches!(kind, AppendResponse | HeartbeatResponse | VoteResponse) {
@@ -280,7 +281,8 @@ impl<R> Node<R> {
     /// Asks the leader to hand its leadership to this member. It has no effect when there is no
     /// leader, or this member leads or has no vote: [`Node::leadership`] shows the result.
     pub fn ask_for_leadership(&mut self) {
-        let (own, term) = (self.replica.id(), self.replica.term());
+        let own = self.replica.id();
+        let term = self.replica.term();
         if let Some(leader) = self.replica.leader().filter(|leader| *leader != own) {
             let request = Message::new(MessageKind::TransferLeader, own, leader, term);
             self.pending.send.push(request);

@@ -71,7 +71,8 @@ mod tests {
 
     #[test]
     fn a_quarantine_lasts_as_long_as_its_store() {
-        let (old, new) = (LogIndex(0), LogIndex(70));
+        let old = LogIndex(0);
+        let new = LogIndex(70);
         let mut quarantine = Quarantine::recover(old, None);
         assert!(quarantine.differs(old, 7) && !quarantine.differs(old, 9));
         let record = quarantine.record();

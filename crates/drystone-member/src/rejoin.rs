@@ -73,7 +73,9 @@ impl Situation<'_> {
     #[must_use]
     pub fn decide(&self) -> Decision {
         let replace = |old, votes| {
-            let (stage, cluster, new) = (Stage::Replacing, self.cluster, self.unused_id);
+            let stage = Stage::Replacing;
+            let cluster = self.cluster;
+            let new = self.unused_id;
             Decision::Replace(Note { stage, cluster, old, new, votes })
         };
         // A member publishes its client URLs at its first start.

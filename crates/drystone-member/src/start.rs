@@ -82,7 +82,8 @@ impl OnDisk<'_> {
         if self.is_stale {
             return Start::Lost(Loss::History);
         }
-        let (start, applied) = (log.start.index, self.store.unwrap_or_default());
+        let start = log.start.index;
+        let applied = self.store.unwrap_or_default();
         if applied > log.last.index {
             return Start::Lost(Loss::EndOfLog);
         }
@@ -279,7 +280,9 @@ mod tests {
     #[test]
     fn a_member_starts_only_from_a_snapshot_and_the_whole_log_after_it() {
         use {Origin::*, Start::*};
-        let (blank, whole, cut) = (log(0, 0), log(0, 9), log(5, 9));
+        let blank = log(0, 0);
+        let whole = log(0, 9);
+        let cut = log(5, 9);
         for (origin, log, store, snapshot, expected) in [
             (None, None, None, None, New),
             (Some(Empty), None, None, None, New),
@@ -296,7 +299,8 @@ mod tests {
             (Some(Empty), None, Some(0), None, Lost(Loss::Log)),
             (None, Some(&whole), None, None, Lost(Loss::Identity)),
         ] {
-            let (store, snapshot) = (store.map(LogIndex), snapshot.map(LogIndex));
+            let store = store.map(LogIndex);
+            let snapshot = snapshot.map(LogIndex);
             let found = OnDisk { origin, is_stale: false, log, store, snapshot };
             assert_eq!(found.decide(), expected, "{found:?}");
         }

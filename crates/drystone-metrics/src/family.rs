@@ -91,7 +91,9 @@ const fn family(
     labels: &'static [&'static str],
     help: &'static str,
 ) -> Family {
-    let (bounds, here, section) = (Bounds::None, Here::Same, Section::Own);
+    let bounds = Bounds::None;
+    let here = Here::Same;
+    let section = Section::Own;
     Family { name, kind, labels, bounds, help, here, open: false, section }
 }
 

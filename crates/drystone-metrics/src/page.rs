@@ -74,7 +74,9 @@ fn row(page: &mut String, family: &Family) {
         Here::Nearest(what) => format!(" Here: {what}."),
         Here::Idle(why) => format!(" *Idle*: {why}."),
     };
-    let (name, kind, help) = (family.name, family.kind.type_name(), family.help);
+    let name = family.name;
+    let kind = family.kind.type_name();
+    let help = family.help;
     let labels = labels.join(", ");
     let _ = writeln!(page, "| `{name}` | {kind} | {labels} | {buckets} | {help}{here} |");
 }

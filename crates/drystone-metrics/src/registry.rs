@@ -199,8 +199,8 @@ fn render_nothing(out: &mut String, family: &Family) {
 }
 
 fn render_buckets(out: &mut String, family: &Family, labels: &str, buckets: &Buckets) {
-    let (bucket, comma) =
-        (format!("{}_bucket", family.name), if labels.is_empty() { "" } else { "," });
+    let bucket = format!("{}_bucket", family.name);
+    let comma = if labels.is_empty() { "" } else { "," };
     let mut total = 0;
     for (bound, count) in buckets.cumulative() {
         let mut le = format!("{labels}{comma}le=\"");

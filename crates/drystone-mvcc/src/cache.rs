@@ -84,7 +84,8 @@ impl Cache {
         // Single puts count up `main`, and the further changes of a transaction count up `sub`.
         let Revision { main, sub } = revision;
         let (series, number) = if sub == 0 { (-1, main) } else { (main, sub) };
-        let (series, number) = (series.cast_unsigned(), number.cast_unsigned());
+        let series = series.cast_unsigned();
+        let number = number.cast_unsigned();
         let row = number >> self.shards.len().ilog2();
         let column = number.wrapping_add(mix(row ^ series.rotate_left(32))).to_le_bytes()[0];
         (usize::from(column) & (self.shards.len() - 1), Place::new(series, row))
@@ -185,7 +186,8 @@ impl Cache {
 
     /// Marks revisions, with the lengths of their pairs, as no longer their keys' newest.
     pub(crate) fn replaced(&self, pairs: impl IntoIterator<Item = (Revision, usize)>) {
-        let (mut replaced, mut old) = (self.replaced.lock(), Vec::new());
+        let mut replaced = self.replaced.lock();
+        let mut old = Vec::new();
         for (revision, length) in pairs {
             replaced.push(revision, length, |oldest| old.push(oldest));
         }

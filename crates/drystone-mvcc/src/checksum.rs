@@ -5,7 +5,9 @@ const POLYNOMIAL: u32 = 0x82f6_3b78;
 
 /// `POWERS[place][digit]` is x to the number of bits in `digit << (8 * place)` bytes.
 static POWERS: [[u32; 256]; 8] = {
-    let (mut powers, mut step, mut place) = ([[1 << 31; 256]; 8], 1 << 23, 0);
+    let mut powers = [[1 << 31; 256]; 8];
+    let mut step = 1 << 23;
+    let mut place = 0;
     while place < 8 {
         let mut digit = 1;
         while digit < 256 {
@@ -20,9 +22,11 @@ static POWERS: [[u32; 256]; 8] = {
 
 /// The remainder of each byte times x^32: the usual table of a CRC.
 static REMAINDERS: [u32; 256] = {
-    let (mut remainders, mut byte) = ([0; 256], 0_u32);
+    let mut remainders = [0; 256];
+    let mut byte = 0_u32;
     while byte < 256 {
-        let (mut rest, mut bit) = (byte, 0);
+        let mut rest = byte;
+        let mut bit = 0;
         while bit < 8 {
             rest = rest >> 1 ^ POLYNOMIAL & (rest & 1).wrapping_neg();
             bit += 1;
@@ -37,15 +41,18 @@ static REMAINDERS: [u32; 256] = {
 /// if only every fourth bit is used: the carries fall into the gaps.
 const fn multiply(left: u32, right: u32) -> u32 {
     const FOURTH_BITS: u64 = 0x1111_1111_1111_1111;
-    let (mut product, mut pair) = (0, 0);
+    let mut product = 0;
+    let mut pair = 0;
     while pair < 16 {
-        let (i, j) = (pair / 4, pair % 4);
+        let i = pair / 4;
+        let j = pair % 4;
         let part = (left as u64 & FOURTH_BITS << i) * (right as u64 & FOURTH_BITS << j);
         product ^= part & FOURTH_BITS << ((i + j) % 4);
         pair += 1;
     }
     // The product has 63 bits. After the shift, its four low bytes are the powers from x^32 on.
-    let (mut product, mut byte) = (product << 1, 0);
+    let mut product = product << 1;
+    let mut byte = 0;
     while byte < 4 {
         product = product >> 8 ^ REMAINDERS[(product & 0xff) as usize] as u64;
         byte += 1;

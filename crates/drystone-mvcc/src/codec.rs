@@ -98,7 +98,8 @@ impl Fields {
         let mut at = 0;
         while at < bytes.len() {
             let tag = varint(bytes, &mut at)?;
-            let (number, wire) = (tag >> 3, tag & 7);
+            let number = tag >> 3;
+            let wire = tag & 7;
             match (number, wire) {
                 (1, 2) => fields.key = chunk(bytes, &mut at)?,
                 (2, 0) => fields.create_revision = varint(bytes, &mut at)?.cast_signed(),

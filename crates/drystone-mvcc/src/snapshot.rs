@@ -324,7 +324,9 @@ impl Snapshot {
     /// whether the one at the compacted revision is still there.
     fn counting(&self, at: i64) -> Vec<Revision> {
         let compacted = self.compacted();
-        let (mut keep, mut left, mut any) = (Vec::new(), Vec::new(), false);
+        let mut keep = Vec::new();
+        let mut left = Vec::new();
+        let mut any = false;
         let _ = self.state.tree.visit(Span::ALL, false, &mut |_, entry| {
             // etcd takes a key that one transaction deleted and put again at `at` for deleted.
             let live = entry.live_at(at).filter(|_| !entry.has_tombstone_at(at));
@@ -384,7 +386,8 @@ impl Snapshot {
         if from < self.compacted() {
             return Err(OpError::Compacted { compacted: self.compacted() });
         }
-        let (from, to) = (from.max(1), to.min(self.revision()));
+        let from = from.max(1);
+        let to = to.min(self.revision());
         Ok(changes::read(
             self,
             range,

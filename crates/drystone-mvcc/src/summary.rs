@@ -87,8 +87,8 @@ impl<'a> Summary<'a> {
             version: next()?.cast_signed(),
             lease: next()?.cast_signed(),
         };
-        let (bytes, key_bytes) =
-            (u32::try_from(next()?).ok()?.into(), usize::try_from(next()?).ok()?);
+        let bytes = u32::try_from(next()?).ok()?.into();
+        let key_bytes = usize::try_from(next()?).ok()?;
         let key = rest.split_off(..key_bytes)?;
         let crc = u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?);
         Some(Self { version, key, numbers, checksum: Checksum { crc, bytes } })
@@ -101,9 +101,12 @@ pub(crate) fn scan_blocks(
     from: Revision,
     mut visit: impl FnMut(&[Summary<'_>]) -> ControlFlow<()>,
 ) -> Result<(), Error> {
-    let (mut outcome, mut last, mut length) = (Ok(()), Revision::default(), 0);
+    let mut outcome = Ok(());
+    let mut last = Revision::default();
+    let mut length = 0;
     store.scan_summaries(&from.to_key(false), &mut |key, mut rest| {
-        let (mut block, mut main) = (Vec::with_capacity(2 * length), 0);
+        let mut block = Vec::with_capacity(2 * length);
+        let mut main = 0;
         while let Some(summary) = Summary::decode(main, &mut rest).filter(|it| it.revision() > last)
         {
             (last, main) = (summary.revision(), summary.version.main);
@@ -125,7 +128,8 @@ pub(crate) fn scan_records(
     from: Revision,
     mut visit: impl FnMut(&Summary<'_>) -> ControlFlow<()>,
 ) -> Result<(), Error> {
-    let (mut outcome, key) = (Ok(()), from.to_key(false));
+    let mut outcome = Ok(());
+    let key = from.to_key(false);
     let from =
         if from == Revision::default() { Bound::Unbounded } else { Bound::Included(&key[..]) };
     store.scan(Table::Key, (from, Bound::Unbounded), &mut |key, value| {
@@ -144,7 +148,8 @@ pub(crate) fn scan(
     from: Revision,
     mut visit: impl FnMut(&Summary<'_>) -> ControlFlow<()>,
 ) -> Result<(), Error> {
-    let (mut flow, mut next) = (ControlFlow::Continue(()), from);
+    let mut flow = ControlFlow::Continue(());
+    let mut next = from;
     scan_blocks(store, from, |block| {
         next = after(block[block.len() - 1].revision());
         flow = block.iter().filter(|it| it.revision() >= from).try_for_each(&mut visit);

@@ -72,7 +72,8 @@ impl RevisionTimes {
     #[must_use]
     pub fn time_of(&self, revision: i64) -> Option<u64> {
         let at = self.spans.partition_point(|span| span.revision < revision);
-        let (before, span) = (self.spans[..at].last()?, self.spans.get(at)?);
+        let before = self.spans[..at].last()?;
+        let span = self.spans.get(at)?;
         (span.from_ms - before.until_ms <= self.resolution_ms(span.from_ms)).then_some(span.from_ms)
     }
 
@@ -87,7 +88,8 @@ impl RevisionTimes {
     /// their CRC-32C.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
-        let (mut out, mut last) = (Vec::new(), Span::default());
+        let mut out = Vec::new();
+        let mut last = Span::default();
         for span in &self.spans {
             varint::put(&mut out, span.revision.abs_diff(last.revision));
             varint::put(&mut out, span.from_ms - last.until_ms);
@@ -105,7 +107,8 @@ impl RevisionTimes {
         if crc32c::crc32c(rest) != u32::from_le_bytes(*checksum) {
             return None;
         }
-        let (mut spans, mut last) = (Vec::new(), Span::default());
+        let mut spans = Vec::new();
+        let mut last = Span::default();
         while !rest.is_empty() && spans.len() < SPANS_MAX {
             let mut next = || varint::take(&mut rest);
             let revision = last.revision.checked_add_unsigned(next()?)?;
@@ -153,7 +156,8 @@ mod tests {
     proptest! {
         #[test]
         fn clocks_and_revisions_may_fall(all in prop::collection::vec((1..50i64, 0..20_000u64), 1..40)) {
-            let (times, last) = (recorded(all.clone()), all[all.len() - 1]);
+            let times = recorded(all.clone());
+            let last = all[all.len() - 1];
             prop_assert_eq!(times.revision_at(u64::MAX), Some(last));
             prop_assert_eq!(RevisionTimes::decode(&times.encode()), Some(times));
         }

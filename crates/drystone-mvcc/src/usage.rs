@@ -175,7 +175,8 @@ mod tests {
             keys in prop::collection::btree_map(
                 "[a/.]{1,5}", prop::collection::vec(prop::option::of(1..99u64), 1..4), 0..30)
         ) {
-            let (mut counter, mut prefixes) = (UsageCounter::new(b""), BTreeSet::new());
+            let mut counter = UsageCounter::new(b"");
+            let mut prefixes = BTreeSet::new();
             for (key, versions) in &keys {
                 versions.iter().for_each(|bytes| counter.add(key.as_bytes(), *bytes));
                 prefixes.extend(key.match_indices('/').map(|(at, _)| &key[..=at]));

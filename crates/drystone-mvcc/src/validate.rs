@@ -103,7 +103,8 @@ pub fn txn(txn: &Txn, ops_max: usize) -> Result<(), InvalidRequest> {
 pub fn reuses_deleted_key(txn: &Txn) -> bool {
     /// `deleted` has what may be deleted before `txn`, and gets what it deletes.
     fn reuses<'a>(txn: &'a Txn, deleted: &mut Vec<&'a KeyRange>) -> bool {
-        let (before, mut own) = (deleted.len(), Vec::new());
+        let before = deleted.len();
+        let mut own = Vec::new();
         for branch in [&txn.success, &txn.failure] {
             for op in branch {
                 match op {
@@ -174,7 +175,8 @@ type Writes<'a> = (Keys<'a>, Intervals<'a>);
 ///
 /// Only one branch of a transaction is executed, so the two are not compared with each other.
 fn writes(ops: &[Op]) -> Result<Writes<'_>, InvalidRequest> {
-    let (mut puts, mut deletes) = (Keys::new(), Intervals::default());
+    let mut puts = Keys::new();
+    let mut deletes = Intervals::default();
     for op in ops {
         if let Op::DeleteRange(delete) = op {
             // etcd compares the end of an unbounded range as the key it is encoded as, which is

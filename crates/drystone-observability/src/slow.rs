@@ -29,7 +29,8 @@ pub fn apply<'a>(
     if took <= expected {
         return false;
     }
-    let (mut requests, mut largest) = (0_u64, None::<&Entry>);
+    let mut requests = 0_u64;
+    let mut largest = None::<&Entry>;
     for entry in entries {
         requests += 1;
         if largest.is_none_or(|largest| entry.data.len() > largest.data.len()) {
@@ -37,7 +38,8 @@ pub fn apply<'a>(
         }
     }
     let request = largest.map(|entry| {
-        let (kind, bytes) = (kind_of(&entry.data).name(), entry.data.len());
+        let kind = kind_of(&entry.data).name();
+        let bytes = entry.data.len();
         format!("index:{} kind:{kind} size:{bytes}", entry.index)
     });
     tracing::warn!(

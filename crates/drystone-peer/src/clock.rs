@@ -7,7 +7,9 @@ pub(crate) fn to_rfc3339(time: SystemTime) -> String {
     let since = time.duration_since(UNIX_EPOCH).unwrap_or(Duration::ZERO);
     let seconds = since.as_secs();
     let (year, month, day) = date_of(seconds / 86_400);
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
+    let hour = seconds / 3600 % 24;
+    let minute = seconds / 60 % 60;
+    let second = seconds % 60;
     let mut text = format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}");
     if since.subsec_nanos() > 0 {
         let fraction = format!(".{:09}", since.subsec_nanos());
@@ -27,8 +29,11 @@ pub(crate) fn from_rfc3339(text: &str) -> Option<i128> {
     if separators.iter().any(|(at, separator)| bytes[*at] != *separator) {
         return None;
     }
-    let (year, month, day) = (number(&text[..4])?, number(&text[5..7])?, number(&text[8..10])?);
-    let (hour, minute) = (number(&text[11..13])?, number(&text[14..16])?);
+    let year = number(&text[..4])?;
+    let month = number(&text[5..7])?;
+    let day = number(&text[8..10])?;
+    let hour = number(&text[11..13])?;
+    let minute = number(&text[14..16])?;
     let second = number(&text[17..19])?;
     let in_range = (1..=12).contains(&month) && (1..=31).contains(&day) && year >= 1970;
     if !in_range || hour > 23 || minute > 59 || second > 60 {

@@ -178,7 +178,8 @@ pub fn version_to_json(version: &VersionInfo) -> String {
 
 pub(crate) fn replacement_to_json(replacement: &Replacement) -> String {
     let Replacement { name, peer_urls, old, new } = replacement.clone();
-    let (old, new) = (old.to_string(), new.to_string());
+    let old = old.to_string();
+    let new = new.to_string();
     to_json(&ReplacementJson { name, peer_urls, old, new })
 }
 

@@ -113,7 +113,8 @@ impl<T: Weigh> Outbox<T> {
         let Some(queued) = inner.queue.iter_mut().rfind(|queued| is_alike(queued)) else {
             return Some(item);
         };
-        let (before, added) = (queued.weight(), item.weight());
+        let before = queued.weight();
+        let added = item.weight();
         if before + added > merged_bytes_max || inner.bytes + added > self.bounds.bytes_max {
             return Some(item);
         }

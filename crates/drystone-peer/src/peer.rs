@@ -226,7 +226,8 @@ impl Peer {
     /// Queues a message for a POST; false if there is no room. While the lane waits for a response, the
     /// message is merged with a queued one if that is possible.
     fn post(&self, lane: usize, message: Message) -> bool {
-        let (outbox, kind) = (&self.lanes[lane], message.kind);
+        let outbox = &self.lanes[lane];
+        let kind = message.kind;
         if !self.is_posting[lane].load(Ordering::Relaxed) {
             return outbox.push(message).is_ok();
         }

@@ -222,7 +222,8 @@ mod tests {
 
     #[test]
     fn a_peer_that_fails_every_other_call_is_logged_once_in_ten_seconds() {
-        let (mut log, began) = (ActivityLog::default(), Instant::now());
+        let mut log = ActivityLog::default();
+        let began = Instant::now();
         let at = |tenths: u64| began + Duration::from_millis(100 * tenths);
         let mut warnings = Vec::new();
         for tenths in 0..250 {

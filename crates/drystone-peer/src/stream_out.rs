@@ -44,7 +44,8 @@ impl StreamBody {
             StreamKind::Message => Encoder::Message,
         };
         let idle = Box::pin(sleep(peer.shared.config.heartbeat_pause));
-        let (batch, piece) = (Vec::new(), BytesMut::new());
+        let batch = Vec::new();
+        let piece = BytesMut::new();
         Self { peer, kind, ticket, encoder, idle, batch, piece }
     }
 

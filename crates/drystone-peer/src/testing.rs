@@ -15,7 +15,8 @@ const BYTES_MAX: u64 = 1 << 20;
 /// Why the stream is invalid.
 pub fn read_snapshot(stream: &[u8], piece_bytes: usize) -> Result<Vec<(String, Vec<u8>)>, String> {
     let mut decoder = Decoder::new(FILES_MAX, BYTES_MAX);
-    let (mut buf, mut files) = (BytesMut::new(), Vec::new());
+    let mut buf = BytesMut::new();
+    let mut files = Vec::new();
     for piece in stream.chunks(piece_bytes) {
         buf.extend_from_slice(piece);
         while let Some(event) = decoder.next(&mut buf).map_err(|error| error.to_string())? {

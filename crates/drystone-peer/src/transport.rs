@@ -119,7 +119,8 @@ impl Transport {
     /// Removes a member. Its queued messages are dropped.
     pub fn remove_peer(&self, id: MemberId) {
         let mut known_peers = self.inner.known_peers.write();
-        let (peer, remote) = (known_peers.peers.remove(&id), known_peers.remotes.remove(&id));
+        let peer = known_peers.peers.remove(&id);
+        let remote = known_peers.remotes.remove(&id);
         drop(known_peers);
         for peer in peer.iter().chain(&remote) {
             peer.close();

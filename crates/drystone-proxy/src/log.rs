@@ -62,8 +62,13 @@ impl Lines {
 }
 
 fn timestamp(at: OffsetDateTime) -> String {
-    let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
-    let (hour, minute, second, micros) = (at.hour(), at.minute(), at.second(), at.microsecond());
+    let year = at.year();
+    let month = u8::from(at.month());
+    let day = at.day();
+    let hour = at.hour();
+    let minute = at.minute();
+    let second = at.second();
+    let micros = at.microsecond();
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
 }
 

@@ -18,7 +18,9 @@ pub(crate) struct Storage {
 
 impl Storage {
     pub(crate) fn open(dir: &Path, config: &Config) -> Result<(Self, Recovered), Error> {
-        let (disk, log, snapshots) = (config.disk.clone(), dir.join("wal"), dir.join("snapshots"));
+        let disk = config.disk.clone();
+        let log = dir.join("wal");
+        let snapshots = dir.join("snapshots");
         let cluster = ClusterId(crc32c::crc32c(config.group.as_bytes()).into());
         let owner = Identity { cluster, member: config.raft.id };
         let mut settings = config.wal.clone();
@@ -58,7 +60,8 @@ impl Storage {
     /// previous file is still there.
     pub(crate) fn save(&mut self, snapshot: &SnapshotMeta) -> Result<(), Error> {
         let Self { wal, disk, snapshots } = self;
-        let (name, bytes) = (snapshot.index.0.to_string(), snapshot.encode());
+        let name = snapshot.index.0.to_string();
+        let bytes = snapshot.encode();
         let path = snapshots.join(&name);
         let write = || {
             disk.create_dir_all(snapshots)?;

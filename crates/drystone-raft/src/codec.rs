@@ -190,7 +190,8 @@ fn snapshot_from_wire(wire: raftpb::Snapshot) -> Result<SnapshotMeta, MessageErr
 /// An entry in memory is larger than a small one on the wire: counts them first, so that the
 /// allocated memory is proportional to the received bytes.
 fn check_entry_count(bytes: &[u8]) -> Result<(), MessageError> {
-    let (mut rest, mut entries) = (bytes, 0_usize);
+    let mut rest = bytes;
+    let mut entries = 0_usize;
     while !rest.is_empty() {
         let (number, _) = field::take(&mut rest).map_err(|_| MessageError::BrokenField)?;
         entries += usize::from(number == 7);

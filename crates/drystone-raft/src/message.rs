@@ -173,7 +173,8 @@ impl Message {
 
     /// Appended entries have consecutive indexes after `index`, and terms that never decrease.
     fn check_order(&self) -> Result<(), MessageError> {
-        let (mut index, mut term) = (self.index, self.log_term);
+        let mut index = self.index;
+        let mut term = self.log_term;
         for entry in &self.entries {
             let expected = index.next();
             let fits = entry.index == expected

@@ -273,7 +273,8 @@ impl Replica {
         raft.set_randomized_election_timeout(self.timeout_ticks);
         self.withhold_vote();
         let raft = &self.raw.raft;
-        let (term, leads) = (raft.term, raft.state == StateRole::Leader);
+        let term = raft.term;
+        let leads = raft.state == StateRole::Leader;
         self.reads.enter(term, leads);
         // Reads that waited for this leader's first commit can start now.
         if leads && self.reads.has_held() && self.raw.raft.commit_to_current_term() {
@@ -301,7 +302,8 @@ impl Replica {
             return false;
         }
         // With more than one unapplied configuration change, two disjoint quorums could elect.
-        let (first, last) = (log.applied + 1, log.committed);
+        let first = log.applied + 1;
+        let last = log.committed;
         let unstable = log.unstable_entries().iter();
         self.raw.store().conf_change_in(first, last).is_none()
             && !unstable
@@ -342,17 +344,20 @@ impl fmt::Debug for Replica {
 fn check_recovered(recovered: &Recovered) -> Result<HardState, RecoverError> {
     let Recovered { hard_state, conf_state, start, entries, applied } = recovered;
     check_membership(conf_state).map_err(RecoverError::Membership)?;
-    let (mut last, mut term) = (start.index, start.term);
+    let mut last = start.index;
+    let mut term = start.term;
     if (start.index.0 == 0) != (term.0 == 0) {
         return Err(RecoverError::Terms { index: last, term, at_least: Term(0) });
     }
     for entry in entries {
-        let (expected, found) = (last.next(), entry.index);
+        let expected = last.next();
+        let found = entry.index;
         if found != expected {
             return Err(RecoverError::Gap { expected, found });
         }
         if entry.term < term || entry.term.0 == 0 {
-            let (index, at_least) = (found, term.max(Term(1)));
+            let index = found;
+            let at_least = term.max(Term(1));
             return Err(RecoverError::Terms { index, term: entry.term, at_least });
         }
         (last, term) = (found, entry.term);

@@ -98,7 +98,8 @@ mod tests {
             for flush in 1..=3_200_usize {
                 let key = Some(flush.to_be_bytes().to_vec());
                 let family = "key".to_owned();
-                let (first_key, last_key) = (key.clone(), key);
+                let first_key = key.clone();
+                let last_key = key;
                 files.push(Merge { family, first_key, last_key, files: 1, bytes: flush_bytes });
                 while flush.is_multiple_of(FLUSHES_PER_SEARCH)
                     && let Some(merge) = Merge::among(files.clone())

@@ -135,7 +135,8 @@ mod tests {
 
     #[test]
     fn compactions_pause_only_while_writes_go_on_and_the_backlog_is_small() {
-        let (pace, mut now) = (CompactionThrottle::default(), Instant::now());
+        let pace = CompactionThrottle::default();
+        let mut now = Instant::now();
         assert!(!pace.should_pause(now));
         for (flushed_files, bytes, pauses) in [(8, 0, false), (0, 1 << 30, false), (7, 1, true)] {
             now += CHECK_INTERVAL;

@@ -47,7 +47,8 @@ impl Backup {
     /// `None` if backup is off.
     pub(crate) fn open(reader: &Arc<Reader>, log: LogReader) -> anyhow::Result<Option<Self>> {
         let Some(archive) = open_archive(&reader.cluster.config)? else { return Ok(None) };
-        let (recent, log) = (Recent::scaled(drystone_config::scaled), Arc::new(Mutex::new(log)));
+        let recent = Recent::scaled(drystone_config::scaled);
+        let log = Arc::new(Mutex::new(log));
         Ok(Some(Self { reader: reader.clone(), archive, recent, log, flushes: Mutex::default() }))
     }
 
@@ -162,7 +163,8 @@ impl Source for Backup {
         while self.applied() < applied.index {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let (revision, time_ms) = (cluster.revision(), self.now().wall_ms);
+        let revision = cluster.revision();
+        let time_ms = self.now().wall_ms;
         let name = BaseName { index: applied.index, revision, time_ms, term: applied.term };
         let export = move |writer: ImageWriter| {
             let view = PacedView::new(&*view, &cluster);

@@ -227,7 +227,8 @@ impl Server {
             transport.add_remote(id, urls);
         }
         for listener in peers.into_iter().map(|it| Wrapped(it, wrap.clone())) {
-            let (services, transport) = (services.clone(), transport.clone());
+            let services = services.clone();
+            let transport = transport.clone();
             server.peer_tasks.push(peer_runtime.spawn(async move {
                 if is_alone {
                     // Until raft has applied that this is the only voter, it would follow the leader
@@ -305,7 +306,8 @@ impl Server {
         let endpoint = Endpoint::new(self.services.clone(), Traffic::Probes);
         let admission = Admission::for_probes();
         for listener in listeners {
-            let (endpoint, admission) = (endpoint.clone(), admission.clone());
+            let endpoint = endpoint.clone();
+            let admission = admission.clone();
             let serving =
                 crate::http::serve(endpoint, listener, admission, self.stop_probes.subscribe());
             self.probe_tasks.push(tokio::spawn(serving));

@@ -176,7 +176,8 @@ impl Cluster {
     /// `candidate` starts elections meanwhile. A short election timeout would do that too, but would
     /// also change the leader whenever the machine is busy.
     fn wait_until_ready(&self, candidate: Option<&Server>) -> anyhow::Result<()> {
-        let (began, mut campaign_at) = (Instant::now(), Duration::ZERO);
+        let began = Instant::now();
+        let mut campaign_at = Duration::ZERO;
         let is_ready =
             |server: &Server| tokio::task::unconstrained(server.ready()).now_or_never().is_some();
         while !self.servers().all(is_ready) {

@@ -148,7 +148,8 @@ impl Simulation {
     }
 
     fn inject_random_fault(&self) {
-        let (rng, hosts) = (&mut *self.0.rng.lock(), self.0.hosts.lock().len());
+        let rng = &mut *self.0.rng.lock();
+        let hosts = self.0.hosts.lock().len();
         if hosts > 0 && rng.random_bool(HOST_FAULTS) {
             let host = Host { sim: self.clone(), number: rng.random_range(0..hosts) };
             host.cut_off(rng.random_range(Duration::ZERO..HOST_CUT_MAX));

@@ -16,7 +16,8 @@ pub(crate) struct Bundle {
 
 impl Bundle {
     pub(crate) fn of(path: &Path, pem: &[u8]) -> Result<Self, Error> {
-        let (mut certs, mut faults) = (Vec::new(), Vec::new());
+        let mut certs = Vec::new();
+        let mut faults = Vec::new();
         for (number, der) in (1..).zip(certificates(path, pem)?) {
             match Certificate::parse(&der) {
                 Ok(cert) => certs.push(cert),
@@ -28,7 +29,8 @@ impl Bundle {
                 let reason = format!("none of its certificates can be used; {first}");
                 return Err(Error::Content { path: path.to_owned(), what: "no CA", reason });
             }
-            let (path, unusable) = (path.display().to_string(), faults.len());
+            let path = path.display().to_string();
+            let unusable = faults.len();
             tracing::warn!(path, unusable, first, "some trusted CAs cannot be used");
         }
         Ok(Self { certs })

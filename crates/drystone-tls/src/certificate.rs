@@ -53,7 +53,8 @@ impl Certificate {
             [] | [0, 0..0x80, ..] => return Err("its serial number is not in DER".to_owned()),
             _ => {}
         }
-        let (issuer, subject) = (cert.issuer().as_raw(), cert.subject().as_raw());
+        let issuer = cert.issuer().as_raw();
+        let subject = cert.subject().as_raw();
         subject::common_name(issuer).map_err(|fault| format!("its issuer has {fault}"))?;
         let is_version_3 = cert.version() == X509Version::V3;
         let signed = cert.tbs_certificate.as_ref();

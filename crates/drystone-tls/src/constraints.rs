@@ -123,7 +123,8 @@ impl Subtree {
 
     fn network(bytes: &[u8]) -> Option<Self> {
         let (first, second) = bytes.split_at(bytes.len() / 2);
-        let (address, mask) = (address(first)?, address(second)?);
+        let mask = address(second)?;
+        let address = address(first)?;
         let is_prefix = bits(mask).leading_ones() == bits(mask).count_ones();
         (is_prefix && first.len() == second.len()).then_some(Self::Network { address, mask })
     }

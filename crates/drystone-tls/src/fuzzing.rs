@@ -62,7 +62,8 @@ fn split(input: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 fn check_verdicts(certs: &mut [Certificate]) -> bool {
     let [leaf, sent @ .., trusted] = certs else { return false };
-    let (now, trusted) = (leaf.not_after.timestamp(), std::slice::from_ref(&*trusted));
+    let now = leaf.not_after.timestamp();
+    let trusted = std::slice::from_ref(&*trusted);
     leaf.extensions.names.cover(leaf.common_name.as_deref().unwrap_or("127.0.0.1"));
     assert!(verify(leaf, sent, &[], Purpose::Client, now).is_err(), "nobody is trusted");
     assert!(verify(leaf, sent, trusted, Purpose::Server, now + 1).is_err(), "it has expired");

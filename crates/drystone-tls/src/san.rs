@@ -54,7 +54,8 @@ pub(crate) async fn check(
             own.addresses
         )
     } else {
-        let (dns_names, names) = (own.dns.clone(), names.clone());
+        let dns_names = own.dns.clone();
+        let names = names.clone();
         let asked = tokio::task::spawn_blocking(move || is_known(remote, &dns_names, &*names));
         match asked.await {
             Ok(Ok(())) => return Ok(()),

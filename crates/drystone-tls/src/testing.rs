@@ -121,7 +121,8 @@ impl Authority {
     /// When the order is invalid.
     #[must_use]
     pub fn delegate(&self, order: &Order<'_>) -> Self {
-        let (params, key) = (params(order), KeyPair::generate().expect("a key can be made"));
+        let params = params(order);
+        let key = KeyPair::generate().expect("a key can be made");
         let cert = params.signed_by(&key, &self.issuer).expect("a certificate can be made");
         Self { issuer: Issuer::new(params, key), pem: cert.pem() }
     }

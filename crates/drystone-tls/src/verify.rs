@@ -97,7 +97,8 @@ impl ServerCertVerifier for ServerVerifier {
         if !names.cover(&name.to_str()) {
             let dns = names.dns.iter().map(|name| format!("DnsName({name:?})"));
             let addresses = names.addresses.iter().map(|address| format!("IpAddress({address})"));
-            let (expected, presented) = (name.to_owned(), dns.chain(addresses).collect());
+            let expected = name.to_owned();
+            let presented = dns.chain(addresses).collect();
             return Err(CertificateError::NotValidForNameContext { expected, presented }.into());
         }
         sent.meets(&self.rules)?;

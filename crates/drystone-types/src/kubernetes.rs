@@ -50,7 +50,8 @@ impl<'a> ObjectKey<'a> {
             (namespace, Some(name), None) => (Some(namespace), name),
             _ => return None,
         };
-        let (root, resource_prefix) = (&key[..root.len()], &key[..resource_end]);
+        let root = &key[..root.len()];
+        let resource_prefix = &key[..resource_end];
         Some(Self { root, resource_prefix, namespace, name })
     }
 

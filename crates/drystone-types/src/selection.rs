@@ -144,7 +144,8 @@ mod tests {
     proptest! {
         #[test]
         fn a_star_stands_for_any_bytes(pattern in "[a/*]{0,6}", key in "[a/]{0,6}") {
-            let (pattern, key) = (pattern.as_bytes(), key.as_bytes());
+            let pattern = pattern.as_bytes();
+            let key = key.as_bytes();
             prop_assert_eq!(matches(pattern, key), by_definition(pattern, key));
         }
     }

@@ -88,7 +88,8 @@ impl Finding {
 
 /// The existing data, if any.
 fn data(config: &Config) -> Finding {
-    let (about, dir) = ("data", config.data_dir.display());
+    let about = "data";
+    let dir = config.data_dir.display();
     if !config.data_dir.join("member").exists() {
         return Finding::new(about, State::Good, format!("{dir} is new"));
     }

@@ -12,7 +12,9 @@ pub(crate) fn run(args: &HashKv, format: Format) -> anyhow::Result<()> {
         anyhow::bail!("accepts 1 arg(s), received {}", args.files.len());
     };
     let result = Snapshot::at(path)?.read(&std::env::temp_dir(), |store| hash(store, args.rev))?;
-    let (hash, revision, compacted) = (result.hash, result.revision, result.compact_revision);
+    let hash = result.hash;
+    let revision = result.revision;
+    let compacted = result.compact_revision;
     lines(&match format {
         Format::Simple => format!("{hash}, {revision}, {compacted}\n"),
         Format::Json => format!(

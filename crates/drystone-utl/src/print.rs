@@ -63,7 +63,8 @@ pub(crate) fn reading<T, E: Into<anyhow::Error>>(
     bytes: u64,
     work: impl FnOnce() -> Result<T, E>,
 ) -> anyhow::Result<T> {
-    let (bar, before) = (&progress(what, bytes)?, bytes_read());
+    let bar = &progress(what, bytes)?;
+    let before = bytes_read();
     let result = std::thread::scope(|scope| {
         let (_working, ended) = mpsc::channel::<()>();
         scope.spawn(move || {
@@ -89,7 +90,8 @@ pub(crate) fn copying(
     copy: impl FnOnce(&mut dyn FnMut(Progress)) -> Result<(), drystone_snapshot::Error>,
 ) -> anyhow::Result<()> {
     let bytes = source.size().allocated_bytes;
-    let (bar, before) = (progress(what, 2 * bytes)?, bytes_read());
+    let bar = progress(what, 2 * bytes)?;
+    let before = bytes_read();
     let mut due_bytes = 0;
     let result = copy(&mut |done| {
         if done.compared_bytes > 0 {

@@ -104,7 +104,8 @@ pub(crate) fn finish(
 fn is_kubernetes(file: &dyn Read) -> anyhow::Result<bool> {
     const PREFIX: &[u8] = b"/registry/";
     const RECORDS_MAX: usize = 1_000;
-    let (mut found, mut records) = (false, 0);
+    let mut found = false;
+    let mut records = 0;
     file.scan(Table::Key, (Bound::Unbounded, Bound::Unbounded), &mut |_, value| {
         // The key comes first, behind a tag and a length of one to five bytes.
         let head = &value[..value.len().min(6 + PREFIX.len())];

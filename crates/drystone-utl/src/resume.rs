@@ -11,7 +11,8 @@ use std::path::Path;
 /// A text that changes when the file is changed or replaced.
 pub(crate) fn identify(file: &Path) -> anyhow::Result<String> {
     let found = file.metadata().with_context(|| format!("open {}", file.display()))?;
-    let (inode, bytes) = (found.ino(), found.len());
+    let inode = found.ino();
+    let bytes = found.len();
     Ok(format!(
         "inode {inode}, {bytes} bytes, modified {}.{:09}",
         found.mtime(),

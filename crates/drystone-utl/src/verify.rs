@@ -20,7 +20,8 @@ pub(crate) fn run(args: &Verify, format: Format) -> anyhow::Result<()> {
     let dir = args.stopped.open()?;
     let log = dir.log(LogIndex(u64::MAX)).context("the log is damaged")?;
     let workspace = args.stopped.workspace()?;
-    let (copy, original) = (workspace.path("store"), dir.store_path()?);
+    let copy = workspace.path("store");
+    let original = dir.store_path()?;
     // Errors of the store name files of the copy.
     let named = |error: anyhow::Error| {
         let text = format!("{error:#}");
@@ -29,11 +30,13 @@ pub(crate) fn run(args: &Verify, format: Format) -> anyhow::Result<()> {
     };
     let store = dir.copy_store(&log, &copy).map_err(named)?;
     let records = reading("reading the store", store.size().allocated_bytes, || check(&*store));
-    let (applied, records) = (store.applied().index, records.map_err(named)?);
+    let applied = store.applied().index;
+    let records = records.map_err(named)?;
     if log.last.index < applied {
         bail!("the log ends at entry {}, before the store, which has {applied}", log.last.index);
     }
-    let (first, last) = (log.start.index.next(), log.last.index);
+    let first = log.start.index.next();
+    let last = log.last.index;
     lines(&match format {
         Format::Json => format!(
             "{}\n",

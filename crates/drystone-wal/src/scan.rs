@@ -142,7 +142,8 @@ impl<'a> Cursor<'a> {
     /// The next record, or the reason why there is none.
     pub(crate) fn next(&mut self) -> Result<Record, Stop> {
         let bytes = self.load(RECORD_HEADER).map_err(Stop::Io)?;
-        let (segment, salt) = (self.header.segment, self.header.salt);
+        let segment = self.header.segment;
+        let salt = self.header.salt;
         let Some((header, crc)) = RecordHeader::decode(&bytes, self.at, segment, salt) else {
             return Err(Stop::Invalid("there is no valid record header"));
         };
@@ -198,7 +199,8 @@ impl<'a> Cursor<'a> {
     /// Searches after the end for records of this generation or a later one. Only their headers
     /// must be valid: a header has its own checksum and contains its own offset.
     pub(crate) fn behind(&self) -> io::Result<TailKind> {
-        let (segment, salt) = (self.header.segment, self.header.salt);
+        let segment = self.header.segment;
+        let salt = self.header.salt;
         let mut found = TailKind::Nothing;
         let mut buffer = vec![0; SCAN_BYTES.min((self.len - self.at) as usize)];
         let mut from = self.at;
@@ -241,7 +243,8 @@ impl<'a> Cursor<'a> {
     /// header and, if that is valid by itself, its payload, up to the end of the file.
     pub(crate) fn rejected(&mut self) -> io::Result<Bytes> {
         let bytes = self.load(RECORD_HEADER)?;
-        let (segment, salt) = (self.header.segment, self.header.salt);
+        let segment = self.header.segment;
+        let salt = self.header.salt;
         let header = RecordHeader::decode(&bytes, self.at, segment, salt);
         let payload = header.map_or(0, |(header, _)| padded(header.length as usize));
         self.load(RECORD_HEADER + payload)

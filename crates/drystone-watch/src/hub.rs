@@ -410,7 +410,8 @@ impl Hub {
         self.leave_position(slot);
         let watcher = &mut self.watchers[slot];
         watcher.state = State::Compacted;
-        let (stream, id) = (watcher.stream, watcher.id);
+        let stream = watcher.stream;
+        let id = watcher.id;
         self.index.remove(&watcher.wants.range, slot);
         self.streams[stream].compacted += 1;
         self.streams[stream].notified.remove(&slot);

@@ -73,7 +73,8 @@ impl Source {
 /// The lines that are neither comments nor declarations of modules for tests.
 fn code(text: &str) -> String {
     let text = text.split("#[cfg(test)]\nmod tests {").next().unwrap_or_default();
-    let (mut code, mut for_tests) = (String::new(), false);
+    let mut code = String::new();
+    let mut for_tests = false;
     for line in text.lines().map(str::trim).filter(|line| !line.starts_with("//")) {
         if !(for_tests && line.ends_with(';')) {
             code.extend([line, "\n"]);

@@ -225,7 +225,8 @@ fn has_default(member: &Item) -> bool {
 /// A signature without the modules in its paths, so that it stays the same when a type moves. Only
 /// external crates other than the standard library keep their name.
 fn signature(item: &PublicItem) -> String {
-    let (mut text, mut previous) = (String::new(), None);
+    let mut text = String::new();
+    let mut previous = None;
     let mut tokens = item.tokens().peekable();
     while let Some(token) = tokens.next() {
         let is_segment = matches!(token, Token::Identifier(_) | Token::Type(_));

@@ -38,7 +38,8 @@ struct Tail {
 
 impl Tail {
     fn of(batch: &Batch) -> Result<Self, Invalid> {
-        let (mut entries, mut chain) = (VecDeque::new(), batch.header.map(|it| it.link.chain));
+        let mut entries = VecDeque::new();
+        let mut chain = batch.header.map(|it| it.link.chain);
         for logged in batch.entries() {
             let entry = logged?.entry;
             chain = chain.map(|chain| chain.after(&entry));
@@ -65,7 +66,8 @@ impl<S: Source> Archiver<S> {
     }
 
     async fn find_or_fail(&self) -> Result<Option<Position>, Error> {
-        let (archive, cluster) = (&self.archive, self.config.cluster);
+        let archive = &self.archive;
+        let cluster = self.config.cluster;
         let history = self.source.history();
         let Some((id, head)) = own_timeline(archive, cluster, history).await? else {
             return Ok(None);
@@ -93,7 +95,8 @@ impl<S: Source> Archiver<S> {
         };
         let Some(chain) = chain else { return Ok(None) };
         mark!("archive.timeline_continued");
-        let (index, revision) = (last.last, timeline.revision());
+        let index = last.last;
+        let revision = timeline.revision();
         let listing = Listing { timeline, head };
         // Nothing shows that objects of format 1 belong together, so those are followed by an image.
         let is_whole = chain != Chain::UNKNOWN

@@ -157,7 +157,8 @@ impl Recent {
             queue.drop_while(|_, _| true);
         }
         queue.bytes += bytes;
-        let (entries, marks) = (entries.to_vec(), (before, mark));
+        let entries = entries.to_vec();
+        let marks = (before, mark);
         queue.pieces.push_back(Piece { entries, at, appended, is_exact, marks, bytes });
         queue.drop_while(|queue, _| queue.bytes > self.bytes_max.unwrap_or(KEPT_BYTES_MAX));
         if queue.bytes >= BATCH_BYTES && applied.leader_term.is_some() {
@@ -181,7 +182,10 @@ impl Recent {
         let queue = self.queue.lock();
         let at = queue.pieces.partition_point(|piece| piece.last() < first);
         let head = queue.pieces.get(at).filter(|piece| piece.first() <= first)?;
-        let (mut entries, mut end, mut bytes, mut time_ms) = (Vec::new(), head, 0, 0);
+        let mut entries = Vec::new();
+        let mut end = head;
+        let mut bytes = 0;
+        let mut time_ms = 0;
         for piece in queue.pieces.range(at..) {
             let belongs = piece.is_exact == head.is_exact && !piece.at.has_jumped(head.at);
             if !belongs || piece.first() > last || bytes >= BATCH_BYTES {
@@ -225,7 +229,9 @@ mod tests {
     use super::*;
 
     fn push(recent: &Recent, index: u64, bytes: usize, at: Now, leader_term: u64) {
-        let (index, term, data) = (LogIndex(index), Term(1), vec![0; bytes].into());
+        let index = LogIndex(index);
+        let term = Term(1);
+        let data = vec![0; bytes].into();
         let applied = Applied::new(at, Some(Term(leader_term)), DigestMark::default());
         recent.push(&[Entry { index, term, data, ..Entry::default() }], applied);
     }

@@ -53,7 +53,8 @@ async fn a_leader_that_applies_late_does_not_extend_the_state_before() {
         let leader = Member::new(1);
         let _running = leader.run(&bucket, config(3_600, 0));
         write_for(&[&leader], 3).await;
-        let (before, before_ms) = (leader.last(), leader.wall_ms());
+        let before = leader.last();
+        let before_ms = leader.wall_ms();
         sleep(Duration::from_millis(100)).await;
         // Other members acknowledge this entry while the leader is frozen.
         leader.append(8);

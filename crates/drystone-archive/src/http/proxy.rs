@@ -98,7 +98,8 @@ mod tests {
 
     #[test]
     fn requests_take_the_proxy_of_their_scheme_unless_they_are_excepted() {
-        let (plain, tls) = (Some("http://plain:1/"), Some("https://tls/"));
+        let plain = Some("http://plain:1/");
+        let tls = Some("https://tls/");
         for (exceptions, url, expected) in [
             ("", "http://s3.example", plain),
             ("", "https://s3.example", tls),

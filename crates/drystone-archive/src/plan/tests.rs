@@ -9,7 +9,8 @@ fn timelines() -> impl Strategy<Value = Vec<Timeline>> {
         let mut now = 0;
         let mut timelines = Vec::new();
         for (start, batches) in parts {
-            let (mut at, began) = (start, now);
+            let mut at = start;
+            let began = now;
             let time = |index: u64| began + 10 * (index - start);
             let base = |index: u64| Object {
                 name: BaseName {

@@ -51,7 +51,8 @@ fn a_jump_of_the_clock_costs_at_most_one_image() {
 fn two_images_stay_and_so_does_a_cluster_that_still_runs() {
     let retention = Retention { now_ms: 90, kept_ms: 3, step_ms: 1, newest_age_ms: 80 };
     assert_eq!(outdated(&[listing(1, 1, &[1, 2])], writer(1), retention), None);
-    let (own, later) = (listing(2, 1, &[5, 6, 7, 8]), listing(3, 1, &[3, 4]));
+    let own = listing(2, 1, &[5, 6, 7, 8]);
+    let later = listing(3, 1, &[3, 4]);
     assert_eq!(removed(&[listing(1, 1, &[1, 2]), own.clone(), later], 2, 8), [1, 2]);
     assert_eq!(removed(&[listing(1, 1, &[1, 8]), own], 2, 8), [0; 0]);
 }

@@ -21,7 +21,9 @@ fn decisions_are_those_of_a_model_that_looks_at_every_key() {
     let wanted = std::env::var("DRYSTONE_AUTH_DECISIONS")
         .map_or(DECISIONS, |text| text.parse().expect("a number of decisions"));
     let mut random = SmallRng::seed_from_u64(26);
-    let (mut made, mut granted, mut round) = (0, 0, 0);
+    let mut made = 0;
+    let mut granted = 0;
+    let mut round = 0;
     let (mut auth, mut naive, mut store) = begin(&mut random);
     while made < wanted {
         if round % ROUNDS_OF_STATE == 0 {
@@ -51,7 +53,8 @@ fn decisions_are_those_of_a_model_that_looks_at_every_key() {
 
 fn begin(random: &mut SmallRng) -> (Auth, Naive, MemBackend) {
     let store = MemBackend::new();
-    let (mut auth, mut naive) = (Auth::open(&store).unwrap(), Naive::default());
+    let mut auth = Auth::open(&store).unwrap();
+    let mut naive = Naive::default();
     let drawn: Vec<Change> = (0..CHANGES_FIRST).map(|_| draw_change(random)).collect();
     for change in drawn.into_iter().chain(founding()) {
         make(&change, &mut auth, &mut naive, &store);

@@ -42,7 +42,8 @@ impl Bench {
 #[test]
 fn the_revision_counts_changes_only() {
     let mut bench = Bench::new();
-    let (auth, out) = (&mut bench.auth, &mut bench.out);
+    let auth = &mut bench.auth;
+    let out = &mut bench.out;
     assert_eq!((Auth::default().revision(), auth.revision()), (1, 6));
     auth.grant_role(out, "ada", "r").unwrap();
     assert_eq!(auth.revision(), 6, "a role that the user has");
@@ -64,7 +65,8 @@ fn a_refusal_changes_nothing() {
     bench.auth.enable(&mut bench.out).unwrap();
     bench.out.clear();
     let before = bench.auth.clone();
-    let (auth, out) = (&mut bench.auth, &mut bench.out);
+    let auth = &mut bench.auth;
+    let out = &mut bench.out;
     let permission = |key: &'static str, end| Permission::new(PermissionKind::Read, key, end);
     let refused = [
         (auth.add_user(out, "", None, true), Error::UserEmpty),
@@ -99,7 +101,8 @@ fn a_refusal_changes_nothing() {
 
 #[test]
 fn enabling_needs_root_with_its_role() {
-    let (mut auth, mut out) = (Auth::default(), Batch::new());
+    let mut auth = Auth::default();
+    let mut out = Batch::new();
     assert_eq!(auth.enable(&mut out), Err(Error::RootUserNotExist));
     auth.add_user(&mut out, "root", None, true).unwrap();
     assert_eq!(auth.enable(&mut out), Err(Error::RootRoleNotExist));

@@ -263,7 +263,8 @@ fn keys_of_another_kind_are_refused() {
     }
     let short = Jwt::new(Algorithm::Rs256, None, Some(file!("rsa-short.pem")), TTL);
     assert!(short.is_err(), "1024 bits are too few");
-    let (public, private) = (file!("rsa-other.pub"), file!("rsa.pem"));
+    let public = file!("rsa-other.pub");
+    let private = file!("rsa.pem");
     let pair = Jwt::new(Algorithm::Rs256, Some(public), Some(private), TTL);
     assert_eq!(pair.unwrap_err(), JwtError::KeyMismatch);
     assert!(Jwt::new(Algorithm::Hs256, None, Some(b""), TTL).is_err());

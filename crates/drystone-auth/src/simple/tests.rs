@@ -86,7 +86,8 @@ proptest! {
             naive.retain(|(_, _, used)| *used + 10 * SECOND > now);
             match step {
                 Step::Assign(token, user) => {
-                    let (token, user) = (format!("t{token}"), format!("u{user}"));
+                    let token = format!("t{token}");
+                    let user = format!("u{user}");
                     naive.retain(|(known, _, _)| *known != token);
                     naive.push((token.clone(), user.clone(), now));
                     tokens.assign(token, user, now);

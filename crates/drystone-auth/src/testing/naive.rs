@@ -105,7 +105,8 @@ impl Naive {
                 });
             }
             Change::Grant(role, permission) => {
-                let (key, end) = (permission.key.to_vec(), permission.range_end.to_vec());
+                let key = permission.key.to_vec();
+                let end = permission.range_end.to_vec();
                 if key.is_empty() || (!end.is_empty() && end != [0] && end <= key) {
                     return Err(Error::InvalidManagement);
                 }

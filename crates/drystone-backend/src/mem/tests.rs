@@ -58,7 +58,8 @@ fn passes_the_suite_when_it_flushes_by_itself() {
 
 impl Victim for Mem {
     fn kill_writer(&mut self, seed: u64, reports: u64) -> Applied {
-        let (mut left, mut durable) = (reports, Applied::default());
+        let mut left = reports;
+        let mut durable = Applied::default();
         let mut report = |now| {
             (left, durable) = (left - 1, now);
             if left == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }

@@ -87,7 +87,8 @@ fn flushes_behind(seed: u64, number: u64) -> bool {
 /// The first report, not before number `reports` of a writer that continues after `kept` batches,
 /// after which a flush begins: a kill then happens during the flush.
 fn next_flush(seed: u64, kept: u64, reports: u64) -> u64 {
-    let (mut number, mut count) = (kept, 0);
+    let mut number = kept;
+    let mut count = 0;
     loop {
         (number, count) = (number + 1, count + 1);
         if flushes_behind(seed, number) {

@@ -40,7 +40,8 @@ pub(crate) async fn fill(env: &Arc<Env>) -> Result<(), Error> {
         let first = turn.request * puts;
         let last = (first + puts).min(env.keys.number());
         let put = |place: u64| {
-            let (key, value) = (env.keys.key(place), env.keys.value(place));
+            let key = env.keys.key(place);
+            let value = env.keys.value(place);
             let put = pb::PutRequest { key, value, ..Default::default() };
             pb::RequestOp { request: Some(Request::RequestPut(put)) }
         };

@@ -35,7 +35,8 @@ pub(crate) async fn range(
     budget: Arc<Budget>,
     recorder: Arc<Recorder>,
 ) -> Outcome {
-    let (is_single, count_only) = (matches!(work, Work::Range), matches!(work, Work::Count));
+    let is_single = matches!(work, Work::Range);
+    let count_only = matches!(work, Work::Count);
     let begun = Instant::now();
     let env = env.clone();
     let shared = recorder.clone();
@@ -71,7 +72,8 @@ pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
     drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
         let env = env.clone();
         let place = env.keys.pick(turn.request);
-        let (known, conflicts) = (known.clone(), shared.clone());
+        let known = known.clone();
+        let conflicts = shared.clone();
         let at = usize::try_from(place).unwrap_or(0);
         let seen = known[at].load(Ordering::Relaxed);
         let request = guarded(&env, place, turn.request, seen);

@@ -48,7 +48,8 @@ pub(crate) async fn mix(
         events: AtomicU64::new(0),
     });
     let watchers = mix.watch().await.map_err(Error::step("watching"))?;
-    let (begun, budget) = (Instant::now(), Arc::new(Budget::new(env.common.total(), &env.common)));
+    let begun = Instant::now();
+    let budget = Arc::new(Budget::new(env.common.total(), &env.common));
     let shared = mix.clone();
     drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
         let mix = shared.clone();
@@ -58,7 +59,8 @@ pub(crate) async fn mix(
     let mut outcome = Outcome::new(recorder, begun);
     outcome.conflicts = Some(mix.conflicts.load(Ordering::Relaxed));
     if !watchers.is_empty() {
-        let (ended, updates) = (Instant::now(), mix.updates.load(Ordering::Relaxed));
+        let ended = Instant::now();
+        let updates = mix.updates.load(Ordering::Relaxed);
         let missing = || updates.saturating_sub(mix.events.load(Ordering::Relaxed));
         while missing() > 0 && ended.elapsed() < EVENTS_MAX {
             tokio::time::sleep(POLL).await;
@@ -71,12 +73,14 @@ pub(crate) async fn mix(
 impl Mix {
     /// Watches each key once, and counts the events until the result is dropped.
     async fn watch(self: &Arc<Self>) -> Result<JoinSet<()>, Status> {
-        let (keys, mut watchers) = (&self.env.keys, JoinSet::new());
+        let keys = &self.env.keys;
+        let mut watchers = JoinSet::new();
         let parts = u64::from(self.args.watchers).min(keys.number());
         let start =
             |part| if part < parts { keys.key(keys.number() / parts * part) } else { keys.all().1 };
         for (number, part) in (0..parts).enumerate() {
-            let (key, range_end) = (start(part), start(part + 1));
+            let key = start(part);
+            let range_end = start(part + 1);
             let create =
                 pb::WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() };
             let request_union = Some(RequestUnion::CreateRequest(create));
@@ -110,7 +114,8 @@ impl Mix {
         if kind < updates {
             return self.update(worker, request, place).await;
         }
-        let (key, serializable) = (keys.key(place), common.serializable);
+        let key = keys.key(place);
+        let serializable = common.serializable;
         let mut read = pb::RangeRequest { key, serializable, ..Default::default() };
         if kind < updates + pages {
             (read.range_end, read.limit) = (keys.all().1, PAGE_KEYS);

@@ -141,7 +141,9 @@ fn nanos(epoch: Instant) -> u64 {
 async fn write(env: &Arc<Env>, args: WatchArgs, shared: &Arc<Shared>, puts: &Arc<Recorder>) -> u64 {
     let budget = Arc::new(Budget::new(env.common.total(), &env.common));
     let expected = Arc::new(AtomicU64::new(0));
-    let (env, shared, counted) = (env.clone(), shared.clone(), expected.clone());
+    let env = env.clone();
+    let shared = shared.clone();
+    let counted = expected.clone();
     drive(env.clients(), &budget, puts, env.common.errors_max, move |worker, turn| {
         let env = env.clone();
         let place = watched_place(&env, args, turn.request);
@@ -170,7 +172,8 @@ fn watched_place(env: &Env, args: WatchArgs, request: u64) -> u64 {
 
 /// The number of watchers of a key.
 fn listeners(env: &Env, args: WatchArgs, place: u64) -> u64 {
-    let (watchers, keys) = (u64::from(args.watchers), env.keys.number());
+    let watchers = u64::from(args.watchers);
+    let keys = env.keys.number();
     match args.scope {
         Scope::Prefix => watchers,
         Scope::Key => watchers / keys + u64::from(place < watchers % keys),

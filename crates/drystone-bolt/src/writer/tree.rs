@@ -108,7 +108,8 @@ impl Tree {
             self.write(height, self.levels[height].full, pages)?;
         }
         let level = &mut self.levels[height];
-        let (count, bytes) = (level.elements.len(), level.bytes());
+        let count = level.elements.len();
+        let bytes = level.bytes();
         let new_bytes = ELEMENT + new.key.len() + new.value.len();
         // An element that is larger than a page may be alone in a leaf. Not so in a branch: a level
         // of branches with one child each would be as long as the one below.
@@ -208,7 +209,8 @@ fn head(id: u64, flags: u16, overflow: usize, elements: &[Element]) -> Vec<u8> {
     Header { id, flags, count, overflow: u32(overflow) }.encode(&mut head);
     let mut position = elements.len() * ELEMENT;
     for element in elements {
-        let (position_field, key) = (u32(position).to_le_bytes(), u32(element.key).to_le_bytes());
+        let position_field = u32(position).to_le_bytes();
+        let key = u32(element.key).to_le_bytes();
         let tag = element.tag.to_le_bytes();
         if flags == LEAF {
             head.extend_from_slice(&tag[..4]);

@@ -18,7 +18,8 @@ macro_rules! unary {
                 $(#[$doc])*
                 pub async fn $name(&self, request: pb::$request) -> Result<pb::$response, Error> {
                     let bytes_max = self.inner.config.response_bytes_max;
-                    let (method, repeat) = (stringify!($name), Repeat::$repeat);
+                    let method = stringify!($name);
+                    let repeat = Repeat::$repeat;
                     self.call(method, repeat, request, move |transport, request| async move {
                         $service::new(transport)
                             .max_decoding_message_size(bytes_max)

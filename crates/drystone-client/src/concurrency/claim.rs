@@ -80,7 +80,9 @@ impl Claim {
         let lease = session.lease.clone();
         let key = OwnKey { line: lease.kv.below(name), name: key, lease };
         let ((report, created), (release, released)) = (oneshot::channel(), oneshot::channel());
-        let (session, own, first_value) = (session.clone(), key.clone(), value.to_vec());
+        let session = session.clone();
+        let own = key.clone();
+        let first_value = value.to_vec();
         let task = tokio::spawn(async move {
             let mut may_come_late = false;
             let created = own.lease.while_alive(own.create(&first_value, &mut may_come_late)).await;

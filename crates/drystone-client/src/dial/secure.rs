@@ -38,7 +38,8 @@ impl Dial for SecureDialer {
         if !endpoint.is_secure(self.by_default) {
             return Box::pin(connecting);
         }
-        let (connector, authority) = (self.connector.clone(), endpoint.authority().clone());
+        let connector = self.connector.clone();
+        let authority = endpoint.authority().clone();
         Box::pin(async move {
             let host = Address::parse(authority.as_str()).map_or(authority.host(), Address::host);
             let stream: Box<dyn Stream> =

@@ -30,7 +30,8 @@ impl Kv {
         &self,
         keys: impl Into<Keys>,
     ) -> BoxStream<'static, Result<ListUpdate, Error>> {
-        let (kv, keys) = (self.clone(), keys.into());
+        let kv = self.clone();
+        let keys = keys.into();
         Box::pin(async_stream::try_stream! {
             let mut backoff = Backoff::new(kv.client.config());
             loop {
@@ -46,7 +47,8 @@ impl Kv {
 
     fn until_missed(&self, keys: &Keys) -> impl Stream<Item = Result<ListUpdate, Error>> {
         async_stream::try_stream! {
-            let (mut pages, mut listed) = (self.range(keys.clone()).pages(PAGE_KEYS), 0);
+            let mut pages = self.range(keys.clone()).pages(PAGE_KEYS);
+            let mut listed = 0;
             while let Some(page) = pages.try_next().await? {
                 if std::mem::replace(&mut listed, page.revision()) == 0 {
                     yield ListUpdate::Begin;

@@ -15,7 +15,8 @@ use crate::{Call, Error, Keys, Kv};
 impl Kv {
     /// Writes a key.
     pub fn put(&self, key: impl AsRef<[u8]>, value: impl AsRef<[u8]>) -> Call<PutRequest> {
-        let (key, value) = (self.full_key(key.as_ref()), Bytes::copy_from_slice(value.as_ref()));
+        let key = self.full_key(key.as_ref());
+        let value = Bytes::copy_from_slice(value.as_ref());
         self.call(PutRequest { key, value, ..Default::default() })
     }
 

@@ -26,7 +26,8 @@ impl Renewals {
     pub(super) fn new(client: &Client) -> Arc<Renewals> {
         let (requests, queue) = mpsc::unbounded_channel();
         let state = Arc::<Mutex<State>>::default();
-        let (client, for_task) = (client.clone(), state.clone());
+        let client = client.clone();
+        let for_task = state.clone();
         let task = AbortOnDropHandle::new(tokio::spawn(async move {
             let ended = receive(&client, queue, &for_task).await.err();
             for_task.lock().end(ended.unwrap_or_else(lost));

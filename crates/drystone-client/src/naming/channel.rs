@@ -61,7 +61,8 @@ impl Service {
             connected: Mutex::default(),
             changed: Notify::new(),
         });
-        let (mut changes, own) = (self.changes(endpoint), shared.clone());
+        let mut changes = self.changes(endpoint);
+        let own = shared.clone();
         let task = tokio::spawn(async move {
             while let Some(Ok(change)) = changes.next().await {
                 match change {

@@ -60,7 +60,8 @@ impl Service {
         &self,
         endpoint: impl Fn(&Instance) -> Result<Endpoint, BoxError> + Send + 'static,
     ) -> Discover {
-        let (mut lists, limit) = (self.clone().lists(), self.kv.client.config().timeouts.connect);
+        let mut lists = self.clone().lists();
+        let limit = self.kv.client.config().timeouts.connect;
         let mut known = BTreeMap::<String, (Instance, AbortHandle)>::new();
         let mut changes = SelectAll::new();
         Box::pin(async_stream::stream! {
@@ -160,12 +161,13 @@ async fn connect(
     closed: &CancellationToken,
     limit: Duration,
 ) -> Result<Channel, BoxError> {
-    let (target, answered) =
-        (crate::Endpoint::parse(address)?.target().clone(), CancellationToken::new());
+    let target = crate::Endpoint::parse(address)?.target().clone();
+    let answered = CancellationToken::new();
     let shared = (target, answered.clone(), closed.clone());
     let connector = tower::service_fn(move |_| {
         let (target, answered, closed) = shared.clone();
-        let (mut silent, open) = (Some(answered), closed.drop_guard());
+        let mut silent = Some(answered);
+        let open = closed.drop_guard();
         let on_read = move |bytes: &[u8]| {
             // Is dropped with the socket.
             let _open = &open;

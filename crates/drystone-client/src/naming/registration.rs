@@ -29,7 +29,8 @@ impl Service {
         instance: impl Into<Instance>,
         ttl: Duration,
     ) -> Result<Registration, Error> {
-        let (service, instance) = (self.clone(), instance.into());
+        let service = self.clone();
+        let instance = instance.into();
         if instance.address.is_empty() {
             Endpoint::parse("")?;
         }

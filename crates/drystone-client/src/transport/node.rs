@@ -139,7 +139,8 @@ impl Node {
 
     /// Also closes all unused connections but one.
     fn free_slot(&self) -> Option<(Sender, Slot)> {
-        let (mut all, mut spare) = (self.for_streams.lock(), true);
+        let mut all = self.for_streams.lock();
+        let mut spare = true;
         all.retain(|(sender, slot)| {
             !sender.is_closed() && (slot.taken() > 0 || std::mem::take(&mut spare))
         });

@@ -29,7 +29,8 @@ pub(super) struct Subscription {
 
 impl Subscription {
     pub(super) fn new(client: &Client, mut request: pb::WatchCreateRequest) -> Subscription {
-        let (mut current, login) = (client.watches().lock(), client.logins());
+        let mut current = client.watches().lock();
+        let login = client.logins();
         let usable = current.upgrade().filter(|it| it.login == login && !it.commands.is_closed());
         let stream = usable.unwrap_or_else(|| {
             let (commands, queue) = unbounded_channel();

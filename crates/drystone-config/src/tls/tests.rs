@@ -39,7 +39,8 @@ fn every_tls_flag_sets_its_field() {
         "--tls-max-version=TLS1.3",
     ];
     let tls = config(&args).unwrap().tls;
-    let (client, peer) = (&tls.client, &tls.peer);
+    let client = &tls.client;
+    let peer = &tls.peer;
     assert_eq!(client.pair.as_ref().unwrap().key, Path::new("k"));
     assert_eq!(client.client_pair.as_ref().unwrap().cert, Path::new("cc"));
     assert_eq!(client.trusted_ca.as_deref(), Some(Path::new("ca")));

@@ -21,7 +21,8 @@ const ITEMS_MAX: usize = 20;
 const CALLS_MAX: usize = 32;
 
 pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
-    let (client, start) = (visit.client()?, visit.number::<usize>("start")?.unwrap_or(0));
+    let client = visit.client()?;
+    let start = visit.number::<usize>("start")?.unwrap_or(0);
     let users = match client.user_list(pb::AuthUserListRequest {}).await {
         Err(error) if error.kind() == ErrorKind::Denied && visit.session.user().is_some() => {
             let own = own_keys(visit).await?;

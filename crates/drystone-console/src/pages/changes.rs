@@ -42,7 +42,9 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
 
 /// The changes of one page, and the key with which the next starts.
 async fn read(mut diff: Diff) -> Result<(Vec<Change>, Option<Bytes>)> {
-    let (mut changes, mut bytes, mut began) = (Vec::new(), 0, None);
+    let mut changes = Vec::new();
+    let mut bytes = 0;
+    let mut began = None;
     while let Some(page) = diff.next_page().await? {
         for change in page {
             if changes.len() == CHANGES_MAX
@@ -64,7 +66,8 @@ async fn read(mut diff: Diff) -> Result<(Vec<Change>, Option<Bytes>)> {
 }
 
 async fn between(visit: &Visit) -> Result<Markup> {
-    let (inspector, selection) = (visit.inspector(), visit.selection()?);
+    let inspector = visit.inspector();
+    let selection = visit.selection()?;
     let points = [visit.point("from")?, visit.point("to")?];
     let from = inspector.view(&points[0], &selection).await?;
     let to = inspector.view(&points[1], &selection).await?;
@@ -81,7 +84,8 @@ async fn between(visit: &Visit) -> Result<Markup> {
     let authors = known.of(&changes).await?;
     let (from_ms, to_ms) = tokio::join!(inspector.time_of(&from), inspector.time_of(&to));
     let values = Vec::from_iter(changes.iter().map(|change| change.values(visit.secrets())));
-    let (first, last) = (from.pin(&points[0]), to.pin(&points[1]));
+    let first = from.pin(&points[0]);
+    let last = to.pin(&points[1]);
     // What was changed after a point in the past is not among these changes, and stays.
     let since = if points[1] == Point::Now { String::new() } else { to.revision.to_string() };
     let content = html! {

@@ -33,7 +33,8 @@ pub(crate) async fn page(visit: &Visit) -> Reply {
 }
 
 async fn content(visit: &Visit, since_ms: u64) -> Result<Markup> {
-    let (inspector, selection) = (visit.inspector(), visit.selection()?);
+    let inspector = visit.inspector();
+    let selection = visit.selection()?;
     let (found, backup_error) =
         match Deletions::find(inspector, &selection, since_ms, visit.has("backup")).await {
             Err(error) if visit.has("backup") => {

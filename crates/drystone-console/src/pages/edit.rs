@@ -143,8 +143,8 @@ async fn post(visit: &Visit) -> Result<Posted> {
     if visit.text("step") == "edit" {
         return Ok(Posted::ToEdit);
     }
-    let (key, value) =
-        (visit.key()?, Bytes::from(from_editor(visit.text("value"), visit.has("escapes"))?));
+    let key = visit.key()?;
+    let value = Bytes::from(from_editor(visit.text("value"), visit.has("escapes"))?);
     let revision = visit.number::<i64>("revision")?.unwrap_or(0);
     // A new key needs no read, which its user may not be allowed.
     let old = if revision > 0 { current(visit).await? } else { None };
@@ -222,7 +222,8 @@ async fn write(visit: &Visit, action: &str, request: Request) -> Result<bool> {
         success: vec![RequestOp { request: Some(request) }],
         failure: Vec::new(),
     };
-    let (key, response) = (escape(&visit.key()?), visit.client()?.txn(txn).await);
+    let key = escape(&visit.key()?);
+    let response = visit.client()?.txn(txn).await;
     let details = match &response {
         Ok(response) if response.succeeded => {
             json!({ "key": key, "revision": response.header.unwrap_or_default().revision })

@@ -146,7 +146,8 @@ pub(crate) async fn download(visit: &Visit) -> Result<Reply> {
 }
 
 pub(crate) async fn history(visit: &Visit) -> Result<Markup> {
-    let (key, inspector) = (visit.key()?, visit.inspector());
+    let key = visit.key()?;
+    let inspector = visit.inspector();
     let view =
         inspector.view(&visit.point("to")?, &KeySelection::new(key.clone(), Vec::new())).await?;
     let mut history = History::of(view.clone(), key.clone(), VERSIONS_MAX).await?;
@@ -156,7 +157,8 @@ pub(crate) async fn history(visit: &Visit) -> Result<Markup> {
     if is_incomplete && visit.has("backup") {
         backup_error = history.add_backup(inspector).await.err();
     }
-    let (mut versions, mut has_hidden) = (Vec::new(), false);
+    let mut versions = Vec::new();
+    let mut has_hidden = false;
     for &revision in history.revisions.iter().rev() {
         let (kind, change) = history.change(revision).await?;
         let values = change.values(visit.secrets());

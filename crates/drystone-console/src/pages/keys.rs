@@ -10,8 +10,8 @@ use maud::{Markup, html};
 
 pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let prefix = visit.bytes("prefix")?;
-    let (view, start) =
-        (visit.inspector().now(&prefix).await?, visit.bytes("start")?.max(prefix.clone()));
+    let view = visit.inspector().now(&prefix).await?;
+    let start = visit.bytes("start")?.max(prefix.clone());
     let total = view.count(KeyRange::prefix(&prefix)).await?;
     let mut listing = match visit.bytes("search")? {
         text if text.is_empty() => Listing::of_folder(&view, &prefix, start).await?,

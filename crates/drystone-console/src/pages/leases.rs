@@ -27,7 +27,8 @@ const CALLS_MAX: usize = 8;
 const KEYS_BYTES_MAX: usize = 512 << 10;
 
 pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
-    let (client, start) = (visit.client()?, visit.number("start")?.unwrap_or(i64::MIN));
+    let client = visit.client()?;
+    let start = visit.number("start")?.unwrap_or(i64::MIN);
     let mut all = client.lease_leases(LeaseLeasesRequest {}).await?.leases;
     let title = format!("Leases: {}", count(all.len()));
     all.retain(|lease| {

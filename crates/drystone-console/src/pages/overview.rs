@@ -25,7 +25,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
 
 async fn snapshot(visit: &Visit) -> Result<Markup> {
     let view = visit.inspector().now(b"").await?;
-    let (keys, oldest) = (view.count(KeyRange::all()).await?, view.oldest_revision(b"").await?);
+    let keys = view.count(KeyRange::all()).await?;
+    let oldest = view.oldest_revision(b"").await?;
     Ok(html! {
         (notice("info", &format!("This is {view}"), "No cluster is asked, and nothing can be changed."))
         (facts(&[("Keys", count(keys)), ("Revision", view.revision.to_string()), ("History from revision", oldest.to_string())]))
@@ -53,7 +54,8 @@ fn content(visit: &Visit, health: &Health, reverts_ms: &[u64]) -> Markup {
 fn summary(health: &Health) -> Markup {
     let kinds: Vec<bool> =
         health.members.iter().filter_map(|it| health.is_drystone(it.id)).collect();
-    let (drystones, members) = (kinds.iter().filter(|it| **it).count(), health.members.len());
+    let drystones = kinds.iter().filter(|it| **it).count();
+    let members = health.members.len();
     let is_etcd = drystones == 0 && !kinds.is_empty();
     let backup = match (
         health.migration.values().map(|it| it.has_backup).max(),

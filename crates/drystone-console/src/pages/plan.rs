@@ -157,7 +157,8 @@ impl List<'_> {
             let step = step?;
             folders.entry(folder(&step.key)).or_default().push(self.row(&step));
         }
-        let (all, name) = (plan.counts[&action], action.name());
+        let all = plan.counts[&action];
+        let name = action.name();
         // A box for a folder would seem to cover its keys that are not listed.
         let is_whole = all <= ROWS_MAX as u64;
         Ok(html! {

@@ -77,7 +77,8 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
     let mut rows = skipped
         .map(|step| step.map(|step| row(&step, step.action.name())))
         .collect::<Result<Vec<_>>>()?;
-    let (mut report, rows_max) = (Report::default(), rows.len() + ROWS_MAX);
+    let mut report = Report::default();
+    let rows_max = rows.len() + ROWS_MAX;
     let mut unplanned = |step: &Step, outcome: Outcome| {
         rows.extend((rows.len() < rows_max).then(|| row(step, outcome.name())))
     };

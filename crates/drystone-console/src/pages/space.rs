@@ -20,7 +20,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let selection = visit.selection()?;
     let view = visit.inspector().now(selection.prefix()).await?;
     let usage = view.usage(selection).await?;
-    let (total, parts) = (&usage.total, parts(&usage));
+    let total = &usage.total;
+    let parts = parts(&usage);
     let keys = |list: &[Space]| {
         html! {
             @for space in list.iter().take(KEYS_MAX) {

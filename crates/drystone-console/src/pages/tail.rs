@@ -33,7 +33,8 @@ pub(super) fn frame(visit: &Visit) -> Markup {
 }
 
 pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
-    let (selection, inspector) = (visit.selection()?, visit.inspector());
+    let selection = visit.selection()?;
+    let inspector = visit.inspector();
     let now = inspector.now(selection.prefix()).await?;
     let asked: Option<i64> = visit.number("after")?;
     let mut after = asked.unwrap_or(now.revision - FIRST_REVISIONS).min(now.revision);
@@ -42,7 +43,9 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
             .max(now.oldest_revision(selection.prefix()).await?)
             .max(now.revision - REVISIONS_MAX);
     }
-    let (mut rows, mut left_out, range) = (VecDeque::new(), after, selection.range());
+    let mut rows = VecDeque::new();
+    let mut left_out = after;
+    let range = selection.range();
     let events = inspector.cluster()?.events(&range, after + 1..=now.revision, |pairs| {
         for pair in pairs.iter().filter(|pair| selection.contains(&pair.key)) {
             add(&mut rows, pair);

@@ -74,7 +74,8 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
     let Some(before) = resident_bytes(context, &first, "before").await? else {
         return Ok(Exit::ERROR);
     };
-    let (pairs, clients) = (size.pairs, size.clients);
+    let pairs = size.pairs;
+    let clients = size.clients;
     let bytes = DATASCALE_KEY_BYTES + DATASCALE_VALUE_BYTES;
     context.out(format!(
         "Start data scale check for work load [{pairs} key-value pairs, {bytes} bytes per \

@@ -32,7 +32,8 @@ const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Forma
 
 /// Opens `--snapshot`, or else the cluster.
 async fn open(context: &mut Context<'_>) -> Result<(Inspector, Waiter, Records), Failure> {
-    let (snapshot, backup) = (point(context, "snapshot")?, backup(context)?);
+    let snapshot = point(context, "snapshot")?;
+    let backup = backup(context)?;
     let names_history =
         backup.as_ref().is_some_and(|it| it.cluster.is_some() || it.timeline.is_some());
     let is_of_backup = |flag| matches!(point(context, flag), Ok(Some(Point::Backup(_))));
@@ -42,8 +43,8 @@ async fn open(context: &mut Context<'_>) -> Result<(Inspector, Waiter, Records),
             "--backup-cluster and --backup-timeline apply only to points such as backup:1042 or backup:10m",
         ));
     }
-    let (settings, progress) =
-        (context.settings(FORMATS, Limit::Command, false)?, Progress::default());
+    let settings = context.settings(FORMATS, Limit::Command, false)?;
+    let progress = Progress::default();
     let mut waiter = Waiter::new(progress.clone(), context.shows_progress)?;
     let inspector = match snapshot {
         Some(point) => waiter.wait(Inspector::of_snapshot(&point, backup, progress)).await?,

@@ -97,7 +97,8 @@ pub(crate) fn get_request(flags: &Values) -> Result<pb::RangeRequest, Failure> {
             "get command needs one argument as key and an optional argument as range_end",
         ));
     };
-    let (keys_only, count_only) = (flags.bool("keys-only"), flags.bool("count-only"));
+    let keys_only = flags.bool("keys-only");
+    let count_only = flags.bool("count-only");
     if keys_only && count_only {
         return Err(Failure::arguments(
             "`--keys-only` and `--count-only` cannot be set at the same time, choose one",
@@ -108,8 +109,8 @@ pub(crate) fn get_request(flags: &Values) -> Result<pb::RangeRequest, Failure> {
     let serializable = serializable(flags)?;
     let (sort_order, sort_target) = sort(flags)?;
     let bounds = |kind: &str, shown: &str| {
-        let (min, max) =
-            (flags.int(&format!("min-{kind}-rev")), flags.int(&format!("max-{kind}-rev")));
+        let min = flags.int(&format!("min-{kind}-rev"));
+        let max = flags.int(&format!("max-{kind}-rev"));
         if max > 0 && min > max {
             let message = format!("getMin{shown}Rev(={min}) > getMax{shown}Rev(={max})");
             return Err(Failure::feature(message));
@@ -136,7 +137,8 @@ pub(crate) fn get_request(flags: &Values) -> Result<pb::RangeRequest, Failure> {
 }
 
 fn sort(flags: &Values) -> Result<(SortOrder, SortTarget), Failure> {
-    let (order, by) = (flags.text("order"), flags.text("sort-by"));
+    let order = flags.text("order");
+    let by = flags.text("sort-by");
     let sort_order = match order.to_uppercase().as_str() {
         "ASCEND" => SortOrder::Ascend,
         "DESCEND" => SortOrder::Descend,
@@ -163,7 +165,8 @@ pub(crate) async fn del(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let request = del_request(&context.flags)?;
     let settings = context.settings(RPC, Limit::Command, false)?;
     if let ([key, end], false) = (context.args(), context.flags.bool("range")) {
-        let (key, end) = (go::quote(key), go::quote(end));
+        let key = go::quote(key);
+        let end = go::quote(end);
         context.err(format!(
             "Warning: Keys between {key} and {end} will be deleted. Please interrupt the command \
              within next 2 seconds to cancel. You can provide `--range` flag to avoid the delay."

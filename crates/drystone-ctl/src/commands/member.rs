@@ -54,7 +54,8 @@ pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberRemoveRequest { id };
     let response = session.client.member_remove(request).await?;
-    let (header, members) = (response.header, response.members.as_slice());
+    let header = response.header;
+    let members = response.members.as_slice();
     let change = MemberChange { header, id, done: "removed from", added: None, members };
     context.finish(&session, Answer::MemberChange(change))
 }
@@ -68,7 +69,8 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberUpdateRequest { id, peer_ur_ls };
     let response = session.client.member_update(request).await?;
-    let (header, members) = (response.header, response.members.as_slice());
+    let header = response.header;
+    let members = response.members.as_slice();
     let change = MemberChange { header, id, done: "updated in", added: None, members };
     context.finish(&session, Answer::MemberChange(change))
 }
@@ -78,7 +80,8 @@ pub(crate) async fn promote(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberPromoteRequest { id };
     let response = session.client.member_promote(request).await?;
-    let (header, members) = (response.header, response.members.as_slice());
+    let header = response.header;
+    let members = response.members.as_slice();
     let change = MemberChange { header, id, done: "promoted in", added: None, members };
     context.finish(&session, Answer::MemberChange(change))
 }

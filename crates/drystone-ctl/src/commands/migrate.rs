@@ -50,7 +50,8 @@ fn lines(obstacles: &[String], notes: &[String]) -> String {
 
 pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let survey = Survey::take(context).await?;
-    let (obstacles, notes) = (advice::obstacles(&survey), advice::notes(&survey));
+    let obstacles = advice::obstacles(&survey);
+    let notes = advice::notes(&survey);
     let next = advice::next_step(&survey, !obstacles.is_empty());
     if survey.format == Format::Json {
         let member = |member: &Member| {

@@ -84,7 +84,8 @@ async fn copy(mut copier: Copier, messages: mpsc::Sender<String>) -> Failure {
         if copier.steps() > before {
             pause = PAUSE_MIN;
         }
-        let (reason, shown) = (call_message(&error), format_duration(pause));
+        let reason = call_message(&error);
+        let shown = format_duration(pause);
         let _ = messages.try_send(format!("mirror interrupted ({reason}), continuing in {shown}"));
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(PAUSE_MAX);
@@ -125,7 +126,8 @@ struct Names {
 impl Names {
     fn from_flags(flags: &Values) -> Result<Names, Failure> {
         let text = |name| Bytes::copy_from_slice(flags.text(name).as_bytes());
-        let (prefix, replacement) = (text("prefix"), text("dest-prefix"));
+        let prefix = text("prefix");
+        let replacement = text("dest-prefix");
         match (replacement.is_empty(), flags.bool("no-dest-prefix")) {
             (false, true) => Err(Failure::arguments(
                 "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",

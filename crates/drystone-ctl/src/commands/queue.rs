@@ -27,7 +27,8 @@ pub(crate) async fn lock(context: &mut Context<'_>) -> Result<Exit, Failure> {
             "lock takes a lock name argument and an optional command to execute",
         ));
     };
-    let (queue, command) = (Queue::of(name), command.to_vec());
+    let queue = Queue::of(name);
+    let command = command.to_vec();
     let ttl = context.flags.int("ttl");
     // With a command, nothing is printed.
     let formats = if command.is_empty() { RPC } else { ANY };

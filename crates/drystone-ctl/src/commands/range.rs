@@ -15,7 +15,8 @@ pub(crate) fn range(
     key: &[u8],
     end: Option<&[u8]>,
 ) -> Result<(Bytes, Bytes), Failure> {
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let prefix = flags.bool("prefix");
+    let from_key = flags.bool("from-key");
     if prefix && from_key {
         return Err(Failure::arguments(
             "`--prefix` and `--from-key` cannot be set at the same time, choose one",

@@ -70,7 +70,8 @@ pub(crate) async fn revoke_permission(context: &mut Context<'_>) -> Result<Exit,
             "role revoke-permission command requires role name and key [endkey] as its argument",
         ));
     };
-    let (role, given) = (text(role), text(key));
+    let role = text(role);
+    let given = text(key);
     let (key, range_end) = keys(context, key, rest)?;
     let session = context.session(RPC, Limit::None).await?;
     let message = match range_end.as_ref() {
@@ -101,7 +102,8 @@ fn kind_named(arg: &str) -> Result<permission::Type, Failure> {
 
 /// The range of a permission. An empty key means the first possible one.
 fn keys(context: &Context<'_>, key: &[u8], rest: &[Vec<u8>]) -> Result<(Bytes, Bytes), Failure> {
-    let (prefix, from_key) = (context.flags.bool("prefix"), context.flags.bool("from-key"));
+    let prefix = context.flags.bool("prefix");
+    let from_key = context.flags.bool("from-key");
     if prefix && from_key {
         return Err(Failure::arguments("--from-key and --prefix flags are mutually exclusive"));
     }

@@ -92,7 +92,8 @@ impl Simple {
             }
             Answer::Alarm(response) => {
                 for alarm in &response.alarms {
-                    let (member, name) = (alarm.member_id, alarm_name(alarm));
+                    let member = alarm.member_id;
+                    let name = alarm_name(alarm);
                     self.line(format!("memberID:{member} alarm:{name}"));
                 }
             }
@@ -157,7 +158,8 @@ impl Simple {
 
     /// etcdctl omits the bracket of an open end too.
     fn permission(&mut self, perm: &Permission) {
-        let (key, end) = (perm.key.as_ref(), perm.range_end.as_ref());
+        let key = perm.key.as_ref();
+        let end = perm.range_end.as_ref();
         let line = match end {
             b"" => [b"\t", key].concat(),
             b"\0" => [b"\t[", key, b", <open ended>"].concat(),

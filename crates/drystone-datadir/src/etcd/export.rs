@@ -48,7 +48,8 @@ impl Database {
             "the cluster is closed to etcd: run `drystone ctl migrate reopen` with --to and etcd's \
              minor version while all members run. For a new cluster of etcd, export a snapshot instead"
         );
-        let (small, mut batch) = (MemBackend::new(), Batch::new());
+        let small = MemBackend::new();
+        let mut batch = Batch::new();
         let conf = membership.conf_state();
         let ids = |ids: &[MemberId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
         let conf = json!({"voters": ids(&conf.voters), "learners": ids(&conf.learners), "auto_leave": false});
@@ -91,7 +92,8 @@ pub fn write_data_dir(
     (data_dir, wal_dir): (&Path, Option<&Path>),
     write: impl FnOnce(&mut dyn Write) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
-    let (at, membership) = (applied_of(&database.records)?, &database.membership);
+    let at = applied_of(&database.records)?;
+    let membership = &database.membership;
     let log = from.log(at.index.next())?;
     ensure!(
         membership.member(from.member()).is_some(),

@@ -32,7 +32,8 @@ pub fn of_snapshot(
 }
 
 fn records(database: &SnapshotFile, members: &Members) -> anyhow::Result<Overlay> {
-    let (small, mut batch) = (members.tables()?, Batch::new());
+    let small = members.tables()?;
+    let mut batch = Batch::new();
     Migration::begin(&mut batch);
     small.write(&batch)?;
     Ok(Overlay::new(database.view()?, &[Table::Members, Table::MembersRemoved], small)?)

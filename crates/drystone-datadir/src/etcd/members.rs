@@ -82,7 +82,8 @@ impl Members {
     }
 
     fn at(snapshot: &SnapshotMembers, stored: Membership) -> anyhow::Result<Self> {
-        let (actual, batch) = (Membership::default(), Batch::new());
+        let actual = Membership::default();
+        let batch = Batch::new();
         let mut members =
             Self { stored, actual, batch, database_decides: false, changed_later: BTreeSet::new() };
         let conf = &snapshot.conf_state;
@@ -127,7 +128,8 @@ impl Members {
     fn publish(&mut self, entry: &Entry) {
         let request = drystone_machine::decode_request(&entry.data).ok();
         if let Some(set) = request.and_then(|request| request.cluster_member_attr_set) {
-            let (id, to) = (MemberId(set.member_id), set.member_attributes.unwrap_or_default());
+            let id = MemberId(set.member_id);
+            let to = set.member_attributes.unwrap_or_default();
             self.actual.set_attributes(id, to.name, to.client_urls, &mut self.batch);
         }
     }

@@ -127,7 +127,8 @@ impl Layout {
         let last = self.identity()?.and_then(|identity| identity.wal_dir);
         let last = last.unwrap_or_else(|| self.member.join("wal"));
         if Wal::exists(&*self.log_disk(), &last)? {
-            let (given, last) = (self.wal.display(), last.display());
+            let given = self.wal.display();
+            let last = last.display();
             bail!("{given} has no log; this member's log is in {last}: give that as --wal-dir");
         }
         Ok(())
@@ -200,7 +201,8 @@ impl Layout {
 
     fn read_quarantine(&self) -> Result<Option<QuarantineRecord>, RecordError> {
         read(&self.stores().join(QUARANTINE), |json| {
-            let (store, revision) = (LogIndex(hex(json, "store")?), json["revision"].as_i64()?);
+            let store = LogIndex(hex(json, "store")?);
+            let revision = json["revision"].as_i64()?;
             Some(QuarantineRecord { store, revision })
         })
     }
@@ -307,7 +309,9 @@ mod tests {
             assert_eq!(layout.identity().unwrap(), Some(expected));
         }
         for (stage, votes) in [(Stage::Replacing, true), (Stage::Learning, false)] {
-            let (cluster, old, new) = (ClusterId(0xc), MemberId(u64::MAX), MemberId(2));
+            let cluster = ClusterId(0xc);
+            let old = MemberId(u64::MAX);
+            let new = MemberId(2);
             let note = Note { stage, cluster, old, new, votes };
             layout.set_rejoining(&note).unwrap();
             assert_eq!(layout.rejoining().unwrap(), Some(note));

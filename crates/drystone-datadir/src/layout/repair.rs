@@ -194,10 +194,8 @@ mod tests {
     #[test]
     fn a_repair_can_be_finished_twice_and_is_no_source_of_data_until_it_has_caught_up() {
         let dir = tempfile::tempdir().unwrap();
-        let (layout, owner) = (
-            Layout::new(dir.path(), None),
-            Identity { cluster: ClusterId(1), member: MemberId(2) },
-        );
+        let layout = Layout::new(dir.path(), None);
+        let owner = Identity { cluster: ClusterId(1), member: MemberId(2) };
         fs::create_dir_all(layout.wal()).unwrap();
         fs::write(layout.wal().join("old.wal"), "damaged").unwrap();
         layout.begin_repair(&[1]).unwrap();

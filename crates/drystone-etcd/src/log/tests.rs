@@ -77,7 +77,8 @@ proptest! {
         let folder = tempfile::tempdir().unwrap();
         let mut written = TestLog::new(folder.path());
         let model = log_of(&writes, &mut written);
-        let (path, end) = (written.path(), written.len());
+        let path = written.path();
+        let end = written.len();
         written.entry(99, model.len() as u64 + 1, &vec![1; length]);
         written.finish();
         let mut bytes = fs::read(&path).unwrap();
@@ -211,7 +212,8 @@ fn a_replaced_entry_never_comes_back() {
         replace(&mut written);
         written.state(2, 0, 2);
         written.finish();
-        let (log, mut found) = (Log::open(folder.path()).unwrap(), Vec::new());
+        let log = Log::open(folder.path()).unwrap();
+        let mut found = Vec::new();
         let before = LogIndex(log.first().map_or(0, |first| first.0 - 1));
         log.entries(before, |entry| {
             found.push(entry.data);

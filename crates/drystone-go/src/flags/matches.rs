@@ -153,7 +153,8 @@ mod tests {
 
     #[test]
     fn flags_stand_anywhere() {
-        let (files, data_dir) = (vec!["s.db".to_owned()], Some("r".into()));
+        let files = vec!["s.db".to_owned()];
+        let data_dir = Some("r".into());
         let expected = Restore { files, data_dir, skip: true, ..Restore::default() };
         for line in [
             "snapshot restore s.db --data-dir r --skip",

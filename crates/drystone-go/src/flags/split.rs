@@ -44,7 +44,8 @@ pub(super) fn has_name(flag: &Arg, arg: &[u8]) -> bool {
 /// pflag's message for a value that the flag's type refuses.
 pub(super) fn invalid(flag: &Arg, value: &[u8], reason: &str) -> ParseError {
     let short = flag.get_short().map(|short| format!("-{short}, ")).unwrap_or_default();
-    let (long, value) = (flag.get_long().unwrap_or_default(), crate::quote(value));
+    let long = flag.get_long().unwrap_or_default();
+    let value = crate::quote(value);
     ParseError::Bad(format!("invalid argument {value} for \"{short}--{long}\" flag: {reason}"))
 }
 

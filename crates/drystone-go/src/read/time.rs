@@ -72,7 +72,8 @@ fn with_separators(text: &str) -> String {
     let Some(at) = (1..bytes.len().saturating_sub(1)).find(is_between_digits) else {
         return text.to_owned();
     };
-    let (date, rest) = (&text[..at], &text[at + 1..]);
+    let date = &text[..at];
+    let rest = &text[at + 1..];
     match NaiveDateTime::parse_and_remainder(text, "%Y%m%dt%H%M%S") {
         Ok((time, rest)) if date.len() == 8 && is_digits(date) => format!("{time}{rest}"),
         _ => format!("{date} {rest}"),

@@ -118,7 +118,8 @@ impl<H: Clone> Connection<H> {
 
     fn on_data<'a>(&mut self, frame: Frame<'a>) -> Result<Event<'a, H>, Error> {
         let id = self.opened(frame.stream)?;
-        let (data, end) = (frame.without_padding()?, frame.has(flag::END_STREAM));
+        let data = frame.without_padding()?;
+        let end = frame.has(flag::END_STREAM);
         let length = frame.payload.len();
         if !self.receive_window.take(length) {
             return Err(ErrorCode::FlowControl.because("data exceeds the connection's window"));

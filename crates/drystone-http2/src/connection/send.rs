@@ -113,7 +113,8 @@ impl<H: Clone> Connection<H> {
         let resized = std::mem::take(&mut self.must_resize_table)
             .then(|| [&[EMPTY_TABLE], &block.0[..]].concat());
         let mut rest = resized.as_deref().unwrap_or(&block.0);
-        let (mut kind, mut flags) = (frame::HEADERS, if end { flag::END_STREAM } else { 0 });
+        let mut kind = frame::HEADERS;
+        let mut flags = if end { flag::END_STREAM } else { 0 };
         while let Some(chunk) = rest.split_off(..PAYLOAD_BYTES_MAX) {
             self.write(kind, flags, id, chunk);
             (kind, flags) = (frame::CONTINUATION, 0);

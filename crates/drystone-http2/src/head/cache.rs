@@ -99,7 +99,9 @@ impl<H: Clone> HeadCache<H> {
                 return Ok(entry.request(known.timeout));
             }
         }
-        let (mut fields, mut bytes, mut timeout) = (Fields(Vec::with_capacity(512)), 0_usize, None);
+        let mut fields = Fields(Vec::with_capacity(512));
+        let mut bytes = 0_usize;
+        let mut timeout = None;
         let mut is_misordered = false;
         let decoded = self.decoder.decode(block, |name, value| {
             bytes = bytes.saturating_add(name.len() + value.len() + FIELD_OVERHEAD_BYTES);

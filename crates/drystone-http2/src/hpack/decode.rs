@@ -55,7 +55,8 @@ impl Decoder {
             self.bytes_max = integer(block, 5).filter(|bytes| *bytes <= TABLE_BYTES_MAX)?;
             self.evict();
         }
-        let (mut name_buffer, mut value_buffer) = (Vec::new(), Vec::new());
+        let mut name_buffer = Vec::new();
+        let mut value_buffer = Vec::new();
         while let Some(first) = block.first() {
             let (index_bits, is_added) = match first {
                 0x80.. => {

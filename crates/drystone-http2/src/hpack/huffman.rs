@@ -31,7 +31,9 @@ struct Code {
 
 static CODE: Code = {
     let mut code = Code { bytes: [0; 256], ends: [0; BITS_MAX + 1], offsets: [0; BITS_MAX + 1] };
-    let (mut next, mut position, mut bits) = (0, 0, BITS_MIN);
+    let mut next = 0;
+    let mut position = 0;
+    let mut bits = BITS_MIN;
     while bits <= BITS_MAX {
         code.offsets[bits] = next - position;
         let mut byte = Some(0_u8);
@@ -54,7 +56,8 @@ static CODE: Code = {
 pub(super) fn decode(input: &[u8], out: &mut Vec<u8>) -> Option<()> {
     let mut input = input.iter();
     // The next `held` bits, at the high end.
-    let (mut buffer, mut held) = (0_u64, 0);
+    let mut buffer = 0_u64;
+    let mut held = 0;
     loop {
         while held <= 56
             && let Some(byte) = input.next()

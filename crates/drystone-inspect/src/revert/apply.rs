@@ -99,7 +99,8 @@ impl Plan {
     ) -> Result<()> {
         report.revision_before = self.cluster.header(&self.header.prefix, false).await?.revision;
         let mut writer = Writer { plan: self, record, report, unplanned, has_lost_response: false };
-        let (mut batch, mut bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         for step in self.steps_with(Action::writes)? {
             let step = step?;
             let values = [&step.current, &step.wanted].into_iter().flatten();

@@ -314,7 +314,8 @@ impl RecordReader {
 
     /// The number of confirmed writes and the last of their revisions, without reading a value.
     pub(super) fn count(&mut self) -> io::Result<(u64, i64)> {
-        let (mut count, mut last) = (0, 0);
+        let mut count = 0;
+        let mut last = 0;
         while let Some((kind, body)) = self.frames.next(|kind| kind == SETTLED)? {
             if kind == SETTLED {
                 for revision in Settled::decode(body)?.revisions.into_iter().filter(|it| *it > 0) {
@@ -342,7 +343,8 @@ mod tests {
     }
 
     fn read(path: &Path) -> io::Result<Vec<(Bytes, i64)>> {
-        let (mut reader, mut all) = (RecordReader::open(path)?, Vec::new());
+        let mut reader = RecordReader::open(path)?;
+        let mut all = Vec::new();
         while let Some(writes) = reader.next_writes()? {
             all.extend(writes.into_iter().map(|write| (write.key, write.revision)));
         }

@@ -74,7 +74,8 @@ impl Plan {
             if keys.is_empty() {
                 break;
             }
-            let (mut changes, mut newer) = (Vec::new(), BTreeSet::new());
+            let mut changes = Vec::new();
+            let mut newer = BTreeSet::new();
             for (write, current) in some.into_iter().zip(now.get_all(&keys).await?) {
                 if excluded.contains(&write.key) {
                     continue;

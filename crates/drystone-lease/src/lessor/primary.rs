@@ -145,7 +145,8 @@ impl Lessor {
         if !self.is_empty() {
             mark!("lease.promoted_with_leases");
         }
-        let (now, extend) = (nanos(now), nanos(extend));
+        let now = nanos(now);
+        let extend = nanos(extend);
         let interval = self.config.checkpoint_interval.map(nanos);
         let mut expiries = Vec::with_capacity(self.leases.len());
         let mut checkpoints = Vec::new();
@@ -175,7 +176,8 @@ impl Lessor {
     /// order stays.
     fn spread(&mut self, expiries: &mut [(Nanos, LeaseId)]) {
         let limit = self.config.spread_expiries_per_second_max.max(1);
-        let (mut window, mut held) = (0_u64, 0);
+        let mut window = 0_u64;
+        let mut held = 0;
         for (at, id) in expiries {
             let window_end = window.saturating_add(SECOND);
             if *at >= window_end {

@@ -28,7 +28,8 @@ fn write(store: &mut BTreeMap<Bytes, Bytes>, batch: &Batch) {
 
 #[test]
 fn grants_are_checked_in_etcds_order() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     assert_eq!(lessor.grant(&mut out, LeaseId(0), 5, SECOND), Err(Error::NoId));
     let too_large = Error::TtlTooLarge { ttl_seconds: TTL_SECONDS_MAX + 1 };
     assert_eq!(lessor.grant(&mut out, LeaseId(1), TTL_SECONDS_MAX + 1, SECOND), Err(too_large));
@@ -44,7 +45,8 @@ fn grants_are_checked_in_etcds_order() {
 
 #[test]
 fn revoke_names_the_keys_in_order_and_removes_the_record() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     lessor.grant(&mut out, LeaseId(5), 9, SECOND).unwrap();
     lessor.grant(&mut out, LeaseId(6), 9, SECOND).unwrap();
     for key in ["c", "a", "b", "d"] {
@@ -69,7 +71,8 @@ fn revoke_names_the_keys_in_order_and_removes_the_record() {
 
 #[test]
 fn a_checkpoint_stops_at_the_first_unknown_lease() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     for id in 1..=2 {
         lessor.grant(&mut out, LeaseId(id), 900, SECOND).unwrap();
     }
@@ -85,7 +88,8 @@ fn a_checkpoint_stops_at_the_first_unknown_lease() {
 
 #[test]
 fn a_shorter_record_is_raised_to_the_shortest_time() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     lessor.grant(&mut out, LeaseId(1), 0, SECOND).unwrap();
     lessor.grant(&mut out, LeaseId(2), 50, SECOND).unwrap();
     let mut store = BTreeMap::new();
@@ -99,7 +103,8 @@ fn a_shorter_record_is_raised_to_the_shortest_time() {
 
 #[test]
 fn only_the_primary_times_leases() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     lessor.grant(&mut out, LeaseId(1), 5, SECOND).unwrap();
     assert!(lessor.expired(at(1000), 10).is_empty());
     assert_eq!(lessor.renew(LeaseId(1), at(1000)), Err(Error::NotPrimary));
@@ -122,7 +127,8 @@ fn only_the_primary_times_leases() {
 
 #[test]
 fn a_renewal_after_a_checkpoint_asks_for_a_zero_until_it_is_applied() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     lessor.promote(at(0), SECOND);
     lessor.grant(&mut out, LeaseId(1), 1000, at(0)).unwrap();
     assert!(!lessor.renew(LeaseId(1), at(0)).unwrap().checkpoint_zero);
@@ -140,7 +146,8 @@ fn a_renewal_after_a_checkpoint_asks_for_a_zero_until_it_is_applied() {
 
 #[test]
 fn an_extension_does_not_let_a_checkpoint_grow() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     lessor.grant(&mut out, LeaseId(1), 1000, at(0)).unwrap();
     lessor.checkpoint(&mut out, &[(LeaseId(1), 400)]).unwrap();
     lessor.promote(at(0), at(350));
@@ -151,7 +158,8 @@ fn an_extension_does_not_let_a_checkpoint_grow() {
 
 #[test]
 fn a_promotion_spreads_a_mass_expiry_and_keeps_its_order() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     for id in 1..=3000 {
         lessor.grant(&mut out, LeaseId(id), 10 + i64::from(id > 2900), at(0)).unwrap();
     }
@@ -171,7 +179,8 @@ fn a_promotion_spreads_a_mass_expiry_and_keeps_its_order() {
 
 #[test]
 fn a_crowd_of_renewed_leases_does_not_make_one_call_long() {
-    let (mut lessor, mut out) = (lessor(), Batch::new());
+    let mut lessor = lessor();
+    let mut out = Batch::new();
     lessor.promote(at(0), SECOND);
     for id in 1..=5000 {
         lessor.grant(&mut out, LeaseId(id), 10, at(0)).unwrap();

@@ -58,7 +58,8 @@ const PUT: &str = "/etcdserverpb.KV/Put";
 async fn requests_are_refused_while_a_connection_is_full_and_not_after() {
     let answer = Arc::new(Notify::new());
     let mut service = MemoryLimitLayer { all: Budget::of(100_000) }.layer(Keeping(answer.clone()));
-    let (one, other) = (connection(), connection());
+    let one = connection();
+    let other = connection();
     let first = tokio::spawn(service.call(request(PUT, 15_000, &one)));
     while service.all.used() != 15_000 {
         tokio::task::yield_now().await;
@@ -135,7 +136,8 @@ async fn an_answer_counts_until_it_was_taken() {
 #[tokio::test]
 async fn large_reads_wait_in_order_for_unread_responses_and_small_ones_pass_them() {
     let all = Budget::of(ALL_BYTES_MAX);
-    let (one, other) = (connection(), connection());
+    let one = connection();
+    let other = connection();
     let call =
         |on: &ConnectionInfo| Reservation::begin(&all, on.memory.clone(), 3_000, false).unwrap();
     let unread = call(&one);
@@ -202,7 +204,8 @@ async fn calls_on_which_nothing_is_sent_count_with_their_heads() {
 
 #[test]
 fn a_promise_holds_when_other_connections_have_shrunk_the_share() {
-    let (layer, own) = (MemoryLimitLayer { all: Budget::of(3_200) }, connection());
+    let layer = MemoryLimitLayer { all: Budget::of(3_200) };
+    let own = connection();
     let _begun = layer.reserve(&own, 400).unwrap();
     layer.uploads(&own).promise(Some(200));
     let _others: Vec<_> = std::iter::from_fn(|| layer.reserve(&connection(), 200)).collect();
@@ -248,7 +251,8 @@ async fn a_unary_read_never_waits_for_the_streams_of_its_connection() {
 
 #[test]
 fn one_response_may_exceed_the_share_beside_a_few_that_are_unread() {
-    let (layer, one) = (MemoryLimitLayer::new(), connection());
+    let layer = MemoryLimitLayer::new();
+    let one = connection();
     let [unread, large, next] = [0; 3].map(|_| layer.reserve(&one, 3_000).unwrap());
     assert!(unread.try_expect(1 << 20) && large.try_expect(65 << 20));
     assert!(!next.try_expect(65 << 20));

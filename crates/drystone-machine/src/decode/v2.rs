@@ -62,7 +62,8 @@ pub fn writes_v2_key(data: &Bytes) -> bool {
 fn of_v3(v2: &V2Request) -> Result<InternalRaftRequest, String> {
     let header = Some(RequestHeader { id: v2.id, ..RequestHeader::default() });
     let mut request = InternalRaftRequest { header, ..InternalRaftRequest::default() };
-    let (path, value) = (String::from_utf8_lossy(&v2.path), String::from_utf8_lossy(&v2.value));
+    let path = String::from_utf8_lossy(&v2.path);
+    let value = String::from_utf8_lossy(&v2.value);
     let member = path.strip_prefix(MEMBERS_PATH).and_then(|path| path.strip_suffix("/attributes"));
     match member {
         _ if v2.method != "PUT" => {}

@@ -78,7 +78,8 @@ impl Machine {
     }
 
     fn change_auth(&mut self, call: &Call<'_>, output: &mut Output) -> Option<Result<(), Refusal>> {
-        let (auth, out) = (&mut self.auth, &mut self.batch);
+        let auth = &mut self.auth;
+        let out = &mut self.batch;
         let changed = match call {
             Call::AuthEnable(_) => auth.enable(out),
             Call::AuthDisable(_) => {
@@ -139,7 +140,8 @@ impl Machine {
         let LogIndex(before) = self.applied.index;
         let token = format!("{made_up}.{before}");
         if !made_up.is_empty() {
-            let (user, token) = (user.to_owned(), token.clone());
+            let user = user.to_owned();
+            let token = token.clone();
             output.tokens.push(TokenChange::Issued { user, token });
         }
         Ok(AuthReply::Token(token))

@@ -387,7 +387,8 @@ impl<C: Replies> ApplyLoop<C> {
             self.sweep_pace.applied(self.machine().sweep_backlog(), now);
         }
         let snapshot = self.machine().reader().snapshot();
-        let (revision, compacted) = (snapshot.revision(), snapshot.compacted());
+        let revision = snapshot.revision();
+        let compacted = snapshot.compacted();
         AppliedBatch { entries, before, done, revision, compacted, is_snapshot: false }
     }
 

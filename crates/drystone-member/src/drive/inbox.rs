@@ -127,14 +127,16 @@ mod tests {
 
     #[test]
     fn only_proposals_wait_and_only_for_a_commit_a_full_batch_or_the_delay() {
-        let (mut inbox, start) = (Inbox::<NoReplies>::default(), Duration::from_secs(1));
+        let mut inbox = Inbox::<NoReplies>::default();
+        let start = Duration::from_secs(1);
         let proposal = |bytes| Input::Propose { id: 1, data: vec![0; bytes].into() };
         let mut round = |committed, input, now| {
             inbox.settled(Some(LogIndex(committed)), true, now);
             inbox.push(input);
             (std::iter::from_fn(|| inbox.pop(now)).count(), inbox.due_at())
         };
-        let (never, after) = (Duration::MAX, |proposals| start + DELAY_PER_PROPOSAL * proposals);
+        let never = Duration::MAX;
+        let after = |proposals| start + DELAY_PER_PROPOSAL * proposals;
         assert_eq!(round(0, proposal(1), start), (1, never));
         assert_eq!(round(0, proposal(1), start), (0, after(1)));
         assert_eq!(round(0, Input::Read(()), start), (1, after(1)));

@@ -96,7 +96,8 @@ impl LogLoop {
     ) -> Result<u32, Error> {
         // New entries use up prepared space, and they are a new last batch to attest.
         self.idle_work = IdleWork::Prepare { then_attest: true };
-        let (mut bytes, mut appends) = (0, 0);
+        let mut bytes = 0;
+        let mut appends = 0;
         for input in inputs {
             match input {
                 LogInput::Append(append) => {

@@ -34,7 +34,8 @@ mod tests {
 
     #[test]
     fn only_a_lasting_high_rate_is_paused() {
-        let (mut pause, millis) = (HubPause::default(), Duration::from_millis);
+        let mut pause = HubPause::default();
+        let millis = Duration::from_millis;
         for now in 0..1_000 {
             assert_eq!(pause.after(100, millis(now)), Duration::ZERO);
         }

@@ -341,7 +341,8 @@ mod tests {
 
     /// Users with all permissions, as a new store would load them.
     fn users(hash_of_ada: &'static str) -> Arc<Auth> {
-        let (mut auth, out) = (Auth::default(), &mut Batch::new());
+        let mut auth = Auth::default();
+        let out = &mut Batch::new();
         for (name, hash) in [("root", "root's"), ("ada", hash_of_ada)] {
             auth.add_user(out, name, Some(hash.into()), false).unwrap();
             auth.grant_role(out, name, "root").unwrap();

@@ -92,7 +92,8 @@ impl<R> Node<R> {
         }
         let peers = self.replica.status().peers;
         let hold_ticks = self.config.snapshot_hold_ticks;
-        let (last, catchup_entries) = (self.replica.last_index(), self.config.catchup_entries);
+        let last = self.replica.last_index();
+        let catchup_entries = self.config.catchup_entries;
         self.snapshots_under_way.retain(|to, transfer| match transfer {
             Transfer::Offered { ticks } if *ticks >= OFFER_TICKS_MAX => {
                 mark!("member.snapshot_offer_lapsed");

@@ -118,7 +118,8 @@ proptest! {
         mains in select(vec![40, 1_500]),
         steps in vec((0..4, 0..1_500_i64, 0..2_i64), 0..1_000),
     ) {
-        let (cache, mut model) = (Cache::new(budget), BTreeMap::new());
+        let cache = Cache::new(budget);
+        let mut model = BTreeMap::new();
         for (kind, main, sub) in steps {
             let revision = Revision { main: main % mains, sub };
             if kind < 2 {

@@ -90,7 +90,9 @@ impl Packed {
     }
 
     fn insert(&mut self, at: usize, rest: &[u8]) {
-        let (start, len, before) = (self.start(at), self.len, self.bytes.len());
+        let start = self.start(at);
+        let len = self.len;
+        let before = self.bytes.len();
         // Grown in small steps: nodes are many, and doubling would leave a third of them empty.
         if self.bytes.capacity() - before < rest.len() {
             self.bytes.reserve_exact(rest.len() * 2 + 32);
@@ -173,7 +175,8 @@ impl Keys {
         let Some(rest) = key.strip_prefix(packed.prefix()) else {
             return Err(if key < packed.prefix() { 0 } else { packed.len });
         };
-        let (wanted, heads) = (head(rest), &packed.heads[..packed.len]);
+        let wanted = head(rest);
+        let heads = &packed.heads[..packed.len];
         let mut low = heads.iter().filter(|head| **head < wanted).count();
         let mut high = low + heads[low..].iter().take_while(|head| **head == wanted).count();
         while low < high {
@@ -228,7 +231,8 @@ mod tests {
         /// Few different bytes, so that keys are prefixes of each other and have equal heads.
         #[test]
         fn a_search_agrees_with_a_sorted_list(all in vec(vec(0_u8..2, 0..9), 0..KEYS_MAX)) {
-            let (mut keys, mut sorted) = (Keys::default(), Vec::new());
+            let mut keys = Keys::default();
+            let mut sorted = Vec::new();
             for key in &all {
                 match sorted.binary_search(key) {
                     Ok(at) => {

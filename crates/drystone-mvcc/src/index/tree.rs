@@ -263,7 +263,8 @@ impl Tree {
 
     /// Live keys below `key`.
     fn rank(&self, key: &[u8]) -> usize {
-        let (mut node, mut rank) = (&*self.root, 0);
+        let mut node = &*self.root;
+        let mut rank = 0;
         loop {
             #[cfg(test)]
             visits::count();

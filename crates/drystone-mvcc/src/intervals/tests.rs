@@ -17,7 +17,8 @@ proptest! {
         right in proptest::collection::vec(range(), 0..8),
         keys in proptest::collection::vec(key(), 30),
     ) {
-        let (mut union, mut other) = (Intervals::default(), Intervals::default());
+        let mut union = Intervals::default();
+        let mut other = Intervals::default();
         left.iter().for_each(|range| union.insert(range));
         right.iter().for_each(|range| other.insert(range));
         union.extend(other);

@@ -54,7 +54,8 @@ pub(super) fn read(
         None => in_summaries(snapshot, wanted, mains)?,
     };
     versions.retain(|(version, key)| is_event(snapshot, *version, key));
-    let (mut changes, mut bytes) = (Changes { revisions: Vec::new(), next: end }, 0);
+    let mut changes = Changes { revisions: Vec::new(), next: end };
+    let mut bytes = 0;
     let mut pairs = Vec::new().into_iter();
     for (at, (version, key)) in versions.iter().enumerate() {
         if changes.revisions.last().is_none_or(|last| last.revision != version.main) {
@@ -93,12 +94,14 @@ fn in_index<'a>(
 ) -> Option<Found> {
     let Wanted { range, revisions_max, .. } = wanted;
     let from = mains.start + i64::from(mutant!("mvcc.history_misses_its_first_key"));
-    let (mut found, mut left) = (Vec::new(), revisions_max.saturating_mul(INDEXED_PER_REVISION));
+    let mut found = Vec::new();
+    let mut left = revisions_max.saturating_mul(INDEXED_PER_REVISION);
     if is_busy(snapshot, range, &mains, left) {
         return None;
     }
     let mut visit = |key: Key<'a>, entry: &Entry| {
-        let (before, mut last) = (found.len(), 0);
+        let before = found.len();
+        let mut last = 0;
         for version in entry.versions_from(mains.start) {
             if found.len() - before >= revisions_max.saturating_mul(2) && version.main > last {
                 mains.end = mains.end.min(version.main);
@@ -215,7 +218,8 @@ fn event(
     key: &[u8],
     pair: Option<Bytes>,
 ) -> Result<Event, Error> {
-    let (revision, main) = (version.revision(), version.main);
+    let revision = version.revision();
+    let main = version.main;
     let kind = if pair.is_some() { EventKind::Put } else { EventKind::Delete };
     let kv = pair.unwrap_or_else(|| codec::encode_deleted(key, main));
     let fields = fields(revision, &kv)?;

@@ -28,7 +28,10 @@ impl Snapshot {
     /// # Errors
     /// [`Error::Corrupt`] for a record that has changed or is missing; any error of the backend.
     pub fn verify(&self, from: Revision, bytes_max: u64) -> Result<Option<Revision>, Error> {
-        let (mut keys, mut expected, mut bytes, mut next) = (Vec::new(), Vec::new(), 0, None);
+        let mut keys = Vec::new();
+        let mut expected = Vec::new();
+        let mut bytes = 0;
+        let mut next = None;
         summary::scan(self.reads(), from, |record| {
             if bytes >= bytes_max.max(1) {
                 next = Some(record.revision());

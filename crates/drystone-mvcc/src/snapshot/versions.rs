@@ -12,7 +12,8 @@ impl Snapshot {
     /// The space of the selected keys, with the compacted versions that are not swept yet.
     #[must_use]
     pub fn usage(&self, selection: &KeySelection) -> Usage {
-        let (mut counter, mut name) = (UsageCounter::new(selection.prefix()), Vec::new());
+        let mut counter = UsageCounter::new(selection.prefix());
+        let mut name = Vec::new();
         let _ = self.state.tree.visit(Span::of(&selection.range()), false, &mut |key, entry| {
             name.clear();
             key.append_to(&mut name, 0);
@@ -57,7 +58,8 @@ impl Snapshot {
         from: i64,
         to: i64,
     ) -> Result<Option<Bytes>, OpError> {
-        let (from, to) = (self.view().resolve(from)?, self.view().resolve(to)?);
+        let from = self.view().resolve(from)?;
+        let to = self.view().resolve(to)?;
         let mut found = None;
         let _ = self.state.tree.visit(Span::of(range), false, &mut |key, entry| {
             if entry.live_at(from) == entry.live_at(to) {

@@ -102,7 +102,8 @@ impl Rebuild {
     ) -> Result<BlockBuilder, Error> {
         let mut builder = BlockBuilder::default();
         for number in 1.. {
-            let (mut batch, end) = (Batch::new(), self.live_bytes + BATCH_BYTES);
+            let mut batch = Batch::new();
+            let end = self.live_bytes + BATCH_BYTES;
             summary::scan_records(backend, self.next, |summary| {
                 self.add(summary);
                 blocks.push(&mut builder, summary, &mut batch);
@@ -123,7 +124,8 @@ impl Rebuild {
                 && (number % BATCHES_PER_FLUSH == 0 || is_last && number > 1)
             {
                 backend.flush()?;
-                let (revision, bytes) = (self.revision, self.live_bytes);
+                let revision = self.revision;
+                let bytes = self.live_bytes;
                 tracing::info!(
                     revision,
                     bytes,

@@ -259,7 +259,9 @@ fn prune(
     budget: usize,
     mut removed: impl FnMut(Revision),
 ) -> Option<Vec<u8>> {
-    let (mut seen, mut rest, mut less) = (0, None, Vec::new());
+    let mut seen = 0;
+    let mut rest = None;
+    let mut less = Vec::new();
     tree.visit_changed(Span { start: next, end: None }, changed_from, &mut |key, entry| {
         if seen == budget {
             mark!("mvcc.sweep_paused_in_index");

@@ -192,7 +192,8 @@ impl<'s> Change<'s> {
             return false;
         };
         assert_follows(&entry, next);
-        let (newest, lease) = (entry.newest_pair(), entry.numbers().lease);
+        let newest = entry.newest_pair();
+        let lease = entry.numbers().lease;
         let prev = entry.live_at(before_change(next.main)).map(Version::revision);
         drop(entry);
         let (event_pair, record) = deleted(key, next.main);
@@ -267,7 +268,8 @@ impl<'s> Change<'s> {
             // A copy: the lessor keeps the key for long, and a slice would keep the whole request
             // in memory.
             let key = Bytes::copy_from_slice(key);
-            let (before, after) = (LeaseId(before), LeaseId(after));
+            let before = LeaseId(before);
+            let after = LeaseId(after);
             self.lease_changes.push(LeaseChange { key, before, after });
         }
     }

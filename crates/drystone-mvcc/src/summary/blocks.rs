@@ -99,7 +99,8 @@ impl Blocks {
                 visit(summary);
             }
             let records = summaries.len();
-            let (first, last) = (summaries[0].revision(), summaries[records - 1].revision());
+            let first = summaries[0].revision();
+            let last = summaries[records - 1].revision();
             blocks.insert(Block { first, last, records, checksum: Some(checksum) });
             ControlFlow::Continue(())
         })?;

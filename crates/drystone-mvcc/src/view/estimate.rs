@@ -28,7 +28,9 @@ impl View<'_> {
         let read_max = if ends_at_limit { limit } else { usize::MAX };
         let by_value = query.sort_target == SortTarget::Value;
 
-        let (mut keys, mut pairs, mut bytes) = (0, 0, 0_usize);
+        let mut keys = 0;
+        let mut pairs = 0;
+        let mut bytes = 0_usize;
         self.each(&query.range, at == self.revision, &mut |key, entry| {
             keys += 1;
             if let Some(version) = entry.live_at(at) {

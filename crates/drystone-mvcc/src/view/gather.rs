@@ -37,7 +37,9 @@ pub(super) fn rows<'a>(
     let by_value = bounds.order.is_some() && query.sort_target == SortTarget::Value;
     let batch_max = if by_value { GROUP_PAIRS } else { FETCH_KEYS_MAX };
     let mut gathered = Gathered { view, query, at, bounds, rows: Vec::new(), batch: Vec::new() };
-    let (mut seen, mut stopped, mut failure) = (0, false, None);
+    let mut seen = 0;
+    let mut stopped = false;
+    let mut failure = None;
     view.each(&query.range, at == view.revision, &mut |key, entry| {
         let Some(row) = Row::new(key, entry, at) else { return ControlFlow::Continue(()) };
         gathered.batch.push(row);

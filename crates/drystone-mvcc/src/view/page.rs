@@ -21,7 +21,9 @@ impl View<'_> {
     ) -> Result<Page, OpError> {
         let at = self.resolve(query.revision)?;
         let pairs_max = pairs_max.max(1);
-        let (mut rows, mut beyond, mut known_bytes) = (Vec::new(), None, 0);
+        let mut rows = Vec::new();
+        let mut beyond = None;
+        let mut known_bytes = 0;
         self.each(&query.range, at == self.revision, &mut |name, entry| {
             let Some(row) = Row::new(name, entry, at) else { return ControlFlow::Continue(()) };
             if rows.len() == pairs_max || known_bytes >= bytes_max.max(1) {
@@ -67,7 +69,9 @@ impl View<'_> {
         visit: &mut dyn FnMut(&[u8]),
     ) -> Result<Option<Bytes>, OpError> {
         let at = self.resolve(query.revision)?;
-        let (mut keys, mut revisions, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut revisions = Vec::new();
+        let mut bytes = 0;
         self.each(&query.range, at == self.revision, &mut |key, entry| {
             let Some(version) = entry.live_at(at) else { return ControlFlow::Continue(()) };
             keys.push(key);
@@ -107,7 +111,8 @@ impl View<'_> {
         cost: fn(usize) -> usize,
     ) -> Result<usize, OpError> {
         let at = self.resolve(query.revision)?;
-        let (mut total, mut pairs) = (0_usize, 0);
+        let mut total = 0_usize;
+        let mut pairs = 0;
         let mut unknown = Vec::with_capacity(GROUP_PAIRS);
         let mut failure = None;
         self.each(&query.range, at == self.revision, &mut |_, entry| {

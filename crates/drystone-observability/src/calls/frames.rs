@@ -70,7 +70,8 @@ mod tests {
         }
         for size in 1..body.len() {
             let mut frames = Frames::default();
-            let (mut messages, mut bytes) = (0, 0);
+            let mut messages = 0;
+            let mut bytes = 0;
             for piece in body.chunks(size) {
                 let seen = frames.see(piece);
                 messages += seen.messages;

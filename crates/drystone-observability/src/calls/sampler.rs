@@ -119,10 +119,11 @@ mod tests {
     async fn few_samples_give_the_sum_of_many_calls_and_keep_a_large_one() {
         let calls = Calls::new(&Arc::new(drystone_metrics::Registry::new()), false);
         let counters = calls.counters("/etcdserverpb.KV/Put", &Default::default()).unwrap();
-        let (sampler, record) =
-            (Arc::<Sampler>::default(), Record::new(counters.begin(), None, false));
+        let sampler = Arc::<Sampler>::default();
+        let record = Record::new(counters.begin(), None, false);
         let call = |bytes| sampler.offer(&record, Seen { messages: 1, bytes }, Duration::ZERO, &[]);
-        let (mut first, mut second) = (sampler.measure(), sampler.measure());
+        let mut first = sampler.measure();
+        let mut second = sampler.measure();
         (0..200_000).for_each(|_| call(100));
         call(10_000_000);
         let load = first.recv().await.unwrap();

@@ -163,7 +163,8 @@ fn slow_calls_are_logged_as_warnings_and_others_at_debug_level() {
             assert!(line["time spent"].as_str().unwrap().ends_with('s'));
             assert!(!line.to_string().contains("secret"), "{line}");
         }
-        let (put_line, other) = (&lines[0], &lines[1]);
+        let put_line = &lines[0];
+        let other = &lines[1];
         assert_eq!(put_line["response type"], "/etcdserverpb.KV/Put");
         assert_eq!(put_line["request count"], 1);
         assert_eq!(put_line["request size"], prost::Message::encoded_len(&put));
@@ -206,7 +207,8 @@ async fn an_access_log_that_hangs_holds_no_call_up_and_counts_what_it_loses() {
         }
     }
     let counts = || {
-        let (mut written, mut lost) = (0, 0);
+        let mut written = 0;
+        let mut lost = 0;
         for line in kept.lines() {
             assert!(!line.contains("secret"), "{line}");
             let line: serde_json::Value = serde_json::from_str(&line).unwrap();

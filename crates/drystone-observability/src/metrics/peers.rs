@@ -82,8 +82,10 @@ pub(super) fn transferred(registry: &Registry, transfer: &Transfer) {
 
 /// Sets the metrics that the transport counts for one peer. `local` is this member.
 pub fn sample(registry: &Registry, local: MemberId, peer: &PeerStatus) {
-    let (local, remote) = (local.to_string(), peer.id.to_string());
-    let (pair, one) = ([&*local, &*remote], [&*remote]);
+    let local = local.to_string();
+    let remote = peer.id.to_string();
+    let pair = [&*local, &*remote];
+    let one = [&*remote];
     let active = f64::from(u8::from(peer.active_since.is_some()));
     registry.gauge(metric!("etcd_network_active_peers"), &pair).set(active);
     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]

@@ -122,7 +122,8 @@ fn times(registry: &Registry, stat: &str) {
 /// values.
 fn ip_column(netstat: &str, column: &str) -> Option<f64> {
     let mut lines = netstat.lines().filter(|line| line.starts_with("IpExt:"));
-    let (names, numbers) = (lines.next()?, lines.next()?);
+    let names = lines.next()?;
+    let numbers = lines.next()?;
     let at = names.split_whitespace().position(|name| name == column)?;
     numbers.split_whitespace().nth(at)?.parse().ok()
 }

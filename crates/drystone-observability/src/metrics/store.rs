@@ -127,7 +127,8 @@ impl Backend for MeasuredStore {
         if garbage.is_deleted() {
             return self.store.purge(garbage);
         }
-        let (start, end) = (garbage.start().to_vec(), garbage.end().to_vec());
+        let start = garbage.start().to_vec();
+        let end = garbage.end().to_vec();
         let compacted = self.handles.compacted.clone();
         self.store.purge(Garbage::new(start, end, garbage.bytes(), move |key| {
             let is_removed = garbage.contains(key);

@@ -30,7 +30,8 @@ fn decode_all(
     bytes: &[u8],
     step: usize,
 ) -> Result<Vec<Item>, CodecError> {
-    let (mut buf, mut items) = (BytesMut::new(), Vec::new());
+    let mut buf = BytesMut::new();
+    let mut items = Vec::new();
     for piece in bytes.chunks(step.max(1)) {
         buf.extend_from_slice(piece);
         while let Some(item) = decode(&mut buf)? {
@@ -253,7 +254,9 @@ prop_compose! {
 fn any_appends() -> impl Strategy<Value = Vec<Message>> {
     let step = (0u64..3, 0u64..3, 0usize..4, prop::collection::vec(any::<u8>(), 0..30));
     prop::collection::vec(step, 1..12).prop_map(|steps| {
-        let (mut term, mut log_term, mut index) = (1_u64, 1_u64, 5_u64);
+        let mut term = 1_u64;
+        let mut log_term = 1_u64;
+        let mut index = 5_u64;
         let mut appends = Vec::new();
         for (newer, back, count, data) in steps {
             if newer == 2 {
@@ -306,7 +309,8 @@ proptest! {
 
     #[test]
     fn appends_round_trip(appends in any_appends(), step in 1usize..60) {
-        let (mut encoder, mut out) = (MsgAppEncoder::new(), BytesMut::new());
+        let mut encoder = MsgAppEncoder::new();
+        let mut out = BytesMut::new();
         for message in &appends {
             encoder.encode(message, &mut out);
         }
@@ -334,7 +338,8 @@ proptest! {
         byte in any::<u8>(),
         step in 1usize..60,
     ) {
-        let (mut encoder, mut out) = (MsgAppEncoder::new(), BytesMut::new());
+        let mut encoder = MsgAppEncoder::new();
+        let mut out = BytesMut::new();
         for message in &appends {
             encoder.encode(message, &mut out);
         }

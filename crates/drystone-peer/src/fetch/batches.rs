@@ -39,7 +39,8 @@ impl Batches {
 
     /// The oldest renewals that fit into one request. After `None` the sender must end.
     pub(super) fn take(&mut self) -> Option<Vec<Waiting>> {
-        let (mut batch, mut leases) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut leases = 0;
         while let Some(next) = self.waiting.pop_front() {
             if next.reply.is_closed() {
                 continue;

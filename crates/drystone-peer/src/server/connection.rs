@@ -27,7 +27,8 @@ pub(crate) async fn serve(transport: Arc<Inner>, mut listener: impl Listen) {
         match listener.accept().await {
             Ok(opening) => {
                 let shared = &transport.shared;
-                let (stop, served) = (shared.stop.clone(), Arc::clone(&transport));
+                let stop = shared.stop.clone();
+                let served = Arc::clone(&transport);
                 let task = async move {
                     let opened = stop.run_until_cancelled(timeout(OPENING_MAX, opening)).await;
                     match opened {

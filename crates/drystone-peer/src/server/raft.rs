@@ -78,7 +78,8 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
     if let Some(refused) = refuse_history(shared, headers) {
         return Some(refused);
     }
-    let (remote, local) = (text(headers, &RESTORED_STATE), text(&shared.headers, &RESTORED_STATE));
+    let remote = text(headers, &RESTORED_STATE);
+    let local = text(&shared.headers, &RESTORED_STATE);
     if remote != local && !remote.is_empty() && !local.is_empty() {
         if shared.refusal_pace.is_due() {
             tracing::error!(

@@ -141,7 +141,8 @@ async fn send_to(peer: &Peer, url: &PeerUrl, message: &Message) -> Result<u64, C
     let shared = &peer.shared;
     let mut connection = connect(peer, url).await?;
 
-    let (source_for, opening) = (message.clone(), Arc::clone(&shared.handler));
+    let source_for = message.clone();
+    let opening = Arc::clone(&shared.handler);
     let open = move || opening.open_snapshot(&source_for);
     let opened = shared.tasks.spawn_blocking_on(open, &shared.runtime).await;
     let source = opened.map_err(|_| CallError::Stopped)?.map_err(CallError::SnapshotSource)?;
@@ -183,7 +184,8 @@ async fn post(
     message: &Message,
     write: impl FnOnce(&mut Pieces) -> io::Result<u64> + Send + 'static,
 ) -> Result<u64, CallError> {
-    let (shared, config) = (&peer.shared, &peer.shared.config);
+    let shared = &peer.shared;
+    let config = &peer.shared.config;
     let mut head = BytesMut::new();
     encode_frame(message, &mut head);
     let (pieces, waiting) = mpsc::channel(PIECES_WAITING);
@@ -308,7 +310,8 @@ fn read_file(
     let mut input = File::open(&file.path)?;
     let mut out = BytesMut::new();
     put_file(&mut out, &file.name, file.bytes);
-    let (mut left, mut crc) = (file.bytes, 0);
+    let mut left = file.bytes;
+    let mut crc = 0;
     while left > 0 {
         let wanted = usize::try_from(left).map_or(buf.len(), |left| left.min(buf.len()));
         let got = input.read(&mut buf[..wanted])?;

@@ -20,7 +20,8 @@ impl OwnAddress {
 
     /// Whether a connection to `to` would reach the gateway.
     pub(crate) fn is(&self, to: SocketAddr) -> bool {
-        let (own, ip) = (self.0.ip(), to.ip().to_canonical());
+        let own = self.0.ip();
+        let ip = to.ip().to_canonical();
         // A connection to the unspecified address goes to the loopback address.
         let is_same = own == ip || own.is_loopback() && ip.is_unspecified();
         self.0.port() == to.port() && (is_same || own.is_unspecified() && is_of_this_host(ip))

@@ -195,14 +195,16 @@ mod tests {
 
     #[test]
     fn answers_belong_to_a_token_and_end_with_writes_and_time() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         let begin = |token| cache.begin(&identity(token), &read("a", "c"));
         let has = |token, at| cache.find(&begin(token), at).is_some();
         cache.keep(begin("t"), &RangeResponse::default(), now);
         assert!(has("t", now) && !has("u", now) && !has("t", now + AGE_MAX));
         cache.invalidate([span("d", "")]);
         assert!(has("t", now));
-        let (overtaken, other) = (begin("u"), cache.begin(&identity("u"), &read("x", "")));
+        let overtaken = begin("u");
+        let other = cache.begin(&identity("u"), &read("x", ""));
         cache.invalidate([span("b", "")]);
         assert!(!has("t", now));
         cache.keep(overtaken, &RangeResponse::default(), now);
@@ -213,7 +215,8 @@ mod tests {
 
     #[test]
     fn count_and_bytes_are_limited() {
-        let (cache, now) = (Cache::default(), Instant::now());
+        let cache = Cache::default();
+        let now = Instant::now();
         for n in 0..ANSWERS_MAX + 10 {
             let request = RangeRequest { limit: i64::try_from(n).unwrap(), ..read("a", "") };
             cache.keep(cache.begin(&identity("t"), &request), &RangeResponse::default(), now);

@@ -188,7 +188,8 @@ impl Kv for KvService {
         let metadata = passed_on(request.metadata());
         let mut txn = request.into_inner();
         self.namespace.txn(&mut txn);
-        let (mut spans, mut leases) = (Vec::new(), BTreeSet::new());
+        let mut spans = Vec::new();
+        let mut leases = BTreeSet::new();
         writes(&txn, &mut spans, &mut leases);
         for lease in leases {
             self.leases.may_attach(&metadata, lease).await?;

@@ -52,7 +52,8 @@ impl LeaseService {
         let metadata = &identity.request(()).into_parts().0;
         let look_up = |id| async move { (id, in_time(self.owners.is_hidden(metadata, id)).await) };
         let mut lookups = futures::stream::iter(ids).map(look_up).buffered(LOOKUPS_MAX);
-        let (mut leases, mut outcome) = (Vec::new(), Ok(()));
+        let mut leases = Vec::new();
+        let mut outcome = Ok(());
         while outcome.is_ok()
             && let Some((id, is_hidden)) = lookups.next().await
         {
@@ -124,7 +125,8 @@ impl Lease for LeaseService {
         let identity = Identity::of(request.metadata());
         let service = self.clone();
         let renew = move |requests: Vec<Result<pb::LeaseKeepAliveRequest, Status>>| {
-            let (service, identity) = (service.clone(), identity.clone());
+            let service = service.clone();
+            let identity = identity.clone();
             async move {
                 let ids = requests.iter().map_while(|it| Some(it.as_ref().ok()?.id)).collect();
                 let mut answers = Vec::new();

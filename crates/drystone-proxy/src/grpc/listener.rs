@@ -77,7 +77,8 @@ pub(crate) async fn serve(
         };
         match accepted {
             Ok((stream, _)) => {
-                let (service, stopping) = (service.clone(), stopping.clone());
+                let service = service.clone();
+                let stopping = stopping.clone();
                 connections.spawn(async move {
                     service.open(stream, stopping).await;
                     drop(room);

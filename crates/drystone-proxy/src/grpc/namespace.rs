@@ -135,7 +135,8 @@ mod tests {
 
     fn range(prefix: &[u8], key: &'static [u8], end: &'static [u8]) -> (Vec<u8>, Vec<u8>) {
         let namespace = Namespace(Bytes::copy_from_slice(prefix));
-        let (mut key, mut end) = (Bytes::from_static(key), Bytes::from_static(end));
+        let mut key = Bytes::from_static(key);
+        let mut end = Bytes::from_static(end);
         namespace.range(&mut key, &mut end);
         (key.to_vec(), end.to_vec())
     }

@@ -54,7 +54,8 @@ impl Router {
         locks: LockService,
         advertised: Advertised,
     ) -> Self {
-        let (upstream, cache) = (kv.upstream.clone(), kv.cache.clone());
+        let upstream = kv.upstream.clone();
+        let cache = kv.cache.clone();
         Self {
             has_namespace: kv.namespace.is_set(),
             kv: KvServer::new(kv)
@@ -78,7 +79,8 @@ impl Router {
             name_unknown_method(refusal.headers_mut(), path);
             return Ok(refusal);
         };
-        let (advertised, upstream) = (&self.advertised, &self.upstream);
+        let advertised = &self.advertised;
+        let upstream = &self.upstream;
         let answer = match kind {
             Kind::Compact | Kind::Cluster | Kind::Users if self.has_namespace => {
                 return Ok(beyond_namespace(path).into_http());

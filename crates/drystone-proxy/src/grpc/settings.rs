@@ -16,7 +16,8 @@ const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Checks flags that depend on each other, and returns how the proxy presents itself.
 pub(crate) fn advertised(values: &Values) -> anyhow::Result<Advertised> {
-    let (prefix, ttl) = (values.text("resolver-prefix"), values.int("resolver-ttl"));
+    let prefix = values.text("resolver-prefix");
+    let ttl = values.int("resolver-ttl");
     let url = values.text("advertise-client-url").to_owned();
     if !prefix.is_empty() && ttl < 1 {
         bail!("invalid resolver-ttl {ttl}");
@@ -43,7 +44,8 @@ pub(crate) fn serving(values: &Values) -> anyhow::Result<Option<Settings>> {
         let parsed = (!text.is_empty()).then(|| text.parse()).transpose();
         parsed.map_err(|error| anyhow::anyhow!("{name} is invalid: {error}"))
     };
-    let (min, max) = (version("tls-min-version")?, version("tls-max-version")?);
+    let min = version("tls-min-version")?;
+    let max = version("tls-max-version")?;
     let file = |name: &str| Some(values.text(name)).filter(|file| !file.is_empty()).map(Into::into);
     let mut pair = Pair::of(values.text("cert-file"), values.text("key-file"))?;
     if pair.is_none() && auto {
@@ -150,7 +152,8 @@ mod tests {
             "start --max-send-bytes=0 --max-recv-bytes=0 --max-concurrent-streams=0 \
              --dial-keepalive-timeout=0 --grpc-keepalive-timeout=0",
         );
-        let (config, http2) = (connecting(&values).await.unwrap(), http2(&values));
+        let config = connecting(&values).await.unwrap();
+        let http2 = http2(&values);
         assert_eq!((config.request_bytes_max, config.response_bytes_max), (2 << 20, (1 << 31) - 1));
         assert_eq!(config.timeouts.keepalive_answer, Duration::from_secs(20));
         assert_eq!((http2.streams_max, http2.keepalive_timeout.as_secs()), (u32::MAX, 20));

@@ -99,7 +99,8 @@ impl Upstream {
 
     /// Refuses a message that is larger than `--max-send-bytes`.
     pub(crate) fn check_size(&self, message: &impl prost::Message) -> Result<(), Status> {
-        let (bytes, max) = (message.encoded_len(), self.config.request_bytes_max);
+        let bytes = message.encoded_len();
+        let max = self.config.request_bytes_max;
         if bytes > max {
             let text = format!("trying to send message larger than max ({bytes} vs. {max})");
             return Err(Status::resource_exhausted(text));

@@ -55,7 +55,8 @@ pub(crate) struct WatchService(Arc<Shared>);
 
 impl WatchService {
     pub(crate) fn new(upstream: Arc<Upstream>, namespace: Namespace) -> Self {
-        let (slots, catching_up) = (Slots::default(), Arc::new(Semaphore::new(CATCHING_UP_MAX)));
+        let slots = Slots::default();
+        let catching_up = Arc::new(Semaphore::new(CATCHING_UP_MAX));
         let unconfirmed = Semaphore::new(UNCONFIRMED_MAX);
         Self(Arc::new(Shared { upstream, namespace, slots, catching_up, unconfirmed }))
     }

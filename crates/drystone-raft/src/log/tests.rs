@@ -47,7 +47,8 @@ fn a_snapshot_is_requested_until_it_is_offered_and_lost_by_compaction() {
     assert_eq!(log.take_wanted(), [3, 9]);
     assert_eq!(log.take_wanted(), []);
     let conf_state = ConfState { voters: vec![MemberId(9)], learners: Vec::new() };
-    let (index, term) = (LogIndex(3), Term(1));
+    let index = LogIndex(3);
+    let term = Term(1);
     log.offer(Some(SnapshotMeta { index, term, conf_state, data: Bytes::new() }), &[]);
     assert!(log.snapshot(0, 3).is_err(), "a snapshot from before the peer joined");
     assert_eq!(log.take_wanted(), [3]);
@@ -141,7 +142,9 @@ proptest! {
     #[test]
     fn agrees_with_a_plain_list(ops in prop::collection::vec(op(), 1..40)) {
         let mut log = empty();
-        let (mut all, mut start, mut applied) = (Vec::<Entry>::new(), 0_u64, 0_u64);
+        let mut all = Vec::<Entry>::new();
+        let mut start = 0_u64;
+        let mut applied = 0_u64;
         let mut term = 1;
         let mut before_tail = 0;
         for op in ops {

@@ -128,7 +128,8 @@ impl Replica {
         let raft = &mut self.raw.raft;
         let last = LogIndex(raft.raft_log.last_index());
         if !message.reject {
-            let (from, index) = (message.from, message.index);
+            let from = message.from;
+            let index = message.index;
             return if index > last {
                 Err(StepError::AckBeyondLog { from, index, last })
             } else {

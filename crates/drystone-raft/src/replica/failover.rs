@@ -47,7 +47,8 @@ impl Replica {
     }
 
     pub(super) fn begin_ranked_election(&mut self) {
-        let (term, ticks_left) = (self.raw.raft.term, self.config.election_ticks);
+        let term = self.raw.raft.term;
+        let ticks_left = self.config.election_ticks;
         self.raw.raft.become_follower(term, INVALID_ID);
         self.ranked = Some(RankedElection { term, ticks_left, favourite: None });
         self.ask_for_pre_votes();
@@ -81,8 +82,8 @@ impl Replica {
     pub(super) fn rank_candidate(&mut self, request: &Message) -> bool {
         let raft = &mut self.raw.raft;
         let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
-        let (rank, term) =
-            ((request.log_term.0, request.index.0, Reverse(request.from.0)), raft.term);
+        let rank = (request.log_term.0, request.index.0, Reverse(request.from.0));
+        let term = raft.term;
         if request.kind == MessageKind::Vote {
             // The votes may be split all the same. The better candidate then tries again early.
             if raft.state == StateRole::Candidate && request.term.0 == term && own > rank {

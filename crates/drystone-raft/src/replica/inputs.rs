@@ -73,7 +73,9 @@ impl Replica {
     /// An append that brings no more than a new commit index gets no response: the leader has had the
     /// same one. If that was lost, the leader repeats the append after a heartbeat, and that is answered.
     fn step_append(&mut self, message: Message) -> Result<(), StepError> {
-        let (from, commit, is_empty) = (message.from, self.commit(), message.entries.is_empty());
+        let from = message.from;
+        let commit = self.commit();
+        let is_empty = message.entries.is_empty();
         let queued = self.raw.raft.msgs.len();
         self.raw.step(message_in(message)).map_err(|_| StepError::UnknownPeer(from))?;
         if let [response] = &self.raw.raft.msgs[queued..]
@@ -125,7 +127,8 @@ impl Replica {
     }
 
     fn propose_entries(&mut self, entries: Vec<Entry>) -> Result<(), ProposeError> {
-        let (id, leader) = (self.id(), self.leader().ok_or(ProposeError::NoLeader)?);
+        let id = self.id();
+        let leader = self.leader().ok_or(ProposeError::NoLeader)?;
         let mut message = Message::new(MessageKind::Propose, id, leader, Term(0));
         message.entries = entries;
         if self.has_fast_failover && leader != id {
@@ -321,7 +324,8 @@ impl Replica {
         if snapshot.conf_state.voters.is_empty() {
             return Err(crate::error::MembershipError::NoVoter.into());
         }
-        let (index, claimed) = (snapshot.index, snapshot.term);
+        let index = snapshot.index;
+        let claimed = snapshot.term;
         let first = self.raw.store().start().index;
         let applied = LogIndex(self.raw.raft.raft_log.applied);
         if index.0 == 0 || index < first || index > applied {

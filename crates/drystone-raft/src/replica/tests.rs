@@ -27,12 +27,16 @@ fn conf(voters: &[u64], learners: &[u64]) -> ConfState {
 }
 
 fn entry(index: u64, term: u64, data: &'static str) -> Entry {
-    let (term, index, data) = (Term(term), LogIndex(index), data.into());
+    let term = Term(term);
+    let index = LogIndex(index);
+    let data = data.into();
     Entry { term, index, data, kind: EntryKind::Normal }
 }
 
 fn change_entry(index: u64, term: u64, change: &ConfChange) -> Entry {
-    let (term, index, data) = (Term(term), LogIndex(index), change.encode());
+    let term = Term(term);
+    let index = LogIndex(index);
+    let data = change.encode();
     Entry { term, index, data, kind: EntryKind::ConfChange }
 }
 
@@ -100,7 +104,9 @@ fn ack(peer: MemberId, term: u64, index: u64) -> Message {
 }
 
 fn append(term: u64, index: u64, log_term: u64, entries: Vec<Entry>, commit: u64) -> Message {
-    let (index, log_term, commit) = (LogIndex(index), Term(log_term), LogIndex(commit));
+    let index = LogIndex(index);
+    let log_term = Term(log_term);
+    let commit = LogIndex(commit);
     Message { index, log_term, entries, commit, ..from(TWO, MessageKind::Append, term) }
 }
 

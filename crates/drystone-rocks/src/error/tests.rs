@@ -24,7 +24,8 @@ fn the_damaged_file_is_named() {
 #[test]
 fn only_an_eio_that_repeats_is_damage() {
     let sound = tempfile::NamedTempFile::new().unwrap();
-    let (sound, bad) = (sound.path().to_str().unwrap(), "/proc/self/mem");
+    let sound = sound.path().to_str().unwrap();
+    let bad = "/proc/self/mem";
     for call in ["While pread offset 0 len 4101", "While reading file sequentially"] {
         let text = |file: &str, cause: &str| format!("IO error: {call}: {file}: {cause}");
         assert_eq!(unreadable_file(&text(bad, "Input/output error")), Some(bad));

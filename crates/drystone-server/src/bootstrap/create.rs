@@ -43,7 +43,8 @@ pub(crate) fn create(
 fn create_open_store(layout: &Layout) -> anyhow::Result<()> {
     let [scratch, copy] = ["first", "first-copy"].map(|name| layout.snapshots().join(name));
     make_room(&scratch).and_then(|()| make_room(&copy))?;
-    let (store, mut batch) = (layout.open_other_store(&scratch)?, Batch::new());
+    let store = layout.open_other_store(&scratch)?;
+    let mut batch = Batch::new();
     Migration::begin(&mut batch);
     Auth::default().store_revision(&mut batch);
     store.write(&batch)?;

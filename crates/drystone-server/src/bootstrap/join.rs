@@ -62,7 +62,8 @@ pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
     if learners > config.learners_max {
         bail!("membership: too many learner members in cluster");
     }
-    let (cluster, member) = (cluster_info.cluster, own.member());
+    let cluster = cluster_info.cluster;
+    let member = own.member();
     tracing::info!(%cluster, %member, "joining a running cluster");
     Ok(Joining::new(&cluster_info, own.member(), &programs))
 }
@@ -106,7 +107,8 @@ async fn check_members(config: &Config, cluster_info: &ClusterInfo) -> anyhow::R
     for member in &cluster_info.members {
         let listed = config.initial_cluster.iter().map(|(_, urls)| urls.as_slice());
         if let Err(last) = one_is(&member.peer_urls, listed).await {
-            let (id, urls) = (member.member(), member.peer_urls.join(" "));
+            let id = member.member();
+            let urls = member.peer_urls.join(" ");
             return Err(anyhow!(
                 "PeerURLs: no match found for existing member ({id}, [{urls}]), last resolver \
                  error ({last})"

@@ -48,8 +48,10 @@ impl Lost {
 
     /// The error for the operator.
     pub(super) fn into_error(self, config: &Config, layout: &Layout) -> StartError {
-        let (stores, log) = (layout.stores(), layout.wal().display());
-        let (stores, data_dir) = (stores.display(), config.data_dir.display());
+        let stores = layout.stores();
+        let log = layout.wal().display();
+        let stores = stores.display();
+        let data_dir = config.data_dir.display();
         let what = match self.loss {
             Loss::Identity => format!(
                 "{log} holds a log, but the data directory does not identify its member: {} is \
@@ -105,7 +107,8 @@ impl Lost {
 pub(super) fn advise_on_damage(error: StartError, config: &Config, layout: &Layout) -> StartError {
     let StartError::Damaged(damage) = error else { return error };
     let Ok(Some(identity)) = layout.identity() else { return StartError::Damaged(damage) };
-    let (log, data_dir) = (layout.wal().display(), config.data_dir.display());
+    let log = layout.wal().display();
+    let data_dir = config.data_dir.display();
     let export = format!(
         ", or move {log} away and save what the store holds with `drystone utl export --data-dir \
          {data_dir} FILE`"

@@ -58,7 +58,9 @@ pub(crate) async fn open(
     if initialized {
         milestones::starting(config, true);
     }
-    let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
+    let flags = config.clone();
+    let dirs = layout.clone();
+    let counters = metrics.clone();
     let found = spawn_blocking(move || recover(&flags, &dirs, &counters, seed)).await;
     let found = found.context("the start was interrupted")?;
     let mode = match found.map_err(|error| advise_on_damage(error, config, layout))? {
@@ -84,7 +86,9 @@ pub(crate) async fn open(
         StartMode::Joiner(joining) => joining.others.clone(),
         StartMode::Founder => Vec::new(),
     };
-    let (flags, dirs, counters) = (config.clone(), layout.clone(), metrics.clone());
+    let flags = config.clone();
+    let dirs = layout.clone();
+    let counters = metrics.clone();
     let parts = spawn_blocking(move || create(&flags, &dirs, &counters, seed, &mode)).await;
     let parts = parts.context("the start was interrupted")??;
     Ok(Opened { parts, initialized: false, others })

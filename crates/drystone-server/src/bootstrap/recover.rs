@@ -116,7 +116,8 @@ pub(crate) fn recover(
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
     let mut current = Store { dir: layout.current_store()?, store: None };
-    let (mut received, mut log) = (None, None);
+    let mut received = None;
+    let mut log = None;
     if has_log {
         refuse_a_second_process(disk.as_ref(), layout)?;
     }
@@ -257,7 +258,8 @@ fn begin(
     layout.sync_stores()?;
     start::prepare_log(identity.origin, &mut applier, (&mut wal, &mut recovered))?;
     if config.force_new_cluster {
-        let (own, urls) = (identity.owner.member, &config.initial_advertise_peer_urls);
+        let own = identity.owner.member;
+        let urls = &config.initial_advertise_peer_urls;
         let history = drystone_machine::HistoryId(rand::random());
         let forced =
             start::force(own, urls, history, (&mut wal, &mut recovered), applier.machine())

@@ -86,7 +86,8 @@ async fn accept_all<C: Connection>(
             endpoint.ended("pace");
             continue;
         };
-        let (endpoint, stop) = (endpoint.clone(), for_sessions.clone());
+        let endpoint = endpoint.clone();
+        let stop = for_sessions.clone();
         sessions.spawn(async move {
             if let Err(reason) = serve_connection(endpoint.clone(), connection, begin, stop).await {
                 endpoint.ended(reason);

@@ -55,7 +55,8 @@ impl Browsers {
             let any = values.is_empty() || values.iter().any(|value| value == ANY);
             (!any).then(|| values.iter().cloned().collect())
         };
-        let (hosts, origins) = (list(&config.host_whitelist), list(&config.cors));
+        let hosts = list(&config.host_whitelist);
+        let origins = list(&config.cors);
         Self { hosts, origins, grpc_web: config.grpc_web }
     }
 

@@ -255,7 +255,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
     /// Calls are polled also while nothing can be written: they may hold permits that others need.
     fn poll_calls(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        let (mut writable_steps, mut ready_steps) = (0, 0);
+        let mut writable_steps = 0;
+        let mut ready_steps = 0;
         for _ in 0..TURN_WRITES {
             while writable_steps < TURN_STEPS
                 && let Some(stream) = self.protocol.next_writable()
@@ -318,7 +319,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Driver<S> {
 
 /// The interval and the timeout of pings. As in etcd there are none if either is 0.
 pub(super) fn keepalive(config: &Config) -> Option<(Duration, Duration)> {
-    let (interval, timeout) = (config.grpc_keepalive_interval, config.grpc_keepalive_timeout);
+    let interval = config.grpc_keepalive_interval;
+    let timeout = config.grpc_keepalive_timeout;
     (!interval.is_zero() && !timeout.is_zero()).then_some((interval, timeout))
 }
 

@@ -81,7 +81,8 @@ pub(crate) async fn serve_connection<C: Connection>(
             endpoint.services.memory_limit.uploads(&service.info),
         );
         let unary = UnaryService::new(endpoint.services.clone(), service.info.clone());
-        let (socket, router) = (Metered::new(guarded, first.count()), Router::new(service, unary));
+        let socket = Metered::new(guarded, first.count());
+        let router = Router::new(service, unary);
         return match http2::serve(socket, router, limits, stopped).await {
             Ok(()) => Ok(()),
             Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),

@@ -112,7 +112,8 @@ async fn hash_with(
     }
     let permit = reader.hashing.clone().acquire_owned().await.map_err(|_| EtcdError::Stopped)?;
     let caller = Arc::new(());
-    let (waits, metrics) = (Arc::downgrade(&caller), reader.cluster.metrics.clone());
+    let waits = Arc::downgrade(&caller);
+    let metrics = reader.cluster.metrics.clone();
     let hashed = tokio::task::spawn_blocking(move || {
         let _permit = permit;
         let waits = || waits.strong_count() > 0;
@@ -158,7 +159,8 @@ async fn check_peers(proposer: &Proposer) -> anyhow::Result<()> {
     let second = own_hash(&proposer.reader, frozen(&proposer.cluster)).await?;
     let answer = |(member, answer): &(MemberId, PeerHash)| {
         let answer = answer.as_ref().ok()?;
-        let (revision, hash) = (answer.revision, as_kv(answer));
+        let revision = answer.revision;
+        let hash = as_kv(answer);
         Some(PeriodicAnswer { member: *member, revision, hash })
     };
     let answers: Vec<PeriodicAnswer> = answers.iter().filter_map(answer).collect();

@@ -59,7 +59,8 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     }
     let verdict = StartVerdict::of(own, &others);
     for member in &verdict.differ {
-        let (hash, revision) = (own.hash, own.revision);
+        let hash = own.hash;
+        let revision = own.revision;
         tracing::error!(%member, hash, revision, "found different hash values from remote peer");
     }
     let is_outvoted = verdict.differ.len() > reader.cluster.membership().members().count() / 2;
@@ -101,7 +102,8 @@ async fn ask_until_agreed(cluster: &Cluster, own: HashKv) -> Vec<(MemberId, Peer
     let members = Vec::from_iter(cluster.membership().members().map(|it| it.member_id()));
     let ask = |member| ask_some(cluster, own.revision, move |it| it == member);
     let mut asked = FuturesUnordered::from_iter(members.iter().copied().map(ask));
-    let (mut answers, mut patience) = (Vec::new(), Duration::MAX);
+    let mut answers = Vec::new();
+    let mut patience = Duration::MAX;
     while let Ok(Some(answer)) = tokio::time::timeout(patience, asked.next()).await {
         answers.extend(answer);
         let agree = answers.iter().filter(|(_, it)| it.as_ref().is_ok_and(|it| as_kv(it) == own));
@@ -156,7 +158,8 @@ async fn compare(reader: &Reader) -> anyhow::Result<(StartVerdict, i64)> {
     let own = own_hash(reader, frozen(&reader.cluster)).await?;
     // Clients must not wait for the timeout of a member that is down.
     let is_connected = |member| contact(&reader.cluster, member) != Contact::None;
-    let (mut answers, mut compacted_by) = (Vec::new(), Vec::new());
+    let mut answers = Vec::new();
+    let mut compacted_by = Vec::new();
     for (member, answer) in ask_some(&reader.cluster, own.revision, is_connected).await {
         match answer {
             Ok(hash) => {

@@ -70,8 +70,10 @@ mod tests {
 
     #[tokio::test]
     async fn an_alarm_that_is_lost_with_its_leader_is_raised_by_the_next_caller() {
-        let (guard, changed) = (AlarmGuard::default(), Notify::new());
-        let (proposed, raised) = (Cell::new(0), Cell::new(false));
+        let guard = AlarmGuard::default();
+        let changed = Notify::new();
+        let proposed = Cell::new(0);
+        let raised = Cell::new(false);
         let propose = || {
             proposed.set(proposed.get() + 1);
             Ok(())
@@ -99,7 +101,8 @@ mod tests {
 
     #[tokio::test]
     async fn one_request_raises_the_alarm_and_another_retries_if_it_fails() {
-        let (guard, changed) = (AlarmGuard::default(), Notify::new());
+        let guard = AlarmGuard::default();
+        let changed = Notify::new();
         let proposed = Cell::new(0);
         let propose = || {
             proposed.set(proposed.get() + 1);

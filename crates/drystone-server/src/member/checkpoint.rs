@@ -19,7 +19,8 @@ pub(crate) fn start(
     to: MemberId,
     apply: &Sender<ApplyInput>,
 ) {
-    let (layout, done) = (layout.clone(), apply.clone());
+    let layout = layout.clone();
+    let done = apply.clone();
     let make = move || {
         let _ = done.send(ApplyInput::SnapshotMade(to, make(&*backend, &layout, to)));
     };
@@ -56,7 +57,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let layout = Layout::new(folder.path(), None);
         layout.create().unwrap();
-        let (one, other) = (MemberId(0xa), MemberId(0xab));
+        let one = MemberId(0xa);
+        let other = MemberId(0xab);
         let being_made = [(); 2].map(|()| snapshots::unfinished(&layout, one));
         being_made.iter().for_each(|dir| std::fs::create_dir(dir).unwrap());
         let [for_one, for_other] = [one, other].map(|to| {

@@ -351,7 +351,8 @@ impl Cluster {
 
     /// The command that publishes this member's name and client URLs.
     pub(crate) fn own_attributes(&self) -> InternalRaftRequest {
-        let (name, client_urls) = (&self.config.name, &self.config.advertise_client_urls);
+        let name = &self.config.name;
+        let client_urls = &self.config.advertise_client_urls;
         let set = ClusterMemberAttrSetRequest {
             member_id: self.member.0,
             member_attributes: Some(Attributes {

@@ -69,7 +69,8 @@ pub(crate) async fn check_compaction(
     let store = reader.cluster.view().backend(authority).clone();
     let scan = move || {
         let [from, to] = [revision, revision + 1].map(|main| Revision::first(main).to_key(false));
-        let (mut deleted, mut is_recreated) = (BTreeSet::new(), false);
+        let mut deleted = BTreeSet::new();
+        let mut is_recreated = false;
         let records = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
         let scanned = store.scan(Table::Key, records, &mut |at, mut pair| {
             if let Ok((1, Value::Bytes(key))) = field::take(&mut pair) {

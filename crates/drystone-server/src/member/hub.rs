@@ -183,7 +183,8 @@ impl HubThread {
             queues_bytes_max: scaled(WAITING_BYTES_MAX),
             ..drystone_watch::Config::default()
         };
-        let (view, metrics) = (cluster.view.clone(), cluster.metrics.clone());
+        let view = cluster.view.clone();
+        let metrics = cluster.metrics.clone();
         Self::new(config, seed, hub, queue, view, cluster.origin, metrics)
     }
 
@@ -210,7 +211,8 @@ impl HubThread {
 
     /// Runs until [`Command::Stop`].
     pub(crate) fn run(mut self) {
-        let (mut is_busy, mut pause) = (false, HubPause::default());
+        let mut is_busy = false;
+        let mut pause = HubPause::default();
         'run: loop {
             if is_busy {
                 // Catching up may take long: let threads with shorter work run first.

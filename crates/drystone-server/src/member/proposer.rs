@@ -307,7 +307,8 @@ impl Proposer {
             );
             self.propose_own_alarm(AlarmAction::Activate, Alarm::NoSpace)
         };
-        let (limit, changed) = (self.cluster.config.request_timeout(), &self.cluster.view_changed);
+        let limit = self.cluster.config.request_timeout();
+        let changed = &self.cluster.view_changed;
         self.no_space.raise(limit, changed, || self.raised_no_space(), propose).await;
     }
 

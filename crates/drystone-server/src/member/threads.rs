@@ -111,7 +111,8 @@ fn read_back(
     reader: &Arc<parking_lot::Mutex<LogReader>>,
     wanted: Vec<Applied>,
 ) {
-    let (receiver, reader) = (consensus.clone(), reader.clone());
+    let receiver = consensus.clone();
+    let reader = reader.clone();
     let read = move || {
         let entries = reader.lock().read(&wanted);
         receiver.send(Input::LogRead(entries));

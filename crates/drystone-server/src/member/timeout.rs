@@ -63,7 +63,8 @@ fn reached_since(cluster: &Cluster, leader: MemberId, began: Instant) -> bool {
         return reached(leader);
     }
     let membership = cluster.membership();
-    let (mut voters, mut in_reach) = (0, 0);
+    let mut voters = 0;
+    let mut in_reach = 0;
     for member in membership.members().filter(|member| !member.is_learner) {
         voters += 1;
         in_reach += usize::from(reached(member.member_id()));

@@ -74,10 +74,12 @@ impl Times {
 
     /// Saves the times while revisions are written, and when `stop` is set.
     pub(crate) async fn save_periodically(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let (mut saved, mut is_running) = (0, true);
+        let mut saved = 0;
+        let mut is_running = true;
         while is_running {
             is_running = sleep_unless_stopped(SAVE_INTERVAL, &mut stop).await;
-            let (revision, times) = (self.revision.load(Ordering::Relaxed), self.clone());
+            let revision = self.revision.load(Ordering::Relaxed);
+            let times = self.clone();
             if (std::mem::replace(&mut saved, revision) != revision || !is_running)
                 && let Ok(Err(error)) = tokio::task::spawn_blocking(move || times.save()).await
             {

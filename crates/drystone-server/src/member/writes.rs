@@ -59,9 +59,11 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_write_passes_those_of_a_greedy_client_and_is_refused_only_at_its_deadline() {
-        let (greedy, light) = (ClientId::named("greedy"), ClientId::named("light"));
+        let greedy = ClientId::named("greedy");
+        let light = ClientId::named("light");
         for (bytes, in_progress, other_bytes) in [(100, 4_096, 1 << 20), (1 << 20, 2, 100)] {
-            let (queues, deadline) = (WriteQueues::new(), Instant::now() + Duration::from_secs(7));
+            let queues = WriteQueues::new();
+            let deadline = Instant::now() + Duration::from_secs(7);
             let admit = |client, bytes| queues.admit(client, bytes, deadline).boxed();
             let mut permits: Vec<_> =
                 std::iter::from_fn(|| admit(greedy, bytes).now_or_never()).collect();

@@ -170,7 +170,8 @@ mod tests {
     }
 
     fn replacement() -> Replacement {
-        let (old, new) = (MemberId(3), MemberId(30));
+        let old = MemberId(3);
+        let new = MemberId(30);
         Replacement { name: "m3".to_owned(), peer_urls: url(3), old, new }
     }
 

@@ -373,7 +373,8 @@ impl Comparer {
     ) -> anyhow::Result<Compared> {
         let cluster = &self.reader.cluster;
         let is_etcd = matches!(cluster.fetch.program(url).await?, Program::Etcd(_));
-        let (store, members) = (cluster.quarantine.store(), in_raft(cluster.members()));
+        let store = cluster.quarantine.store();
+        let members = in_raft(cluster.members());
         let snapshot = frozen(cluster);
         // It answers this after a linearizable read, and so has all that the snapshot has.
         cluster.fetch.downgrade_enabled(url).await?;
@@ -408,7 +409,8 @@ impl Comparer {
     ) -> anyhow::Result<Hashed> {
         let cluster = &self.reader.cluster;
         let hashes = cluster.view().reader(&Authority::of_this_member()).compaction_hashes();
-        let (mut verdict, mut revision) = (HashVerdict::Unknown, snapshot.revision());
+        let mut verdict = HashVerdict::Unknown;
+        let mut revision = snapshot.revision();
         if let Some(own) =
             hashes.into_iter().find(|it| (1..snapshot.compacted()).contains(&it.revision))
         {
@@ -432,7 +434,8 @@ impl Comparer {
         snapshot: Snapshot,
     ) -> anyhow::Result<Hashed> {
         let cluster = &self.reader.cluster;
-        let (revision, has_keys) = (snapshot.revision(), snapshot.keys() > 0);
+        let revision = snapshot.revision();
+        let has_keys = snapshot.keys() > 0;
         let patient = cluster.fetch.with_timeout(HASH_MAX);
         // An idle cluster stays at the revision of its last compaction. Asked for that, a member
         // answers with the hash that it took before it compacted. 0 asks for the newest.

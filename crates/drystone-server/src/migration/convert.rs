@@ -38,7 +38,9 @@ pub(crate) async fn in_place(
     if layout.storage.is_some() {
         return Ok(());
     }
-    let (config, layout, metrics) = (config.clone(), layout.clone(), metrics.clone());
+    let config = config.clone();
+    let layout = layout.clone();
+    let metrics = metrics.clone();
     let (_waiting, stop) = watch::channel(false);
     let convert = move || {
         let Some(conversion) = InPlace::find(&layout)? else {

@@ -33,7 +33,8 @@ impl Progress {
         step: &'static str,
         total_bytes: Option<u64>,
     ) -> Self {
-        let (logged, metrics) = (Instant::now(), metrics.clone());
+        let logged = Instant::now();
+        let metrics = metrics.clone();
         let progress =
             Self { step, total_bytes, done_bytes: 0, published_bytes: 0, logged, metrics };
         progress.log();
@@ -89,7 +90,8 @@ pub(super) fn copy(
     applied: Applied,
     store: &dyn Backend,
 ) -> anyhow::Result<()> {
-    let (mut copying, mut comparing) = (Progress::begin(metrics, "copy", None), None);
+    let mut copying = Progress::begin(metrics, "copy", None);
+    let mut comparing = None;
     Ok(drystone_snapshot::copy(records, applied, store, |done| match done.compared_bytes {
         0 => copying.set(done.written_bytes),
         bytes => comparing

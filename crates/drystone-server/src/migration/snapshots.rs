@@ -110,7 +110,8 @@ pub(super) fn check_members(
     database: &SnapshotFile,
     records: &dyn drystone_backend::Read,
 ) -> anyhow::Result<()> {
-    let (stored, actual) = (Membership::load(database)?, Membership::load(records)?);
+    let stored = Membership::load(database)?;
+    let actual = Membership::load(records)?;
     if drystone_datadir::version::cluster(&actual).is_none_or(|version| version.minor < 6) {
         return Ok(());
     }

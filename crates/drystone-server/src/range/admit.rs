@@ -68,7 +68,8 @@ pub(crate) struct Admitted<'a> {
 
 impl Admitted<'_> {
     fn run<Q, T>(self, query: Q, read: Read<Q, T>) -> Result<T, Status> {
-        let (reader, began) = (self.reader, Instant::now());
+        let reader = self.reader;
+        let began = Instant::now();
         let result = read(self, query);
         reader.cluster.metrics.requests.range_read(result.is_ok(), began);
         result
@@ -98,7 +99,8 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
         if let Some(memory) = caller.memory() {
             memory.expect(cost.bytes).await;
         }
-        let (client, own) = (authority.client(), reader.clone());
+        let client = authority.client();
+        let own = reader.clone();
         let work = move || {
             let snapshot = own.snapshot(&authority)?;
             Admitted { reader: &own, authority, snapshot, cost }.run(query, read)

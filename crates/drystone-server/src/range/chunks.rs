@@ -52,7 +52,8 @@ pub(crate) async fn stream(
     (caller, authority): (&Caller, Authority),
     query: RangeQuery,
 ) -> Result<impl Stream<Item = Result<RangeStreamResponse, Status>> + Send + use<>, Status> {
-    let (client, chunk_bytes) = (authority.client(), reader.cluster.config.max_request_bytes);
+    let client = authority.client();
+    let chunk_bytes = reader.cluster.config.max_request_bytes;
     let cost = |snapshot: &Snapshot, query: &RangeQuery| {
         let whole = Cost::of_range(snapshot, query);
         let is_held = query.sort_target != SortTarget::Key;

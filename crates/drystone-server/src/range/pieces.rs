@@ -193,7 +193,8 @@ fn ends(
 ) -> Result<(Bytes, Option<Bytes>), Status> {
     let before = raw::RangeResponse { header, ..Default::default() };
     let after = raw::RangeResponse { more, count, ..Default::default() };
-    let (before_bytes, after_bytes) = (before.encoded_len(), after.encoded_len());
+    let before_bytes = before.encoded_len();
+    let after_bytes = after.encoded_len();
     let inner = before_bytes.saturating_add(pairs_bytes).saturating_add(after_bytes);
     let wrapping = if wrapped { 1 + encoded_len_varint(inner as u64) } else { 0 };
     let length = inner.saturating_add(wrapping);
@@ -216,7 +217,9 @@ pub(crate) fn of_streamed(range: StreamedRange) -> Result<impl Stream<Item = Sen
     let StreamedRange { header, more, count, pairs_bytes, first, rest } = range;
     let (head, tail) = ends(header, more, count, pairs_bytes, false)?;
     Ok(async_stream::try_stream! {
-        let (mut head, mut page, mut rest) = (Some(head), first, Some(rest));
+        let mut head = Some(head);
+        let mut page = first;
+        let mut rest = Some(rest);
         let mut sent = 0_usize;
         loop {
             sent += page.iter().map(|kv| framed_bytes(kv.len())).sum::<usize>();

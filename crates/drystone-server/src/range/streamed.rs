@@ -121,7 +121,8 @@ fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, O
     let page = snapshot.page(&query, pairs_max, cost.bytes)?;
     let whole = snapshot.range(&RangeQuery { count_only: true, ..query.clone() })?;
     let count = usize::try_from(whole.count).unwrap_or(usize::MAX);
-    let (more, header) = (count > limit, reader.cluster.header(whole.revision));
+    let more = count > limit;
+    let header = reader.cluster.header(whole.revision);
     let left = limit - page.kvs.len();
     let (Some(next), 1..) = (page.next, left) else {
         let response = RangeResponse { header, kvs: page.kvs, more, count: whole.count };
@@ -140,7 +141,8 @@ fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, O
         query,
         left,
     };
-    let (count, first) = (whole.count, page.kvs);
+    let count = whole.count;
+    let first = page.kvs;
     Ok(RangeReply::Streamed(Box::new(StreamedRange {
         header,
         more,
@@ -157,7 +159,8 @@ impl RemainingPages {
     /// # Errors
     /// The revision was compacted, or the store failed.
     pub(crate) async fn next(self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
-        let (reader, client) = (self.reader.clone(), self.authority.client());
+        let reader = self.reader.clone();
+        let client = self.authority.client();
         let page = reader.range_pool.run(client, PAGE_BYTES, move || self.read()).await?;
         page.map_err(read_error)
     }
@@ -172,7 +175,8 @@ impl RemainingPages {
         bytes_max: usize,
         mut copy: impl FnMut(&[u8]),
     ) -> Result<Option<Self>, Status> {
-        let (snapshot, pairs_max) = (self.snapshot(), self.left.min(COPY_PAIRS_MAX));
+        let snapshot = self.snapshot();
+        let pairs_max = self.left.min(COPY_PAIRS_MAX);
         let next = snapshot.visit_cached(&self.query, pairs_max, bytes_max, &mut |pair| {
             self.left -= 1;
             copy(pair);

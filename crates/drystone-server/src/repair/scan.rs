@@ -74,7 +74,8 @@ async fn scan_revisions(cluster: &Cluster) {
 
 /// Returns the key to go on with. The store remembers damage, and `integrity::damage` acts on it.
 fn read_piece(store: &dyn Backend, table: Table, from: &[u8]) -> Option<Vec<u8>> {
-    let (mut bytes, mut next) = (0, None);
+    let mut bytes = 0;
+    let mut next = None;
     let read = store.scan(table, (Bound::Included(from), Bound::Unbounded), &mut |key, value| {
         next = (bytes >= PIECE_BYTES).then(|| key.to_vec());
         bytes += key.len() + value.len();

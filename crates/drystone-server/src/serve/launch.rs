@@ -98,7 +98,8 @@ pub(super) fn launch(
     let links = apply_links(&services, backup.clone(), flush, synced);
     let apply_thread = ApplyThread::new(proposer.clone(), applier, apply_inputs, links);
     let hub_thread = HubThread::of(&services.cluster, seed, services.hub.clone(), hub_commands);
-    let (for_member, for_flusher) = (proposer.clone(), proposer.clone());
+    let for_member = proposer.clone();
+    let for_flusher = proposer.clone();
     let threads = vec![
         spawn("member", move || run_member(&for_member.consensus, Box::new(rounds)))?,
         spawn("apply", move || apply_thread.run())?,
@@ -114,7 +115,8 @@ fn make_services(
     hub: HubHandle,
     audit: Option<Arc<AuditLog>>,
 ) -> anyhow::Result<Services> {
-    let (cluster, reader) = (proposer.cluster.clone(), proposer.reader.clone());
+    let cluster = proposer.cluster.clone();
+    let reader = proposer.reader.clone();
     Ok(Services {
         authorizer: Arc::new(Authorizer::open(reader.clone())?),
         observers: Observers::open(&cluster.config, cluster.metrics.calls.clone())?,

@@ -65,7 +65,8 @@ impl<S: Service<Request<Body>>> Service<Request<Body>> for WholeMessages<S> {
         if REQUEST_STREAMS.contains(&request.uri().path()) {
             return self.inner.call(request);
         }
-        let (held, bytes_max) = (Some(Vec::new()), self.bytes_max);
+        let held = Some(Vec::new());
+        let bytes_max = self.bytes_max;
         self.inner.call(request.map(|body| Body::new(WholeMessage { body, held, bytes_max })))
     }
 }

@@ -55,7 +55,8 @@ impl InspectionService {
         read: fn(&Snapshot, Q) -> Result<R, Status>,
     ) -> Answer<R> {
         let (request, authority) = self.authorize(request).await?;
-        let (reader, client) = (self.reader.clone(), authority.client());
+        let reader = self.reader.clone();
+        let client = authority.client();
         let cost = reader.snapshot(&authority)?.keys();
         let work = move || read(&reader.snapshot(&authority)?, request);
         self.reader.range_pool.run(client, cost, work).await?.map(Response::new)

@@ -46,7 +46,8 @@ pub(crate) struct Recipes {
 
 impl Recipes {
     pub(crate) fn new(services: &Services) -> Self {
-        let (kv, lease) = (KvService::new(services), LeaseService::new(services));
+        let kv = KvService::new(services);
+        let lease = LeaseService::new(services);
         Self { kv, lease, watch: WatchService::new(services) }
     }
 

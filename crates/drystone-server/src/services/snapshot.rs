@@ -94,7 +94,8 @@ pub(crate) struct Messages<'a> {
 impl<'a> Messages<'a> {
     /// For a snapshot of `bytes`, without the digest.
     pub(crate) fn new(out: &'a mpsc::Sender<Item>, bytes: u64, version: &'a str) -> Self {
-        let (buffer, digest) = (Vec::with_capacity(MESSAGE_BYTES), Sha256::new());
+        let buffer = Vec::with_capacity(MESSAGE_BYTES);
+        let digest = Sha256::new();
         Self { out, version, buffer, bytes, remaining: bytes, digest, client_gone: false }
     }
 

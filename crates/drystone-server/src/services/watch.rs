@@ -113,7 +113,8 @@ fn serve(
                         return;
                     }
                     let Piece { responses, held } = piece;
-                    let (sent, began) = (Sent::of(&responses), Instant::now());
+                    let sent = Sent::of(&responses);
+                    let began = Instant::now();
                     for response in responses {
                         let header = cluster.header(response.header_revision);
                         yield Ok(watch_response(response, header));

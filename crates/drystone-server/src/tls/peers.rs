@@ -29,7 +29,8 @@ impl Listen for PeerListener {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<PendingStream>> {
         Box::pin(async move {
             let raw = self.bound.accept().await?;
-            let (acceptor, or_clear) = (self.acceptor.clone(), self.bound.is_clear);
+            let acceptor = self.acceptor.clone();
+            let or_clear = self.bound.is_clear;
             let opening: PendingStream = Box::pin(async move {
                 raw.prepare()?;
                 let address = raw.address();

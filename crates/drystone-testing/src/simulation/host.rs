@@ -111,7 +111,8 @@ impl Host {
 
 impl Dial for Host {
     fn dial(&self, endpoint: &Endpoint) -> Dialing {
-        let (host, member) = (self.clone(), (0..MEMBERS).position(|m| url(m) == endpoint.as_str()));
+        let host = self.clone();
+        let member = (0..MEMBERS).position(|m| url(m) == endpoint.as_str());
         Box::pin(async move {
             let member = member.ok_or(io::ErrorKind::HostUnreachable)?;
             Ok(Box::new(host.connect(member).await?) as Box<dyn Stream>)

@@ -104,7 +104,8 @@ impl Extensions {
                 return Ok(self.names != AltNames::default());
             }
             ParsedExtension::NameConstraints(parsed) => {
-                let (permitted, excluded) = (&parsed.permitted_subtrees, &parsed.excluded_subtrees);
+                let permitted = &parsed.permitted_subtrees;
+                let excluded = &parsed.excluded_subtrees;
                 has_fields(permitted.iter().chain(excluded).count())?;
                 let constraints = self.name_constraints.insert(NameConstraints::parse(parsed)?);
                 return Ok(!constraints.has_unknown_kinds);
@@ -115,8 +116,8 @@ impl Extensions {
             }
             ParsedExtension::PolicyMappings(mappings) => {
                 for mapping in &mappings.mappings {
-                    let (from, to) =
-                        (&mapping.issuer_domain_policy, &mapping.subject_domain_policy);
+                    let from = &mapping.issuer_domain_policy;
+                    let to = &mapping.subject_domain_policy;
                     self.policies.mappings.push((id(from), id(to)));
                 }
             }

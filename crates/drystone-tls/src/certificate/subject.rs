@@ -75,7 +75,8 @@ mod tests {
     /// and in the same set.
     fn after_root(value: &[u8]) -> Result<Option<String>, &'static str> {
         let named = |value: &[u8]| der(0x30, &[&[6, 3, 0x55, 4, 3], value]);
-        let (root, last) = (named(&der(12, &[b"root"])), named(value));
+        let root = named(&der(12, &[b"root"]));
+        let last = named(value);
         let apart = common_name(&der(0x30, &[&der(0x31, &[&root]), &der(0x31, &[&last])]));
         assert_eq!(apart, common_name(&der(0x30, &[&der(0x31, &[&root, &last])])));
         apart

@@ -50,8 +50,9 @@ fn a_change_is_seen_even_when_size_and_time_stay_the_same() {
         assert_eq!(*watched_file.open().unwrap(), number);
     }
     // Mounted secrets change like this: a symbolic link gets a new target.
-    let (old, new, link) =
-        (folder.path().join("old"), folder.path().join("new"), folder.path().join("link"));
+    let old = folder.path().join("old");
+    let new = folder.path().join("new");
+    let link = folder.path().join("link");
     std::fs::write(&old, "1").unwrap();
     std::fs::write(&new, "2").unwrap();
     std::os::unix::fs::symlink(&old, &link).unwrap();

@@ -20,8 +20,11 @@ pub(crate) struct Image {
 }
 
 pub(super) fn run(args: &Image) -> anyhow::Result<()> {
-    let (opened, began) = (args.source.open()?, Instant::now());
-    let (archive, cluster, all) = (&opened.archive, opened.cluster, opened.listings()?);
+    let opened = args.source.open()?;
+    let began = Instant::now();
+    let archive = &opened.archive;
+    let cluster = opened.cluster;
+    let all = opened.listings()?;
     let listing = opened.choose(args.source.chosen(&all)?, Target::Newest)?.listing;
     let id = listing.timeline.id;
     let newest = listing.timeline.bases.last().context("there is no base image yet")?.name;

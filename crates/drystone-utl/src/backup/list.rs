@@ -91,7 +91,9 @@ fn first_ms(listing: &Listing) -> u64 {
 
 pub(super) fn gaps(listing: &Listing) -> impl Iterator<Item = String> {
     listing.gaps().into_iter().map(|gap| {
-        let (from, first, last) = (format_time(first_ms(listing)), gap.first, gap.last);
+        let from = format_time(first_ms(listing));
+        let first = gap.first;
+        let last = gap.last;
         let revision = listing.restorable(first).unwrap_or_default().revision;
         format!("missing in the timeline from {from}: entries {first} to {last}, after revision {revision}")
     })
@@ -99,7 +101,9 @@ pub(super) fn gaps(listing: &Listing) -> impl Iterator<Item = String> {
 
 fn images(listing: &Listing) -> impl Iterator<Item = String> {
     listing.timeline.bases.iter().map(|base| {
-        let (name, time, timeline) = (base.name, format_time(base.name.time_ms), listing.name());
+        let name = base.name;
+        let time = format_time(base.name.time_ms);
+        let timeline = listing.name();
         format!("image {name}: revision {} of {time}, in timeline {timeline}", name.revision)
     })
 }

@@ -99,7 +99,8 @@ fn is_beyond((listing, base): &Start<'_>, index: LogIndex) -> bool {
 
 /// The images of the history that `end` belongs to, up to that state, the oldest first.
 fn starts<'a>(listings: &'a [Listing], end: &Choice<'a>) -> Vec<Start<'a>> {
-    let (last, history) = (end.listing.timeline.id, end.listing.history());
+    let last = end.listing.timeline.id;
+    let history = end.listing.history();
     let is_related = |listing: &&Listing| {
         listing.timeline.id == last
             || (listing.timeline.id < last

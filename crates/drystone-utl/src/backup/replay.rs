@@ -126,7 +126,8 @@ pub(super) fn replay_observed(
         let replay = loaded.map_err(|error| Error::Member(error.into()))??.after_image(&header);
         Ok(observer.into_iter().fold(replay, Replay::observed_by))
     };
-    let (archive, applied) = (&opened.archive, store.applied().index);
+    let archive = &opened.archive;
+    let applied = store.applied().index;
     let replay = archive.replay(opened.cluster, (&plan, target), applied, open, |bytes| {
         applying.inc(bytes);
     });

@@ -30,7 +30,9 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
     check_room(&config, needed_bytes(&plan))?;
 
     let highest = all.iter().map(|listing| listing.last().revision).max().unwrap_or_default();
-    let (cluster, timeline, target) = (opened.cluster, hex(plan.timeline), choice.target);
+    let cluster = opened.cluster;
+    let timeline = hex(plan.timeline);
+    let target = choice.target;
     let image = plan.base.name;
     let mut source = format!("cluster {cluster}, timeline {timeline}, image {image}, {target:?}");
     if options.bump_revision > 0 && !is_exact {

@@ -45,7 +45,8 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
         let compared = compare_images(&opened, &choice.listing.timeline, &temp_dir);
         compared.context("the newest state is complete, but not those before its base image")?;
     }
-    let (time_ms, revision) = (choice.listing.last().time_ms, newest.revision);
+    let time_ms = choice.listing.last().time_ms;
+    let revision = newest.revision;
     lines(&format!("the newest state is complete: revision {revision}, hash {}\n", newest.hash))?;
     let age = Duration::from_millis(super::now_ms().abs_diff(time_ms));
     let side = if time_ms > super::now_ms() { "from now" } else { "ago" };
@@ -84,7 +85,8 @@ fn compare_images(opened: &Opened, timeline: &Timeline, temp_dir: &Path) -> anyh
     let target = Target::Index(image.name.index);
     let plan = plan(&[before], target)?;
     check_space(temp_dir, needed_bytes(&plan) + image.bytes)?;
-    let (workspace, older) = (Workspace::create(temp_dir)?, plan.base.name);
+    let workspace = Workspace::create(temp_dir)?;
+    let older = plan.base.name;
     let (store, _) = replay(opened, [plan], target, workspace.dir())?;
     let (found, _) = download(opened, timeline.id, image, &workspace.path("image.db"))?;
     let others = (checksum(&*store.view()?)?, checksum(&found)?);

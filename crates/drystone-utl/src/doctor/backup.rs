@@ -28,7 +28,8 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
     }
     let archive = Archive::open(url, key, Archive::environment())?;
     let newest = async {
-        let (mut state, mut texts) = (State::Good, Vec::new());
+        let mut state = State::Good;
+        let mut texts = Vec::new();
         for cluster in archive.clusters().await? {
             let listings = archive.listings(cluster).await?;
             if listings.is_empty() {
@@ -36,7 +37,8 @@ fn look(url: &str, key_file: Option<&Path>) -> anyhow::Result<(State, String)> {
             }
             let now_ms = crate::backup::now_ms();
             let listing = archive.choose(cluster, &listings, Target::Newest, now_ms).await?.listing;
-            let (revision, time) = (listing.last().revision, format_time(listing.last().time_ms));
+            let revision = listing.last().revision;
+            let time = format_time(listing.last().time_ms);
             texts
                 .push(format!("cluster {cluster} is archived up to revision {revision} of {time}"));
             if listing.head.is_some_and(|head| head.key != key_id) {

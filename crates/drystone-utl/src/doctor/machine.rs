@@ -69,7 +69,8 @@ fn disk(dir: &Path) -> Finding {
         }
     };
     times.sort_unstable();
-    let (median, slow) = (times[times.len() / 2], times[times.len() * 99 / 100]);
+    let median = times[times.len() / 2];
+    let slow = times[times.len() * 99 / 100];
     let text = format!("a synced write takes {median:.1?}, 1 % take more than {slow:.1?}");
     if slow > WRITE_TIME_MAX {
         let text = format!("{text}; more than {WRITE_TIME_MAX:?} delays all clients");
@@ -82,7 +83,8 @@ fn time_writes(dir: &Path) -> std::io::Result<Vec<Duration>> {
     let path = dir.join(format!("drystone-doctor-{}", std::process::id()));
     let timed = || {
         let mut file = File::create_new(&path)?;
-        let (begun, mut times) = (Instant::now(), Vec::new());
+        let begun = Instant::now();
+        let mut times = Vec::new();
         while times.is_empty() || (times.len() < WRITES && begun.elapsed() < WRITES_TIME) {
             let begun = Instant::now();
             file.write_all(&[1; WRITE_BYTES])?;

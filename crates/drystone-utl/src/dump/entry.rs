@@ -8,7 +8,8 @@ use prost::Message;
 use serde_json::json;
 
 pub(super) fn line(entry: &Entry, is_committed: bool) -> Line {
-    let (index, term) = (entry.index.0, entry.term.0);
+    let index = entry.index.0;
+    let term = entry.term.0;
     let request = match entry.kind {
         EntryKind::Normal if entry.data.is_empty() => "first entry of a leader".to_owned(),
         EntryKind::Normal => drystone_machine::decode_request(&entry.data)
@@ -45,12 +46,15 @@ fn range(key: &[u8], end: &[u8]) -> String {
 
 fn describe(request: &InternalRaftRequest) -> String {
     if let Some(put) = &request.put {
-        let (key, bytes) = (put.key.escape_ascii(), put.value.len());
+        let key = put.key.escape_ascii();
+        let bytes = put.value.len();
         format!("put {key} lease={:x} value={bytes} bytes", put.lease)
     } else if let Some(delete) = &request.delete_range {
         format!("delete {}", range(&delete.key, &delete.range_end))
     } else if let Some(txn) = &request.txn {
-        let (compare, success, failure) = (txn.compare.len(), txn.success.len(), txn.failure.len());
+        let compare = txn.compare.len();
+        let success = txn.success.len();
+        let failure = txn.failure.len();
         format!("txn compare={compare} success={success} failure={failure}")
     } else if let Some(read) = &request.range {
         format!("range {}", range(&read.key, &read.range_end))
@@ -66,7 +70,8 @@ fn describe(request: &InternalRaftRequest) -> String {
         format!("set cluster version {}", version.ver)
     } else if let Some(attributes) = &request.cluster_member_attr_set {
         let published = attributes.member_attributes.clone().unwrap_or_default();
-        let (name, urls) = (published.name, published.client_urls.join(","));
+        let name = published.name;
+        let urls = published.client_urls.join(",");
         format!("publish member {:x} name={name} clients={urls}", attributes.member_id)
     } else if let Some(alarm) = &request.alarm {
         format!("alarm action={} member={:x} kind={}", alarm.action, alarm.member_id, alarm.alarm)

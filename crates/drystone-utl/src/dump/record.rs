@@ -19,8 +19,12 @@ fn pair(key: &[u8], value: &[u8]) -> Option<Line> {
     let (revision, is_deleted) = Revision::from_key(key)?;
     let pair = KeyValue::decode(&Bytes::copy_from_slice(value)).ok()?;
     let name = pair.key.escape_ascii().to_string();
-    let (main, sub, bytes) = (revision.main, revision.sub, pair.value.len());
-    let (created, version, lease) = (pair.create_revision, pair.version, pair.lease);
+    let main = revision.main;
+    let sub = revision.sub;
+    let bytes = pair.value.len();
+    let created = pair.create_revision;
+    let version = pair.version;
+    let lease = pair.lease;
     let text = if is_deleted {
         format!("key {main}.{sub} delete {name}")
     } else {

@@ -31,7 +31,8 @@ impl<'a> Line<'a> {
         let line = line.trim_end();
         let content = line.trim_start().trim_start_matches("- ").trim_start();
         let field = content.find([':', '=']).and_then(|at| {
-            let (name, rest) = (unquote(&content[..at]), &content[at..]);
+            let name = unquote(&content[..at]);
+            let rest = &content[at..];
             let is_yaml = rest == ":" || rest.starts_with(": ");
             let is_assignment = rest.starts_with('=') && !name.contains(' ');
             // Otherwise, the padding of base64 would make a name of a secret.
@@ -61,7 +62,8 @@ fn by_indentation(text: &str) -> Vec<Range<usize>> {
     });
     let mut lines = lines.filter(|line| line.name.is_some() || !line.value.is_empty()).peekable();
     let is_manifest = has_secret_kind(text);
-    let (mut found, mut parents) = (Vec::new(), Vec::<(usize, bool)>::new());
+    let mut found = Vec::new();
+    let mut parents = Vec::<(usize, bool)>::new();
     let mut follows_variable = false;
     while let Some(line) = lines.next() {
         if line.name.is_none() && line.value.starts_with('#') {
@@ -94,7 +96,9 @@ fn by_indentation(text: &str) -> Vec<Range<usize>> {
 /// Fields anywhere in a line, as in flags, queries, connection strings and JSON.
 fn within_lines(text: &str) -> Vec<Range<usize>> {
     let is_manifest = has_secret_kind(text);
-    let (mut found, mut at, mut follows_variable) = (Vec::new(), 0, false);
+    let mut found = Vec::new();
+    let mut at = 0;
+    let mut follows_variable = false;
     while let Some(offset) = text[at..].find([':', '=']) {
         let before = text[at..at + offset].trim_end_matches([' ', '\t', '"', '\'', '\\']);
         let name = &before[before.trim_end_matches(is_in_name).len()..];
@@ -125,7 +129,9 @@ fn within_lines(text: &str) -> Vec<Range<usize>> {
 /// The length of a word with its quoted and bracketed parts, unless it goes on to the end.
 fn value_len(text: &str) -> Option<usize> {
     let bytes = text.as_bytes();
-    let (mut at, mut depth, mut quote_end) = (0, 0_usize, 0);
+    let mut at = 0;
+    let mut depth = 0_usize;
+    let mut quote_end = 0;
     loop {
         match bytes.get(at)? {
             b'"' | b'\'' if depth > 0 || at == quote_end => {

@@ -200,7 +200,8 @@ fn ends_with(name: &str, endings: &[&str]) -> bool {
     let name = name.trim_end_matches(|c: char| c.is_ascii_digit());
     let name = name.strip_suffix(['s', 'S']).unwrap_or(name);
     let letters = name.bytes().rev().filter(|b| !matches!(b, b'_' | b'-' | b'.' | b' '));
-    let (mut tail, mut start) = ([0; 16], 16);
+    let mut tail = [0; 16];
+    let mut start = 16;
     for letter in letters.take(tail.len()) {
         start -= 1;
         tail[start] = letter.to_ascii_lowercase();

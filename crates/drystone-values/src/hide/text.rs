@@ -20,7 +20,8 @@ pub(crate) fn hide(text: &str) -> Option<String> {
     }
     secrets.sort_by_key(|range| range.start);
     let mut secrets = secrets.into_iter().peekable();
-    let (mut out, mut end) = (String::new(), 0);
+    let mut out = String::new();
+    let mut end = 0;
     while let Some(secret) = secrets.next() {
         out += &text[end..secret.start];
         end = secret.end;

@@ -47,7 +47,8 @@ fn forged() -> impl Strategy<Value = Forged> {
 /// The bytes of a segment, and the chain value at its end.
 fn forge(header: &SegmentHeader, records: &[Forged]) -> (Vec<u8>, u32) {
     let mut bytes = header.encode().to_vec();
-    let (mut chain, mut generation) = (header.chain(), header.generation);
+    let mut chain = header.chain();
+    let mut generation = header.generation;
     for forged in records {
         let mut stored = forged.payload.clone();
         stored.resize(padded(forged.payload.len()), 0);

@@ -61,7 +61,8 @@ impl Writer {
 
     /// The segment as a file.
     fn file(&self) -> Box<dyn DiskFile> {
-        let (disk, path) = (SimDisk::new(1), Path::new("/segment"));
+        let disk = SimDisk::new(1);
+        let path = Path::new("/segment");
         disk.set_contents(path, &self.bytes);
         disk.open(path).unwrap()
     }

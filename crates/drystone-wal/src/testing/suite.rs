@@ -48,7 +48,8 @@ fn text(file: &dyn DiskFile) -> Vec<u8> {
 }
 
 fn names(disk: &dyn Disk, dir: &Path) {
-    let (a, b) = (dir.join("a"), dir.join("b"));
+    let a = dir.join("a");
+    let b = dir.join("b");
     assert_eq!(kind(disk.open(&b)), Some(ErrorKind::NotFound));
     drop(disk.create(&b).expect("a file is created"));
     let mut file = disk.create(&a).expect("another file is created");
@@ -92,7 +93,8 @@ fn order(disk: &dyn Disk, dir: &Path) {
 
 /// Missing files give `NotFound`, and nothing is created.
 fn missing(disk: &dyn Disk, dir: &Path) {
-    let (none, inside) = (dir.join("none"), dir.join("none/file"));
+    let none = dir.join("none");
+    let inside = dir.join("none/file");
     let not_found = Some(ErrorKind::NotFound);
     assert_eq!(kind(disk.list(&none)), not_found);
     assert_eq!(kind(disk.lock(&none)), not_found);
@@ -107,7 +109,8 @@ fn missing(disk: &dyn Disk, dir: &Path) {
 
 /// A rename changes a name and no bytes: an open handle keeps its file.
 fn replaced(disk: &dyn Disk, dir: &Path) {
-    let (new, name) = (dir.join("new"), dir.join("name"));
+    let new = dir.join("new");
+    let name = dir.join("name");
     let mut old_file = disk.create(&name).expect("a file is created");
     old_file.write_at(0, b"old").expect("it is written");
     old_file.sync_data().expect("it is synced");

@@ -89,8 +89,8 @@ impl Hub {
             |end| all.clone().take_while(|(next, _)| *next < end).count() / alike.len();
         if !self.dense.contains(&from) || ranges_before(self.dense.end) <= 1 {
             let puts = alike.iter().any(|(_, slot)| !self.watchers[*slot].wants.no_put);
-            let (range, revisions) =
-                (&self.watchers[first].wants.range, self.piece_revisions(&alike, from));
+            let range = &self.watchers[first].wants.range;
+            let revisions = self.piece_revisions(&alike, from);
             if let Some(piece) = history
                 .changes_of(range, puts, from, self.revision, revisions, bytes_max)
                 .transpose()?
@@ -124,7 +124,8 @@ impl Hub {
 
     /// The positions of `first`, which is at `from`, and of the next runnable watchers of its range.
     fn same_range(&self, from: i64, first: Slot) -> Vec<(i64, Slot)> {
-        let (range, mut found) = (&self.watchers[first].wants.range, vec![(from, first)]);
+        let range = &self.watchers[first].wants.range;
+        let mut found = vec![(from, first)];
         self.index.visit(&range.start, |slot| {
             let watcher = &self.watchers[slot];
             if let State::Unsynced { next } = watcher.state

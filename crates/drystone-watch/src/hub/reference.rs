@@ -614,7 +614,8 @@ impl World {
             let future = receiver.create.start_revision > revision;
             answers &= !receiver.ended && !future;
         }
-        let (stream, before) = (client.stream, client.broadcasts);
+        let stream = client.stream;
+        let before = client.broadcasts;
         let own = client.ids.contains_key(&WatchId::NONE);
         self.hub.request_progress(stream);
         self.drain(place, usize::MAX)?;

@@ -276,7 +276,8 @@ fn a_slow_reader_holds_little_and_misses_nothing() {
     let fast = fixture.hub.open_stream(Duration::ZERO);
     fixture.hub.create(slow, all());
     fixture.hub.create(fast, all());
-    let (mut slow_events, mut fast_events) = (Vec::new(), Vec::new());
+    let mut slow_events = Vec::new();
+    let mut fast_events = Vec::new();
     for round in 0..500 {
         fixture.put("k", vec![1; 100]);
         fixture.catch_up();

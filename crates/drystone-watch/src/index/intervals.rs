@@ -124,7 +124,8 @@ impl Intervals {
                 if !node.members.is_empty() {
                     return link;
                 }
-                let (left, right) = (node.left, node.right);
+                let left = node.left;
+                let right = node.right;
                 self.nodes.remove(slot);
                 return self.join(left, right);
             }

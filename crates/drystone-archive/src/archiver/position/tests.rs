@@ -74,7 +74,8 @@ impl Leader {
 
     /// The last entry at each of these seconds, or `None` where that is refused.
     async fn entries_at<const N: usize>(&self, seconds: [u64; N]) -> [Option<u64>; N] {
-        let (listings, mut found) = (self.archive.listings(CLUSTER).await.unwrap(), [None; N]);
+        let listings = self.archive.listings(CLUSTER).await.unwrap();
+        let mut found = [None; N];
         for (second, found) in seconds.iter().zip(&mut found) {
             match self
                 .archive
@@ -91,7 +92,8 @@ impl Leader {
     async fn replay(&self) -> Result<i64, String> {
         let listings = self.archive.listings(CLUSTER).await.unwrap();
         let choice = self.archive.choose(CLUSTER, &listings, Target::Newest, 0).await.unwrap();
-        let (plan, target) = (choice.plans().next().unwrap(), choice.target);
+        let plan = choice.plans().next().unwrap();
+        let target = choice.target;
         let open = |_| Replay::new(Arc::new(MemBackend::new()), target);
         let reached =
             self.archive.replay(CLUSTER, (&plan, target), LogIndex(0), open, |_| {}).await;

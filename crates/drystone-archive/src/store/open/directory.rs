@@ -50,7 +50,8 @@ impl Directory {
 
     /// Begins a file, after a sweep unless there was one within `sweep_interval`.
     async fn stage(&self, location: &Path, sweep_interval: Duration) -> Result<Staged> {
-        let (root, path) = (self.root.clone(), self.reader.path_to_filesystem(location)?);
+        let root = self.root.clone();
+        let path = self.reader.path_to_filesystem(location)?;
         // Only the folder that is written to: the root may have those of other programs.
         let folder = location.as_ref().split_once('/').map(|(folder, _)| folder).filter(|folder| {
             let mut swept = self.swept.lock();
@@ -180,7 +181,8 @@ impl MultipartUpload for Upload {
     }
 
     async fn complete(&mut self) -> Result<PutResult> {
-        let (staged, bytes) = (self.staged.take().ok_or_else(ended)?, self.bytes);
+        let staged = self.staged.take().ok_or_else(ended)?;
+        let bytes = self.bytes;
         blocking(staged.destination.clone(), move || staged.publish(bytes, true)).await?;
         Ok(written())
     }

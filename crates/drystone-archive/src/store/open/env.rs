@@ -167,7 +167,8 @@ impl Variable {
 
     /// The path of a file with a token. It is read again for each login, because tokens are replaced.
     pub(super) fn token_file(&self) -> Result<&str, Error> {
-        let (path, token) = (self.text()?, self.file()?);
+        let path = self.text()?;
+        let token = self.file()?;
         if token.trim().is_empty() || token.len() > VALUE_BYTES_MAX || !is_header(token.trim()) {
             return Err(self.invalid(format!("names {path}, which has no token")));
         }

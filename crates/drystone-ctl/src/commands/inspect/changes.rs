@@ -120,8 +120,9 @@ fn add_remark(text: &mut String, remark: &str) {
 }
 
 pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let (selection, from, to) =
-        (selection(context)?, required_point(context, "from")?, required_point(context, "to")?);
+    let selection = selection(context)?;
+    let from = required_point(context, "from")?;
+    let to = required_point(context, "to")?;
     let (inspector, mut waiter, mut records) = open(context).await?;
     let from = waiter.wait(inspector.view(&from, &selection)).await?;
     let to = waiter.wait(inspector.view(&to, &selection)).await?;
@@ -136,8 +137,8 @@ pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
         waiter.wait(DiffAuthors::new(&inspector, &from, &to, &selection)).await?
     };
     let mut may_read_backup = inspector.backup().is_some();
-    let (mut diff, mut values) =
-        (Diff::new(from.clone(), to.clone(), selection.clone()), Values::new(context));
+    let mut diff = Diff::new(from.clone(), to.clone(), selection.clone());
+    let mut values = Values::new(context);
     let mut counts = BTreeMap::from(["added", "changed", "deleted"].map(|kind| (kind, 0u64)));
     while let Some(changes) = waiter.wait(diff.next_page()).await? {
         let mut found = waiter.wait(authors.of(&changes)).await?;
@@ -152,7 +153,8 @@ pub(crate) async fn diff(context: &mut Context<'_>) -> Result<Exit, Failure> {
             }
         }
         for (change, author) in changes.into_iter().zip(found) {
-            let (kind, key) = (change.kind(), records.key(&change.key));
+            let kind = change.kind();
+            let key = records.key(&change.key);
             *counts.entry(kind).or_default() += 1;
             let title = format!("{kind} {key}");
             let mut fields = vec![Field::new("change", kind), Field::new("key", key)];

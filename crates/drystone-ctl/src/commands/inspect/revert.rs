@@ -32,7 +32,8 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     if context.flags.bool("list") {
         return list(context).await;
     }
-    let (wanted, options) = (wanted(context)?, options(context)?);
+    let wanted = wanted(context)?;
+    let options = options(context)?;
     let (inspector, mut waiter, mut records) = open(context).await?;
     let plan = match wanted {
         Wanted::State(selection, to) => {
@@ -238,7 +239,8 @@ async fn apply(
     mut record: Option<RecordWriter>,
     undo: Option<String>,
 ) -> Result<Exit, Failure> {
-    let (mut report, mut first) = (Report::default(), None);
+    let mut report = Report::default();
+    let mut first = None;
     // An output that is closed must not stop the revert half way. The summary fails then.
     let mut unplanned = |step: &Step, outcome: Outcome| {
         first = first.or((outcome != Outcome::Detached).then_some(outcome));

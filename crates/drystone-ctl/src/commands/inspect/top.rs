@@ -33,7 +33,8 @@ pub(crate) async fn top(context: &mut Context<'_>) -> Result<Exit, Failure> {
         return Err(Failure::arguments("--window takes a duration from 1s to 5m"));
     }
     let (inspector, mut waiter, mut records) = open(context).await?;
-    let (cluster, is_once) = (inspector.cluster()?, context.flags.bool("once"));
+    let cluster = inspector.cluster()?;
+    let is_once = context.flags.bool("once");
     let mut load = waiter.wait(cluster.load()).await?;
     let is_terminal =
         std::io::stdout().is_terminal() && context.io.env.get("TERM").is_none_or(|it| it != "dumb");
@@ -94,7 +95,9 @@ fn print(
     load: &Load,
     measure: Measure,
 ) -> Result<(), Failure> {
-    let (rows, total, time) = (limit(context, "limit"), load.total(), format_time(now_ms()));
+    let rows = limit(context, "limit");
+    let total = load.total();
+    let time = format_time(now_ms());
     let [calls, bytes, _] = total.texts();
     let mut text = format!("{time}  {calls} calls/s, {bytes}/s, {} watchers\n", load.watchers);
     text.extend(load.missing.iter().map(|reason| format!("Not included: {reason}\n")));

@@ -10,7 +10,8 @@ use crate::exit::{Exit, Failure};
 
 pub(crate) async fn ui(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [] = exact_args(context, "ui takes no arguments; give a file with --snapshot")?;
-    let (flags, mut settings) = (&context.flags, Settings::default());
+    let flags = &context.flags;
+    let mut settings = Settings::default();
     settings.listen = flags.text("listen").to_owned();
     settings.host = flags.text("host").to_owned();
     settings.may_write = flags.bool("write");

@@ -38,7 +38,8 @@ impl Waiter {
                 () = self.signals.received() => return Err(Failure::new(Exit::INTERRUPTED, "interrupted")),
                 () = sleep_until(self.redraw_at) => {
                     self.redraw_at = Instant::now() + REDRAW;
-                    let (text, seconds) = (self.progress.text(), self.line.elapsed().as_secs());
+                    let text = self.progress.text();
+                    let seconds = self.line.elapsed().as_secs();
                     if !text.is_empty() {
                         self.line.set_message(format!("{text} ({seconds}s)"));
                     }

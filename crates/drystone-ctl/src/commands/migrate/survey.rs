@@ -287,7 +287,9 @@ impl Survey {
 
     /// One voter at a time: etcd applies nothing while it hashes.
     async fn compare_hashes(&self, context: &mut Context<'_>) -> Result<(), String> {
-        let (mut revision, mut hashes, mut last) = (0, Vec::new(), None);
+        let mut revision = 0;
+        let mut hashes = Vec::new();
+        let mut last = None;
         for (member, Reached { client, .. }) in
             self.reached().filter(|(_, it)| it.members.is_some())
         {
@@ -329,7 +331,8 @@ impl Survey {
         let Some((groups, client)) = state::unequal_groups(hashes.into_iter()).zip(last) else {
             return Ok(());
         };
-        let (key, range_end) = ("\0".into(), "\0".into());
+        let key = "\0".into();
+        let range_end = "\0".into();
         let count =
             pb::RangeRequest { key, range_end, revision, count_only: true, ..Default::default() };
         if client.range(count).await.is_ok_and(|keys| keys.count == 0) {

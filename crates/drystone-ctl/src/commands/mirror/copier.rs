@@ -195,7 +195,8 @@ impl Copier {
 
     /// Writes changes in one transaction, or in several if they are too many.
     async fn write(&mut self, changes: Vec<Event>) -> Result<(), Error> {
-        let (mut ops, mut bytes) = (Vec::new(), 0);
+        let mut ops = Vec::new();
+        let mut bytes = 0;
         for change in changes {
             let Some(op) = self.operation(change).await? else { continue };
             let size = op.encoded_len() + OP_FRAME_BYTES;

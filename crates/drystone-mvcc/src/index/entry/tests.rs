@@ -5,7 +5,9 @@ use proptest::prelude::*;
 fn versions() -> impl Strategy<Value = Vec<Version>> {
     let step = (0..4i64, prop::bool::weighted(0.7));
     prop::collection::vec(step, 1..400).prop_map(|steps| {
-        let (mut main, mut sub, mut versions) = (2, 0, Vec::new());
+        let mut main = 2;
+        let mut sub = 0;
+        let mut versions = Vec::new();
         for (step, put) in steps {
             main += step;
             sub = if step == 0 { sub + 1 } else { 0 };

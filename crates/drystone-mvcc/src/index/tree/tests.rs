@@ -103,7 +103,8 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
     #[test]
     fn the_tree_is_an_ordered_map_that_counts(steps in steps()) {
-        let (mut tree, mut model) = (Tree::default(), Model::new());
+        let mut tree = Tree::default();
+        let mut model = Model::new();
         let mut held = Vec::new();
         for (main, step) in (1..).zip(steps) {
             match step {
@@ -120,7 +121,8 @@ proptest! {
                 }
                 Step::Hold => held.push((tree.clone(), model.clone())),
                 Step::Count(from, to) => {
-                    let (start, end) = (key(from), to.map(key));
+                    let start = key(from);
+                    let end = to.map(key);
                     let span = Span { start: &start, end: end.as_deref() };
                     let inside: Vec<_> = model
                         .iter()

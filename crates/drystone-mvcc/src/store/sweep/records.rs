@@ -144,7 +144,8 @@ impl Records {
             backend.purge(self.deleted.garbage())?;
             return Ok(Removed { bytes: 0, is_last: true });
         }
-        let (mut step, from) = (Step { left: budget, removed_bytes: 0, batch }, self.next);
+        let mut step = Step { left: budget, removed_bytes: 0, batch };
+        let from = self.next;
         self.walk(backend, blocks, &mut step)?;
         let bytes = step.removed_bytes;
         if matches!(self.pass, Pass::Second) {
@@ -175,7 +176,8 @@ impl Records {
         blocks: &mut Blocks,
         step: &mut Step<'_>,
     ) -> Result<(), Error> {
-        let (mut kept, budget) = (None::<BlockBuilder>, step.left);
+        let mut kept = None::<BlockBuilder>;
+        let budget = step.left;
         while step.left > 0
             && let Some(block) = self.next_block(blocks)
         {
@@ -230,7 +232,8 @@ impl Records {
             (self.next, step.left) = (after(block.last), step.left - 1);
             return Ok(checksum);
         }
-        let (mut checksum, left) = (Checksum::default(), step.left);
+        let mut checksum = Checksum::default();
+        let left = step.left;
         block.read(backend, |summary| {
             checksum.append(summary.checksum);
             self.keeps(summary, step);
@@ -243,7 +246,8 @@ impl Records {
 
     /// Looks at a record if it is the next one and the step has room. False if its summary is to go.
     fn keeps(&mut self, summary: &Summary<'_>, step: &mut Step<'_>) -> bool {
-        let (revision, bytes) = (summary.revision(), summary.checksum.bytes);
+        let revision = summary.revision();
+        let bytes = summary.checksum.bytes;
         if revision < self.next || step.left == 0 {
             return true;
         }
@@ -273,7 +277,8 @@ impl Records {
         from: Revision,
         batch: &mut Batch,
     ) -> Result<(), Error> {
-        let (from, to) = (from.to_key(false), self.next.to_key(false));
+        let from = from.to_key(false);
+        let to = self.next.to_key(false);
         let bounds = (Bound::Included(&from[..]), Bound::Excluded(&to[..]));
         Ok(backend.scan(Table::Key, bounds, &mut |key, value| {
             let (revision, _) = Revision::from_key(key).unwrap_or_default();
@@ -288,7 +293,8 @@ impl Records {
 
     /// The puts that are not kept, from the next record on.
     fn garbage(&self, bytes: u64) -> Garbage {
-        let (dead, end) = (self.dead.clone(), Revision::first(self.revision + 1).to_key(false));
+        let dead = self.dead.clone();
+        let end = Revision::first(self.revision + 1).to_key(false);
         Garbage::new(self.next.to_key(false), end, bytes, move |key| {
             Revision::from_key(key)
                 .is_some_and(|(revision, is_tombstone)| !is_tombstone && dead.contains(revision))

@@ -22,7 +22,8 @@ fn encode(files: &[(&str, Vec<Vec<u8>>)]) -> BytesMut {
 /// Decodes bytes that arrive in pieces of `step`.
 fn decode(bytes: &[u8], step: usize) -> Result<Vec<Event>, FrameError> {
     let mut decoder = Decoder::new(100, 1 << 20);
-    let (mut buf, mut events) = (BytesMut::new(), Vec::new());
+    let mut buf = BytesMut::new();
+    let mut events = Vec::new();
     for piece in bytes.chunks(step.max(1)) {
         buf.extend_from_slice(piece);
         while let Some(event) = decoder.next(&mut buf)? {

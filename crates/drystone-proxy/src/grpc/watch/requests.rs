@@ -66,7 +66,8 @@ impl Reader {
             }
             RequestUnion::ProgressRequest(_) => return ready(Step::Progress).boxed(),
         };
-        let (room, start_revision) = (self.queue.reserve().await, create.start_revision);
+        let room = self.queue.reserve().await;
+        let start_revision = create.start_revision;
         let permit = if start_revision == 0 { None } else { self.shared.catch_up_permit().await };
         let watcher = Watcher {
             slot: self.shared.slots.of(self.subject(&create)),
@@ -82,7 +83,8 @@ impl Reader {
     }
 
     fn subject(&self, create: &WatchCreateRequest) -> Subject {
-        let (mut key, mut range_end) = (create.key.clone(), create.range_end.clone());
+        let mut key = create.key.clone();
+        let mut range_end = create.range_end.clone();
         if key.is_empty() {
             // The servers do so too, but the namespace comes first.
             key = Bytes::from_static(&[0]);

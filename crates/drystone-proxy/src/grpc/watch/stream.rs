@@ -45,7 +45,8 @@ impl ClientStream {
     /// Answers the requests in their order. The client may end its side, and still gets events.
     pub(super) async fn run(mut self, mut steps: BoxStream<'static, Step>) {
         let mut progress = Fuse::terminated();
-        let (mut is_open, mut is_asked_again) = (true, false);
+        let mut is_open = true;
+        let mut is_asked_again = false;
         loop {
             let step = tokio::select! {
                 step = steps.next(), if is_open => step,

@@ -190,7 +190,8 @@ impl Watcher {
 
     /// Makes its own watch a shared one.
     fn share(&self, feed: Feed, at: i64) -> Arc<Group> {
-        let (upstream, namespace) = (self.shared.upstream.clone(), self.shared.namespace.clone());
+        let upstream = self.shared.upstream.clone();
+        let namespace = self.shared.namespace.clone();
         Group::start(feed, at, self.slot.subject.clone(), upstream, namespace)
     }
 

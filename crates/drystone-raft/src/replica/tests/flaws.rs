@@ -53,7 +53,8 @@ fn late_answer_confirms(repeat_nonces: bool) -> bool {
         let context = out.of(MessageKind::Heartbeat, peer).context.clone();
         Message { context, ..from(peer, MessageKind::HeartbeatResponse, 1) }
     };
-    let (prompt, late) = (answer(TWO), answer(THREE));
+    let prompt = answer(TWO);
+    let late = answer(THREE);
     replica.step(prompt).unwrap();
     assert_eq!(settle(&mut replica).reads.len(), 1);
     // From here on others may lead and commit; this replica does not know it.
@@ -425,7 +426,8 @@ fn a_snapshot_overtakes_configuration_changes_that_wait_to_be_applied() {
     };
     let message = from(TWO, MessageKind::Snapshot, 1);
     replica.step(Message { snapshot: Some(snapshot), ..message }).unwrap();
-    let (index, by) = (LogIndex(1), LogIndex(20));
+    let index = LogIndex(1);
+    let by = LogIndex(20);
     let superseded = Err(crate::ApplyConfChangeError::Superseded { index, by });
     assert_eq!(replica.apply_conf_change(index, &learner), superseded);
     settle_messages(&mut replica);

@@ -86,7 +86,8 @@ impl Member {
             Op::Offer => {
                 let index = self.applied;
                 let term = replica.term_at(index).unwrap_or_default();
-                let (conf_state, data) = (replica.conf_state(), Bytes::new());
+                let conf_state = replica.conf_state();
+                let data = Bytes::new();
                 let snapshot = crate::SnapshotMeta { conf_state, index, term, data };
                 let _ = replica.offer_snapshot(snapshot, &members(&[0, 1, 2, 3, 4]));
             }
@@ -213,7 +214,8 @@ proptest! {
         shape in 0..6_u8,
         ops in prop::collection::vec(op(), 1..120),
     ) {
-        let (writing, applying) = (VecDeque::new(), VecDeque::new());
+        let writing = VecDeque::new();
+        let applying = VecDeque::new();
         let replica = begin(shape);
         let applied = replica.status().applied;
         let mut member = Member { replica, writing, applying, applied };

@@ -79,7 +79,8 @@ fn entries_that_come_back_are_lost_once_at_most() {
     assert!(!replica.has_lost_entries());
     // This process ran all the time. Entry 5 was acknowledged by another process.
     let heartbeat = Message { commit: LogIndex(5), ..from(TWO, MessageKind::Heartbeat, 6) };
-    let (index, last) = (LogIndex(5), LogIndex(2));
+    let index = LogIndex(5);
+    let last = LogIndex(2);
     assert_eq!(replica.step(heartbeat), Err(StepError::SecondProcess { index, last }));
 }
 

@@ -219,17 +219,22 @@ fn reads_are_bounded_and_the_oldest_gives_way() {
 fn a_snapshot_on_offer_must_fit_the_log() {
     let mut replica = leader();
     let offer = |replica: &mut Replica, index, term, voters: &[u64]| {
-        let (index, term, data) = (LogIndex(index), Term(term), Bytes::new());
+        let index = LogIndex(index);
+        let term = Term(term);
+        let data = Bytes::new();
         let snapshot = SnapshotMeta { conf_state: conf(voters, &[]), index, term, data };
         replica.offer_snapshot(snapshot, &[TWO, MemberId(9), ME])
     };
     assert_eq!(offer(&mut replica, 1, 1, &[1, 2, 3]), Ok(()));
-    let (first, applied) = (LogIndex(0), LogIndex(1));
+    let first = LogIndex(0);
+    let applied = LogIndex(1);
     for index in [0, 2].map(LogIndex) {
         let error = SnapshotError::Index { index, first, applied };
         assert_eq!(offer(&mut replica, index.0, 1, &[1]), Err(error));
     }
-    let (index, claimed, found) = (LogIndex(1), Term(2), Term(1));
+    let index = LogIndex(1);
+    let claimed = Term(2);
+    let found = Term(1);
     let error = SnapshotError::Term { index, claimed, found };
     assert_eq!(offer(&mut replica, 1, 2, &[1]), Err(error));
     let error = SnapshotError::Membership(MembershipError::NoVoter);

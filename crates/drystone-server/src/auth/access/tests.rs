@@ -68,7 +68,8 @@ fn bob(_: &str) -> Option<TokenOwner> {
 
 /// Users at revision 7, at which bob got his password.
 fn auth(is_enabled: bool) -> Auth {
-    let (mut auth, out) = (Auth::default(), &mut drystone_backend::Batch::new());
+    let mut auth = Auth::default();
+    let out = &mut drystone_backend::Batch::new();
     for name in ["root", "alice", "bob"] {
         auth.add_user(out, name, Some("hash".into()), false).unwrap();
     }
@@ -190,7 +191,8 @@ fn a_read_goes_on_unless_a_change_takes_its_permission_or_ends_its_login() {
         (|auth, out| auth.change_password(out, "bob", Some("new".into())).unwrap(), [true, false]),
     ];
     for (number, (change, expected)) in changes.into_iter().enumerate() {
-        let (mut auth, out) = (auth(true), &mut drystone_backend::Batch::new());
+        let mut auth = auth(true);
+        let out = &mut drystone_backend::Batch::new();
         auth.add_role(out, "reader").unwrap();
         auth.grant_permission(out, "reader", reads("a")).unwrap();
         auth.grant_role(out, "alice", "reader").unwrap();

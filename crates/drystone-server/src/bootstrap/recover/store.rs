@@ -57,9 +57,11 @@ pub(super) fn read(
     if layout.storage.is_some() {
         // The store of an embedding program has no read-only mode.
         let store = open_store(config, layout, metrics, dir)?;
-        let (opened, layout) = (store.clone(), layout.clone());
+        let opened = store.clone();
+        let layout = layout.clone();
         let open = Box::new(move || Ok(layout.create().map(|()| opened.clone())?));
-        let (applied, keeps_summaries) = (store.applied(), store.keeps_summaries());
+        let applied = store.applied();
+        let keeps_summaries = store.keeps_summaries();
         return Ok(Some(DeferredStore::new(store, applied, keeps_summaries, open)));
     }
     let found = read_rocksdb(dir).map_err(|error| error.context(cannot_open(dir)))?;
@@ -79,8 +81,10 @@ pub(super) fn to_create(
 }
 
 fn open_later(config: &Config, layout: &Layout, metrics: &Metrics, dir: &Path) -> Open {
-    let (config, layout) = (config.clone(), layout.clone());
-    let (metrics, dir) = (metrics.store.clone(), dir.to_owned());
+    let config = config.clone();
+    let layout = layout.clone();
+    let metrics = metrics.store.clone();
+    let dir = dir.to_owned();
     Box::new(move || {
         layout.create()?;
         open(&config, &layout, &metrics, &dir)

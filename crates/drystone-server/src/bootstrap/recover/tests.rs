@@ -19,7 +19,8 @@ fn start_with(folder: &Path, is_forced: bool) -> Result<Parts, StartError> {
     let flags =
         [format!("--data-dir={}", folder.display()), format!("--force-new-cluster={is_forced}")];
     let Parsed::Run { config, .. } = parse(flags, []).unwrap() else { panic!("it runs") };
-    let (layout, metrics) = (Layout::new(&config.data_dir, None), Metrics::new(false));
+    let layout = Layout::new(&config.data_dir, None);
+    let metrics = Metrics::new(false);
     match recover(&config, &layout, &metrics, 1)? {
         Found::Member(parts) => Ok(*parts),
         Found::Nothing => Ok(create(&config, &layout, &metrics, 1, &StartMode::Founder)?),
@@ -142,7 +143,8 @@ fn a_start_with_a_store_that_it_cannot_use_changes_nothing() {
 #[test]
 fn a_start_that_the_log_or_a_mark_refuses_changes_nothing() {
     let (folder, layout) = member_after(|parts| {
-        let (term, commit) = (drystone_types::Term(1), LogIndex(7));
+        let term = drystone_types::Term(1);
+        let commit = LogIndex(7);
         let append = drystone_member::Append {
             number: 1,
             snapshot: None,
@@ -201,7 +203,8 @@ fn a_missing_store_is_rebuilt_from_the_log() {
 #[test]
 fn a_store_without_its_log_is_refused_and_the_log_can_be_put_back() {
     let folder = stopped_member();
-    let (log, moved) = (folder.path().join("member/wal"), folder.path().join("moved"));
+    let log = folder.path().join("member/wal");
+    let moved = folder.path().join("moved");
     fs::rename(&log, &moved).unwrap();
     let text = refusal(folder.path());
     assert!(text.contains("there is no log for it") && text.contains("Put the log back"), "{text}");

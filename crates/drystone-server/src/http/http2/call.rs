@@ -58,8 +58,10 @@ impl Call {
         ready: &ReadyCalls,
     ) -> Self {
         let wake = ready.waker(stream);
-        let (state, waker) = (State::Collecting(Vec::new()), wake.clone().into());
-        let (upload, unsent) = (Upload::default(), Bytes::new());
+        let state = State::Collecting(Vec::new());
+        let waker = wake.clone().into();
+        let upload = Upload::default();
+        let unsent = Bytes::new();
         Self { stream, route, timeout, state, request: None, upload, unsent, wake, waker }
     }
 
@@ -108,7 +110,8 @@ impl Call {
     /// Sends as much of the response as possible. Ready when its stream has ended.
     pub(super) fn poll(&mut self, protocol: &mut Protocol) -> Poll<()> {
         let Self { stream, route, state, unsent, .. } = self;
-        let (stream, cx) = (*stream, &mut Context::from_waker(&self.waker));
+        let stream = *stream;
+        let cx = &mut Context::from_waker(&self.waker);
         self.wake.rearm();
         if let Some(bytes @ 1..) = self.request.as_ref().map(BodySender::take_consumed) {
             protocol.release(stream, bytes);

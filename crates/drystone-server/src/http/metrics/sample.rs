@@ -177,7 +177,8 @@ fn cluster(cluster: &Cluster, registry: &Registry) {
         keep(metric!("etcd_debugging_server_alarms"), labels, &mut now);
     }
     let local = cluster.member.to_string();
-    let (mut voters, mut learners) = (0, 0);
+    let mut voters = 0;
+    let mut learners = 0;
     for member in membership.members() {
         if member.is_learner {
             learners += 1

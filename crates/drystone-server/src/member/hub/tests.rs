@@ -10,13 +10,15 @@ fn hub() -> (HubThread, HubHandle) {
     let view = Arc::new(RwLock::new(View::of(&machine)));
     let (handle, commands) = HubHandle::new(1, -1);
     let config = drystone_watch::Config::default();
-    let (origin, metrics) = (Instant::now(), Metrics::new(false));
+    let origin = Instant::now();
+    let metrics = Metrics::new(false);
     (HubThread::new(config, 7, handle.clone(), commands, view, origin, metrics), handle)
 }
 
 fn put(revision: i64) -> RevisionEvents {
     let of = Revision { main: revision, sub: 0 };
-    let (key, kv) = ("a".into(), "encoded".into());
+    let key = "a".into();
+    let kv = "encoded".into();
     let event = Event { kind: EventKind::Put, key, revision: of, kv, prev: None };
     RevisionEvents { revision, events: vec![event] }
 }

@@ -256,7 +256,8 @@ impl ApplyThread {
             return;
         }
         let machine = self.apply.machine();
-        let (live_bytes, quota_bytes) = (machine.live_bytes(), cluster.config.quota_backend_bytes);
+        let live_bytes = machine.live_bytes();
+        let quota_bytes = cluster.config.quota_backend_bytes;
         let alarm = machine.alarms().raised_by(cluster.member, Alarm::NoSpace);
         if let Some(bytes) = self.proposer.no_space.take_refused() {
             self.quota.refused(live_bytes, bytes);
@@ -470,7 +471,8 @@ mod tests {
             ("3", Some("open"), false),
             ("3", Some("finished"), true),
         ] {
-            let (store, mut batch) = (MemBackend::new(), drystone_backend::Batch::new());
+            let store = MemBackend::new();
+            let mut batch = drystone_backend::Batch::new();
             batch.put(Table::Meta, "drystoneFeatureLevel", level);
             if let Some(migration) = migration {
                 batch.put(Table::Meta, "drystoneMigration", migration);

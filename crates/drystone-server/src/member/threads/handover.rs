@@ -98,7 +98,8 @@ impl Consensus {
 
     fn round<'a>(&'a self, mut state: Locked<'a>) -> Locked<'a> {
         let Some(mut rounds) = state.rounds.take() else { return state };
-        let (now, mut inputs) = (self.now(), Vec::with_capacity(state.inbox.len()));
+        let now = self.now();
+        let mut inputs = Vec::with_capacity(state.inbox.len());
         inputs.extend(std::iter::from_fn(|| state.inbox.pop(now)));
         drop(state);
         rounds.run(self, inputs);

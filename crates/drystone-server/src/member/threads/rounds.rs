@@ -89,7 +89,8 @@ impl Rounds {
         if self.core.node().has_leader() {
             status.rounds_with_leader.fetch_add(1, Ordering::SeqCst);
         }
-        let (now, is_waiting) = (consensus.now(), |id| consensus.waiters.contains_key(&id));
+        let now = consensus.now();
+        let is_waiting = |id| consensus.waiters.contains_key(&id);
         let round = self.core.finish_round(now, progress, is_waiting);
         status.has_lost_entries.store(self.core.node().has_lost_entries(), Ordering::Release);
         if round.is_heartbeat_late {

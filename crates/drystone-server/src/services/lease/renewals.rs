@@ -40,7 +40,9 @@ pub(super) fn serve(
         ready(request.ok().map(|request| request.id))
     });
     let answer = move |mut ids: Vec<i64>| {
-        let (proposer, authorizer, caller) = (proposer.clone(), authorizer.clone(), caller.clone());
+        let proposer = proposer.clone();
+        let authorizer = authorizer.clone();
+        let caller = caller.clone();
         async move {
             // The header has the revision of the contacted member before the renewal, as in etcd.
             let header = proposer.cluster.header(proposer.cluster.revision());

@@ -99,7 +99,8 @@ impl State {
                 Change::Length(_) if n < length => change.apply(&mut file.durable),
                 Change::Length(_) => {}
                 Change::Write { offset, bytes } => {
-                    let (mut kept, mut lost) = (false, false);
+                    let mut kept = false;
+                    let mut lost = false;
                     for piece in sectors(self.sector, *offset..offset + bytes.len()) {
                         let sector = piece.start / self.sector;
                         if n < reached.get(&sector).copied().unwrap_or(whole) {

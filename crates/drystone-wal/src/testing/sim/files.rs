@@ -185,7 +185,8 @@ impl DiskFile for SimHandle {
     fn lay_out(&mut self, bytes: u64) -> io::Result<()> {
         let mut state = self.state()?;
         state.enter(Op::Resize)?;
-        let (now, goal) = (state.file(self.file).visible.len(), length(bytes)?);
+        let now = state.file(self.file).visible.len();
+        let goal = length(bytes)?;
         if goal <= now {
             return Ok(());
         }

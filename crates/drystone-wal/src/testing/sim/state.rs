@@ -186,7 +186,8 @@ impl State {
         if change {
             *self.done.entry(Op::AnyChange).or_default() += 1;
         }
-        let (mut failed, mut misreads) = (false, Vec::new());
+        let mut failed = false;
+        let mut misreads = Vec::new();
         self.faults.retain_mut(|(which, left, effect)| {
             if *which == op || (*which == Op::AnyChange && change) {
                 *left = left.saturating_sub(1);

@@ -68,7 +68,8 @@ fn login(profile: &Section) -> Result<Vec<Pair>, Pair> {
     if has(&"role_arn") {
         return Err(("role_arn", "is supported only with web_identity_token_file"));
     }
-    let (id, secret) = ("aws_access_key_id", "aws_secret_access_key");
+    let id = "aws_access_key_id";
+    let secret = "aws_secret_access_key";
     match (has(&id), has(&secret)) {
         (true, true) => {
             Ok(vec![(id, KEYS[0]), (secret, KEYS[1]), ("aws_session_token", "AWS_SESSION_TOKEN")])
@@ -143,7 +144,8 @@ fn parse(text: &str) -> Result<BTreeMap<String, Section>, usize> {
             continue;
         }
         let (key, value) = line.split_once(['=', ':']).ok_or(number)?;
-        let (key, value) = (key.trim().to_ascii_lowercase(), value.trim().trim_matches('"'));
+        let key = key.trim().to_ascii_lowercase();
+        let value = value.trim().trim_matches('"');
         let key = match &outer {
             Some((outer, _)) => format!("{outer}.{key}"),
             None => key,

@@ -89,7 +89,8 @@ async fn a_strange_answer_of_a_service_is_an_error() {
 #[tokio::test]
 async fn profiles_are_read_from_the_home_directory() {
     let mut fixture = Fixture::new();
-    let (home, url) = (fixture.folder.path().to_owned(), fixture.mock.url.clone());
+    let home = fixture.folder.path().to_owned();
+    let url = fixture.mock.url.clone();
     let config = format!(
         "# comment\n[default]\nregion=home\n[profile  b] ; comment\nregion = north # comment\n\
          aws_access_key_id = overridden\nservices = local\n\

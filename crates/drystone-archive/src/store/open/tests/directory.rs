@@ -34,7 +34,8 @@ async fn only_the_owner_can_read_what_is_written() {
     let store = create(&folder.path().join("a/b"));
     store.put(&"c/log".into(), "log".into()).await.unwrap();
     let mut upload = store.put_multipart(&"c/image".into()).await.unwrap();
-    let (first, second) = (upload.put_part("one".into()), upload.put_part("two".into()));
+    let first = upload.put_part("one".into());
+    let second = upload.put_part("two".into());
     second.await.unwrap();
     first.await.unwrap();
     let expected = |image: &str| {
@@ -93,7 +94,8 @@ async fn no_empty_folder_stays() {
 #[tokio::test]
 async fn a_failed_write_leaves_the_object_as_it_was() {
     let folder = tempfile::tempdir().unwrap();
-    let (store, name) = (create(folder.path()), "c/a".into());
+    let store = create(folder.path());
+    let name = "c/a".into();
     store.put_opts(&name, "first".into(), PutMode::Create.into()).await.unwrap();
     let again = store.put_opts(&name, "second".into(), PutMode::Create.into()).await;
     assert!(matches!(again, Err(object_store::Error::AlreadyExists { .. })), "{again:?}");

@@ -74,7 +74,8 @@ impl Mock {
         tokio::spawn(async move {
             for number in 0..1000 {
                 let (stream, _) = listener.accept().await.unwrap();
-                let (shared, tls) = (shared.clone(), tls.clone());
+                let shared = shared.clone();
+                let tls = tls.clone();
                 tokio::spawn(async move {
                     let Some(tls) = tls else { return serve(stream, number, &shared).await };
                     let accepted = tls.accept(stream, None).await.map_err(io::Error::other)?;

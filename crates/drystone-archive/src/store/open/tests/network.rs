@@ -79,7 +79,8 @@ async fn an_error_is_printed_once() {
 
 #[tokio::test]
 async fn plain_requests_go_to_the_proxy_unless_they_are_excepted() {
-    let (mut fixture, proxy) = (Fixture::new(), Mock::start(|_| Answer::ok("")));
+    let mut fixture = Fixture::new();
+    let proxy = Mock::start(|_| Answer::ok(""));
     let endpoint = fixture.mock.url.replace("127.0.0.1", ANY);
     fixture.set("AWS_ENDPOINT_URL", &endpoint);
     fixture.set("http_proxy", &format!("user:p%40ss@127.0.0.1:{}", proxy.port));
@@ -93,7 +94,8 @@ async fn plain_requests_go_to_the_proxy_unless_they_are_excepted() {
 
 #[tokio::test]
 async fn a_private_authority_is_trusted_directly_and_through_a_proxy() {
-    let (authority, folder) = (Authority::new("private"), tempfile::tempdir().unwrap());
+    let authority = Authority::new("private");
+    let folder = tempfile::tempdir().unwrap();
     let issued = authority.issue(&Order { hosts: &["127.0.0.1", ANY], ..Order::default() });
     let settings =
         Settings { pair: Some(issued.write(folder.path(), "s3")), ..Settings::default() };

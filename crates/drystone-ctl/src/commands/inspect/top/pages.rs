@@ -73,7 +73,8 @@ async fn slow_calls(inspector: &Inspector) -> Result<String> {
     let recent = Recent::of(&inspector.cluster()?.members().await?).await?;
     let lines = recent.slow_calls.iter().map(|(member, call)| {
         let client = Load::client(&call.user, &call.address);
-        let (method, code) = (escape(call.method.as_bytes()), escape(call.code.as_bytes()));
+        let method = escape(call.method.as_bytes());
+        let code = escape(call.code.as_bytes());
         format!(
             "{:>10} {:>7.0} ms  {method} {}  {client} on {member}: {code}\n",
             format_age(call.time_ms),

@@ -37,7 +37,8 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let cluster = inspector.cluster()?;
     // Their default would leave the terminal in its raw mode.
-    let (mut hangup, mut quit) = (signal(SignalKind::hangup())?, signal(SignalKind::quit())?);
+    let mut hangup = signal(SignalKind::hangup())?;
+    let mut quit = signal(SignalKind::quit())?;
     let _restore = Restore;
     let mut terminal = ratatui::try_init()?;
     let (sender, mut events) = mpsc::channel(EVENTS_MAX);
