@@ -59,7 +59,7 @@ pub struct Admission {
 
 /// Counts one open connection until it is dropped.
 #[derive(Debug)]
-pub(crate) struct ConnectionSlot {
+pub struct ConnectionSlot {
     admission: Arc<Admission>,
     address: Option<IpAddr>,
     _room: OwnedSemaphorePermit,

@@ -47,7 +47,7 @@ impl PeerIdentity {
 pub struct ConnectionInfo {
     pub peer: Arc<PeerIdentity>,
     /// The memory that calls of this connection take.
-    pub memory: Arc<ConnectionMemory>,
+    pub(crate) memory: Arc<ConnectionMemory>,
     /// The client of calls that have no user.
     pub client: ClientId,
 }
@@ -162,6 +162,7 @@ pub async fn close(stream: &mut (impl AsyncRead + AsyncWrite + Unpin)) -> io::Re
 /// A connection that fails if its client neither reads nor sends anything for too long. It returns
 /// the [`FirstBytes`] again before all others. Unlike the peers' write deadline, it counts a
 /// read as progress.
+#[derive(Debug)]
 pub struct Guarded<C> {
     connection: C,
     first: FirstBytes,

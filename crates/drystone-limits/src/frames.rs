@@ -134,7 +134,7 @@ pub(crate) enum Verdict {
 }
 
 impl Allowance {
-    pub fn new(now: Instant) -> Self {
+    pub(crate) fn new(now: Instant) -> Self {
         Self { left: AT_ONCE, bytes: 0, given: now, flooding: None }
     }
 

@@ -106,6 +106,7 @@ impl Budget {
 }
 
 /// The memory of one connection, for the flow control of its requests.
+#[derive(Debug)]
 pub struct Uploads {
     all: Arc<Budget>,
     connection: Arc<ConnectionMemory>,
@@ -287,12 +288,14 @@ pub struct MemoryLimitLayer {
     all: Arc<Budget>,
 }
 
-impl MemoryLimitLayer {
+impl Default for MemoryLimitLayer {
     /// One limit that all listeners of a server share.
-    pub fn new() -> Self {
+    fn default() -> Self {
         Self { all: Budget::of(ALL_BYTES_MAX) }
     }
+}
 
+impl MemoryLimitLayer {
     /// The memory that calls take, and the limit.
     pub fn bytes(&self) -> (usize, usize) {
         (self.all.used(), self.all.bytes_max)

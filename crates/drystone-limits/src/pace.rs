@@ -28,13 +28,13 @@ pub(crate) struct AcceptRate {
 
 impl AcceptRate {
     /// Allows so many connections a second from each address; 0 means no limit.
-    pub fn new(per_second: u32) -> Self {
+    pub(crate) fn new(per_second: u32) -> Self {
         let step = Duration::from_secs(1).checked_div(per_second).unwrap_or_default();
         Self { step, due: HashMap::new(), look_at: LOOK_AT }
     }
 
     /// When a connection from this address may start; `None` if too many wait.
-    pub fn begin(&mut self, address: IpAddr, now: Instant) -> Option<Instant> {
+    pub(crate) fn begin(&mut self, address: IpAddr, now: Instant) -> Option<Instant> {
         if self.step.is_zero() {
             return Some(now);
         }

@@ -12,11 +12,11 @@ mod sampler;
 mod spans;
 mod stats;
 
-pub use access::AccessLog;
-pub use frames::Seen;
+pub(crate) use access::AccessLog;
+pub(crate) use frames::Seen;
 pub use record::Record;
 pub use sampler::{Sampler, short_key};
-pub use spans::Spans;
+pub(crate) use spans::Spans;
 
 use crate::metrics::{CANCELED, CODES, CallCounters, Calls, UNKNOWN};
 use answer::ResponseSummary;
@@ -143,6 +143,7 @@ fn code_in(headers: &HeaderMap) -> Option<usize> {
 }
 
 /// Reports the end of a call once. On drop the call counts as cancelled.
+#[derive(Debug)]
 pub struct CallEnd {
     observers: Arc<Observers>,
     record: Arc<Record>,

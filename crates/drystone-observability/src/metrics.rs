@@ -16,7 +16,8 @@ mod store;
 mod watches;
 
 pub use apply::Batch;
-pub use grpc::{CANCELED, CODES, CallCounters, Calls, Series, UNKNOWN};
+pub(crate) use grpc::{CANCELED, CODES, Series};
+pub use grpc::{CallCounters, Calls, UNKNOWN};
 pub use kinds::{Kind, kind_of};
 pub use log_disk::LogDisk;
 pub use recent::INTERVAL_MS;
@@ -58,7 +59,7 @@ pub struct Metrics {
 
 /// Metrics about scrapes.
 #[derive(Debug)]
-pub(crate) struct Scrapes {
+pub struct Scrapes {
     pub in_flight: Gauge,
     pub answered: Counter,
     pub failed: Counter,

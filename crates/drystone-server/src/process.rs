@@ -5,7 +5,7 @@
 //! it ends with 0. If `NOTIFY_SOCKET` is set, the service manager is notified once clients are
 //! served.
 
-use crate::{Server, bootstrap, limits, repair};
+use crate::{Server, bootstrap, repair};
 use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
 use drystone_go::process::{die_by, notify_ready};
 use drystone_logging as logging;
@@ -85,7 +85,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
     for note in notes {
         note.log();
     }
-    limits::admission::raise_descriptors();
+    drystone_limits::admission::raise_descriptors();
     match runtimes() {
         Ok(runtimes) => run_server(config, process, runtimes),
         Err(error) => {

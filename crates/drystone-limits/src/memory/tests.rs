@@ -160,7 +160,7 @@ async fn large_reads_wait_in_order_for_unread_responses_and_small_ones_pass_them
 
 #[test]
 fn unread_responses_of_any_number_of_connections_leave_room_for_small_calls() {
-    let layer = MemoryLimitLayer::new();
+    let layer = MemoryLimitLayer::default();
     let call = |bytes: usize| {
         let call = layer.reserve(&connection(), 3_000).unwrap();
         call.try_expect(bytes).then_some(call)
@@ -251,7 +251,7 @@ async fn a_unary_read_never_waits_for_the_streams_of_its_connection() {
 
 #[test]
 fn one_response_may_exceed_the_share_beside_a_few_that_are_unread() {
-    let layer = MemoryLimitLayer::new();
+    let layer = MemoryLimitLayer::default();
     let one = connection();
     let [unread, large, next] = [0; 3].map(|_| layer.reserve(&one, 3_000).unwrap());
     assert!(unread.try_expect(1 << 20) && large.try_expect(65 << 20));

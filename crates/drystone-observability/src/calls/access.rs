@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// Writes the access log. Logging never blocks a call.
 #[derive(Debug)]
-pub(crate) struct AccessLog {
+pub struct AccessLog {
     log: SideLog,
     /// One of so many calls is logged.
     one_in: u64,

@@ -12,7 +12,7 @@ pub(super) struct Frames {
 
 /// The content of a piece of a body.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Seen {
+pub struct Seen {
     /// Messages that are complete with this piece.
     pub messages: u64,
     /// Bytes of messages without their headers.

@@ -61,7 +61,7 @@ impl Spans {
     ///
     /// # Errors
     /// The address is invalid.
-    pub fn open(tracing: &Tracing) -> anyhow::Result<Self> {
+    pub(crate) fn open(tracing: &Tracing) -> anyhow::Result<Self> {
         let address = &tracing.address;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .with_context(|| format!("--distributed-tracing-address={address}"))?;
@@ -156,7 +156,7 @@ impl Spans {
     }
 
     /// Sends the remaining spans, with a timeout. Blocks.
-    pub fn close(&self) {
+    pub(crate) fn close(&self) {
         if let Err(error) = self.provider.shutdown_with_timeout(CLOSE_MAX) {
             tracing::warn!(%error, "the last spans were not sent");
         }

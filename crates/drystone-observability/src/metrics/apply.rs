@@ -11,7 +11,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 /// Handles of the apply thread.
 #[derive(Debug)]
-pub(crate) struct ApplyMetrics {
+pub struct ApplyMetrics {
     seconds: ByKind,
     batch_seconds: Histogram,
     entries: Counter,
@@ -32,6 +32,7 @@ pub(crate) struct ApplyMetrics {
 }
 
 /// An applied batch.
+#[derive(Debug)]
 pub struct Batch<'a> {
     pub entries: &'a [Entry],
     /// The newest entry that had been applied before.

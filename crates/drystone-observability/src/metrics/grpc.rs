@@ -2,7 +2,8 @@
 
 mod methods;
 
-pub use methods::{CODES, Method};
+pub(crate) use methods::CODES;
+pub(crate) use methods::Method;
 
 use super::recent::Recent;
 use crate::calls::Seen;
@@ -26,7 +27,7 @@ const NO_VERSION: &str = "unknown";
 
 /// One method and its handles.
 #[derive(Debug)]
-pub(crate) struct Series {
+pub struct Series {
     pub method: &'static Method,
     started: Counter,
     received: Counter,

@@ -89,11 +89,14 @@ pub(crate) struct ByKind {
 }
 
 impl ByKind {
-    pub fn new(registry: &Arc<Registry>, make: fn(&Registry, &str, &str) -> Histogram) -> Self {
+    pub(crate) fn new(
+        registry: &Arc<Registry>,
+        make: fn(&Registry, &str, &str) -> Histogram,
+    ) -> Self {
         Self { registry: registry.clone(), make, cells: Default::default() }
     }
 
-    pub fn of(&self, kind: Kind, success: bool) -> &Histogram {
+    pub(crate) fn of(&self, kind: Kind, success: bool) -> &Histogram {
         let label = if success { "true" } else { "false" };
         let make = || (self.make)(&self.registry, kind.name(), label);
         self.cells[kind.0][usize::from(success)].get_or_init(make)

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 /// Totals of all work on the log's files. The log's thread compares them before and after a batch,
 /// since the work of an idle log is not included in the metrics.
 #[derive(Debug, Default)]
-pub(crate) struct LogWork {
+pub struct LogWork {
     writes: AtomicU64,
     write_nanos: AtomicU64,
     bytes: AtomicU64,
@@ -22,7 +22,7 @@ pub(crate) struct LogWork {
 
 /// The values of [`LogWork`] at one time.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct WorkMark {
+pub struct WorkMark {
     writes: u64,
     write_nanos: u64,
     bytes: u64,
@@ -150,7 +150,7 @@ impl DiskFile for LogFile {
 
 /// Handles of the log's thread.
 #[derive(Debug)]
-pub(crate) struct LogMetrics {
+pub struct LogMetrics {
     pub work: Arc<LogWork>,
     write_seconds: Histogram,
     sync_seconds: Histogram,

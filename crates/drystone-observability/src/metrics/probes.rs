@@ -6,7 +6,7 @@ use std::sync::Arc;
 /// Counters of `/health`, and the registry for `/livez` and `/readyz`: as in etcd their series
 /// appear with the first result.
 #[derive(Debug)]
-pub(crate) struct ProbeMetrics {
+pub struct ProbeMetrics {
     registry: Arc<Registry>,
     well: Counter,
     ill: Counter,

@@ -14,7 +14,7 @@ const BUCKETS: usize = 4 * 27;
 
 /// Counts durations since the last interval has ended.
 #[derive(Debug)]
-pub(crate) struct Buckets([AtomicU32; BUCKETS]);
+pub struct Buckets([AtomicU32; BUCKETS]);
 
 impl Default for Buckets {
     fn default() -> Self {

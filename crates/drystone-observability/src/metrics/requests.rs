@@ -13,7 +13,7 @@ const SLOW_READ: Duration = Duration::from_millis(500);
 
 /// Handles of the services.
 #[derive(Debug)]
-pub(crate) struct RequestMetrics {
+pub struct RequestMetrics {
     seconds: ByKind,
     failed: Counter,
     reads_failed: Counter,

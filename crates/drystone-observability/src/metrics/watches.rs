@@ -8,7 +8,7 @@ use std::time::Instant;
 
 /// Handles of the hub and of its streams.
 #[derive(Debug)]
-pub(crate) struct WatchMetrics {
+pub struct WatchMetrics {
     streams: Gauge,
     watchers: Gauge,
     unsynced: Gauge,

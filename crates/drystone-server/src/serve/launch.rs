@@ -128,7 +128,7 @@ fn make_services(
         hub,
         audit,
         received: Arc::default(),
-        memory_limit: MemoryLimitLayer::new(),
+        memory_limit: MemoryLimitLayer::default(),
         listeners: OnceLock::new(),
     })
 }

@@ -98,7 +98,7 @@ impl Service<Request<Body>> for Echo {
 
 #[tokio::test]
 async fn an_answer_is_compressed_if_its_client_accepts_that() {
-    let service = GzipService::new(Echo, 10_000, &MemoryLimitLayer::new());
+    let service = GzipService::new(Echo, 10_000, &MemoryLimitLayer::default());
     let clear = plain(&[b'x'; 5_000]);
     for (encoding, accepted, answers) in [
         (None, Some("gzip"), None),
