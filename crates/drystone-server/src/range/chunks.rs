@@ -78,7 +78,7 @@ pub(crate) async fn stream(
 #[derive(Debug)]
 struct ChunkedRange {
     reader: Arc<Reader>,
-    /// Checked again for each chunk: the stream ends when the caller's permissions change.
+    /// Checked again for each chunk: the stream ends when the caller loses its permission.
     authority: Authority,
     /// The rest of the range, at the revision of all chunks.
     query: RangeQuery,
@@ -125,6 +125,7 @@ impl ChunkedRange {
         }
         let target = self.reader.cluster.config.max_request_bytes.max(1);
         if let Some(sorted) = &mut self.sorted {
+            self.authority.holds(&self.reader.cluster.auth())?;
             let kvs = first_of(sorted, target);
             let is_last = sorted.as_slice().is_empty();
             return Ok(if is_last {

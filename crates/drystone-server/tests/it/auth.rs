@@ -2,6 +2,7 @@
 
 mod advisories;
 mod json;
+mod lists;
 mod log;
 mod members;
 mod order;
