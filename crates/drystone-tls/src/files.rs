@@ -4,6 +4,7 @@ use crate::Error;
 use drystone_types::text::with_sources;
 use parking_lot::Mutex;
 use ring::digest::{Digest, SHA256, digest};
+use std::collections::VecDeque;
 use std::fs::{File, Metadata};
 use std::io::Read;
 #[cfg(unix)]
@@ -15,6 +16,8 @@ use std::time::{Duration, SystemTime};
 /// The largest accepted file. Revocation lists are the largest: this is enough for a million
 /// entries.
 const FILE_BYTES_MAX: u64 = 32 << 20;
+/// The pipes whose content is kept. A member has far fewer TLS files.
+const PIPES_MAX: usize = 64;
 /// A file that was modified less than this before it was read may change again and keep its
 /// timestamp, where the file system's clock is coarse. It is read again until it is older.
 const SETTLED_AFTER: Duration = Duration::from_secs(3);
@@ -161,15 +164,11 @@ impl<T> Watched<T> {
 
     fn refresh(&self, state: &mut State<T>) -> Result<(), Error> {
         let stamps = self.stamps().inspect_err(|_| state.seen = None)?;
-        // A pipe gives its content once, and opening it again would wait for ever.
-        if state.last_good.is_some() && stamps.iter().any(|stamp| stamp.is_pipe) {
-            return Ok(());
-        }
         let same = state.seen.as_ref().filter(|seen| seen.stamps == stamps);
         if same.is_some_and(|seen| seen.settled) {
             return Ok(());
         }
-        let contents = self.read().inspect_err(|_| state.seen = None)?;
+        let contents = self.read(&stamps).inspect_err(|_| state.seen = None)?;
         let digests: Vec<Digest> = contents.iter().map(|bytes| digest(&SHA256, bytes)).collect();
         let settled = stamps.iter().all(Stamp::is_settled) && self.stamps()? == stamps;
         let known = state.seen.as_ref().is_some_and(|seen| {
@@ -195,9 +194,34 @@ impl<T> Watched<T> {
         self.paths.iter().map(stamp).collect()
     }
 
-    fn read(&self) -> Result<Vec<Vec<u8>>, Error> {
-        self.paths.iter().map(|path| read(path)).collect()
+    fn read(&self, stamps: &[Stamp]) -> Result<Vec<Vec<u8>>, Error> {
+        let files = self.paths.iter().zip(stamps);
+        files
+            .map(
+                |(path, stamp)| {
+                    if stamp.is_pipe { read_pipe(path, stamp.inode) } else { read(path) }
+                },
+            )
+            .collect()
     }
+}
+
+/// A pipe gives its content once, and opening it again would wait for ever. But a listener and a
+/// connector may both name it, and a file beside it may change.
+fn read_pipe(path: &Path, inode: u64) -> Result<Vec<u8>, Error> {
+    static CONTENTS: Mutex<VecDeque<(PathBuf, u64, Vec<u8>)>> = Mutex::new(VecDeque::new());
+    let mut contents = CONTENTS.lock();
+    let known =
+        contents.iter().find(|(its_path, its_inode, _)| its_path == path && *its_inode == inode);
+    if let Some((.., bytes)) = known {
+        return Ok(bytes.clone());
+    }
+    let bytes = read(path)?;
+    if contents.len() == PIPES_MAX {
+        contents.pop_front();
+    }
+    contents.push_back((path.to_owned(), inode, bytes.clone()));
+    Ok(bytes)
 }
 
 fn unread(path: &Path, error: std::io::Error) -> Error {

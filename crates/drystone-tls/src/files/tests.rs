@@ -94,14 +94,19 @@ fn a_file_without_end_is_not_read_to_its_end() {
 }
 
 #[test]
-fn a_pipe_is_read_once() {
+fn a_pipe_is_read_once_for_all_its_users_and_a_file_beside_it_is_reloaded() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("pipe");
     assert!(std::process::Command::new("mkfifo").arg(&path).status().unwrap().success());
-    let watched =
-        Watched::new("pipe", WhileInvalid::UseLastValid, &[&path], |it| Ok(it[0].clone()));
-    std::thread::spawn(move || std::fs::write(path, "once"));
-    for _ in 0..2 {
-        assert_eq!(*watched.open().unwrap(), b"once");
+    let file = folder.path().join("file");
+    let watch =
+        || Watched::new("pipe", WhileInvalid::UseLastValid, &[&path, &file], |it| Ok(it.concat()));
+    let users = [watch(), watch()];
+    std::thread::spawn(move || std::fs::write(path, "once, "));
+    for text in ["first", "renewed"] {
+        std::fs::write(&file, text).unwrap();
+        for user in &users {
+            assert_eq!(*user.open().unwrap(), format!("once, {text}").as_bytes());
+        }
     }
 }
