@@ -343,6 +343,7 @@ fn non_zero(value: u64, default: u64) -> u64 {
 fn auto_compaction(values: &Values, notes: &mut Vec<Note>) -> Result<AutoCompaction, UsageError> {
     let retention = values.text("auto-compaction-retention");
     let number = retention.parse::<i64>().ok().and_then(|number| u64::try_from(number).ok());
+    let number = number.or_else(|| drystone_go::read::with_exponent(retention));
     let duration = || {
         let nanoseconds = drystone_go::read::nanoseconds(retention).map_err(|reason| {
             UsageError::config(format!("error parsing CompactionRetention: {reason}"))

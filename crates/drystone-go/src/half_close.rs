@@ -13,7 +13,7 @@ use tokio::time::{Sleep, sleep};
 /// Longer than a health check takes without a quorum.
 const ANSWER_WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// A connection that withholds the end of its input from a `GET` or `HEAD` until a response is flushed.
+/// A connection that withholds the end of its input from a `GET`, `HEAD` or `OPTIONS` until a response is flushed.
 #[derive(Debug)]
 pub struct HalfClosable<S> {
     stream: S,
@@ -62,7 +62,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for HalfClosable<S> {
                 let wait = self.withheld.get_or_insert_with(|| Box::pin(sleep(ANSWER_WAIT_MAX)));
                 ready!(wait.as_mut().poll(cx));
             }
-            (Phase::Idle, [b'G' | b'H', ..]) => self.phase = Phase::Probe,
+            (Phase::Idle, [b'G' | b'H' | b'O', ..]) => self.phase = Phase::Probe,
             (Phase::Idle, [_, ..]) => self.phase = Phase::OtherRequest,
             _ => {}
         }
@@ -120,6 +120,7 @@ mod tests {
         for (request, is_answered, delay) in [
             ("GET /", false, ANSWER_WAIT_MAX),
             ("HEAD /", false, ANSWER_WAIT_MAX),
+            ("OPTIONS /", false, ANSWER_WAIT_MAX),
             ("GET /", true, Duration::ZERO),
             ("POST /", false, Duration::ZERO),
         ] {

@@ -17,6 +17,9 @@ use std::time::Duration;
 pub fn nanoseconds(text: &str) -> Result<i64, String> {
     let with_more_units = || {
         let (is_negative, rest) = split_sign(text.trim());
+        if has_space_in_a_number(rest) {
+            return None;
+        }
         let nanoseconds = i64::try_from(humantime::parse_duration(rest).ok()?.as_nanos()).ok()?;
         Some(if is_negative { -nanoseconds } else { nanoseconds })
     };
@@ -32,6 +35,13 @@ pub fn duration(text: &str) -> Result<Duration, String> {
     Ok(Duration::from_nanos(nanoseconds))
 }
 
+/// `humantime` would read `1 30m` as 130 minutes.
+fn has_space_in_a_number(text: &str) -> bool {
+    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
+    let words = Vec::from_iter(text.split_whitespace());
+    words.windows(2).any(|pair| pair[0].ends_with(is_numeric) && pair[1].starts_with(is_numeric))
+}
+
 fn split_sign(text: &str) -> (bool, &str) {
     (text.starts_with('-'), text.strip_prefix(['-', '+']).unwrap_or(text))
 }
@@ -43,6 +53,18 @@ pub fn with_exponent(text: &str) -> Option<u64> {
     let factor = 10_u128.checked_pow(exponent.parse().ok()?)?;
     let (numerator, denominator) = scaled(number, factor)?;
     numerator.is_multiple_of(denominator).then(|| u64::try_from(numerator / denominator).ok())?
+}
+
+/// A number of seconds, or a duration of whole seconds.
+///
+/// # Errors
+/// Go's message for a number.
+pub fn seconds(text: &str) -> Result<i64, String> {
+    let other = || {
+        let whole = duration(text).ok().filter(|time| time.subsec_nanos() == 0);
+        i64::try_from(whole.map(|time| time.as_secs()).or_else(|| with_exponent(text))?).ok()
+    };
+    crate::parse_i64(text).or_else(|error| other().ok_or(error))
 }
 
 /// A number of bytes. As in Kubernetes, `8G` and `8 GB` are powers of 1000, `8Gi` and `8GiB` of 1024, and a
@@ -129,10 +151,21 @@ mod tests {
         ] {
             assert_eq!(nanoseconds(text), parse_nanoseconds(in_go), "{text}");
         }
-        for text in ["", "5", "d", "1dd", "1d5", "1d-1h", "--1d", "999999d", "1d ago", "1,5h"] {
+        for text in [
+            "", "5", "d", "1dd", "1d5", "1d-1h", "--1d", "999999d", "1d ago", "1,5h", "1 30m",
+            "1h 3 0m", "1. 5h", "1 .5h",
+        ] {
             assert_eq!(nanoseconds(text), Err(parse_nanoseconds(text).unwrap_err()), "{text}");
         }
         assert!(duration("-1s").is_err());
+    }
+
+    #[test]
+    fn seconds_are_whole() {
+        for text in ["3600", "1h", "3.6e+03"] {
+            assert_eq!(seconds(text), Ok(3_600), "{text}");
+        }
+        assert!(seconds("1.5s").is_err() && seconds("1.5").is_err());
     }
 
     #[test]

@@ -185,6 +185,7 @@ fn compaction_retention_reads_as_in_etcd() {
         Ok(AutoCompaction::Periodic(Duration::from_secs(1800)))
     );
     assert_eq!(retention("revision", "1000"), Ok(AutoCompaction::Revisions(1000)));
+    assert_eq!(retention("revision", "1e+06"), Ok(AutoCompaction::Revisions(1_000_000)));
     let nanoseconds = AutoCompaction::Revisions(300_000_000_000);
     assert_eq!(retention("revision", "5m"), Ok(nanoseconds), "as etcd reads it");
     for text in ["-1h", "-1", "x"] {

@@ -12,7 +12,7 @@ pub(crate) async fn grant(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [ttl] = context.args() else {
         return Err(Failure::arguments("lease grant command needs TTL argument"));
     };
-    let ttl = go::parse_i64(&String::from_utf8_lossy(ttl))
+    let ttl = drystone_go::read::seconds(&String::from_utf8_lossy(ttl))
         .map_err(|reason| Failure::arguments(format!("bad TTL ({reason})")))?;
     let session = context.session(RPC, Limit::Command).await?;
     let request = pb::LeaseGrantRequest { ttl, id: 0 };

@@ -301,9 +301,10 @@ async fn an_endpoint_without_a_response() {
 #[tokio::test]
 async fn transactions_that_end_early() {
     let txn = |stdin: &'static str| ran(Case { args: &["txn"], env: &[], stdin });
+    let expected = "Error: EOF: the compares, the success requests and the failure requests each end with an empty line\n";
     for stdin in ["", "mod(\"k\") > \"0\"\n", "\n\nput k v\n", "\n\nput k v"] {
         let (code, _, err) = txn(stdin).await;
-        assert_eq!((code, err.as_str()), (3, "Error: EOF\n"), "{stdin:?}");
+        assert_eq!((code, err.as_str()), (3, expected), "{stdin:?}");
     }
     let interactive = Case { args: &["txn", "-i"], env: &[], stdin: "\n" };
     let (_, out, _) = ran(interactive).await;

@@ -44,16 +44,14 @@ pub fn time_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Option<u64> 
     }
     let at =
         |minutes: i32| FixedOffset::east_opt(minutes * 60)?.from_local_datetime(&local).single();
-    match zone::offsets(&zone)[..] {
-        [minutes] => milliseconds(&at(minutes)?),
-        // A name with several meanings must be that of the reader's own zone.
-        ref several => {
-            let is_own = |time: &DateTime<FixedOffset>| {
-                now.timezone().offset_from_utc_datetime(&time.naive_utc()).fix() == *time.offset()
-            };
-            milliseconds(&several.iter().copied().filter_map(at).find(is_own)?)
-        }
+    if let Some(meanings) = zone::usual_meanings(&zone) {
+        let is_own = |time: &DateTime<FixedOffset>| {
+            now.timezone().offset_from_utc_datetime(&time.naive_utc()).fix() == *time.offset()
+        };
+        return milliseconds(&meanings.iter().copied().filter_map(at).find(is_own)?);
     }
+    let [minutes] = zone::offsets(&zone)[..] else { return None };
+    milliseconds(&at(minutes)?)
 }
 
 fn since_1970(seconds: &str) -> Option<u64> {
@@ -200,7 +198,7 @@ mod tests {
             "Sat Jan 31 12:00:00 UTC 2026",
             "Sat Jan 31 01:00:00 PM CET 2026",
             "Sat Jan 31 15:00:00 +03 2026",
-            "Sat 31 Jan 2026 01:00:00 PM IST",
+            "Sat 31 Jan 2026 01:00:00 PM CET",
             "Sat Jan 31 13:00:00 2026",
             "Sat 2026-01-31 12:00:00 UTC",
             "Sat, 31 Jan 2026 12:00:00 GMT",
@@ -256,6 +254,25 @@ mod tests {
             "2026",
         ] {
             assert_eq!(read(&format!("2026-01-31 11:00:00 {rest}")), None, "{rest}");
+        }
+    }
+
+    #[test]
+    fn a_name_of_several_zones_is_read_only_where_it_is_usual() {
+        for (own_zone, text, expected) in [
+            ("-06:00", "06:00 CST", Some(NOON)),
+            ("+08:00", "20:00 CST", Some(NOON)),
+            ("-08:00", "04:00 PST", Some(NOON)),
+            ("+05:30", "17:30 IST", Some(NOON)),
+            // New York has Havana's offsets, Berlin has Dublin's and Shanghai has Manila's.
+            ("-05:00", "06:00 CST", None),
+            ("-04:00", "07:00 CDT", None),
+            ("+01:00", "17:30 IST", None),
+            ("+02:00", "17:30 IST", None),
+            ("+08:00", "04:00 PST", None),
+        ] {
+            let now = DateTime::parse_from_rfc3339(&format!("2026-01-31T23:00:00{own_zone}"));
+            assert_eq!(time_at(text, &now.unwrap()), expected, "{text} at {own_zone}");
         }
     }
 

@@ -5,7 +5,7 @@ use super::is_digits;
 /// Abbreviations of the time zone database, with their offsets in minutes. Some have several.
 const NAMES: &[(&[&str], &[i32])] = &[
     (&["hst"], &[-600]),
-    (&["akst"], &[-540]),
+    (&["akst", "hdt"], &[-540]),
     (&["akdt"], &[-480]),
     (&["pst"], &[-480, 480]),
     (&["pdt", "mst"], &[-420]),
@@ -18,21 +18,33 @@ const NAMES: &[(&[&str], &[i32])] = &[
     (&["adt"], &[-180]),
     (&["ndt"], &[-150]),
     (&["z", "utc", "gmt", "wet"], &[0]),
-    (&["cet", "west", "bst", "wat"], &[60]),
+    (&["cet", "met", "west", "bst", "wat"], &[60]),
     (&["ist"], &[60, 120, 330]),
-    (&["cest", "eet", "cat", "sast"], &[120]),
+    (&["cest", "mest", "eet", "cat", "sast"], &[120]),
     (&["eest", "msk", "eat", "idt"], &[180]),
     (&["pkt"], &[300]),
     (&["wib"], &[420]),
     (&["hkt", "awst", "wita"], &[480]),
     (&["jst", "kst", "wit"], &[540]),
     (&["acst"], &[570]),
-    (&["aest"], &[600]),
+    (&["aest", "chst"], &[600]),
     (&["acdt"], &[630]),
     (&["aedt"], &[660]),
     (&["nzst"], &[720]),
     (&["nzdt"], &[780]),
 ];
+
+/// For a name of several zones without an offset, the meanings that count if the reader's own zone has that offset.
+/// The rare ones are left out, because zones with other names share them: New York has the offsets of Havana's CST.
+pub(super) fn usual_meanings(words: &[&str]) -> Option<&'static [i32]> {
+    match *words {
+        ["pst"] => Some(&[-480]),
+        ["cst"] => Some(&[-360, 480]),
+        ["cdt"] => Some(&[-300]),
+        ["ist"] => Some(&[330]),
+        _ => None,
+    }
+}
 
 /// The offsets that some words in lower case can mean, in minutes east of UTC. Empty if they are no zone.
 pub(super) fn offsets(words: &[&str]) -> Vec<i32> {
