@@ -1,6 +1,8 @@
 #!/usr/bin/env escript
 %% eetcd, which RabbitMQ ships. It compares the bytes of trailers. See the script `run`.
 
+-mode(compile).
+
 main([Address | Files]) ->
     {ok, _} = application:ensure_all_started(eetcd),
     {Transport, Options} =
@@ -10,7 +12,7 @@ main([Address | Files]) ->
                 {tls, [{verify, verify_peer}, {cacertfile, Authority}, {certfile, Certificate}, {keyfile, Key}]}
         end,
     {ok, _} = eetcd:open(c, [Address], Transport, Options),
-    {ok, Watch} = eetcd_watch:watch(c, eetcd_watch:with_key(eetcd_watch:new(), "k")),
+    {ok, Watch, _Id} = eetcd_watch:watch(c, eetcd_watch:with_key(eetcd_watch:new(), "k")),
     lists:foldl(fun put_and_read/2, Watch, [5, 20000, 1000000]),
     {ok, #{'TTL' := 100}} = eetcd_lease:keep_alive_once(c, 7),
     Future = eetcd_kv:with_rev(eetcd_kv:with_key(eetcd_kv:new(c), "k"), 1000000),

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-const CASES: &str = "-test.skip=TestStream";
+const CASES: &str = "-test.skip=TestStream|TestNextRelease";
 const STREAM: &str = "-test.run=TestStream";
 
 fn run(etcd: &str, selection: &str) {

@@ -12,7 +12,7 @@ const downgradeAdvice = "etcdctl downgrade enable 3.7"
 
 func TestNextRelease(t *testing.T) {
 	if minor != 8 {
-		t.Skip("needs etcd 3.8")
+		t.Fatalf("needs etcd 3.8, not 3.%d", minor)
 	}
 	t.Parallel()
 	defer report(t)

@@ -75,7 +75,8 @@ fn send(
     let request = request.header("content-type", "application/grpc").header("te", "trailers");
     let (response, mut body) = client.send_request(request.body(())?, false)?;
     let length = u32::try_from(message.len())?.to_be_bytes();
-    body.send_data([&[0][..], &length, message].concat().into(), true)?;
+    // This fails if the server has refused the call by its headers already. The response says so.
+    let _ = body.send_data([&[0][..], &length, message].concat().into(), true);
     Ok(response)
 }
 
