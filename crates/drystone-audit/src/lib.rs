@@ -5,6 +5,8 @@
 //! * No line has a value, a password, the hash of one, or a token.
 //! * A disk that is full or hangs holds up the member for half a second at most, and then not again until it works.
 
+#![doc(hidden)]
+
 mod files;
 mod line;
 mod log;
@@ -13,13 +15,8 @@ mod position;
 mod search;
 mod trail;
 
-#[doc(hidden)]
 pub use files::{Rotation, TrailFile};
-#[doc(hidden)]
 pub use line::{Line, TrailId};
-#[doc(hidden)]
 pub use log::{AuditLog, Gauges, Member};
-#[doc(hidden)]
 pub use operation::author_of_keys;
-#[doc(hidden)]
 pub use trail::{Position, Sink, Trail};

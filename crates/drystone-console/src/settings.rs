@@ -18,14 +18,19 @@ pub struct Settings {
     /// Whether keys may be changed.
     pub may_write: bool,
     /// The address that browsers use, as behind a reverse proxy; empty for that of `listen`.
+    #[doc(hidden)]
     pub public_url: String,
     /// A file with the secret. Without it, each start draws one.
+    #[doc(hidden)]
     pub secret_file: Option<PathBuf>,
     /// The header in which a proxy names the visitor; empty for none.
+    #[doc(hidden)]
     pub user_header: String,
     /// With TLS, the authorities whose certificates admit and name visitors.
+    #[doc(hidden)]
     pub client_ca: Option<PathBuf>,
     /// Shown on each page; empty for the cluster's id.
+    #[doc(hidden)]
     pub cluster_name: String,
     /// Where reverts are recorded.
     #[doc(hidden)]
@@ -38,6 +43,7 @@ pub struct Settings {
 impl Settings {
     /// Whether visitors log in as users of the cluster.
     #[must_use]
+    #[doc(hidden)]
     pub fn needs_login(&self) -> bool {
         let is_shared = self.tls.is_some() || !self.public_url.is_empty();
         is_shared && self.client_ca.is_none() && self.user_header.is_empty()

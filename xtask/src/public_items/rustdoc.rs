@@ -190,7 +190,11 @@ impl Library {
             let bounds = if is_plain { String::new() } else { format!(" in {header}") };
             return members.filter_map(signature).map(|it| format!("{it}{bounds}")).collect();
         };
-        let is_private = |id| self.json.index.get(id).is_some_and(|it| !is_public(it));
+        let is_private = |id| match self.json.index.get(id) {
+            Some(item) => !is_public(item),
+            // A type that is declared inside a function of this crate.
+            None => self.json.paths.get(id).is_none_or(|path| path.crate_id == 0),
+        };
         if block.is_negative
             || IGNORED_TRAITS.contains(&implemented.path.as_str())
             || is_private(&implemented.id)

@@ -46,10 +46,13 @@ pub struct Options {
     /// them get their state at `unchanged_since`.
     pub undo: bool,
     /// Whether keys are written that a running program owns ([`Action::Owned`]).
+    #[doc(hidden)]
     pub include_owned: bool,
     /// Whether values are written that may no longer be readable ([`Action::Unreadable`]).
+    #[doc(hidden)]
     pub include_unreadable: bool,
     /// Whether only missing keys are put back, and all others are left as they are.
+    #[doc(hidden)]
     pub only_deleted: bool,
     /// Any other cluster is refused.
     #[doc(hidden)]

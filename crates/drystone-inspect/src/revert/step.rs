@@ -26,8 +26,10 @@ pub enum Action {
     /// It is left as it is, because it changed after [`Options::unchanged_since`](super::Options).
     Newer,
     /// It is left as it is, because a running program owns it, as with a lock.
+    #[doc(hidden)]
     Owned,
     /// It is left as it is, because Kubernetes may no longer be able to read its old value.
+    #[doc(hidden)]
     Unreadable,
 }
 
