@@ -3,7 +3,6 @@
 use crate::process::Step;
 use crate::{codegen, console, etcd, features, layers, prerequisites, public_items, sim, tools};
 use std::path::Path;
-use std::process::Command;
 
 /// Arguments of `cargo xtask ci`.
 #[derive(clap::Args)]
@@ -22,8 +21,8 @@ pub(crate) struct TestArgs {
     all: bool,
 }
 
-/// The slow tests are divided into so many shares.
-const SHARES: u32 = 8;
+/// Every eighth of the slow tests, so that all commits run the same ones.
+const SLOW_SHARE: &str = "--partition=slice:1/8";
 
 /// Installs prerequisites, then runs the tests. `.config/nextest.toml` lists the slow ones.
 pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
@@ -40,9 +39,7 @@ pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
     } else {
         run().run()?;
         let slow = run().args("--ignore-default-filter --no-tests pass --filterset");
-        slow.arg("not default()")
-            .arg(format!("--partition=slice:{}/{SHARES}", share(root)))
-            .run()?;
+        slow.arg("not default()").arg(SLOW_SHARE).run()?;
     }
     // nextest has built the binary for the tests of its crate.
     console::test(root)?;
@@ -54,13 +51,6 @@ pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
         sim::share(root)?;
     }
     Ok(())
-}
-
-/// The share of the slow tests that this commit runs, from 1.
-fn share(root: &Path) -> u32 {
-    let output = Command::new("git").args(["rev-parse", "HEAD"]).current_dir(root).output();
-    let first = output.ok().and_then(|output| char::from(*output.stdout.first()?).to_digit(16));
-    first.unwrap_or_default() % SHARES + 1
 }
 
 /// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs,

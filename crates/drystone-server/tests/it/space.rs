@@ -72,10 +72,13 @@ async fn a_compaction_frees_the_space_of_a_few_large_values() {
 async fn what_small_compactions_leave_is_freed_when_it_adds_up() {
     let folder = tempfile::tempdir().unwrap();
     let (server, channel) = start(folder.path()).await;
-    for _ in 0..2 {
-        fill(&channel, 5).await;
-        delete_and_compact(&channel).await;
-    }
+    // Each compaction leaves 7 values, which is less than the 8 MiB that are worth a rewrite. All are written
+    // first: a flush between the two would drop dead values from memory, and too few might be left to add up.
+    fill(&channel, 14).await;
+    let half = DeleteRangeRequest { key: "k2".into(), range_end: "k9".into(), prev_kv: false };
+    KvClient::new(channel.clone()).delete_range(half).await.unwrap();
+    compact(&channel).await;
+    delete_and_compact(&channel).await;
     await_space(&channel).await;
     server.stop().await;
 }

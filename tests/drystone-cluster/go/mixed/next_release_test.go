@@ -37,7 +37,9 @@ func TestNextRelease(t *testing.T) {
 		z.start(etcd)
 	})
 	row(t, "after it check passes", func() {
-		eventually(func() { must(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"})) })
+		eventually(func() {
+			must(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"}))
+		})
 		c.hasVersion(7)
 		x.migrate("check", true, "save a snapshot")
 	})
