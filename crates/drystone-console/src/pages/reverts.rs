@@ -67,7 +67,7 @@ pub(crate) async fn apply(posted: &Visit) -> Result<Reply> {
 
 async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
     let user = visit.visitor.name.as_ref().unwrap_or(&visit.settings.owner);
-    let (mut record, unrecorded) = match visit.settings.records.begin(plan, user) {
+    let (mut record, unrecorded) = match visit.settings.records.begin(&plan.header, user) {
         Ok(record) => (Some(record), None),
         // In an incident, a revert without a record is better than none.
         Err(error @ Error::Unreadable(_)) => (None, Some(error)),

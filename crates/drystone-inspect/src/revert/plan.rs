@@ -3,7 +3,7 @@
 use super::newer::{KEYS_PER_READ, Newer};
 use super::readers::Readers;
 use super::record::Header;
-use super::records::{Records, record_id};
+use super::records::{ID_DIGITS, Records};
 use super::step::{Action, Circumstances, Step};
 use crate::cluster::Cluster;
 use crate::diff::{Change, Diff};
@@ -21,6 +21,7 @@ use drystone_types::KeySelection;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use prost::Message as _;
 use redb::ReadableTable as _;
+use sha2::{Digest as _, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Leases that are asked for at the same time.
@@ -409,4 +410,50 @@ async fn gone_leases(cluster: &Cluster, changes: &[Change]) -> Result<BTreeSet<i
     };
     let gone: Vec<_> = stream::iter(ids).map(ask).buffered(LEASE_CALLS_MAX).try_collect().await?;
     Ok(gone.into_iter().flatten().collect())
+}
+
+/// Covers all that decides which keys a revert writes. So only the command that continues a revert has the same
+/// id, and the same record.
+pub(super) fn record_id(
+    cluster: Identity,
+    selection: &KeySelection,
+    (to, since): (&str, i64),
+    options: &Options,
+) -> String {
+    let mut hash = Sha256::new();
+    hash.update(
+        [cluster.id, cluster.history, since.cast_unsigned()].map(u64::to_le_bytes).concat(),
+    );
+    let Options { detach_leases, include_owned, include_unreadable, only_deleted, .. } = *options;
+    hash.update([detach_leases, include_owned, include_unreadable, only_deleted].map(u8::from));
+    let to = Bytes::copy_from_slice(to.as_bytes());
+    let lists = [
+        vec![&to, selection.prefix()],
+        Vec::from_iter(selection.patterns()),
+        Vec::from_iter(selection.keys()),
+        Vec::from_iter(selection.excluded()),
+        Vec::from_iter(selection.namespace()),
+    ];
+    for list in lists {
+        hash.update((list.len() as u64).to_le_bytes());
+        for item in list {
+            hash.update((item.len() as u64).to_le_bytes());
+            hash.update(item);
+        }
+    }
+    hash.finalize()[..ID_DIGITS / 2].iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+impl Header {
+    pub(super) fn new(cluster: Identity, prefix: &Bytes, now: &View, options: &Options) -> Self {
+        Self {
+            cluster_id: cluster.id,
+            history_id: cluster.history,
+            prefix: prefix.clone(),
+            revision: now.revision,
+            detach_leases: options.detach_leases,
+            include_owned: options.include_owned,
+            ..Self::default()
+        }
+    }
 }

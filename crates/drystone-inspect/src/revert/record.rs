@@ -3,11 +3,9 @@
 //! The keys of a transaction are synced to it with their old values before the transaction is sent, and its
 //! outcome follows. So a crash at any moment leaves no write without its old value.
 
-use super::plan::Options;
 use super::step::Step;
 use crate::error::{Error, Result};
 use crate::identity::Identity;
-use crate::view::View;
 use bytes::Bytes;
 use crc32c::crc32c;
 use drystone_api::mvccpb::KeyValue;
@@ -63,18 +61,6 @@ pub struct Header {
 }
 
 impl Header {
-    pub(super) fn new(cluster: Identity, prefix: &Bytes, now: &View, options: &Options) -> Self {
-        Self {
-            cluster_id: cluster.id,
-            history_id: cluster.history,
-            prefix: prefix.clone(),
-            revision: now.revision,
-            detach_leases: options.detach_leases,
-            include_owned: options.include_owned,
-            ..Self::default()
-        }
-    }
-
     /// The cluster that it belongs to.
     #[must_use]
     pub fn cluster(&self) -> Identity {

@@ -3,14 +3,10 @@
 //! A record is removed when a revert begins more than 30 days after its last write. Only files whose names are
 //! those of records are touched.
 
-use super::plan::{Options, Plan};
 use super::record::{Header, RecordReader, RecordWriter};
 use crate::error::{Error, Result};
 use crate::identity::Identity;
 use crate::time::now_ms;
-use bytes::Bytes;
-use drystone_types::KeySelection;
-use sha2::{Digest as _, Sha256};
 use std::cmp::Reverse;
 use std::fs::{self, DirBuilder};
 use std::io;
@@ -19,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 const EXTENSION: &str = "revert";
-const ID_DIGITS: usize = 12;
+pub(super) const ID_DIGITS: usize = 12;
 const KEPT_FOR: Duration = Duration::from_secs(30 * 24 * 3_600);
 /// The newest records that are listed.
 const LISTED_MAX: usize = 200;
@@ -39,38 +35,6 @@ pub struct Recorded {
     pub keys: u64,
     /// The revision of its last write; 0 if none is confirmed.
     pub last_revision: i64,
-}
-
-/// Covers all that decides which keys a revert writes. So only the command that continues a revert has the same
-/// id, and the same record.
-pub(super) fn record_id(
-    cluster: Identity,
-    selection: &KeySelection,
-    (to, since): (&str, i64),
-    options: &Options,
-) -> String {
-    let mut hash = Sha256::new();
-    hash.update(
-        [cluster.id, cluster.history, since.cast_unsigned()].map(u64::to_le_bytes).concat(),
-    );
-    let Options { detach_leases, include_owned, include_unreadable, only_deleted, .. } = *options;
-    hash.update([detach_leases, include_owned, include_unreadable, only_deleted].map(u8::from));
-    let to = Bytes::copy_from_slice(to.as_bytes());
-    let lists = [
-        vec![&to, selection.prefix()],
-        Vec::from_iter(selection.patterns()),
-        Vec::from_iter(selection.keys()),
-        Vec::from_iter(selection.excluded()),
-        Vec::from_iter(selection.namespace()),
-    ];
-    for list in lists {
-        hash.update((list.len() as u64).to_le_bytes());
-        for item in list {
-            hash.update((item.len() as u64).to_le_bytes());
-            hash.update(item);
-        }
-    }
-    hash.finalize()[..ID_DIGITS / 2].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn is_id(text: &str) -> bool {
@@ -148,12 +112,12 @@ impl Records {
             .collect()
     }
 
-    /// Opens the record of a plan. It is removed again if nothing is written.
+    /// Opens the record for the header of a plan. It is removed again if nothing is written.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the same revert is running, and [`Error::Unreadable`] if no directory can be written.
-    pub fn begin(&self, plan: &Plan, user: &str) -> Result<RecordWriter> {
-        let header = Header { user: user.to_owned(), time_ms: now_ms(), ..plan.header.clone() };
+    pub fn begin(&self, planned: &Header, user: &str) -> Result<RecordWriter> {
+        let header = Header { user: user.to_owned(), time_ms: now_ms(), ..planned.clone() };
         let paths = match self.find(&header.id) {
             Some(begun) => vec![begun],
             None => self.dirs.iter().map(|dir| path_in(dir, &header.id)).collect(),

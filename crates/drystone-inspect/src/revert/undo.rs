@@ -4,9 +4,9 @@
 //! shows that by its revision. A missing key has none, so the kept history is searched for a later deletion.
 
 use super::newer::KEYS_PER_READ;
-use super::plan::{Options, Plan, PlanBuilder};
+use super::plan::{Options, Plan, PlanBuilder, record_id};
 use super::record::{Header, RecordReader, UNCONFIRMED, Write};
-use super::records::{record_id, unreadable};
+use super::records::unreadable;
 use crate::diff::Change;
 use crate::error::{Error, Result};
 use crate::inspector::Inspector;

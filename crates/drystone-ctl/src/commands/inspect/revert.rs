@@ -49,7 +49,7 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
     if context.flags.bool("dry-run") || plan.writes() == 0 {
         return Ok(Exit::SUCCESS);
     }
-    let record = match options.records.begin(&plan, &recording::user(context)) {
+    let record = match options.records.begin(&plan.header, &recording::user(context)) {
         Ok(record) => Some(record),
         // In an incident, a revert without a record is better than none.
         Err(error @ Error::Unreadable(_)) if !context.flags.changed("record-dir") => {
