@@ -29,7 +29,7 @@ export class Tab {
   async start(browser, options) {
     const page = (this.page = await browser.newPage({ viewport: WIDE, ignoreHTTPSErrors: true, ...options }));
     page.setDefaultTimeout(WAIT_MS_MAX);
-    page.on("pageerror", (error) => this.faults.push(error.stack));
+    page.on("pageerror", (error) => this.faults.push(error.stack || error.message));
     page.on("console", (message) => {
       // Pages that explain a refusal have its status, which Chromium logs.
       if (message.type() === "error" && !message.text().startsWith("Failed to load resource")) this.faults.push(message.text());

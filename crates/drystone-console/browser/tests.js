@@ -73,6 +73,8 @@ describe("the console", () => {
       await store.ctl("compaction", String(await store.put({ "/a": "new" })));
       await tab.open(await store.ui());
       const { times, lines, marks } = JSON.parse(await page.getAttribute("[data-name=Latency]", "data-chart"));
+      // A page that is still loading its charts would fail without its console.
+      await page.goto("about:blank");
       await kill(store.consoles.pop());
       assert(times.length > 1 && lines[0].some((p99) => p99 > 0) && marks.some(([, kind]) => kind === "compaction"));
     });

@@ -79,7 +79,7 @@ fn an_internal_crate_must_hide_its_new_items() {
     for new in [
         "pub fn new() {}",
         "pub mod new { pub struct New; }",
-        "pub use inner::Config as Settings;",
+        "pub use self::flush_log as flush;",
         "impl Log { pub fn new() {} }",
     ] {
         let lines = |new: &str| to_hide(&additions(&listed, &current(&format!("{RELEASE}{new}"))));
