@@ -12,6 +12,7 @@ import { behindProxy } from "./proxy.js";
 import { Tab, launch } from "./tab.js";
 
 const { DRYSTONE_ETCD_BIN, DRYSTONE_MANY_KEYS } = process.env;
+assert(DRYSTONE_ETCD_BIN || !process.env.CI, "DRYSTONE_ETCD_BIN must be set in CI, where no test may be skipped");
 const MARKUP = `"'></textarea></title><marquee><script>alert(1)</script>&amp;`;
 const ALL_BYTES = String.fromCharCode(...Array(256).keys());
 const CONFIG = '{"replicas": 2, "password": "hunter2"}';
@@ -39,7 +40,7 @@ function test(name, body, options = {}) {
   });
 }
 
-describe("the console", () => {
+describe("the console", { concurrency: 2 }, () => {
   before(async () => (browser = await launch()));
   after(() => browser?.close());
 

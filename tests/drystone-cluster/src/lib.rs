@@ -30,7 +30,6 @@
 mod call;
 mod cluster;
 mod member;
-mod ports;
 pub mod process;
 mod program;
 mod relay;
@@ -39,8 +38,8 @@ mod signals;
 
 pub use call::call;
 pub use cluster::{Cluster, HarnessError, Launch, Limits};
+pub use drystone_process::free_ports;
 pub use member::{Member, Place, Stop, describe};
-pub use ports::free_ports;
 pub use program::{Program, ProgramError, Proxy, built, etcdctl, habits, load};
 pub use relay::{Relay, parse_delay};
 pub use secure::SecureCluster;

@@ -6,11 +6,10 @@ use crate::program::{Delays, Program, Proxy};
 use crate::relay::Relays;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_client::Client;
-use rustix::process::{Pid, Signal, kill_process};
-use std::fs::{File, OpenOptions};
+use drystone_process::{Process, Signal};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -58,9 +57,9 @@ pub struct Member {
     limits: Limits,
     initial_cluster: String,
     id: u64,
-    child: Option<Child>,
+    child: Option<Process>,
     proxy: Option<Proxy>,
-    proxy_child: Option<Child>,
+    proxy_child: Option<Process>,
     /// The server's own address if there is a proxy.
     behind: Option<String>,
     delays: Delays,
@@ -129,11 +128,6 @@ impl Member {
             Some(proxy) => format!("http://{}", self.spawn_proxy(proxy, &for_clients)?),
             None => format!("http://{for_clients}"),
         };
-        let log = || -> std::io::Result<File> {
-            OpenOptions::new().create(true).append(true).open(&self.place.log_path)
-        };
-        let open =
-            |error| HarnessError::io(format!("cannot open {}", self.log_path().display()))(error);
         let peer_url = self.peer_url();
         let mut command = match self.place.launcher.split_first() {
             Some((launcher, args)) => {
@@ -143,7 +137,7 @@ impl Member {
             }
             None => Command::new(&self.program),
         };
-        let child = command
+        command
             .args(["--name", &self.name])
             .arg("--data-dir")
             .arg(self.data_dir())
@@ -153,11 +147,8 @@ impl Member {
             .args(["--initial-advertise-peer-urls", &peer_url])
             .args(["--initial-cluster", &self.initial_cluster])
             .args(&self.flags)
-            .envs(self.variable)
-            .stdin(Stdio::null())
-            .stdout(log().map_err(open)?)
-            .stderr(log().map_err(open)?)
-            .spawn()
+            .envs(self.variable);
+        let child = Process::start(&mut command, self.log_path())
             .map_err(HarnessError::io(format!("cannot start {}", self.program.display())))?;
         self.child = Some(child);
         Ok(())
@@ -165,7 +156,7 @@ impl Member {
 
     /// Starts a proxy on `address`; the address behind it.
     fn spawn_proxy(&mut self, proxy: Proxy, address: &str) -> Result<String, HarnessError> {
-        end(&mut self.proxy_child);
+        self.proxy_child = None;
         let ports = free_ports(1).map_err(HarnessError::io("cannot find free loopback ports"))?;
         let behind = format!("127.0.0.1:{}", ports[0]);
         let mut command = Command::new(&self.program);
@@ -179,9 +170,9 @@ impl Member {
             ]),
         };
         command.args(["--listen-addr", address, "--endpoints", &behind]);
-        let child = command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let child = Process::start(&mut command, &self.log_path().with_extension("proxy.log"));
         self.behind = Some(behind.clone());
-        self.proxy_child = Some(child.spawn().map_err(HarnessError::io("cannot start a proxy"))?);
+        self.proxy_child = Some(child.map_err(HarnessError::io("cannot start a proxy"))?);
         Ok(behind)
     }
 
@@ -246,11 +237,11 @@ impl Member {
         let until = Instant::now() + self.limits.stop;
         let mut gone = None;
         while gone.is_none() && Instant::now() < until {
-            gone = child.try_wait().map_err(HarnessError::io("cannot wait for a member"))?;
+            gone = child.ended();
             tokio::time::sleep(POLL / 4).await;
         }
         if gone.is_none() {
-            end(&mut self.child);
+            self.child = None;
             return Err(HarnessError::Stuck {
                 name: self.name.clone(),
                 limit: self.limits.stop,
@@ -272,14 +263,13 @@ impl Member {
 
     /// Sends a signal to the process, if there is one.
     pub fn signal(&self, signal: Signal) -> Result<(), HarnessError> {
-        let Some(pid) = self.pid().and_then(Pid::from_raw) else { return Ok(()) };
-        kill_process(pid, signal)
-            .map_err(|errno| HarnessError::io(format!("cannot signal {}", self.name))(errno.into()))
+        let Some(child) = &self.child else { return Ok(()) };
+        child.signal(signal).map_err(HarnessError::io(format!("cannot signal {}", self.name)))
     }
 
     /// The process id, until the end of the process was noticed.
     pub fn pid(&self) -> Option<i32> {
-        self.child.as_ref().and_then(|child| i32::try_from(child.id()).ok())
+        self.child.as_ref().map(Process::pid)
     }
 
     /// Whether the harness started the process and has not ended it.
@@ -289,7 +279,7 @@ impl Member {
 
     /// How the process ended, if it did so by itself.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        self.child.as_mut().and_then(|child| child.try_wait().ok().flatten())
+        self.child.as_mut().and_then(Process::ended)
     }
 
     /// The same; a member that has ended counts as not running from then on.
@@ -346,22 +336,6 @@ impl Member {
         let bytes = std::fs::read(self.log_path()).unwrap_or_default();
         let tail = &bytes[bytes.len().saturating_sub(LOG_TAIL_BYTES)..];
         format!("--- log of {}\n{}", self.name, String::from_utf8_lossy(tail))
-    }
-}
-
-/// Kills a process, if there is one.
-fn end(child: &mut Option<Child>) {
-    if let Some(mut child) = child.take() {
-        // Both fail only when the process is gone already.
-        let _ = child.kill();
-        let _ = child.wait();
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        end(&mut self.proxy_child);
-        end(&mut self.child);
     }
 }
 

@@ -69,7 +69,8 @@ impl Program {
         });
         match version {
             Some(version) => {
-                let (kind, version) = (kind.to_owned(), version.to_owned());
+                let kind = kind.to_owned();
+                let version = version.to_owned();
                 Ok(Program {
                     path,
                     kind,

@@ -141,7 +141,8 @@ impl Link {
         self.sockets[1 - from].set_nodelay(true)?;
         self.sockets[1 - from].set_write_timeout(Some(WRITE_POLL))?;
         let (sender, receiver) = sync_channel(CHUNKS_MAX);
-        let (reader, writer) = (Arc::clone(self), Arc::clone(self));
+        let reader = Arc::clone(self);
+        let writer = Arc::clone(self);
         spawn(move || reader.read(&reader.sockets[from], &sender))?;
         spawn(move || writer.write(&writer.sockets[1 - from], &receiver))?;
         Ok(())

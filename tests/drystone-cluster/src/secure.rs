@@ -6,10 +6,10 @@ use crate::{Program, free_ports};
 use anyhow::{Context as _, bail};
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_client::{Client, Config, Pair, TlsSettings};
+use drystone_process::Process;
 use drystone_tls::testing::{Authority, Order, write};
-use std::fs::File;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -23,6 +23,8 @@ const POLL: Duration = Duration::from_millis(20);
 /// certificate and an authority, which lie beside their data, and end when this is dropped.
 #[derive(Debug)]
 pub struct SecureCluster {
+    /// First, so that they end before their folder is removed.
+    children: Vec<Option<Process>>,
     program: PathBuf,
     folder: TempDir,
     flags: Vec<String>,
@@ -31,7 +33,6 @@ pub struct SecureCluster {
     relays: Relays,
     peer_addresses: Vec<String>,
     client_addresses: Vec<String>,
-    children: Vec<Option<Child>>,
 }
 
 impl SecureCluster {
@@ -118,10 +119,10 @@ impl SecureCluster {
         let for_peers = self.relays.behind(&self.peer_addresses[n], self.delays.members)?;
         let peers = self.peer_addresses.iter().enumerate();
         let entries: Vec<String> = peers.map(|(n, peer)| format!("m{n}=https://{peer}")).collect();
-        let log = File::options().create(true).append(true).open(self.log(n))?;
         let client_url = format!("https://{}", self.client_addresses[n]);
         let file_flag = |flag: &str, file: &str| format!("--{flag}={}", self.path(file).display());
-        let child = Command::new(&self.program)
+        let mut command = Command::new(&self.program);
+        command
             .arg(format!("--name=m{n}"))
             .arg(format!("--data-dir={}", self.path(&format!("m{n}")).display()))
             .arg(format!("--listen-client-urls=https://{for_clients}"))
@@ -139,11 +140,8 @@ impl SecureCluster {
             ])
             .arg("--peer-client-cert-auth")
             .args(&self.flags)
-            .envs(self.variable)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
+            .envs(self.variable);
+        let child = Process::start(&mut command, &self.log(n))
             .with_context(|| format!("cannot start {}", self.program.display()))?;
         self.children[n] = Some(child);
         Ok(())
@@ -171,29 +169,15 @@ impl SecureCluster {
 
     /// The process of member `n`, while it runs.
     pub fn pid(&self, n: usize) -> Option<i32> {
-        self.children[n].as_ref().and_then(|child| i32::try_from(child.id()).ok())
+        self.children[n].as_ref().map(Process::pid)
     }
 
     /// Kills member `n`.
     pub fn kill(&mut self, n: usize) {
-        end(&mut self.children[n]);
+        self.children[n] = None;
     }
 
     fn log(&self, n: usize) -> PathBuf {
         self.path(&format!("m{n}.log"))
-    }
-}
-
-impl Drop for SecureCluster {
-    fn drop(&mut self) {
-        self.children.iter_mut().for_each(end);
-    }
-}
-
-fn end(child: &mut Option<Child>) {
-    if let Some(mut child) = child.take() {
-        // One that is gone already is what is wanted.
-        let _ = child.kill();
-        let _ = child.wait();
     }
 }

@@ -2,7 +2,9 @@
 
 use drystone_client::{Client, Config};
 use drystone_cluster::{Program, free_ports};
-use std::process::{Child, Command, Stdio};
+use drystone_process::Process;
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 /// Timeout of what would hang after a failure.
@@ -10,14 +12,8 @@ pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(120);
 
 /// Ends with the value.
 pub(crate) struct Proxy {
-    child: Child,
+    _process: Process,
     pub(crate) address: String,
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ = (self.child.kill(), self.child.wait());
-    }
 }
 
 impl Proxy {
@@ -35,7 +31,8 @@ impl Proxy {
     pub(crate) async fn start(endpoints: &[String], flags: &[&str]) -> (Self, Client) {
         let (mut command, address) = Self::command(endpoints, flags);
         let client = Client::new(Config::parse([&address]).unwrap()).unwrap();
-        let proxy = Self { child: command.stderr(Stdio::null()).spawn().unwrap(), address };
+        let process = Process::start(&mut command, Path::new("/dev/null")).unwrap();
+        let proxy = Self { _process: process, address };
         let connected = async {
             while client.transport().connect().await.is_err() {
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -46,7 +46,7 @@ const ROUNDS: u64 = 4;
 fn a_full_disk_fails_the_writer_and_what_was_durable_is_found_again() {
     let scratch = tempfile::tempdir().unwrap();
     let Some(_small) = Small::mount(scratch.path()) else {
-        eprintln!("skipped: only root may mount a small file system");
+        drystone_process::skip("root, to mount a small file system");
         return;
     };
     let (dir, ballast) = (scratch.path().join("store"), scratch.path().join("ballast"));

@@ -22,7 +22,7 @@ fn flush_12_mib() {
 #[test]
 fn a_file_is_synced_while_it_is_written() {
     if !Command::new("strace").arg("true").output().is_ok_and(|ran| ran.status.success()) {
-        return eprintln!("skipped: strace is not installed, or may not trace");
+        return drystone_process::skip("strace, and the right to trace");
     }
     let traced = Command::new("strace")
         .args(["-f", "-y", "-e", "trace=fsync,fdatasync,sync_file_range"])

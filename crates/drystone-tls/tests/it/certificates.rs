@@ -2,10 +2,11 @@
 //! certificates.
 
 use crate::rig::{Rig, between};
+use drystone_process::{Process, skip};
 use drystone_tls::testing::{Authority, Issued, Order, write};
 use drystone_tls::{Acceptor, Connector, Settings};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixStream};
@@ -123,7 +124,7 @@ async fn a_trusted_ca_is_checked_like_any_other_on_both_sides() {
         let rig = Rig::new();
         let old = rig.authority.delegate(&order);
         let _ = old.issue(&Order::default()).write(rig.folder(), "below");
-        // Its namesake must not hide the cause.
+        // A valid CA with the same name is trusted too. The error must still be about the invalid one.
         let trusted = [&Authority::new("old").pem, &old.pem].map(String::as_str).concat();
         let trusted_ca = Some(write(&rig.path("old.crt"), trusted.as_bytes()));
         let why = format!("the CA certificate \"old\" {why}");
@@ -173,27 +174,10 @@ async fn an_altered_certificate_is_refused() {
     assert!(near.unwrap_err().to_string().contains("BadSignature"));
 }
 
-/// A process that is killed when it is dropped.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn run(folder: &Path, program: &str, args: &[&str]) -> Option<Running> {
-    let mut command = Command::new(program);
-    command.args(args).current_dir(folder);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    match command.spawn() {
-        Ok(child) => Some(Running(child)),
-        Err(_) => {
-            eprintln!("{program} is not installed; nothing to compare with");
-            None
-        }
-    }
+fn run(folder: &Path, program: &str, args: &[&str]) -> Option<Process> {
+    let started =
+        Process::start(Command::new(program).args(args).current_dir(folder), &folder.join("log"));
+    started.inspect_err(|error| skip(&format!("{program}: {error}"))).ok()
 }
 
 /// How long etcd may take to start, on a busy machine.

@@ -83,7 +83,7 @@ async fn generated_chains_get_the_verdict_and_user_that_etcd_gives() {
     let folder = tempfile::tempdir().unwrap();
     let (folder, seeds) = (folder.path(), seeds());
     if !build(&folder.join("chains")) {
-        eprintln!("skipped: needs Go");
+        drystone_process::skip("Go");
         return;
     }
     let listener = UnixListener::bind(folder.join("drystone.sock")).unwrap();

@@ -85,7 +85,7 @@ fn nothing_is_written_unless_both_disks_are_writable_and_have_room() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
     let [Some(data), Some(log)] = ["data", "log"].map(|name| Disk::mount(folder.join(name))) else {
-        return eprintln!("skipped: needs root, to mount small file systems");
+        return drystone_process::skip("root, to mount small file systems");
     };
     succeeds(folder, "cp -r $FROM data/etcd && mv data/etcd/member/wal log/etcd");
     succeeds(folder, "drystone utl import --from-data-dir $FROM --data-dir own");

@@ -1,25 +1,14 @@
 //! The commands in the documentation work as they stand there.
 
+use drystone_process::{Process, Urls};
 use std::fs;
-use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 const START_MAX: Duration = Duration::from_secs(60);
 const PAGES_MAX: &str = "240s";
-
-/// Ends the server in any case.
-struct Server(Child);
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Both fail only when it has ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 /// The blocks that are marked as `sh`.
 fn commands(page: &str) -> Vec<&str> {
@@ -52,27 +41,18 @@ fn the_commands_of_the_page_on_backups_work() {
     symlink(env!("CARGO_BIN_EXE_drystone"), at("bin/drystone")).unwrap();
     copy(&root.join("crates/drystone-etcd/testdata/3.7"), &at("var/lib/etcd"));
 
-    // Both are free until the server listens.
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
-    let [client, peer] =
-        listeners.map(|listener| format!("http://{}", listener.local_addr().unwrap()));
-    let server = Command::new(at("bin/drystone"))
+    let urls = Urls::free();
+    let mut server = Command::new(at("bin/drystone"));
+    server
         .args(["--name=m1", "--backup-interval=100ms"])
+        .args(urls.flags())
+        .arg(format!("--initial-cluster=m1={}", urls.peer))
         .arg(format!("--data-dir={}", at("server").display()))
-        .arg(format!("--backup-url=file://{}", at("backup/archive").display()))
-        .args([
-            format!("--listen-client-urls={client}"),
-            format!("--advertise-client-urls={client}"),
-        ])
-        .args([format!("--listen-peer-urls={peer}"), format!("--initial-cluster=m1={peer}")])
-        .arg(format!("--initial-advertise-peer-urls={peer}"))
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .spawn();
-    let _server = Server(server.unwrap());
+        .arg(format!("--backup-url=file://{}", at("backup/archive").display()));
+    let _server = Process::start(&mut server, &at("server.log")).unwrap();
 
     let run = |commands: &str| {
-        let mut commands = commands.replace("http://127.0.0.1:2379", &client);
+        let mut commands = commands.replace("http://127.0.0.1:2379", &urls.client);
         for path in ["/var/lib/", "/backup/", "/tmp/"] {
             commands = commands.replace(path, &format!("$HERE{path}"));
         }
@@ -150,7 +130,7 @@ fn the_commands_of_the_pages_on_inspection_members_and_users_work() {
 fn the_commands_of_the_page_on_migration_work() {
     // `cargo xtask test` also puts that folder first in the PATH.
     if std::env::var_os("DRYSTONE_ETCD_BIN").is_none() {
-        return eprintln!("skipped: needs etcd 3.7, which is built with Go");
+        return drystone_process::skip("etcd 3.7, which is built with Go");
     }
     run_pages(&["../migration.md"]);
 }

@@ -110,7 +110,7 @@ fn members_that_join_after_a_restore_of_a_backup_with_a_raised_revision_get_its_
 #[test]
 fn members_that_join_after_an_import_of_what_etcdutl_restored_get_its_keys() {
     let Some(etcd) = drystone_cluster::built() else {
-        return eprintln!("skipped: there is no etcdutl, which needs Go");
+        return drystone_process::skip("etcdutl, which is built with Go");
     };
     let mut site = saved();
     let mut etcdutl = Command::new(etcd.join("etcdutl"));

@@ -7,7 +7,7 @@ const STREAM: &str = "-test.run=TestStream";
 
 fn run(etcd: &str, selection: &str) {
     let Some(folder) = drystone_cluster::built() else {
-        return eprintln!("skipped: needs Go");
+        return drystone_process::skip("Go");
     };
     let mut command = Command::new(folder.join("mixed"));
     command.args([selection, "-drystone", env!("CARGO_BIN_EXE_drystone")]);

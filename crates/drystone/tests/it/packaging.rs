@@ -61,7 +61,7 @@ fn the_unit_is_closed_to_almost_everything() {
     let mut analyze = Command::new("systemd-analyze");
     analyze.args(["security", "--offline=true", "--threshold", EXPOSURE_MAX]);
     let Ok(output) = analyze.arg(folder("systemd/drystone.service")).output() else {
-        println!("skipped: needs systemd-analyze, of Debian's package systemd");
+        drystone_process::skip("systemd-analyze, of Debian's package systemd");
         return;
     };
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stdout));
@@ -121,9 +121,7 @@ fn the_image_starts_what_is_named_first() {
 #[test]
 fn the_manifests_are_what_kubernetes_takes() {
     if std::env::var_os(SWITCH).is_none_or(|value| value != "1") {
-        println!(
-            "skipped: needs python3 with venv and the network for pip; set {SWITCH}=1 to run it"
-        );
+        drystone_process::skip(&format!("{SWITCH}=1, python3 with venv, and the network for pip"));
         return;
     }
     let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kubernetes-venv");

@@ -42,7 +42,7 @@ impl Mask {
         let header = &status[0]["Status"]["header"];
         mask.hide_id(header["cluster_id"].as_u64().unwrap(), "cluster");
         mask.hide_id(header["member_id"].as_u64().unwrap(), "member");
-        mask.hide(server.addresses.client.clone(), "client");
+        mask.hide(server.urls.client_address().to_owned(), "client");
         mask.hide(PEER.to_owned(), "peer");
         mask
     }

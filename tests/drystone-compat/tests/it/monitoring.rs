@@ -30,7 +30,7 @@ fn metrics_keep_their_names_types_and_labels() {
     let server = Server::start(folder.path(), &["--metrics=extensive"]);
     server.ask(&["put", "key", "value"]);
     server.ask(&["get", "key"]);
-    let (_, scrape) = get(&server.addresses.client, "/metrics").unwrap();
+    let (_, scrape) = get(server.urls.client_address(), "/metrics").unwrap();
     let found = families(&scrape);
     for line in include_str!("../data/metrics.txt").lines() {
         let mut words = line.split(' ');
@@ -54,8 +54,8 @@ fn http_routes_keep_answering() {
             panic!("{line:?} is not a port, a path and a status")
         };
         let address = match port {
-            "client" => &server.addresses.client,
-            _ => &server.addresses.peer,
+            "client" => server.urls.client_address(),
+            _ => server.urls.peer.trim_start_matches("http://"),
         };
         let (found, _) = get(address, path).unwrap();
         if found.to_string() != status {

@@ -1,7 +1,7 @@
 //! The continuous backup that d6815dc wrote. `tests/data/README.md` says what it holds.
 
 use crate::released_data::unpack;
-use crate::server::{Addresses, Server, command};
+use crate::server::{Server, command};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -25,15 +25,15 @@ fn the_first_archive_restores_and_is_continued_without_a_gap() {
     let between = backup(folder, "export a.db --to-time=@1798314037.675").unwrap();
     assert!(between.starts_with("exported revision 103 "), "{between}");
 
-    let addresses = Addresses::free();
+    let urls = drystone_process::Urls::free();
     let flags = [
         "--name=m1".to_owned(),
-        format!("--initial-cluster=m1=http://{}", addresses.peer),
+        format!("--initial-cluster=m1={}", urls.peer),
         format!("--backup-url=file://{}/archive", folder.display()),
         format!("--backup-key-file={}/key", folder.display()),
         "--backup-interval=100ms".to_owned(),
     ];
-    let mut server = Server::spawn(folder, addresses, &flags.each_ref().map(String::as_str));
+    let mut server = Server::spawn(folder, urls, &flags.each_ref().map(String::as_str));
     server.wait_until_ready();
     for value in ["1", "2"] {
         server.ask(&["put", "new", value, "--user=root:pw"]);

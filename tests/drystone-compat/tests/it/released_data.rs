@@ -1,6 +1,6 @@
 //! Data directories that earlier releases wrote. `tests/data/README.md` says what they hold.
 
-use crate::server::{Addresses, Server};
+use crate::server::Server;
 use serde_json::{Value, json};
 use std::fs::File;
 use std::path::Path;
@@ -22,9 +22,9 @@ fn expected(name: &str) -> Value {
 }
 
 fn start(folder: &Path) -> Server {
-    let addresses = Addresses::free();
-    let cluster = format!("--initial-cluster=m1=http://{}", addresses.peer);
-    let mut server = Server::spawn(folder, addresses, &["--name=m1", &cluster]);
+    let urls = drystone_process::Urls::free();
+    let cluster = format!("--initial-cluster=m1={}", urls.peer);
+    let mut server = Server::spawn(folder, urls, &["--name=m1", &cluster]);
     server.wait_until_ready();
     server
 }

@@ -57,7 +57,7 @@ fn python(library: &Library) -> Result<PathBuf, String> {
 /// Builds a package or file with etcd's Go client; `None` without Go.
 pub(crate) async fn go_program(source: &Path) -> Option<TempPath> {
     if drystone_cluster::built().is_none() {
-        eprintln!("skipped: needs Go");
+        drystone_process::skip("Go");
         return None;
     }
     let program = NamedTempFile::new().unwrap().into_temp_path();
@@ -93,9 +93,7 @@ async fn the_go_program_of_the_documentation() {
 
 async fn passes(library: &Library) {
     if std::env::var_os(SWITCH).is_none_or(|value| value != "1") {
-        eprintln!(
-            "skipped: needs python3 with venv and the network for pip; set {SWITCH}=1 to run it"
-        );
+        drystone_process::skip(&format!("{SWITCH}=1, python3 with venv, and the network for pip"));
         return;
     }
     let python = python(library).unwrap_or_else(|error| panic!("{error}"));

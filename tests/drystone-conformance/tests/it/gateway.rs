@@ -12,7 +12,7 @@ async fn check(chosen: impl Fn(&Story) -> bool) {
     let drystone = Program::drystone().unwrap_or_else(|error| panic!("{error}"));
     let etcd = Program::etcd();
     if let Err(error) = &etcd {
-        eprintln!("skipped the comparison with an etcd: {error}");
+        drystone_process::skip(&format!("etcd to compare with: {error}"));
     }
     for story in gateway::stories().unwrap().iter().filter(|story| chosen(story)) {
         let faults = match &etcd {

@@ -5,7 +5,9 @@ use tokio::process::Command;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn h2spec_passes_with_and_without_tls() {
-    let Some(folder) = built() else { return eprintln!("skipped: h2spec is built with Go") };
+    let Some(folder) = built() else {
+        return drystone_process::skip("h2spec, which is built with Go");
+    };
     let launch = Launch::of(1);
     let mut cluster = Cluster::start(&Program::drystone().unwrap(), &launch).await.unwrap();
     let member = cluster.member_mut(0);

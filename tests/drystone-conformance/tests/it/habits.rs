@@ -6,7 +6,7 @@ use drystone_conformance::habits::{self, DELAY, HABITS, Network, Path, Size};
 
 async fn no_errors(path: Path, is_chosen: fn(&str) -> bool) {
     if let Err(error) = drystone_cluster::habits() {
-        eprintln!("skipped: {error}");
+        drystone_process::skip(&format!("Go: {error}"));
         return;
     }
     let _turn = alone().await;

@@ -18,6 +18,6 @@ async fn rules_and_dashboard_find_their_metrics_and_no_alert_fires() {
     let config = monitoring::Config { dir };
     match monitoring::run(&Program::drystone().unwrap(), &config).await.unwrap() {
         Some(outcome) => assert_eq!(outcome.faults, Vec::<String>::new(), "{outcome}"),
-        None => eprintln!("skipped: prometheus and promtool are not installed"),
+        None => drystone_process::skip("prometheus and promtool"),
     }
 }

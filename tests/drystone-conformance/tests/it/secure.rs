@@ -54,7 +54,7 @@ fn fails(program: &Path, cluster: &SecureCluster, name: Option<&str>) {
 async fn etcdctl_with_right_wrong_revoked_and_replaced_certificates() {
     let programs = etcdctls();
     if programs.is_empty() {
-        eprintln!("skipped: no etcdctl; `apt-get install etcd-client` brings one");
+        drystone_process::skip("etcdctl");
         return;
     }
     let _turn = alone().await;

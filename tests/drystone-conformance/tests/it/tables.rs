@@ -63,7 +63,7 @@ async fn headers_trailers_endings_and_signals() {
     let _turn = turn().await;
     let Comparison { drystone, etcd, .. } = comparison();
     if !etcd.version().starts_with("3.7.") {
-        return eprintln!("skipped: the differences are those to etcd 3.7, which needs Go");
+        return drystone_process::skip("etcd 3.7, which is built with Go");
     }
     let raw = drystone_conformance::raw::compare(&drystone, &etcd).await.unwrap();
     check(&Report { raw, ..Report::default() });

@@ -8,7 +8,6 @@ use drystone_api::v3lockpb::{LockRequest, UnlockRequest};
 use drystone_cluster::{Cluster, Launch, Program};
 use rustix::process::{Pid, Signal, kill_process};
 use std::io::{BufRead as _, BufReader};
-use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -24,10 +23,13 @@ fn command_lines(endpoint: &str) -> Vec<Command> {
     let mut ours = Command::new(drystone().path());
     ours.args(["ctl", "--endpoints", endpoint]);
     let mut found = vec![ours];
-    if Path::new("/usr/bin/etcdctl").is_file() {
-        let mut theirs = Command::new("/usr/bin/etcdctl");
-        theirs.env("ETCDCTL_API", "3").args(["--endpoints", endpoint]);
-        found.push(theirs);
+    match drystone_cluster::etcdctl() {
+        Ok(etcdctl) => {
+            let mut theirs = Command::new(etcdctl);
+            theirs.env("ETCDCTL_API", "3").args(["--endpoints", endpoint]);
+            found.push(theirs);
+        }
+        Err(error) => drystone_process::skip(&format!("etcdctl: {error}")),
     }
     found
 }

@@ -1,8 +1,10 @@
 //! The effects of the member's flags, tested on a running server with each way to set them.
 
-use super::server::{AWAITED_MAX, Running, free, port};
+use super::server::{Running, free, port};
 use super::wire::{self, Silent, get, post, stream};
 use super::{WAYS, Way, command, row};
+use drystone_process::Signal;
+use drystone_process::WAIT_MAX;
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 use std::process::Stdio;
@@ -267,10 +269,10 @@ fn a_silent_member_is_given_up_after_the_deadline() {
 
 #[test]
 fn a_signal_ends_it_as_it_ends_etcd() {
-    for (signal, number) in [("-TERM", 15), ("-INT", 2)] {
+    for (signal, number) in [(Signal::TERM, 15), (Signal::INT, 2)] {
         let mut server = Running::start(Way::Flag, &[]);
         let status = server.end(signal);
-        assert_eq!((status.code(), status.signal()), (None, Some(number)), "{signal}");
+        assert_eq!((status.code(), status.signal()), (None, Some(number)), "{signal:?}");
         assert!(server.output().contains("received signal; shutting down"));
     }
 }
@@ -280,7 +282,7 @@ fn the_service_manager_is_notified_when_clients_are_served() {
     let folder = tempfile::tempdir().unwrap();
     let socket = folder.path().join("notify");
     let manager = std::os::unix::net::UnixDatagram::bind(&socket).unwrap();
-    manager.set_read_timeout(Some(AWAITED_MAX)).unwrap();
+    manager.set_read_timeout(Some(WAIT_MAX)).unwrap();
     let (client, peer) = (free("http"), free("http"));
     let data = folder.path().join("data").display().to_string();
     let settings = [

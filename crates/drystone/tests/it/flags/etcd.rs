@@ -1,9 +1,9 @@
 //! Compares Drystone with etcd, where it is installed.
 
 use super::refusals::by_kind;
-use super::server::AWAITED_MAX;
 use super::table::{Key, ROWS};
 use super::{WAYS, Way, file, give};
+use drystone_process::WAIT_MAX;
 use std::collections::BTreeSet;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -43,7 +43,7 @@ fn outcome(mut etcd: Command, folder: &Path) -> (String, Option<i32>) {
     let ended = loop {
         match child.try_wait().unwrap() {
             Some(status) => break status.code(),
-            None if since.elapsed() > AWAITED_MAX => break None,
+            None if since.elapsed() > WAIT_MAX => break None,
             None => std::thread::sleep(LOOK),
         }
     };
@@ -58,7 +58,7 @@ fn outcome(mut etcd: Command, folder: &Path) -> (String, Option<i32>) {
 #[test]
 fn etcd_refuses_bad_values_with_the_same_errors() {
     let Ok(version) = Command::new("etcd").arg("--version").output() else {
-        eprintln!("etcd is not installed; nothing to compare with");
+        drystone_process::skip("etcd in PATH");
         return;
     };
     let version = String::from_utf8_lossy(&version.stdout).into_owned();

@@ -2,21 +2,16 @@
 
 use super::{Way, command, row};
 use crate::drystone;
-use std::path::PathBuf;
-use std::process::{Child, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
-
-/// Timeout of all waits for a server, on a busy machine.
-pub(super) const AWAITED_MAX: Duration = Duration::from_secs(60);
-/// Interval of the checks.
-const LOOK: Duration = Duration::from_millis(20);
+use drystone_process::{Process, Signal};
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 
 /// The log line after which clients are served.
 const READY: &str = "ready to serve client requests";
 
 /// A running server. Dropping it stops it.
 pub(super) struct Running {
-    child: Child,
+    process: Process,
     folder: tempfile::TempDir,
     /// Its client URL.
     pub(super) client: String,
@@ -32,18 +27,6 @@ pub(super) fn port() -> u16 {
 /// A URL of a free port.
 pub(super) fn free(scheme: &str) -> String {
     format!("{scheme}://127.0.0.1:{}", port())
-}
-
-/// Repeats `look` until it returns a value; its error describes what is awaited.
-pub(super) fn awaited<T>(mut look: impl FnMut() -> Result<T, String>) -> T {
-    let since = Instant::now();
-    loop {
-        match look() {
-            Ok(found) => return found,
-            Err(what) => assert!(since.elapsed() < AWAITED_MAX, "awaited in vain: {what}"),
-        }
-        std::thread::sleep(LOOK);
-    }
 }
 
 impl Running {
@@ -74,49 +57,31 @@ impl Running {
         settings.extend(flags);
         let rows: Vec<_> = settings.iter().map(|(name, value)| (row(name), *value)).collect();
         let mut server = command(folder.path(), &[], way, &rows);
-        let stream = |name| {
-            let path = folder.path().join(name);
-            std::fs::File::options().create(true).append(true).open(path).unwrap()
-        };
-        let child = server.stdout(stream("out")).stderr(stream("err")).stdin(Stdio::null());
-        let child = child.spawn().unwrap();
-        Self { child, folder, client, peer }
+        let output = folder.path().join("out");
+        let process = Process::start_with_output(&mut server, &output, &folder.path().join("err"));
+        Self { process: process.unwrap(), folder, client, peer }
     }
 
     /// Waits until its log contains this text.
     pub(super) fn wait_for_log(mut self, text: &str) -> Self {
-        awaited(|| {
-            let ended = self.child.try_wait().unwrap();
-            let output = self.output();
-            if output.contains(text) {
-                return Ok(());
-            }
-            assert!(ended.is_none(), "it ended by {ended:?}: {output}");
-            Err(format!("{text:?} in {output}"))
-        });
+        self.process.wait_until(|| output(self.folder.path()).contains(text));
         self
     }
 
     /// Waits until it exits by itself.
     pub(super) fn ends(&mut self) -> ExitStatus {
-        awaited(|| {
-            self.child.try_wait().unwrap().ok_or_else(|| format!("an end: {}", self.output()))
-        })
+        self.process.wait_for_end()
     }
 
     /// Sends a signal and returns the exit status.
-    pub(super) fn end(&mut self, signal: &str) -> ExitStatus {
-        let pid = self.child.id().to_string();
-        let sent = std::process::Command::new("kill").args([signal, &pid]).status().unwrap();
-        assert!(sent.success());
-        self.ends()
+    pub(super) fn end(&mut self, signal: Signal) -> ExitStatus {
+        self.process.end(signal)
     }
 
     /// Stops it, and returns its folder for the next server.
     pub(super) fn into_folder(mut self) -> tempfile::TempDir {
-        self.end("-KILL");
-        let empty = tempfile::tempdir().unwrap();
-        std::mem::replace(&mut self.folder, empty)
+        self.end(Signal::KILL);
+        self.folder
     }
 
     /// Runs a command of `drystone ctl` against it: whether it succeeded, and its output.
@@ -129,13 +94,12 @@ impl Running {
 
     /// Both output streams and the log file, if there is one.
     pub(super) fn output(&self) -> String {
-        ["out", "err", "log"].map(|stream| self.stream(stream)).concat()
+        output(self.folder.path())
     }
 
     /// The content of `out`, `err` or a file of its folder.
     pub(super) fn stream(&self, name: &str) -> String {
-        let bytes = std::fs::read(self.path(name)).unwrap_or_default();
-        String::from_utf8_lossy(&bytes).into_owned()
+        text(&self.path(name))
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -144,13 +108,14 @@ impl Running {
 
     /// The status of the process from `/proc`.
     pub(super) fn status(&self) -> String {
-        std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap()
+        std::fs::read_to_string(format!("/proc/{}/status", self.process.pid())).unwrap()
     }
 }
 
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+fn output(folder: &Path) -> String {
+    ["out", "err", "log"].map(|name| text(&folder.join(name))).concat()
+}
+
+fn text(path: &Path) -> String {
+    String::from_utf8_lossy(&std::fs::read(path).unwrap_or_default()).into_owned()
 }

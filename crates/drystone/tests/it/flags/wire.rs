@@ -1,12 +1,12 @@
 //! Handwritten requests over HTTP/1.1 and HTTP/2 frames, without TLS.
 
-use super::server::AWAITED_MAX;
+use drystone_process::WAIT_MAX;
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 
 fn connect(url: &str) -> TcpStream {
     let stream = TcpStream::connect(url.strip_prefix("http://").unwrap()).unwrap();
-    stream.set_read_timeout(Some(AWAITED_MAX)).unwrap();
+    stream.set_read_timeout(Some(WAIT_MAX)).unwrap();
     stream
 }
 

@@ -3,6 +3,7 @@
 use super::site::Site;
 use super::{ALL, run};
 use crate::drystone;
+use drystone_process::Signal;
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -311,10 +312,10 @@ fn a_leader_that_was_frozen_does_not_contradict_the_times_of_the_next_one() {
     let old = leader_among(&site, ALL);
     let others = [(old + 1) % 3, (old + 2) % 3];
     // The followers acknowledge this write only when its leader is frozen.
-    site.signal("STOP", &others);
+    site.signal(Signal::STOP, &others);
     site.ctl(old, "put b v --command-timeout=300ms").unwrap_err();
-    site.signal("STOP", &[old]);
-    site.signal("CONT", &others);
+    site.signal(Signal::STOP, &[old]);
+    site.signal(Signal::CONT, &others);
     let new = leader_among(&site, &others);
     site.put(new, "c");
     let revision = 1 + i64::try_from(site.keys(new).len()).unwrap();
@@ -324,7 +325,7 @@ fn a_leader_that_was_frozen_does_not_contradict_the_times_of_the_next_one() {
         std::thread::sleep(std::time::Duration::from_secs(2));
         site.revision_at(&[&time]).map(|_| time)
     });
-    site.signal("CONT", &[old]);
+    site.signal(Signal::CONT, &[old]);
     site.ask(old, "get c");
     site.terminate_all(ALL);
     assert_eq!(site.revision_at(&[&time]), Ok(revision));
@@ -355,7 +356,7 @@ fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
         (site.objects(timeline, "log").len() > batches).then_some(()).ok_or(site.log(0))
     });
     // The leader has continued the timeline. Its next check comes after the copy's writes.
-    site.signal("STOP", &[0]);
+    site.signal(Signal::STOP, &[0]);
     // The copy gets a later term, and has all that is archived, once it has been restarted.
     site.start(1, &[1], &[]);
     site.ask(1, "get a");
@@ -364,7 +365,7 @@ fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
     site.put(1, "drill");
     site.terminate(1);
     site.archived(1, 5);
-    site.signal("CONT", &[0]);
+    site.signal(Signal::CONT, &[0]);
     site.archived(2, 4);
     site.wait_for_log(0, "mixes two clusters");
     assert_eq!(site.revision_at(&[]), Ok(4));

@@ -120,7 +120,7 @@ fn members_that_begin_again_with_the_same_data_refuse_the_one_that_went_on() {
 #[test]
 fn members_that_etcdutl_has_restored_refuse_the_one_that_went_on() {
     let Some(etcd) = drystone_cluster::built() else {
-        return eprintln!("skipped: there is no etcdutl, which needs Go");
+        return drystone_process::skip("etcdutl, which is built with Go");
     };
     let mut site = Site::with_a_snapshot();
     site.terminate_all(ALL);

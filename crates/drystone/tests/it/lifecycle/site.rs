@@ -1,22 +1,21 @@
 //! Members as processes, by number, each with its ports and directories in one folder.
 
 use crate::drystone;
+use drystone_process::{Process, Signal, Urls, awaited};
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
+use std::process::Command;
 
-/// Timeout of all waits, on a busy machine.
-const AWAITED_MAX: Duration = Duration::from_secs(120);
 const MEMBERS: usize = 4;
 
 pub(super) struct Site {
+    running: [Option<Process>; MEMBERS],
+    urls: [Urls; MEMBERS],
+    /// Last, so that it is removed after the processes have ended.
     folder: tempfile::TempDir,
-    ports: Vec<u16>,
-    running: [Option<Child>; MEMBERS],
 }
 
 /// Runs a command; its output, or its errors if it fails.
@@ -28,8 +27,8 @@ pub(super) fn run(args: &[&str]) -> Result<String, String> {
 
 impl Site {
     pub(super) fn new() -> Self {
-        let ports = drystone_cluster::free_ports(2 * MEMBERS).unwrap();
-        Self { folder: tempfile::tempdir().unwrap(), ports, running: Default::default() }
+        let urls = std::array::from_fn(|_| Urls::free());
+        Self { folder: tempfile::tempdir().unwrap(), urls, running: Default::default() }
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -50,11 +49,7 @@ impl Site {
     }
 
     pub(super) fn peer(&self, n: usize) -> String {
-        format!("http://127.0.0.1:{}", self.ports[2 * n])
-    }
-
-    fn client(&self, n: usize) -> String {
-        format!("http://127.0.0.1:{}", self.ports[2 * n + 1])
+        self.urls[n].peer.clone()
     }
 
     /// The flags that the server and the restores share. The data directory is `m<n>`.
@@ -71,25 +66,16 @@ impl Site {
 
     pub(super) fn start(&mut self, n: usize, cluster: &[usize], flags: &[&str]) {
         assert!(self.running[n].is_none());
-        let log = File::create(self.path(&format!("log{n}"))).unwrap();
-        let server = Command::new(env!("CARGO_BIN_EXE_drystone"))
-            .env_clear()
-            .args(self.member_flags(n, cluster))
-            .arg(format!("--listen-peer-urls={}", self.peer(n)))
-            .arg(format!("--listen-client-urls={}", self.client(n)))
-            .arg(format!("--advertise-client-urls={}", self.client(n)))
-            .arg("--strict-reconfig-check=false")
-            .args(flags)
-            .stderr(log)
-            .spawn();
-        self.running[n] = Some(server.unwrap());
+        let log = self.path(&format!("log{n}"));
+        File::create(&log).unwrap();
+        let mut server = Command::new(env!("CARGO_BIN_EXE_drystone"));
+        server.env_clear().args(self.member_flags(n, cluster)).args(self.urls[n].flags());
+        server.arg("--strict-reconfig-check=false").args(flags);
+        self.running[n] = Some(Process::start(&mut server, &log).unwrap());
     }
 
     pub(super) fn kill(&mut self, n: usize) {
-        if let Some(mut child) = self.running[n].take() {
-            child.kill().unwrap();
-            child.wait().unwrap();
-        }
+        self.running[n] = None;
     }
 
     pub(super) fn terminate(&mut self, n: usize) {
@@ -98,16 +84,16 @@ impl Site {
 
     /// Sends SIGTERM to these members at once.
     pub(super) fn terminate_all(&mut self, members: &[usize]) {
-        self.signal("TERM", members);
+        self.signal(Signal::TERM, members);
         for n in members {
-            self.running[*n].take().unwrap().wait().unwrap();
+            self.running[*n].take().unwrap().wait_for_end();
         }
     }
 
-    pub(super) fn signal(&self, name: &str, members: &[usize]) {
-        let id = |n: &usize| self.running[*n].as_ref().unwrap().id().to_string();
-        let kill = format!("kill -{name} {}", members.iter().map(id).collect::<Vec<_>>().join(" "));
-        assert!(Command::new("sh").args(["-c", &kill]).status().unwrap().success());
+    pub(super) fn signal(&self, signal: Signal, members: &[usize]) {
+        for n in members {
+            self.running[*n].as_ref().unwrap().signal(signal).unwrap();
+        }
     }
 
     /// The log of a member's last start.
@@ -117,27 +103,14 @@ impl Site {
 
     /// Waits until a member exits with an error, and returns its log.
     pub(super) fn refusal(&mut self, n: usize) -> String {
-        let since = Instant::now();
-        while self.running[n].as_mut().unwrap().try_wait().unwrap().is_none() {
-            assert!(since.elapsed() < AWAITED_MAX, "m{n} runs: {}", self.log(n));
-            std::thread::sleep(Duration::from_millis(50));
-        }
-        assert_eq!(self.running[n].take().unwrap().wait().unwrap().code(), Some(1));
+        assert_eq!(self.running[n].take().unwrap().wait_for_end().code(), Some(1));
         self.log(n)
     }
 
     /// Repeats `look` until it succeeds.
     pub(super) fn awaited<T>(&self, mut look: impl FnMut() -> Result<T, String>) -> T {
-        let since = Instant::now();
-        loop {
-            match look() {
-                Ok(found) => return found,
-                Err(last) if since.elapsed() > AWAITED_MAX => {
-                    panic!("{last}\n{}", (0..MEMBERS).map(|n| self.log(n)).collect::<String>())
-                }
-                Err(_) => std::thread::sleep(Duration::from_millis(200)),
-            }
-        }
+        let logs = || (0..MEMBERS).map(|n| self.log(n)).collect::<String>();
+        awaited(|| look().map_err(|last| format!("{last}\n{}", logs())))
     }
 
     /// Waits until a member has stored what its repair needs.
@@ -157,14 +130,13 @@ impl Site {
     }
 
     pub(super) fn ctl(&self, n: usize, words: &str) -> Result<String, String> {
-        let endpoint = self.client(n);
-        let args = ["ctl", "--endpoints", &endpoint].into_iter().chain(words.split(' '));
+        let args = ["ctl", "--endpoints", &self.urls[n].client].into_iter().chain(words.split(' '));
         run(&args.collect::<Vec<_>>())
     }
 
     /// The response to `GET /readyz`, with its head.
     pub(super) fn readyz(&self, n: usize) -> String {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.ports[2 * n + 1])).unwrap();
+        let mut stream = TcpStream::connect(self.urls[n].client_address()).unwrap();
         stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n").unwrap();
         std::io::read_to_string(stream).unwrap()
     }
@@ -203,11 +175,5 @@ impl Site {
     pub(super) fn remove_member(&self, n: usize) {
         let (id, _) = self.entry(0, n).unwrap();
         self.change(n, &format!("member remove {id}"), |role| role.is_none());
-    }
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        (0..MEMBERS).for_each(|n| self.kill(n));
     }
 }
