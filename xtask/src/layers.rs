@@ -10,9 +10,11 @@ use std::path::{Path, PathBuf};
 /// Rank, name and crates of each layer. A crate may depend only on crates of lower ranks, also in
 /// its tests. Layers that must not know each other share a rank.
 const LAYERS: &[(u8, &str, &[&str])] = &[
-    (9, "binary", &["drystone"]),
-    (8, "embedding", &["drystone-testing"]),
-    (7, "server and its offline tools", &["drystone-server", "drystone-utl"]),
+    (10, "binary", &["drystone"]),
+    (9, "embedding", &["drystone-testing"]),
+    (8, "server", &["drystone-server"]),
+    (7, "access control", &["drystone-access"]),
+    (7, "offline tools", &["drystone-utl"]),
     (6, "data directory", &["drystone-datadir"]),
     (6, "observability", &["drystone-observability"]),
     (6, "command line", &["drystone-ctl"]),
@@ -48,14 +50,15 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (0, "common types", &["drystone-types", "drystone-api", "drystone-metrics", "drystone-probe"]),
     // Outside `crates/`.
     (
-        9,
+        10,
         "test programs",
         &["drystone-conformance", "drystone-stress", "drystone-compare", "drystone-compat"],
     ),
-    (9, "development", &["xtask"]),
+    (10, "development", &["xtask"]),
     (5, "simulator", &["drystone-sim"]),
     (3, "test harness", &["drystone-cluster"]),
     (1, "checkers", &["drystone-judge"]),
+    (0, "test harness", &["drystone-process"]),
 ];
 
 /// The crates that `docs/use/embedding.md` offers to users. Only they get new public items.
@@ -108,6 +111,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
         "tokio",
         &[
             "drystone",
+            "drystone-access",
             "drystone-go",
             "drystone-tls",
             "drystone-archive",
@@ -130,6 +134,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     (
         "tonic",
         &[
+            "drystone-access",
             "drystone-api",
             "drystone-gateway",
             "drystone-limits",

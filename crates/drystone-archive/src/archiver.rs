@@ -171,7 +171,9 @@ pub async fn archive<S: Source>(
             }
             return;
         }
-        if let Some(flushed) = flush.take_if(|_| !archiver.is_writing_first_image()) {
+        if !archiver.is_writing_first_image()
+            && let Some(flushed) = flush.take()
+        {
             // The caller may have stopped waiting.
             let _ = flushed.send(());
         }

@@ -76,7 +76,7 @@ impl HttpService for Http {
     async fn call(&self, mut request: HttpRequest) -> Result<HttpResponse, HttpError> {
         // With TLS the proxy gets its password when the tunnel is made, and the bucket must not.
         let is_plain = request.uri().scheme() == Some(&Scheme::HTTP);
-        let proxy = self.proxies.find(request.uri()).filter(|_| is_plain);
+        let proxy = if is_plain { self.proxies.find(request.uri()) } else { None };
         if let Some(authorization) = proxy.and_then(|proxy| proxy.authorization.clone()) {
             request.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
         }

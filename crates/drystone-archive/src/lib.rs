@@ -46,6 +46,7 @@ mod batch;
 mod chain;
 mod choose;
 mod clock;
+mod deprecated;
 mod error;
 mod head;
 mod http;
@@ -74,6 +75,10 @@ pub use plan::{Gap, Object, Plan, Target, Timeline, Unreachable, plan};
 #[doc(hidden)]
 pub use replay::ReplayObserver;
 pub use replay::{Reached, Replay, checksum};
-pub use retention::{Expired, expired};
+pub use retention::Expired;
 pub use seal::Key;
 pub use store::{Archive, BaseUpload};
+
+#[doc(hidden)]
+#[expect(deprecated, reason = "released items stay")]
+pub use deprecated::expired;

@@ -50,7 +50,8 @@ impl Archive {
         &self,
         cluster: ClusterId,
         listings: &'a [Listing],
-        (time_ms, now_ms): (u64, u64),
+        time_ms: u64,
+        now_ms: u64,
     ) -> Result<Choice<'a>, Error> {
         let mut found = Vec::new();
         let mut unread = None;
@@ -66,7 +67,7 @@ impl Archive {
                 if !may_contain(earlier, later, time_ms) {
                     continue;
                 }
-                match self.look(cluster, listing, (earlier, later), time_ms).await {
+                match self.look(cluster, listing, earlier, later, time_ms).await {
                     Ok(states) => {
                         let states = states.into_iter().filter(|state| state.is_seen || !is_ahead);
                         found.extend(states.map(|state| (listing, state)));
@@ -107,7 +108,8 @@ impl Archive {
         &self,
         cluster: ClusterId,
         listing: &Listing,
-        (earlier, later): (&Node, Option<&Node>),
+        earlier: &Node,
+        later: Option<&Node>,
         time_ms: u64,
     ) -> Result<Vec<Found>, Error> {
         let states = self.times(cluster, listing, earlier).await?.states;

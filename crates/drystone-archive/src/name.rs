@@ -54,7 +54,10 @@ impl BaseName {
     #[must_use]
     pub fn parse(name: &str) -> Option<Self> {
         let [index, revision, time_ms, term] = numbers(name)?;
-        let revision = i64::try_from(revision).ok().filter(|_| index < u64::MAX)?;
+        if index == u64::MAX {
+            return None;
+        }
+        let revision = i64::try_from(revision).ok()?;
         Some(Self { index: LogIndex(index), revision, time_ms, term: Term(term) })
     }
 }

@@ -25,7 +25,7 @@ impl Archive {
     ) -> Result<Choice<'a>, Error> {
         match target {
             Target::Newest => choose::newest(listings, now_ms),
-            Target::Time(time_ms) => self.moment(cluster, listings, (time_ms, now_ms)).await,
+            Target::Time(time_ms) => self.moment(cluster, listings, time_ms, now_ms).await,
             Target::Revision(_) | Target::Index(_) => choose::numbered(listings, target, now_ms),
         }
     }

@@ -15,34 +15,6 @@ pub enum Expired {
     Log(u64, LogName),
 }
 
-/// The objects that no moment from `since_ms` on needs. Images come first: if the removal is
-/// interrupted, no image is left without the entries after it. This trusts the times in the names; a
-/// member allows for clocks that jump.
-#[must_use]
-pub fn expired(timelines: &[Timeline], since_ms: u64) -> Vec<Expired> {
-    let oldest = |timeline: &Timeline| {
-        let bases = timeline.bases.iter().filter(|base| base.name.time_ms <= since_ms);
-        bases.map(|base| base.name.index).max()
-    };
-    let mut bases = Vec::new();
-    let mut logs = Vec::new();
-    for timeline in timelines {
-        let id = timeline.id;
-        let is_replaced = timelines.iter().any(|other| other.id > id && oldest(other).is_some());
-        let kept = oldest(timeline);
-        let expires = |index| is_replaced || kept.is_some_and(|kept| index < kept);
-        let old = timeline.bases.iter().filter(|base| expires(base.name.index));
-        bases.extend(old.map(|base| Expired::Base(id, base.name)));
-        let old = timeline.logs.iter().filter(|log| {
-            // The image contains its own entry.
-            is_replaced || kept.is_some_and(|kept| log.name.last <= kept)
-        });
-        logs.extend(old.map(|log| Expired::Log(id, log.name)));
-    }
-    bases.extend(logs);
-    bases
-}
-
 /// How long objects are kept, in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Retention {
@@ -66,7 +38,7 @@ impl Writer {
         self.history != HistoryId::NONE && head.is_some_and(|head| head.history == self.history)
     }
 
-    /// Whether its cluster is known to have written this timeline, before or with its own.
+    /// Whether this is its own timeline, or an earlier one that its cluster is known to have written.
     fn owns(self, listing: &Listing) -> bool {
         let id = listing.timeline.id;
         let is_of_history =
@@ -97,7 +69,7 @@ pub(crate) struct Outdated<'a> {
     /// The oldest timeline that it needs, from the image `kept` on.
     pub(crate) trimmed: &'a Timeline,
     pub(crate) kept: BaseName,
-    /// Its timelines before that one, unless they went on for longer.
+    /// Its earlier timelines, if they have no object that is newer than `kept`.
     pub(crate) over: Vec<&'a Timeline>,
 }
 
@@ -140,7 +112,7 @@ fn oldest_needed(
         .flat_map(|timeline| timeline.bases.iter().rev().map(move |base| (timeline, base.name)));
     let mut age_ms = 0;
     for (number, (timeline, image)) in images.enumerate() {
-        // An image from the future is as old as the one after it.
+        // A clock was wrong if this image is dated after a newer one. It then adds nothing to the age.
         let Some(passed_ms) = now_ms.checked_sub(image.time_ms) else { continue };
         let step_ms =
             if mutant!("archive.retention_trusts_the_clock") { passed_ms } else { step_ms };

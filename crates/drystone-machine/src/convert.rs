@@ -1,12 +1,15 @@
 //! Conversion between etcd's messages and the store's requests and results.
 
+use crate::membership::Member;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
-    self, RequestOp, ResponseHeader, compare::TargetUnion, request_op::Request,
+    self, LeaseTimeToLiveResponse, RequestOp, ResponseHeader, compare::TargetUnion,
+    request_op::Request,
 };
 use drystone_api::{authpb, raw};
 use drystone_auth::{Denied, Permission, PermissionKind};
+use drystone_lease::TimeToLive;
 use drystone_mvcc::{
     Compare, CompareResult, CompareTarget, DeleteRange, Op, OpError, OpOutcome, Put, RangeQuery,
     RangeResult, Txn, TxnOutcome,
@@ -248,4 +251,37 @@ pub fn permission(message: authpb::Permission) -> Permission {
 pub fn permission_message(permission: Permission) -> authpb::Permission {
     let Permission { kind, key, range_end } = permission;
     authpb::Permission { perm_type: kind.number(), key, range_end }
+}
+
+/// A member as clients get it.
+#[doc(hidden)]
+#[must_use]
+pub fn member_message(member: Member) -> etcdserverpb::Member {
+    etcdserverpb::Member {
+        id: member.id,
+        name: member.name,
+        peer_ur_ls: member.peer_urls,
+        client_ur_ls: member.client_urls,
+        is_learner: member.is_learner,
+    }
+}
+
+/// The answer about the lease `id`. One that does not exist is no error, and has the time -1.
+#[doc(hidden)]
+#[must_use]
+pub fn time_to_live_response(
+    header: Option<ResponseHeader>,
+    id: i64,
+    found: Option<TimeToLive>,
+) -> LeaseTimeToLiveResponse {
+    match found {
+        Some(found) => LeaseTimeToLiveResponse {
+            header,
+            id,
+            ttl: found.remaining_seconds,
+            granted_ttl: found.granted_seconds,
+            keys: found.keys,
+        },
+        None => LeaseTimeToLiveResponse { header, id, ttl: -1, ..Default::default() },
+    }
 }

@@ -113,9 +113,11 @@ fn escape(message: &[u8], texts: &[u32]) -> Result<Vec<u8>, &'static str> {
     }
     let mut out = Vec::new();
     for Field { number, content, encoded } in fields(message)? {
-        match content.filter(|_| texts.contains(&number)) {
-            Some(text) => put_bytes(number, &name::from_bytes(text).into_bytes(), &mut out),
-            None => out.extend(encoded),
+        match content {
+            Some(text) if texts.contains(&number) => {
+                put_bytes(number, &name::from_bytes(text).into_bytes(), &mut out)
+            }
+            _ => out.extend(encoded),
         }
     }
     Ok(out)

@@ -11,7 +11,8 @@ use std::fmt;
 /// Key of the level in [`Table::Meta`]. A restore leaves it out, so a new cluster begins at 0.
 const KEY: &[u8] = b"drystoneFeatureLevel";
 
-/// A feature level. It only rises, by a log entry, once all members support the new one.
+/// A feature level. A log entry raises it, once all members support the new one. It falls only when the
+/// cluster is opened to etcd.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FeatureLevel(pub u32);
 

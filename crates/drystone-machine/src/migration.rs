@@ -1,19 +1,30 @@
 //! Whether a cluster is open to members of etcd (`docs/internals/formats/feature-levels.md`).
 //!
 //! Members of etcd apply the same log, so in an open cluster an entry must do exactly what it does there, even
-//! where etcd does worse. This differs from a closed cluster:
+//! where etcd does worse. An open cluster differs from a closed one in these points. Paths with `server/` are in
+//! `drystone-server/src/`.
 //!
-//! * **Rules.** The feature level stays at [`FeatureLevel::ETCD_RULES`], and there is no history id. Entries of
-//!   etcd carry no settings, so stored fallback settings apply (`machine/rules.rs`).
-//! * **Entries.** An alarm has no mark of who raised it, and remaining times of leases are not logged
-//!   (`machine.rs`). A grant of a permission and a failing transaction have etcd's flaws (`machine/auth.rs`,
-//!   `machine/etcd_txn.rs`).
-//! * **Requests.** The server proposes nothing at which etcd would panic, and allows one learner
-//!   (its `member/etcd_checks.rs` and `membership/reconfigure.rs`).
-//! * **Snapshots** for and from etcd are converted (the server's `migration/snapshots.rs`).
-//! * **Comparison.** etcd has no digests. Members compare hashes instead, one pair at a time
-//!   (`drystone_member::open_cluster`).
+//! * **Peers.** Raft messages of a supported etcd are accepted (`server/migration/programs.rs`). Members report the
+//!   cluster's version as their own, so that no leader raises it. Snapshots for and from etcd are converted
+//!   (`server/migration/snapshots.rs`), and a member's directory may be exported for etcd.
+//! * **Rules.** The feature level stays at [`FeatureLevel::ETCD_RULES`]. Entries of etcd carry no settings, such as the
+//!   number of learners, so the settings that are stored with the cluster apply (`machine/rules.rs`).
+//! * **Entries.** An alarm has no mark of who raised it (`machine.rs`). Remaining times of leases are not logged
+//!   (`drystone-member/src/lead.rs`). A permission that is granted twice, and a transaction that fails, leave what
+//!   they leave in etcd (`machine/auth.rs`, `machine/etcd_txn.rs`).
+//! * **Requests.** The server proposes nothing at which etcd would panic or its members would diverge
+//!   (`server/member/etcd_checks.rs`), and allows one learner.
+//! * **Comparison.** etcd has no digests, so members compare hashes, one pair at a time
+//!   (`drystone-member/src/agreement/decision.rs`). This replaces the check at the start and the leader's periodic
+//!   one, and the status never says `unconfirmed`. An etcd that differs is logged; it gets a CORRUPT alarm only with
+//!   `--corrupt-check-time`. Hashes that etcd asks for are refused.
+//! * **Recovery.** There is no history id, so no member repairs itself. `--auto-join` is refused while a member runs
+//!   etcd, and otherwise keeps the old store. A member that has joined cannot rebuild a lost store from its log.
 //! * **Backup.** Nothing is archived while etcd leads.
+//!
+//! After [`Migration::Finished`] all of this ends, but the log may still have entries that were applied by etcd's
+//! rules. So a new member always begins with a snapshot, and peers need not show that they come from the same
+//! restore (`drystone-member/src/health/history.rs`).
 
 use crate::corrupt::corrupt;
 use crate::extension::Extension;

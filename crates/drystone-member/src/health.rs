@@ -3,16 +3,22 @@
 //! [`Health::of`] names the state, and [`Situation::next_step`] decides. The server and the simulator
 //! only gather the facts and carry out the step.
 //!
-//! A repair gives up the member's data and its vote, so everything that it relies on is proved before:
+//! A member gives up its data in three cases. It *repairs* itself under its id if the data is damaged (below). It
+//! *rejoins* under a new id if a part is lost (`rejoin.rs`). Neither happens with `--force-new-cluster`. And it
+//! installs a *snapshot* from the leader, which has all that the member has committed. The old store is deleted
+//! once the log has recorded that snapshot, or at the next start.
 //!
-//! * **Quorum.** A majority of the voters, without this member, has each proposed an entry after it was
-//!   asked, and has synced and applied it, under one leader that is among them. So their disks work,
+//! A repair moves the log and the store aside. They stay there until the next repair, which deletes them. The member
+//! has no vote until it has caught up. So everything that a repair relies on is proved before:
+//!
+//! * **Quorum.** The member asks each other voter to propose an entry. A majority of the voters, without this
+//!   member, has synced and applied such an entry, under one leader that is among them. So their disks work,
 //!   they have every committed entry, and they can elect a leader again.
-//! * **Ownership.** They have the history id of this member. Members that were restored or founded
-//!   again with the same flags have its other ids, but not its data. Old copies have that id too, so
-//!   their committed entries must not contradict its own.
+//! * **Ownership.** They have the history id of this member. The ids of the cluster and its members prove
+//!   nothing: a cluster that was restored or founded again with the same flags has them too. Members that were
+//!   started from old copies even have the history id, so their committed entries must not contradict this member's.
 //! * **Agreement.** They have equal hashes. Otherwise the copy would decide which of them is right.
-//! * **Room.** The leader's store fits beside the files that are moved away.
+//! * **Room.** The leader's store fits beside the files that are moved aside.
 //!
 //! A fact that is missing is never taken as fine: the member keeps its data, and asks again.
 
@@ -209,21 +215,25 @@ pub enum Obstacle {
     },
 }
 
+/// The history that a member's data belongs to, and what it has committed in it.
+#[derive(Clone, Copy, Debug)]
+pub struct Committed<'a> {
+    pub history: HistoryId,
+    pub terms: &'a CommittedTerms,
+}
+
 /// Checks that a member may give up its data for that of a peer, as far as their histories show.
 ///
 /// # Errors
 /// Why its data may be the only copy.
-pub fn check_same_history(
-    (own_id, own_terms): (HistoryId, &CommittedTerms),
-    (peer_id, peer_terms): (HistoryId, &CommittedTerms),
-) -> Result<(), Obstacle> {
-    if own_id == HistoryId::NONE || peer_id == HistoryId::NONE {
+pub fn check_same_history(own: Committed<'_>, peer: Committed<'_>) -> Result<(), Obstacle> {
+    if own.history == HistoryId::NONE || peer.history == HistoryId::NONE {
         return Err(Obstacle::UnknownHistory);
     }
-    if own_id != peer_id && !mutant!("member.repaired_from_other_history") {
+    if own.history != peer.history && !mutant!("member.repaired_from_other_history") {
         return Err(Obstacle::OtherHistory);
     }
-    if own_terms.contradicts(peer_terms) {
+    if own.terms.contradicts(peer.terms) {
         return Err(Obstacle::Forked);
     }
     Ok(())
@@ -321,7 +331,8 @@ impl Situation {
     fn check_history(&self) -> Result<(), Obstacle> {
         for peer in self.peers.values() {
             if let Some(commit) = peer.commit {
-                check_same_history((self.history, &self.terms), (commit.history, &peer.terms))?;
+                let own = Committed { history: self.history, terms: &self.terms };
+                check_same_history(own, Committed { history: commit.history, terms: &peer.terms })?;
             }
         }
         Ok(())

@@ -1,5 +1,6 @@
 //! When a learner has caught up.
 
+use drystone_api::errors::EtcdError;
 use drystone_types::{LogIndex, MemberId};
 
 /// How far a learner must be for a promotion, in tenths of what the leader holds
@@ -28,6 +29,20 @@ pub enum NotReady {
     /// It lacks more than a tenth of the log.
     #[error("member {0} has not caught up")]
     Behind(MemberId),
+}
+
+impl NotReady {
+    /// etcd's error for the refused promotion.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refusal(self) -> EtcdError {
+        match self {
+            Self::NotLeader => EtcdError::NotLeader,
+            Self::Unknown(_) => EtcdError::MemberNotFound,
+            Self::NotLearner(_) => EtcdError::MemberNotLearner,
+            Self::Behind(_) => EtcdError::LearnerNotReady,
+        }
+    }
 }
 
 #[cfg(test)]

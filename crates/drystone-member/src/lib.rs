@@ -70,6 +70,8 @@ mod log;
 mod node;
 mod quarantine;
 mod reads;
+#[doc(hidden)]
+pub mod reconfigure;
 pub mod rejoin;
 pub mod repair;
 mod revokes;

@@ -1,15 +1,24 @@
-//! `--auto-join`: what a member that cannot resume does in a cluster that is running.
+//! `--auto-join`: what a member that has lost its log or its store does in a cluster that is running.
 //!
-//! Such a member discards what is left of its data, and returns as a learner under a new id. This is why
-//! that is safe:
+//! Such a member returns as a learner under a new id, and deletes what is left of its data. That is safe because:
 //!
-//! * It never votes under an id whose log it has lost. It may have voted or acknowledged entries under that
-//!   id, and would not know. If it loses the log of its new id, it takes yet another one.
-//! * It keeps its id only if the cluster has never seen it start, and no data says that it has run.
-//! * If data is left although the cluster has never seen it start, the cluster was founded or restored again.
+//! * Nothing is deleted before the leader has replaced the member. The leader does that only if the old id is not
+//!   connected, and the others have a quorum without it (the server's `membership/replace.rs`).
+//! * What is left must name this cluster, and no other member of it. The member's name and peer URLs must be those
+//!   in the member list, and no member may run etcd (the server's `bootstrap/rejoin.rs`).
+//! * The cluster must not have another history than the data ([`check_same_history`](crate::health::check_same_history)).
+//!   If the histories cannot be compared, the store is moved to `replaced-ID`, where it stays until an operator
+//!   deletes it. The log is deleted in both cases.
+//! * If data is left although the cluster has never seen the member start, the cluster was founded or restored again.
 //!   That data may be the only copy, so the member stops and keeps it.
-//! * Before it removes a store, the server checks that the cluster has that store's history
-//!   ([`check_same_history`](crate::health::check_same_history)). If that is unknown, it only moves the store.
+//! * The member never votes under an id whose log it has lost. It may have voted or acknowledged entries under that
+//!   id, and would not know. If it loses the log of its new id, it takes yet another one.
+//!
+//! It keeps its id only if the cluster has never seen it start, and its directory has nothing of an earlier run. The
+//! remains of an interrupted first start, a log without a term and no store, count as nothing and are deleted.
+//!
+//! Here an *entry* is a member's record in the member list, and a [`Note`] is the file that lets a rejoin go on after
+//! a crash.
 
 use drystone_machine::Member;
 use drystone_probe::mutant;

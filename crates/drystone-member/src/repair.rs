@@ -2,7 +2,7 @@
 //!
 //! A repaired member moves its log and its store away, and starts under its id with an empty log and
 //! [`hard_state_after_loss`](drystone_raft::hard_state_after_loss) of its [`TermLimit`](crate::TermLimit).
-//! That costs the leader its term, and the member has no vote until it has caught up. So the others must be
+//! That term is higher than the leader's, so there is an election, and the member has no vote until it has caught up. So the others must be
 //! able to elect a leader without it.
 
 use drystone_probe::{mark, mutant};
@@ -40,7 +40,7 @@ pub fn decide(
         others.count() > members.voters.len() / 2
             && (members.voters.contains(&own) || members.learners.contains(&own))
     };
-    // During a change of membership they count differently, and each count must do.
+    // During a change of membership, the others name different voters. They must be a majority of each list.
     let is_safe = !sound.is_empty() && sound.values().all(can_spare_it);
     if !is_safe && !mutant!("member.last_copy_discarded") {
         mark!("member.repair_refused");

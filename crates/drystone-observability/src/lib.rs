@@ -1,7 +1,8 @@
-//! Metrics, the access log, traces, and warnings about slow operations.
+//! Metrics, the access log, traces, CPU profiles, and warnings about slow operations.
 
 #![doc(hidden)]
 
 pub mod calls;
 pub mod metrics;
+pub mod profile;
 pub mod slow;

@@ -1,11 +1,11 @@
 //! Continuous backup (`--backup-url`): gives [`drystone_archive::archive`] this member's clocks, log and
 //! store.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use crate::member::reader::Reader;
 use crate::member::threads::OnAppend;
+use drystone_access::Authority;
 use drystone_archive::{
     Applied, Archive, BaseName, Cause, Export, ImageWriter, Key, Now, Recent, Report, Settings,
     Source,
@@ -123,13 +123,13 @@ impl Source for Backup {
     }
 
     fn applied(&self) -> LogIndex {
-        LogIndex(self.reader.cluster.status.applied())
+        LogIndex(self.reader.cluster.applied.index())
     }
 
     fn leader_term(&self) -> Option<Term> {
-        let status = &self.reader.cluster.status;
-        let term = Term(status.term());
-        status.is_leader().then_some(term)
+        let raft = &self.reader.cluster.raft;
+        let term = Term(raft.term());
+        raft.is_leader().then_some(term)
     }
 
     fn history(&self) -> HistoryId {

@@ -12,7 +12,7 @@ pub fn check_files(config: &Config) -> anyhow::Result<()> {
     if let Some(file) = config.backup.as_ref().and_then(|backup| backup.key_file.as_deref()) {
         drystone_archive::Key::read(file)?;
     }
-    let tokens = crate::auth::tokens::Tokens::open(&config.auth_token, config.auth_token_ttl);
+    let tokens = drystone_access::tokens::Tokens::open(&config.auth_token, config.auth_token_ttl);
     let missing = io::Error::from_raw_os_error(rustix::io::Errno::NOENT.raw_os_error()).to_string();
     let errors = [certificates(config).err(), tokens.err()];
     errors

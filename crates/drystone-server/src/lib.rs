@@ -35,7 +35,6 @@
 //!   watchers read their events from the store.
 
 mod audit;
-mod auth;
 mod backup;
 mod bootstrap;
 mod check_files;

@@ -12,7 +12,6 @@ pub(crate) mod auto_compact;
 pub(crate) mod checkpoint;
 pub(crate) mod cluster;
 pub(crate) mod etcd_checks;
-pub(crate) mod histories;
 pub(crate) mod hub;
 pub(crate) mod ids;
 pub(crate) mod inbox;

@@ -2,7 +2,6 @@
 
 pub(crate) mod convert;
 pub(crate) mod level;
-pub(crate) mod quorum;
 pub(crate) mod reconfigure;
 pub(crate) mod replace;
 pub(crate) mod version;

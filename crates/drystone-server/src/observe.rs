@@ -1,9 +1,9 @@
 //! Reports what a running server holds for its clients, for tests and tools.
 
-use crate::auth::access::Authority;
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
 use crate::services::Services;
+use drystone_access::Authority;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;

@@ -1,6 +1,5 @@
 //! Handles requests and messages of other members.
 
-use crate::auth::access::{Authority, Caller};
 use crate::member::inbox::INBOX_MAX;
 use crate::member::inputs::Input;
 use crate::member::snapshots::{outgoing, remove_outgoing, room};
@@ -11,6 +10,7 @@ use crate::migration::snapshots::Converter;
 use crate::repair::proof::Prover;
 use crate::services::Services;
 use crate::services::lease::{renew_here, time_to_live_here};
+use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
@@ -93,7 +93,7 @@ impl Inbox for PeerHandler {
 
     fn removed_from_cluster(&self) {
         if let Ok(services) = self.services() {
-            services.cluster.leave();
+            services.cluster.lifecycle.leave();
         }
     }
 }
@@ -141,7 +141,7 @@ impl Snapshots for PeerHandler {
     fn snapshot_received(&self, message: Message, dir: PathBuf) -> Result<(), StepRefused> {
         let services = self.services()?;
         let index = message.snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
-        if index.0 <= services.cluster.status.applied() {
+        if index.0 <= services.cluster.applied.index() {
             return Err(StepRefused::Full);
         }
         let store = self.layout.store_at(index);
@@ -199,16 +199,16 @@ impl Answers for PeerHandler {
 
     fn set_peer_history(&self, peer: MemberId, history: PeerHistory<'_>) {
         if let Ok(services) = self.services() {
-            services.cluster.peer_histories.set(peer, history);
+            services.cluster.histories.peers.set(peer, history);
         }
     }
 
     fn refuses_history(&self, peer: MemberId) -> Option<&'static str> {
-        self.services().ok()?.cluster.refuses(peer).map(crate::member::histories::explain)
+        self.services().ok()?.cluster.refuses(peer).map(crate::member::cluster::explain)
     }
 
     fn position(&self) -> Option<Position> {
-        let position = self.services().ok()?.cluster.status.position();
+        let position = self.services().ok()?.cluster.applied.position();
         Some(Position { index: position.index.0, revision: position.revision })
     }
 

@@ -1,5 +1,6 @@
 //! A running member: starts its threads, serves its listeners, and stops both again.
 
+mod keys;
 mod launch;
 mod publish;
 mod wrap;
@@ -7,8 +8,6 @@ mod wrap;
 pub use wrap::WrapStream;
 
 use crate::audit::AuditStart;
-use crate::auth::access::Authority;
-use crate::auth::tokens::follow_keys;
 use crate::backup::{self, Backup};
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::open::{self, Opened};
@@ -24,6 +23,7 @@ use crate::observe::Observer;
 use crate::services::Services;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
+use drystone_access::Authority;
 use drystone_config::{AuditConfig, Config};
 use drystone_datadir::Layout;
 use drystone_datadir::Storage;
@@ -32,12 +32,12 @@ use drystone_limits::connection::{Accept, Connection};
 use drystone_observability::metrics::Metrics;
 use drystone_observability::metrics::peers::follow_peers;
 use drystone_peer::{Listen, Transport};
+use keys::follow_keys;
 use launch::{Network, Threads, launch};
 use publish::publish_and_serve;
 use std::convert::identity;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
@@ -81,6 +81,13 @@ struct Listener<A> {
     /// Its address for the log; `None` if connections do not come from a configured URL.
     at: Option<ListenAddress>,
     incoming: A,
+}
+
+/// How the connections between members are accepted and run.
+struct PeerSide {
+    listeners: Vec<Box<dyn Listen>>,
+    runtime: Handle,
+    wrap: WrapStream,
 }
 
 impl Server {
@@ -140,7 +147,7 @@ impl Server {
             probes: addresses(&probes)?,
         };
         let peers = peers.into_iter().map(|bound| tls::listening(bound, listeners.peer.as_ref()));
-        let peers = (peers.collect(), peer_runtime, wrap);
+        let peers = PeerSide { listeners: peers.collect(), runtime: peer_runtime, wrap };
         // If HTTP has ports of its own, the client ports serve gRPC alone.
         let shared_port = if http.is_empty() { Traffic::All } else { Traffic::Grpc };
         let client = |traffic, bound: BoundSocket| Listener {
@@ -182,7 +189,8 @@ impl Server {
         let listener = |incoming| Listener { traffic: Traffic::All, at: None, incoming };
         let clients = clients.into_iter().map(listener).collect();
         let metrics = Metrics::new(config.metrics_extensive);
-        let peers: (_, _, WrapStream) = (peers, Handle::current(), Arc::new(identity));
+        let peers =
+            PeerSide { listeners: peers, runtime: Handle::current(), wrap: Arc::new(identity) };
         Ok(Self::start_at(config, None, None, metrics, peers, clients).await?)
     }
 
@@ -191,7 +199,7 @@ impl Server {
         audit: Option<AuditConfig>,
         storage: Option<Arc<dyn Storage>>,
         metrics: Arc<Metrics>,
-        (mut peers, peer_runtime, wrap): (Vec<Box<dyn Listen>>, Handle, WrapStream),
+        PeerSide { listeners: mut peers, runtime: peer_runtime, wrap }: PeerSide,
         clients: Vec<Listener<A>>,
     ) -> Result<Self, StartError> {
         let admission = Admission::open(&config)?;
@@ -216,7 +224,7 @@ impl Server {
                 cluster: services.cluster.id,
                 member: services.cluster.member,
                 membership: &services.cluster.membership(),
-                applied: services.cluster.status.applied(),
+                applied: services.cluster.applied.index(),
                 store: services.cluster.store_size(),
             },
             initialized,
@@ -234,7 +242,7 @@ impl Server {
                     // Until raft has applied that this is the only voter, it would follow the leader
                     // of a cluster in which its id has run before (`StepError::UnknownLeader`).
                     let limit = 2 * services.cluster.config.election_timeout();
-                    services.cluster.leader_becomes(limit, |leader| leader.is_some()).await;
+                    services.cluster.raft.leader_becomes(limit, |leader| leader.is_some()).await;
                 }
                 drop(services);
                 transport.serve(listener).await;
@@ -248,7 +256,7 @@ impl Server {
                 return Err(differs.into());
             }
         };
-        let stop = services.cluster.closing.subscribe();
+        let stop = services.cluster.lifecycle.closing.subscribe();
         let serving = publish_and_serve(services.clone(), clients, admission, recheck, stop);
         server.client_task = Some(tokio::spawn(serving));
         server.start_background_tasks();
@@ -350,14 +358,14 @@ impl Server {
     /// that is never.
     pub async fn ready(&self) {
         // The sender lives in what this server holds.
-        let _ = self.services.cluster.ready.subscribe().wait_for(|ready| *ready).await;
+        let _ = self.services.cluster.lifecycle.ready.subscribe().wait_for(|ready| *ready).await;
     }
 
     /// Returns when this member has been removed from its cluster, after a pause in which it can
     /// still forward the removal and answer the request for it. Stop it then and remove its data.
     pub async fn removed(&self) {
         // The sender lives in what this server holds.
-        let _ = self.services.cluster.left.subscribe().wait_for(|left| *left).await;
+        let _ = self.services.cluster.lifecycle.left.subscribe().wait_for(|left| *left).await;
         tokio::time::sleep(REMOVED_PAUSE).await;
     }
 
@@ -368,13 +376,12 @@ impl Server {
     /// Whether this member leads.
     #[must_use]
     pub fn is_leader(&self) -> bool {
-        self.services.cluster.status.is_leader()
+        self.services.cluster.raft.is_leader()
     }
 
     /// Starts an election now if this member knows no leader, instead of after an election timeout.
     pub fn campaign(&self) {
-        self.services.cluster.status.should_campaign.store(true, Ordering::Release);
-        self.services.proposer.consensus.wake();
+        self.services.proposer.consensus.campaign();
     }
 
     /// Ends the member's threads without answering open calls or transferring leadership. Blocks. Shut
@@ -388,8 +395,8 @@ impl Server {
         milestones::shutdown(&self.services.cluster.config, "closing");
         // Clients first, while this member can still serve them: etcd's client does not repeat a
         // write that was refused.
-        self.services.cluster.closing.send_replace(true);
-        let removed = *self.services.cluster.left.borrow();
+        self.services.cluster.lifecycle.closing.send_replace(true);
+        let removed = *self.services.cluster.lifecycle.left.borrow();
         let limit =
             if removed { GRACE_MAX } else { self.services.cluster.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
@@ -398,7 +405,7 @@ impl Server {
         {
             backup.flush().await;
         }
-        self.services.cluster.stopping.store(true, Ordering::Release);
+        self.services.cluster.lifecycle.refuse_proposals();
         self.hand_over().await;
         let _ = self.stop.send(true);
         end(self.tasks.drain(..), GRACE_MAX).await;
@@ -419,9 +426,9 @@ impl Server {
     /// Transfers leadership, so that the other members need not wait for an election timeout.
     pub(crate) async fn hand_over(&self) {
         let alone = self.services.cluster.view().membership.members().count() < 2;
-        let status = &self.services.cluster.status;
-        if alone || !status.is_leader() {
-            milestones::keeps_leadership(self.services.cluster.member, status.leader(), alone);
+        let raft = &self.services.cluster.raft;
+        if alone || !raft.is_leader() {
+            milestones::keeps_leadership(self.services.cluster.member, raft.leader(), alone);
             return;
         }
         let (done, begun) = oneshot::channel();
@@ -430,7 +437,10 @@ impl Server {
             return;
         }
         let cluster = &self.services.cluster;
-        cluster.leader_becomes(HAND_OVER_MAX, |it| it.is_some_and(|it| it != cluster.member)).await;
+        cluster
+            .raft
+            .leader_becomes(HAND_OVER_MAX, |it| it.is_some_and(|it| it != cluster.member))
+            .await;
         // Other members send proposals here until they know the new leader. They are forwarded.
         tokio::time::sleep(cluster.config.heartbeat_interval).await;
     }

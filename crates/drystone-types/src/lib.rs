@@ -38,6 +38,8 @@ mod range;
 mod resolver;
 mod revision;
 mod selection;
+#[doc(hidden)]
+pub mod splitmix;
 pub mod text;
 pub mod url;
 pub mod varint;

@@ -17,7 +17,7 @@ pub fn without_passwords(text: &str) -> String {
 
 /// `user:...@host` for `user:password@host`.
 fn without_password(address: &str) -> String {
-    let parts = address.rsplit_once('@').filter(|_| !address.starts_with('/'));
+    let parts = if address.starts_with('/') { None } else { address.rsplit_once('@') };
     match parts.and_then(|(login, host)| Some((login.split_once(':')?.0, host))) {
         Some((user, host)) => format!("{user}:...@{host}"),
         None => address.to_owned(),

@@ -41,7 +41,8 @@ impl From<&Violation> for Finding {
         if violation.judge == PANIC {
             return Self::panic(violation.text.clone());
         }
-        let (judge, rule) = (violation.judge.to_owned(), violation.rule.to_owned());
+        let judge = violation.judge.to_owned();
+        let rule = violation.rule.to_owned();
         Self { judge, rule, text: violation.text.clone() }
     }
 }

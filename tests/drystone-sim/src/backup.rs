@@ -138,7 +138,8 @@ impl World {
         config.retention = Duration::from_secs(random.pick(&[0, 10, 40]));
         let bucket = Bucket::new(stream(seed, Purpose::Bucket));
         let checker = Checker::new(bucket.clone(), config);
-        let (key, running) = (random.pick(&[0, 1]), BTreeMap::new());
+        let key = random.pick(&[0, 1]);
+        let running = BTreeMap::new();
         Self { sim: Sim::new(), bucket, checker, config, random, key, running }
     }
 

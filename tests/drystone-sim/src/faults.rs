@@ -296,6 +296,12 @@ pub const MUTANTS: &[Mutant] = &[
         "witness: one request is in the log twice",
     ),
     mutant(
+        "member.outvoted_by_one",
+        None,
+        "A member of an open cluster quarantines itself if any voter differs from it.",
+        "quarantine: a sound member is taken out of service",
+    ),
+    mutant(
         "member.proposed_again_after_snapshot",
         None,
         "A proposal that may be inside a snapshot is made again.",

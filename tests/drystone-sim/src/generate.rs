@@ -375,7 +375,8 @@ impl<'a> Operators<'a> {
             }
             7 => {
                 // Taken, or that of a member that was removed.
-                let (address, learner) = (self.address(), self.rng.percent(30));
+                let address = self.address();
+                let learner = self.rng.percent(30);
                 vec![self.add(address, learner)]
             }
             8 => vec![ask(Op::MemberPromote { who: self.who() })],

@@ -71,7 +71,8 @@ pub(crate) fn shrink_and_keep(
     found: &Finding,
     keep: &Path,
 ) -> anyhow::Result<()> {
-    let (seed, steps) = (plan.seed, plan.steps.len());
+    let seed = plan.seed;
+    let steps = plan.steps.len();
     let small = shrink(plan, SHRINK_RUNS_MAX, |plan| {
         attempt(plan.clone(), mutant, false).finding.is_some_and(|other| other.is_like(found))
     });

@@ -3,6 +3,7 @@
 //! They are apart so that a change in one (a fault less, an operation more) leaves the draws of
 //! the others as they were.
 
+pub(crate) use drystone_types::splitmix::mix;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
@@ -33,14 +34,6 @@ pub(crate) fn stream(seed: u64, purpose: Purpose) -> StdRng {
     StdRng::seed_from_u64(mix(seed ^ mix(purpose as u64 + 1)))
 }
 
-/// The finalizer of splitmix64: neighbours become strangers.
-pub(crate) fn mix(x: u64) -> u64 {
-    let x = x.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    x ^ (x >> 31)
-}
-
 /// Ways to draw settings and steps.
 pub(crate) trait Draw: Rng {
     /// True so many times in a hundred.
@@ -55,7 +48,8 @@ pub(crate) trait Draw: Rng {
 
     /// A number of `low..=high`, small ones as likely as large ones (uniform in its logarithm).
     fn magnitude(&mut self, low: u64, high: u64) -> u64 {
-        let (low_bits, high_bits) = (low.max(1).ilog2(), high.max(1).ilog2());
+        let low_bits = low.max(1).ilog2();
+        let high_bits = high.max(1).ilog2();
         let bits = self.random_range(low_bits..=high_bits);
         let from = (1u64 << bits).clamp(low, high);
         let to = (1u64 << bits).saturating_mul(2).saturating_sub(1).clamp(from, high);

@@ -92,7 +92,8 @@ pub(crate) fn request(op: &AuthOp) -> Request {
                 Some(etcd::AuthUserChangePasswordRequest { name, ..Default::default() });
         }
         AuthOp::GrantRole { user, role } => {
-            let (user, role) = (name(*user), name(*role));
+            let user = name(*user);
+            let role = name(*role);
             command.auth_user_grant_role = Some(etcd::AuthUserGrantRoleRequest { user, role });
         }
         AuthOp::RevokeRole { user, role } => {
@@ -156,7 +157,8 @@ pub(crate) fn steps(seed: u64, knobs: &Knobs) -> Vec<Step> {
 }
 
 fn step(at_ms: u64, client: u8, rng: &mut StdRng, op: AuthOp) -> Step {
-    let (member, retries) = (rng.random(), rng.pick(&[1, 3, 6]));
+    let member = rng.random();
+    let retries = rng.pick(&[1, 3, 6]);
     Step { at_ms, what: What::Ask(Ask { client, member, retries, op: Op::Auth(op) }) }
 }
 
@@ -180,7 +182,8 @@ fn draw(rng: &mut StdRng, knobs: &Knobs) -> AuthOp {
 
 fn keys(rng: &mut StdRng, knobs: &Knobs) -> Keys {
     let mut key = || rng.random_range(0..knobs.keys);
-    let (one, other) = (key(), key());
+    let one = key();
+    let other = key();
     match rng.random_range(0..8) {
         0 => Keys::One(one),
         1..=3 => Keys::Span(one.min(other), one.max(other)),

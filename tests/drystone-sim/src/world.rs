@@ -183,7 +183,8 @@ pub(crate) struct World {
 
 impl World {
     pub(crate) fn new(plan: Plan, keep_trace: bool) -> Self {
-        let (seed, knobs) = (plan.seed, plan.knobs.clone());
+        let seed = plan.seed;
+        let knobs = plan.knobs.clone();
         let names: Vec<_> = (0..knobs.members)
             .map(|n| (format!("m{n}"), vec![format!("http://m{n}:2380")]))
             .collect();

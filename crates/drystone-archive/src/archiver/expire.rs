@@ -1,11 +1,20 @@
-//! Removes what the retention no longer needs.
+//! Deletes the objects of a backup that are older than `--backup-retention`. With a retention of 0, nothing is deleted.
 //!
-//! Why this is safe: clusters with equal names and token share a folder, as a drill does with the cluster
-//! that it was restored from. So the leader removes only from the timeline that it writes, and from
-//! earlier ones whose head has its history id. A timeline without an id may be anybody's, and stays.
-//! A copy of the data directories has the same id. So the leader first waits until a cluster that runs
-//! has rewritten its head, or has left a timeline that both wrote, and removes nothing if it sees one.
-//! `retention.rs` decides all this from the listings.
+//! The leader does this after each image, and at intervals. It keeps the newest image that is older than the
+//! retention, and all that follows it; at least two images always stay. It deletes the images and batches before that
+//! image, earlier timelines that ended before it, and old versions of the small objects beside them.
+//! `retention.rs` computes this from the listings. Apart from that, only unfinished uploads and the test object of
+//! `utl doctor` are ever deleted.
+//!
+//! A *timeline* is one unbroken run of log entries with its images. Its *head* is a small object that names the
+//! writer's history id, and that the writer rewrites at least once in each *period*.
+//!
+//! Why this is safe: clusters with equal names and token share a folder, as the test of a restore does with the
+//! cluster that it was restored from. So the leader deletes only from the timeline that it writes, and from earlier
+//! ones whose head has its history id. A timeline without an id may be anybody's, and stays. A cluster that runs from
+//! copies of the data directories has the same id. So the leader first sleeps for two periods, in which such a cluster
+//! would rewrite its head. It deletes nothing if another head has changed meanwhile, or if somebody else has written
+//! to its own timeline.
 
 use super::Source;
 use super::jobs::Job;

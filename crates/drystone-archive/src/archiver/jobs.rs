@@ -28,7 +28,8 @@ impl<S: Source> Job<S> {
     /// Writes an image, unless the sender of `cancelled` is dropped. Returns its size.
     pub(super) async fn image(
         &self,
-        (name, export): (BaseName, Export),
+        name: BaseName,
+        export: Export,
         link: Link,
         cancelled: oneshot::Receiver<()>,
     ) -> Result<u64, Error> {

@@ -41,7 +41,7 @@ impl<S: Source> Archiver<S> {
         }
         match view {
             Some(_) if position.is_broken => return self.begin_timeline(occasion).await,
-            Some(view) => self.start_image(view),
+            Some((name, export)) => self.start_image(name, export),
             None => {}
         }
         Ok(())
@@ -85,7 +85,8 @@ impl<S: Source> Archiver<S> {
         self.source.recent().archived(position.index);
         self.history = self.source.history();
         self.take_position(Some(position), began);
-        self.start_image(view);
+        let (name, export) = view;
+        self.start_image(name, export);
         Ok(())
     }
 
@@ -161,17 +162,21 @@ impl<S: Source> Archiver<S> {
     }
 
     /// Replaces the image that is being written, if any.
-    fn start_image(&mut self, view: (BaseName, Export)) {
+    fn start_image(&mut self, name: BaseName, export: Export) {
         let Some(Position { timeline, chain, .. }) = self.position else { return };
         let job = self.job(timeline);
         let link = Link { history: self.source.history(), chain };
-        let name = view.0;
         let taken = self.source.now().steady_ms;
         let (cancel, cancelled) = oneshot::channel();
         self.running.cancel_image = Some(cancel);
         self.running.images += 1;
         self.start(async move {
-            Done::Image { timeline, name, taken, written: job.image(view, link, cancelled).await }
+            Done::Image {
+                timeline,
+                name,
+                taken,
+                written: job.image(name, export, link, cancelled).await,
+            }
         });
     }
 }

@@ -67,7 +67,9 @@ fn matches(exception: &str, host: &str, port: u16) -> bool {
     if let Ok(network) = exception.parse::<IpNet>() {
         return address.is_some_and(|address| network.contains(&address));
     }
-    let name = match exception.rsplit_once(':').filter(|_| exception.parse::<IpAddr>().is_err()) {
+    let is_address = exception.parse::<IpAddr>().is_ok();
+    let with_port = if is_address { None } else { exception.rsplit_once(':') };
+    let name = match with_port {
         Some((name, only)) if only.parse() == Ok(port) => name.trim_matches(['[', ']']),
         Some(_) => return false,
         None => exception,

@@ -1,5 +1,8 @@
+#![expect(deprecated, reason = "released items stay tested")]
+
 use super::*;
-use crate::retention::{Expired, expired};
+use crate::deprecated::expired;
+use crate::retention::Expired;
 use proptest::prelude::*;
 
 /// Timelines with images and overlapping batches; each entry takes one revision and 10 ms.
@@ -110,7 +113,7 @@ proptest! {
         prop_assert_eq!(plan(&kept, target), plan(&timelines, target));
         prop_assert_eq!(plan(&kept, Target::Newest), plan(&timelines, Target::Newest));
         // Nothing else is left to remove, and at most one image is older than the window.
-        prop_assert_eq!(super::super::retention::expired(&kept, since), []);
+        prop_assert_eq!(crate::deprecated::expired(&kept, since), []);
         let old = kept.iter().flat_map(|line| &line.bases).filter(|base| base.name.time_ms < since);
         prop_assert!(old.count() <= 1);
     }

@@ -6,6 +6,7 @@
 //! revision of the difference or a later one.
 
 use super::{Agreement, Difference, HashVerdict};
+use drystone_probe::mutant;
 use drystone_types::MemberId;
 use std::time::Duration;
 
@@ -53,7 +54,8 @@ pub fn decide(own: MemberId, voters: &[MemberId], round: &[Compared]) -> Decisio
     let etcd_agrees = equal.iter().any(|it| it.is_etcd);
     let loses_tie = is_complete && etcd_differs && !etcd_agrees;
     if let Some(last) = differing.last()
-        && Agreement::is_outvoted(differing.len(), loses_tie, voters.len())
+        && (Agreement::is_outvoted(differing.len(), loses_tie, voters.len())
+            || mutant!("member.outvoted_by_one"))
     {
         return Decision::Quarantine { revision: last.revision };
     }

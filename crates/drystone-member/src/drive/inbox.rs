@@ -108,7 +108,10 @@ impl<C: Replies> Inbox<C> {
             }
             // Many writers would form two groups that take turns. If the leader waits as long again as the
             // batch took, they form one, with the same latency and half as many batches.
-            let left_at = self.large_batch.take().filter(|_| leads).unwrap_or(now);
+            let left_at = match self.large_batch.take() {
+                Some(left_at) if leads => left_at,
+                _ => now,
+            };
             self.next_batch = self.next_batch.min(now + now.saturating_sub(left_at));
         }
     }

@@ -7,12 +7,12 @@
 
 use crate::bootstrap::join::other_urls;
 use crate::bootstrap::lost::commands;
-use crate::member::histories::FORKED;
+use crate::member::cluster::FORKED;
 use anyhow::bail;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::HistoryId;
-use drystone_member::health::{CommittedTerms, Obstacle, check_same_history};
+use drystone_member::health::{Committed, CommittedTerms, Obstacle, check_same_history};
 use drystone_peer::{CommitProof, Fetch};
 use drystone_types::ClusterId;
 use drystone_wal::Identity;
@@ -48,9 +48,9 @@ pub(super) async fn compare(
     let mut leftovers = Leftovers::NotCompared;
     for proof in await_proofs(fetch, config, owner.cluster).await {
         let peer_terms = CommittedTerms::parse(&proof.terms);
-        let verdict =
-            check_same_history((history, &terms), (HistoryId(proof.history), &peer_terms));
-        match verdict {
+        let own = Committed { history, terms: &terms };
+        let peer = Committed { history: HistoryId(proof.history), terms: &peer_terms };
+        match check_same_history(own, peer) {
             Ok(()) => leftovers = Leftovers::OfSameHistory,
             Err(Obstacle::UnknownHistory) => {}
             Err(obstacle) => return refuse(obstacle, config, owner),

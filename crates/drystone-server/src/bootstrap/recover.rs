@@ -133,7 +133,8 @@ pub(crate) fn recover(
         }
         log = Some(read);
     }
-    // A log without an identity, or a store without a log, is not read: that it exists decides.
+    // A log without an identity, or a store without a log, is not read. The decision below only needs to
+    // know that such files exist.
     let unread = has_log.then(drystone_wal::Recovered::default);
     let has_unread_store = log.is_none() && layout.has_store(&current.dir);
     let on_disk = OnDisk {

@@ -315,7 +315,7 @@ pub(crate) async fn regain_vote(cluster: Arc<Cluster>, mut stop: watch::Receiver
         }
     };
     // Not before it is published: a voter that lost its data must not pass for one that never started.
-    let mut ready = cluster.ready.subscribe();
+    let mut ready = cluster.lifecycle.ready.subscribe();
     tokio::select! {
         _ = ready.wait_for(|ready| *ready) => {}
         _ = stop.changed() => return,

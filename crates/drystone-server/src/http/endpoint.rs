@@ -71,7 +71,7 @@ impl Endpoint {
         let browsers = Arc::new(Browsers::new(&services.cluster.config));
         let grpc = grpc(&services);
         let takes_json = matches!(traffic, Traffic::All | Traffic::Http);
-        let gateway = gateway(&services, &grpc).filter(|_| takes_json);
+        let gateway = if takes_json { gateway(&services, &grpc) } else { None };
         Self { grpc, gateway, services, browsers, traffic }
     }
 

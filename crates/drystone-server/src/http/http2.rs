@@ -73,7 +73,8 @@ pub(super) enum Error {
 pub(super) async fn serve(
     socket: impl AsyncRead + AsyncWrite + Unpin,
     router: Router,
-    (config, memory): (&Config, Uploads),
+    config: &Config,
+    memory: Uploads,
     stopped: impl Future<Output = ()>,
 ) -> Result<(), Error> {
     let mut driver = Driver::new(socket, router, config, memory);

@@ -1,10 +1,10 @@
 //! Health checks: `/health`, `/livez` and `/readyz`.
 
 use super::answers::{self, method_not_allowed, text};
-use crate::auth::access::Authority;
-use crate::member::histories::FORKED;
+use crate::member::cluster::FORKED;
 use crate::member::reader::Reader;
 use crate::range::read_error;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_machine::{Alarm, Member, convert};
@@ -13,7 +13,6 @@ use http::request::Parts;
 use http::{Method, Response, StatusCode};
 use std::borrow::Cow;
 use std::fmt::Write as _;
-use std::sync::atomic::Ordering;
 use tonic::body::Body;
 
 /// A single health check.
@@ -98,12 +97,12 @@ fn check_voter(own: Option<&Member>) -> Result<(), String> {
 /// is needed.
 async fn read(reader: &Reader, serializable: bool) -> Result<(), String> {
     let message = |error: EtcdError| error.message().to_owned();
-    if reader.cluster.stopping.load(Ordering::Acquire) {
+    if reader.cluster.lifecycle.is_stopping() {
         return Err(message(EtcdError::Stopped));
     }
     if !serializable {
         reader.confirm_read().await.map_err(message)?;
-        if !*reader.cluster.ready.borrow() {
+        if !reader.cluster.lifecycle.is_ready() {
             return Err("the member does not serve clients yet".to_owned());
         }
     }
@@ -223,7 +222,7 @@ async fn unhealthy_reason(
     if let Some(alarm) = raised {
         return Some(format!("ALARM {alarm}"));
     }
-    if !serializable && reader.cluster.status.leader().is_none() {
+    if !serializable && reader.cluster.raft.leader().is_none() {
         return Some("RAFT NO LEADER".to_owned());
     }
     let error = read(reader, serializable).await.err()?;

@@ -76,14 +76,12 @@ pub(crate) async fn serve_connection<C: Connection>(
     };
     let mut stopped = pin!(stopped);
     if first.is_http2() {
-        let limits = (
-            &endpoint.services.cluster.config,
-            endpoint.services.memory_limit.uploads(&service.info),
-        );
+        let config = &endpoint.services.cluster.config;
+        let uploads = endpoint.services.memory_limit.uploads(&service.info);
         let unary = UnaryService::new(endpoint.services.clone(), service.info.clone());
         let socket = Metered::new(guarded, first.count());
         let router = Router::new(service, unary);
-        return match http2::serve(socket, router, limits, stopped).await {
+        return match http2::serve(socket, router, config, uploads, stopped).await {
             Ok(()) => Ok(()),
             Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),
             Err(error) => failed(address, &error, None),

@@ -90,7 +90,8 @@ pub(super) fn open(
     let key = request.headers().get(SEC_WEBSOCKET_KEY).filter(|key| !key.is_empty());
     let accepted = key.map(|key| derive_accept_key(key.as_bytes()));
     let is_known = request.headers().get(SEC_WEBSOCKET_VERSION) == Some(&VERSION);
-    let accepted = accepted.filter(|_| is_known && request.version() == Version::HTTP_11);
+    let is_supported = is_known && request.version() == Version::HTTP_11;
+    let accepted = if is_supported { accepted } else { None };
     let accepted = accepted.and_then(|accepted| HeaderValue::from_str(&accepted).ok());
     let (Some(accepted), Some(upgraded)) = (accepted, upgraded) else {
         let mut refusal = answers::text(StatusCode::BAD_REQUEST, "Bad Request\n");

@@ -12,10 +12,9 @@ const JSON: HeaderValue = HeaderValue::from_static("application/json; charset=ut
 /// The process and its raft status. `memstats` uses Go's names: `Sys` is resident memory, `Alloc`
 /// is the part of it that is not backed by files.
 pub(crate) fn vars(cluster: &Cluster) -> Response<Body> {
-    let status = &cluster.status;
-    let is_leader = status.is_leader();
-    let is_learner = status.is_learner();
-    let state = match (is_leader, is_learner, status.leader()) {
+    let is_leader = cluster.raft.is_leader();
+    let is_learner = cluster.applied.is_learner();
+    let state = match (is_leader, is_learner, cluster.raft.leader()) {
         (true, _, _) => "StateLeader",
         (false, false, None) => "StateCandidate",
         (false, _, _) => "StateFollower",
@@ -29,11 +28,11 @@ pub(crate) fn vars(cluster: &Cluster) -> Response<Body> {
             "raft.status",
             json!({
                 "id": cluster.member.to_string(),
-                "term": status.term(),
-                "commit": status.committed(),
-                "lead": status.leader().map_or_else(|| "0".to_owned(), |id| id.to_string()),
+                "term": cluster.raft.term(),
+                "commit": cluster.raft.committed(),
+                "lead": cluster.raft.leader().map_or_else(|| "0".to_owned(), |id| id.to_string()),
                 "raftState": state,
-                "applied": status.applied(),
+                "applied": cluster.applied.index(),
             }),
         ),
     ];

@@ -1,13 +1,13 @@
 //! etcd's corruption checks: members compare hashes periodically, and after compactions
 //! (`server/etcdserver/corrupt.go`, with its messages).
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_machine::Alarm;
@@ -127,7 +127,7 @@ async fn hash_with(
 /// Whether this member compares hashes for the cluster. In one that is open to etcd it may be the one that
 /// differs, so `migration/agreement.rs` compares instead, and raises CORRUPT only with a majority.
 fn is_checking(cluster: &Cluster) -> bool {
-    cluster.status.is_leader() && !cluster.is_open_to_etcd()
+    cluster.raft.is_leader() && !cluster.is_open_to_etcd()
 }
 
 /// The hash of a snapshot at its newest revision.

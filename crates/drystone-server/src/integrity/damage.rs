@@ -3,10 +3,10 @@
 //! It still votes and keeps its log, so the quorum is not at risk. The only voter goes on serving reads, and
 //! raises the alarm CORRUPT instead.
 
-use crate::auth::access::Authority;
 use crate::integrity::corrupt::raise;
 use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
+use drystone_access::Authority;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;

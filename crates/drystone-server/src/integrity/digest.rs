@@ -5,10 +5,10 @@
 //! all members. Here the others continue. A comparison that shows nothing is not taken as agreement: the
 //! member asks again, and a metric shows for how long.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
+use drystone_access::Authority;
 use drystone_member::{Comparison, DigestStatus, Digests, Position, compare};
 use drystone_mvcc::DigestMark;
 use drystone_types::{LogIndex, MemberId};
@@ -35,14 +35,14 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
             continue;
         }
         let store = cluster.quarantine.store();
-        let state = Some((store, cluster.status.term(), cluster.revision()));
+        let state = Some((store, cluster.raft.term(), cluster.revision()));
         if state == agreed {
             continue;
         }
         let (status, is_complete) = compare_once(&cluster).await;
         let is_confirmed = matches!(status, Some(DigestStatus::Sound | DigestStatus::Majority(_)));
         // Learners that are down do not put the data of a single voter in doubt.
-        note_confirmation(&cluster, is_confirmed || cluster.is_only_voter());
+        cluster.integrity.set_confirmed(is_confirmed || cluster.is_only_voter(), cluster.now());
         let Some(status) = status else { continue };
         agreed = if is_complete && status == DigestStatus::Sound { state } else { None };
         match &status {
@@ -77,15 +77,10 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
     }
 }
 
-fn note_confirmation(cluster: &Cluster, is_confirmed: bool) {
-    let mut since = cluster.status.unconfirmed_since.lock();
-    *since = if is_confirmed { None } else { Some(since.unwrap_or(cluster.now())) };
-}
-
 /// Compares this member's digests with those of all others. The status is `None` if that shows nothing.
 /// True if each had the newest digest.
 async fn compare_once(cluster: &Cluster) -> (Option<DigestStatus>, bool) {
-    let own = Digests { marks: own_marks(cluster), position: Some(cluster.status.position()) };
+    let own = Digests { marks: own_marks(cluster), position: Some(cluster.applied.position()) };
     let membership = cluster.membership();
     let revisions: Vec<i64> = own.marks.iter().map(|mark| mark.revision).collect();
     let others = membership.members().filter(|member| member.member_id() != cluster.member);

@@ -2,12 +2,12 @@
 //! `server/etcdserver/corrupt.go`, with its messages).
 
 use super::corrupt::{NoHash, PeerHash, as_kv, ask_some, frozen, own_hash};
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
-use crate::membership::quorum::Contact;
 use crate::membership::reconfigure::contact;
 use anyhow::Context;
+use drystone_access::Authority;
+use drystone_member::reconfigure::Contact;
 use drystone_member::{PeriodicAnswer, StartVerdict};
 use drystone_mvcc::{HashKv, Snapshot};
 use drystone_types::{LogIndex, MemberId};

@@ -21,7 +21,7 @@ pub(crate) async fn save_periodically(cluster: Arc<Cluster>, mut stop: watch::Re
     while is_running {
         is_running = sleep_unless_stopped(INTERVAL, &mut stop).await;
         let history = cluster.membership().history();
-        let terms = cluster.terms.read().clone();
+        let terms = cluster.histories.terms.read().clone();
         let has_news = history != saved.0 || terms.has_news_since(&saved.1);
         let is_due = !is_running || saved_at.elapsed() >= GROWTH_INTERVAL;
         if history == HistoryId::NONE || !(has_news || is_due && terms != saved.1) {

@@ -1,8 +1,8 @@
 //! The authors of the entries that consensus encodes itself.
 
-use crate::auth::access::Authority;
 use crate::member::times::Times;
 use dashmap::DashMap;
+use drystone_access::Authority;
 use drystone_machine::{Author, AuthorKind};
 use drystone_member::Authors;
 

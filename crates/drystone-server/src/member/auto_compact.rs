@@ -1,9 +1,9 @@
 //! Automatic compaction (`--auto-compaction-mode`).
 
-use crate::auth::access::Authority;
 use crate::member::etcd_checks::check_compaction;
 use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
 use drystone_config::AutoCompaction;
@@ -27,7 +27,7 @@ pub(crate) async fn auto_compact(proposer: Arc<Proposer>, mut stop: watch::Recei
         if !sleep_unless_stopped(compactor.pause(), &mut stop).await {
             return;
         }
-        let leads = proposer.cluster.status.is_leader();
+        let leads = proposer.cluster.raft.is_leader();
         let revision = proposer.cluster.revision();
         let Some(target) = compactor.turn(proposer.cluster.now(), revision, leads) else {
             continue;

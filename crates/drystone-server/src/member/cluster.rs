@@ -1,94 +1,51 @@
-//! A member's state in its cluster.
+//! A member's state in its cluster, in parts by who writes them. All other code only reads.
+//!
+//! | part | written by |
+//! |---|---|
+//! | [`RaftStatus`] | the rounds of consensus |
+//! | [`AppliedStatus`], [`View`] | the apply thread |
+//! | [`DurableStatus`] | the threads of the log and of flushes; the apply thread when it installs a snapshot |
+//! | [`Integrity`] | the checks in `integrity/` and `repair/` |
+//! | [`QuarantineState`] | whoever finds damage or a difference; the apply thread ends it with a snapshot |
+//! | [`Histories`] | consensus for this member, `peers.rs` for the others |
+//! | [`Lifecycle`] | `serve.rs`; whoever learns that this member was removed |
 
-use crate::auth::access::Authority;
-use crate::member::histories::PeerHistories;
+mod applied;
+mod durable;
+mod histories;
+mod integrity;
+mod lifecycle;
+mod raft;
+
+pub(crate) use applied::AppliedStatus;
+pub(crate) use histories::{FORKED, explain};
+
 use crate::member::quarantine::QuarantineState;
 use crate::member::times::Times;
 use crate::member::view::View;
+use drystone_access::Authority;
 use drystone_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;
 use drystone_backend::Size;
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_machine::{FeatureLevel, Machine, Member, Membership, Migration};
-use drystone_member::Position;
-use drystone_member::health::{CommittedTerms, Findings, Health, History, Mismatch};
+use drystone_machine::{Machine, Member, Membership};
+use drystone_member::health::CommittedTerms;
 use drystone_observability::metrics::Metrics;
 use drystone_peer::{Fetch, PeerUrl, Transport};
 use drystone_types::{ClusterId, MemberId};
 use drystone_wal::Identity;
-use parking_lot::{Mutex, RwLock, RwLockReadGuard};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use durable::DurableStatus;
+use histories::Histories;
+use integrity::Integrity;
+use lifecycle::Lifecycle;
+use parking_lot::{RwLock, RwLockReadGuard};
+use raft::RaftStatus;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tokio::time::Instant;
-
-/// Raft's progress and leadership. Only the member's threads write, each its own numbers.
-#[derive(Debug, Default)]
-pub(crate) struct Status {
-    pub(super) leader: AtomicU64,
-    /// When the current leader was first seen, in [`Cluster::now`]'s time.
-    pub(super) elected_millis: AtomicU64,
-    pub(super) term: AtomicU64,
-    pub(super) is_leader: AtomicBool,
-    pub(super) leader_changed: Notify,
-    /// Asks the member's thread to start an election.
-    pub(crate) should_campaign: AtomicBool,
-    /// This member has no vote (yet).
-    pub(super) is_learner: AtomicBool,
-    /// The cluster is or was open to etcd.
-    pub(super) has_migrated: AtomicBool,
-    /// The cluster has that feature level.
-    pub(super) has_fast_failover: AtomicBool,
-    /// This member withholds its vote.
-    pub(super) has_lost_entries: AtomicBool,
-    /// Clients are accepted before this member is ready, only to learn of a fork from its status.
-    pub(crate) serves_only_status: AtomicBool,
-    /// A scan has found that this member could not start from its log.
-    pub(crate) is_log_damaged: AtomicBool,
-    /// The term of the last entry whose caller was answered.
-    pub(super) answered_term: AtomicU64,
-    /// Rounds of consensus in which a proposal could leave this member.
-    pub(super) rounds_with_leader: AtomicU64,
-    pub(super) committed: AtomicU64,
-    pub(super) applied: AtomicU64,
-    pub(super) applied_term: AtomicU64,
-    pub(super) flushed: AtomicU64,
-    pub(super) persisted: AtomicU64,
-    /// The bytes that count against the quota, as of the newest applied entry.
-    pub(super) live_bytes: AtomicU64,
-    /// The newest applied entry with its revision.
-    pub(super) position: Mutex<Position>,
-    /// Since when no majority is known to have this member's data, in [`Cluster::now`]'s time.
-    pub(crate) unconfirmed_since: Mutex<Option<Duration>>,
-}
-
-macro_rules! getters {
-    ($type:ty: $($name:ident),+) => {
-        $(pub(crate) fn $name(&self) -> $type {
-            self.$name.load(Ordering::Acquire)
-        })+
-    };
-}
-
-impl Status {
-    getters!(u64: term, committed, applied, applied_term, flushed, live_bytes);
-    getters!(bool: is_leader, is_learner, has_migrated, has_fast_failover);
-    getters!(bool: has_lost_entries, is_log_damaged, serves_only_status);
-
-    pub(crate) fn position(&self) -> Position {
-        *self.position.lock()
-    }
-
-    pub(crate) fn leader(&self) -> Option<MemberId> {
-        match self.leader.load(Ordering::Acquire) {
-            0 => None,
-            id => Some(MemberId(id)),
-        }
-    }
-}
 
 /// What a member has found at its start.
 pub(crate) struct Resumed<'a> {
@@ -106,7 +63,9 @@ pub(crate) struct Cluster {
     pub(crate) config: Config,
     pub(crate) layout: Layout,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) status: Status,
+    pub(crate) raft: RaftStatus,
+    pub(crate) applied: AppliedStatus,
+    pub(crate) durable: DurableStatus,
     pub(crate) times: Arc<Times>,
     pub(super) view: Arc<RwLock<View>>,
     /// Notified each time `view` was replaced.
@@ -119,21 +78,9 @@ pub(crate) struct Cluster {
     pub(crate) origin: Instant,
     /// Whether this member must not serve clients, because its data differs from the majority's.
     pub(crate) quarantine: QuarantineState,
-    pub(crate) peer_histories: PeerHistories,
-    /// What this member has committed. The rounds of consensus write it.
-    pub(crate) terms: RwLock<CommittedTerms>,
-    /// The voters after the log of its start; none if it had no entries.
-    first_voters: Vec<MemberId>,
-    /// Whether it had not caught up after a repair when it started.
-    was_incomplete: bool,
-    /// True once this member is published to the cluster and serves clients.
-    pub(crate) ready: watch::Sender<bool>,
-    /// True once shutdown began: no new connections or long calls, open calls are still answered.
-    pub(crate) closing: Arc<watch::Sender<bool>>,
-    /// True once this member accepts no proposals any more.
-    pub(crate) stopping: AtomicBool,
-    /// True once this member is known to have been removed from the cluster.
-    pub(crate) left: watch::Sender<bool>,
+    pub(crate) integrity: Integrity,
+    pub(crate) histories: Histories,
+    pub(crate) lifecycle: Lifecycle,
 }
 
 impl Cluster {
@@ -146,42 +93,25 @@ impl Cluster {
         Resumed { machine, expected, terms }: Resumed<'_>,
         fetch: Fetch,
     ) -> anyhow::Result<Self> {
-        let applied = machine.applied();
-        let members = machine.membership();
-        let position = Position { index: applied.index, revision: machine.reader().revision() };
-        let status = Status {
-            is_learner: members.member(member).is_some_and(|own| own.is_learner).into(),
-            has_migrated: (members.migration() != Migration::Never).into(),
-            has_fast_failover: (members.feature_level() >= FeatureLevel::FAST_FAILOVER).into(),
-            applied: applied.index.0.into(),
-            applied_term: applied.term.0.into(),
-            flushed: applied.index.0.into(),
-            live_bytes: machine.live_bytes().into(),
-            position: Mutex::new(position),
-            ..Status::default()
-        };
         Ok(Self {
             quarantine: QuarantineState::open(&layout)?,
             times: Arc::new(Times::open(&layout)),
-            peer_histories: PeerHistories::default(),
-            terms: RwLock::new(terms),
-            first_voters: expected.conf_state().voters,
-            was_incomplete: layout.is_incomplete(),
+            integrity: Integrity::new(layout.is_incomplete()),
+            histories: Histories::new(terms, expected.conf_state().voters),
             id,
             member,
             config,
             layout,
             metrics,
-            status,
+            raft: RaftStatus::default(),
+            applied: AppliedStatus::of(machine, member),
+            durable: DurableStatus::new(machine.applied().index),
+            lifecycle: Lifecycle::default(),
             view: Arc::new(RwLock::new(View::of(machine))),
             view_changed: Notify::new(),
             transport: OnceLock::new(),
             fetch,
             origin: Instant::now(),
-            ready: watch::Sender::new(false),
-            closing: Arc::new(watch::Sender::new(false)),
-            stopping: AtomicBool::new(false),
-            left: watch::Sender::new(false),
         })
     }
 
@@ -191,7 +121,7 @@ impl Cluster {
     }
 
     pub(crate) fn has_leader(&self) -> bool {
-        self.status.leader().is_some()
+        self.raft.leader().is_some()
     }
 
     pub(crate) fn identity(&self) -> Identity {
@@ -200,85 +130,6 @@ impl Cluster {
 
     pub(crate) fn is_only_voter(&self) -> bool {
         self.membership().conf_state().voters == [self.member]
-    }
-
-    /// The state of this member's data.
-    pub(crate) fn health(&self) -> Health {
-        let may_rejoin = self.config.auto_join && self.status.is_learner();
-        Health::of(Findings {
-            is_quarantined: self.quarantine.get().is_some(),
-            is_log_damaged: self.status.is_log_damaged(),
-            lacks_entries: self.status.has_lost_entries() || self.is_replaying(),
-            is_rejoining: may_rejoin && matches!(self.layout.rejoining(), Ok(Some(_))),
-            ..Findings::default()
-        })
-    }
-
-    /// For how long no majority is known to have this member's data.
-    pub(crate) fn unconfirmed_for(&self) -> Duration {
-        let since = *self.status.unconfirmed_since.lock();
-        since.map(|since| self.now().saturating_sub(since)).unwrap_or_default()
-    }
-
-    /// Whether this member was repaired, and has not served since.
-    pub(crate) fn is_replaying(&self) -> bool {
-        self.was_incomplete && !*self.ready.borrow()
-    }
-
-    /// Whether a damaged member may ask this one for the proofs that its repair needs.
-    pub(crate) fn can_be_counted_on(&self) -> bool {
-        let serves = *self.ready.borrow() && !*self.closing.borrow();
-        serves && self.status.has_fast_failover() && self.health() == Health::Sound
-    }
-
-    /// Where this member's data comes from.
-    pub(crate) fn history(&self) -> History {
-        let has_log = !self.first_voters.is_empty();
-        History::of(self.member, &self.membership(), has_log, self.is_replaying())
-    }
-
-    /// Its history and its committed terms, as it names them to peers.
-    pub(crate) fn history_text(&self) -> String {
-        let history = self.history();
-        format!("{history} {}", self.terms.read())
-    }
-
-    /// Why this member drops the messages of `peer`.
-    pub(crate) fn refuses(&self, peer: MemberId) -> Option<Mismatch> {
-        let mismatch = self.history().refuses(self.peer_histories.get(peer).as_ref());
-        let is_forked = || self.peer_histories.contradicts(peer, &self.terms.read());
-        let mismatch = mismatch.or_else(|| is_forked().then_some(Mismatch::Forked))?;
-        // A removed member must learn that it was removed. A member that began alone must get the
-        // message of the real leader, at which it exits: else it would go on serving beside them.
-        let is_alone = self.first_voters == [self.member] && self.is_only_voter();
-        (!is_alone && !self.membership().is_removed(peer)).then_some(mismatch)
-    }
-
-    /// How the members differ that have named another history.
-    pub(crate) fn mismatches(&self) -> Vec<Mismatch> {
-        let membership = self.membership();
-        let members = membership.members().map(Member::member_id);
-        let named = members.filter(|id| self.peer_histories.get(*id).is_some());
-        named.filter_map(|id| self.refuses(id)).collect()
-    }
-
-    /// The members that have committed other entries than this one.
-    pub(crate) fn forked_members(&self) -> Vec<MemberId> {
-        let membership = self.membership();
-        let members = membership.members().map(Member::member_id);
-        members.filter(|id| self.refuses(*id) == Some(Mismatch::Forked)).collect()
-    }
-
-    /// Whether a fork leaves no quorum on this member's side.
-    pub(crate) fn is_in_minority_of_fork(&self) -> bool {
-        let voters = self.membership().conf_state().voters;
-        let forked = self.forked_members().into_iter().filter(|id| voters.contains(id)).count();
-        forked > 0 && 2 * forked >= voters.len()
-    }
-
-    /// For comparisons of data, which members with another history refuse.
-    pub(crate) fn fetch_in_history(&self) -> Fetch {
-        self.fetch.sent_by(self.member, &self.history_text())
     }
 
     /// Time since the server's own origin.
@@ -299,7 +150,7 @@ impl Cluster {
     /// Bytes that the store takes, and how many of them are live, as reported to clients.
     pub(crate) fn db_bytes(&self) -> (u64, u64) {
         let size = self.store_size();
-        let in_use_bytes = match self.status.live_bytes() {
+        let in_use_bytes = match self.applied.live_bytes() {
             // Without keys the store still holds the cluster's own records.
             0 => size.in_use_bytes,
             live_bytes => live_bytes,
@@ -320,7 +171,7 @@ impl Cluster {
             cluster_id: self.id.0,
             member_id: self.member.0,
             revision,
-            raft_term: self.status.applied_term(),
+            raft_term: self.applied.term(),
         })
     }
 
@@ -329,24 +180,8 @@ impl Cluster {
         if let Some(header) = header {
             header.cluster_id = self.id.0;
             header.member_id = self.member.0;
-            header.raft_term = self.status.applied_term();
+            header.raft_term = self.applied.term();
         }
-    }
-
-    /// Waits until the leader is one that is `wanted`; false after `limit`.
-    pub(crate) async fn leader_becomes(
-        &self,
-        limit: Duration,
-        wanted: impl Fn(Option<MemberId>) -> bool,
-    ) -> bool {
-        let seen = async {
-            let mut changed = self.status.leader_changed.notified();
-            while !wanted(self.status.leader()) {
-                changed.await;
-                changed = self.status.leader_changed.notified();
-            }
-        };
-        tokio::time::timeout(limit, seen).await.is_ok()
     }
 
     /// The command that publishes this member's name and client URLs.
@@ -373,12 +208,12 @@ impl Cluster {
     }
 
     pub(crate) fn is_open_to_etcd(&self) -> bool {
-        self.status.has_migrated() && self.view.read().membership.is_open_to_etcd()
+        self.applied.has_migrated() && self.view.read().membership.is_open_to_etcd()
     }
 
     pub(crate) fn leader_urls(&self) -> Vec<PeerUrl> {
         let membership = self.membership();
-        let leader = self.status.leader().and_then(|leader| membership.member(leader));
+        let leader = self.raft.leader().and_then(|leader| membership.member(leader));
         let urls = leader.filter(|leader| leader.id != self.member.0).map(|l| &l.peer_urls);
         urls.into_iter().flatten().filter_map(|url| url.parse().ok()).collect()
     }
@@ -386,16 +221,5 @@ impl Cluster {
     /// Since when this member has been connected to another one.
     pub(crate) fn connected_since(&self, id: MemberId) -> Option<std::time::Instant> {
         self.transport.get()?.peer(id)?.active_since
-    }
-
-    /// Begins to shut down because this member was removed from the cluster.
-    pub(crate) fn leave(&self) {
-        if !self.left.send_replace(true) {
-            // Proposals of a removed member are never committed: clients must use another member.
-            self.stopping.store(true, Ordering::Release);
-            self.closing.send_replace(true);
-            tracing::error!("the member has been permanently removed from the cluster");
-            tracing::error!("data-dir used by this member must be removed");
-        }
     }
 }

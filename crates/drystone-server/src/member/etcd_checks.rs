@@ -1,8 +1,8 @@
 //! Requests that are not proposed in an open cluster, because etcd would panic or differ from itself.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, AlarmType, alarm_request::AlarmAction};
 use drystone_backend::Table;

@@ -2,11 +2,11 @@
 //!
 //! The apply thread puts events into a [`Feed`], which never blocks: it does not wait for watchers.
 
-use crate::auth::access::{Authority, Authorized, cancel_reason};
 use crate::member::cluster::Cluster;
 use crate::member::view::View;
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, Sender, TrySendError};
+use drystone_access::{Authority, Authorized, cancel_reason};
 use drystone_api::drystonepb::WatchStream;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;

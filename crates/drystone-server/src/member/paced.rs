@@ -1,14 +1,13 @@
 //! Reads the whole store for a backup without slowing writers down.
 
-use crate::member::cluster::Cluster;
+use crate::member::cluster::{AppliedStatus, Cluster};
 use bytes::Bytes;
 use drystone_backend::{BackendError, KeyBounds, Read, Table, Visit};
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// Work between two pauses. A put that needs the same processor waits about so long.
 const SLICE: Duration = Duration::from_micros(100);
-/// A pause over the work before it.
+/// A pause is this many times as long as the work before it.
 const PAUSE_TIMES: u32 = 4;
 /// A slice that took long has waited for the disk or the client, and has used no processor meanwhile.
 const PAUSE_MAX: Duration = Duration::from_millis(2);
@@ -22,12 +21,12 @@ const IDLE_AFTER: Duration = Duration::from_millis(50);
 #[derive(Debug)]
 pub(crate) struct PacedView<'a> {
     view: &'a dyn Read,
-    applied: &'a AtomicU64,
+    applied: &'a AppliedStatus,
 }
 
 impl<'a> PacedView<'a> {
     pub(crate) fn new(view: &'a dyn Read, cluster: &'a Cluster) -> Self {
-        Self { view, applied: &cluster.status.applied }
+        Self { view, applied: &cluster.applied }
     }
 }
 
@@ -42,7 +41,7 @@ impl Read for PacedView<'_> {
         bounds: KeyBounds<'_>,
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
-        let applied = || self.applied.load(Ordering::Relaxed);
+        let applied = || self.applied.index();
         let mut pace = ScanThrottle::new(Instant::now(), applied());
         self.view.scan(table, bounds, &mut |key, value| {
             if let Some(pause) = pace.pause(Instant::now(), applied()) {

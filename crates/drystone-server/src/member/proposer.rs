@@ -1,6 +1,5 @@
 //! Proposals, and other requests to the member's threads.
 
-use crate::auth::access::Authority;
 use crate::member::alarm::AlarmGuard;
 use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
@@ -16,6 +15,7 @@ use crate::member::writes::WriteQueues;
 use bytes::Bytes;
 use crossbeam_channel::Sender;
 use dashmap::DashMap;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_limits::fair::{ClientId, Permit};
@@ -25,7 +25,6 @@ use drystone_observability::metrics::{Kind, kind_of};
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -185,7 +184,7 @@ impl Proposer {
         let data = Bytes::from(data);
         let began = Instant::now();
         let deadline = began + timeout;
-        let rounds = self.cluster.status.rounds_with_leader.load(Ordering::SeqCst);
+        let rounds = self.cluster.raft.rounds_with_leader();
         loop {
             match self.propose_once(id, class, data.clone(), &mut permit, deadline).await {
                 Err(EtcdError::Timeout) => return Err(timeout_error(&self.cluster, began, rounds)),
@@ -206,8 +205,8 @@ impl Proposer {
         permit: &mut Option<Permit>,
         deadline: Instant,
     ) -> Result<Answer, EtcdError> {
-        let committed = self.cluster.status.committed();
-        let applied = self.cluster.status.applied();
+        let committed = self.cluster.raft.committed();
+        let applied = self.cluster.applied.index();
         if committed.saturating_sub(applied) > class.lag_max() {
             return Err(EtcdError::RequestTooManyRequests);
         }
@@ -234,7 +233,7 @@ impl Proposer {
         authority: &Authority,
         change: Change,
     ) -> Result<(), EtcdError> {
-        if self.cluster.stopping.load(Ordering::Acquire) {
+        if self.cluster.lifecycle.is_stopping() {
             return Err(EtcdError::Stopped);
         }
         let id = self.ids.next();
@@ -280,7 +279,7 @@ impl Proposer {
 
     /// Refuses a command before it is proposed, if the member stops or the store is full.
     fn admit(&self, request: &InternalRaftRequest) -> Result<(), EtcdError> {
-        if self.cluster.stopping.load(Ordering::Acquire) {
+        if self.cluster.lifecycle.is_stopping() {
             return Err(EtcdError::Stopped);
         }
         if self.has_room(request) {
@@ -292,7 +291,7 @@ impl Proposer {
 
     /// Whether the quota allows what a command adds.
     pub(crate) fn has_room(&self, request: &InternalRaftRequest) -> bool {
-        let live = self.cluster.status.live_bytes();
+        let live = self.cluster.applied.live_bytes();
         self.cluster.config.quota().admits(live, quota::cost(request))
     }
 
@@ -301,7 +300,7 @@ impl Proposer {
     async fn raise_no_space(&self) {
         let propose = || {
             tracing::warn!(
-                live_bytes = self.cluster.status.live_bytes(),
+                live_bytes = self.cluster.applied.live_bytes(),
                 quota_bytes = self.cluster.config.quota_backend_bytes,
                 "the store is at its quota: raising the NOSPACE alarm"
             );

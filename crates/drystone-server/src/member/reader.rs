@@ -1,10 +1,10 @@
 //! Reads: their confirmation by the leader, and snapshots of the keys.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::Input;
 use crate::member::threads::Consensus;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_limits::pool::Pool;
 use drystone_limits::read_batch::ReadBatch;

@@ -1,9 +1,9 @@
 //! Ends the intervals of the last hour's figures.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::times::Times;
 use crate::periodic::sleep_unless_stopped;
+use drystone_access::Authority;
 use drystone_api::activitypb::{Interval, RecentResponse};
 use drystone_observability::metrics::INTERVAL_MS;
 use std::sync::Arc;
@@ -30,7 +30,7 @@ fn state(cluster: &Cluster) -> Interval {
         cluster.view().reader(&Authority::of_this_member()).snapshot().compacted();
     Interval {
         end_ms: Times::now_ms(),
-        term: cluster.status.term(),
+        term: cluster.raft.term(),
         compact_revision,
         ..Interval::default()
     }

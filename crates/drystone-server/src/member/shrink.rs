@@ -1,9 +1,9 @@
 //! Gives back memory that is not in use.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::threads::flush;
 use crate::periodic::sleep_unless_stopped;
+use drystone_access::Authority;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,7 +23,7 @@ pub fn set_allocator_release(release: fn()) {
 pub(crate) async fn periodically(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
     let mut applied = 0;
     while sleep_unless_stopped(INTERVAL, &mut stop).await {
-        let is_idle = std::mem::replace(&mut applied, cluster.status.applied()) == applied;
+        let is_idle = std::mem::replace(&mut applied, cluster.applied.index()) == applied;
         let cluster = cluster.clone();
         let _ = tokio::task::spawn_blocking(move || shrink(&cluster, is_idle)).await;
     }
@@ -33,8 +33,8 @@ fn shrink(cluster: &Cluster, is_idle: bool) {
     let reader = cluster.view().reader(&Authority::of_this_member()).clone();
     reader.shrink_cache();
     // This empties the write buffers, and lets the log drop its entries.
-    if cluster.status.applied()
-        >= cluster.status.flushed() + if is_idle { 1 } else { UNFLUSHED_ENTRIES_MIN }
+    if cluster.applied.index()
+        >= cluster.durable.flushed() + if is_idle { 1 } else { UNFLUSHED_ENTRIES_MIN }
     {
         flush(cluster);
     }

@@ -14,18 +14,17 @@ pub(crate) use apply::{ApplyLinks, ApplyThread, OnApplied};
 pub(crate) use handover::run_member;
 pub(crate) use rounds::{Consensus, OnAppend, Rounds};
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::inputs::{Inbox, Input, ReadToken};
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use drystone_access::Authority;
 use drystone_machine::MachineError;
 use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
 use drystone_member::{LogReader, LogWriter, Persisted};
 use drystone_types::Applied;
 use handover_state::Handover;
 use std::error::Error;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -86,7 +85,7 @@ pub(crate) fn run_log(
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
         drystone_peer::write_directly(|| {
             if let Some(number) = number {
-                consensus.cluster.status.persisted.store(number, Ordering::Release);
+                consensus.cluster.durable.set_persisted(number);
                 let _ = synced.try_send(());
                 // First, so that a follower's next proposals reach the leader before its next batch begins.
                 let _ = consensus.submit(Input::Wake, usize::MAX);
@@ -137,7 +136,7 @@ pub(crate) fn flush(cluster: &Cluster) {
     let durable = backend
         .flush()
         .unwrap_or_else(|error| store_failed(cluster, "failed to flush the store", &error.into()));
-    cluster.status.flushed.fetch_max(durable.index.0, Ordering::AcqRel);
+    cluster.durable.raise_flushed(durable.index);
     // A flush has the role of etcd's snapshot, and scripts wait for this line of etcd.
     tracing::info!("snapshot-index" = durable.index.0, "saved snapshot to disk");
 }

@@ -4,7 +4,6 @@
 use crate::member::cluster::Cluster;
 use drystone_api::errors::EtcdError;
 use drystone_types::MemberId;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -41,11 +40,9 @@ fn reason(
 /// The error for a proposal that began at `began` and was not applied in time. `rounds_before` was
 /// `rounds_with_leader` then.
 pub(crate) fn timeout_error(cluster: &Cluster, began: Instant, rounds_before: u64) -> EtcdError {
-    let elected = Duration::from_millis(cluster.status.elected_millis.load(Ordering::Acquire));
-    let leader = match cluster.status.leader() {
-        None if cluster.status.rounds_with_leader.load(Ordering::SeqCst) == rounds_before => {
-            LeaderContact::Never
-        }
+    let elected = cluster.raft.elected_at();
+    let leader = match cluster.raft.leader() {
+        None if cluster.raft.rounds_with_leader() == rounds_before => LeaderContact::Never,
         None => LeaderContact::Lost,
         Some(leader) if reached_since(cluster, leader, began) => LeaderContact::Reached,
         Some(_) => LeaderContact::Cut,

@@ -1,6 +1,6 @@
 //! The applied state, as readers see it.
 
-use crate::auth::access::Authority;
+use drystone_access::Authority;
 use drystone_auth::Auth;
 use drystone_backend::Backend;
 use drystone_machine::{Alarms, AuthReader, Machine, Membership};

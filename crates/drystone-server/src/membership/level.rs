@@ -1,10 +1,10 @@
 //! Raises the cluster's feature level once all members support a higher one, and gives the cluster
 //! its history id.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::transport::parse_urls;
+use drystone_access::Authority;
 use drystone_machine::{FeatureLevel, HistoryId, Member};
 use drystone_peer::Fetch;
 use futures::future::join_all;
@@ -19,10 +19,10 @@ const INTERVAL: Duration = Duration::from_secs(4);
 pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     let raised = async {
         // The sender lives in the `Cluster`.
-        let _ = proposer.cluster.ready.subscribe().wait_for(|ready| *ready).await;
+        let _ = proposer.cluster.lifecycle.ready.subscribe().wait_for(|ready| *ready).await;
         // A follower tries too, later: it has skipped the leader's entry if it ran an earlier
         // release then.
-        if !proposer.cluster.status.is_leader() {
+        if !proposer.cluster.raft.is_leader() {
             tokio::time::sleep(INTERVAL).await;
         }
         loop {

@@ -1,14 +1,14 @@
 //! Changes of membership. A change is complete when raft has adopted it.
 
-use crate::auth::access::{Authority, Caller};
 use crate::member::cluster::Cluster;
 use crate::member::inputs::Input;
 use crate::member::proposer::Proposer;
 use crate::membership::convert::member_of;
-use crate::membership::quorum::{Contact, QuorumCheck};
+use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Change, Member, Membership, member_id};
 use drystone_member::NotReady;
+use drystone_member::reconfigure::{Contact, QuorumCheck};
 use drystone_peer::{FetchError, PromoteRefused};
 use drystone_types::MemberId;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl Reconfigurer {
             return Err(EtcdError::MemberNotEnoughStarted);
         }
         let is_member = self.cluster.membership().member(id).is_some();
-        if is_member && self.cluster.status.leader() == Some(id) {
+        if is_member && self.cluster.raft.leader() == Some(id) {
             self.relieve(id).await;
         }
         let removed = self.proposer.change_membership(authority, Change::Remove(id));
@@ -90,7 +90,7 @@ impl Reconfigurer {
         }
         // A removed member may not receive the commit of its own removal. Then other members report
         // it when it contacts them.
-        let mut left = self.cluster.left.subscribe();
+        let mut left = self.cluster.lifecycle.left.subscribe();
         tokio::select! {
             removed = removed => removed,
             _ = left.wait_for(|left| *left) => Ok(()),
@@ -159,13 +159,7 @@ impl Reconfigurer {
     ) -> Result<(), EtcdError> {
         let (reply, answer) = oneshot::channel();
         self.proposer.send(Input::CheckLearner(id, reply))?;
-        match answer.await.map_err(|_| EtcdError::Stopped)? {
-            Ok(()) => {}
-            Err(NotReady::NotLeader) => return Err(EtcdError::NotLeader),
-            Err(NotReady::NotLearner(_)) => return Err(EtcdError::MemberNotLearner),
-            Err(NotReady::Behind(_)) => return Err(EtcdError::LearnerNotReady),
-            Err(_) => return Err(EtcdError::MemberNotFound),
-        }
+        answer.await.map_err(|_| EtcdError::Stopped)?.map_err(NotReady::refusal)?;
         if self.cluster.config.strict_reconfig_check {
             self.quorum_check(&self.cluster.membership()).may_promote()?;
         }
@@ -200,7 +194,7 @@ impl Reconfigurer {
                     }
                 }
             }
-            if self.cluster.status.is_leader() {
+            if self.cluster.raft.is_leader() {
                 return self.promote_here(authority, id).await.map(|()| self.cluster.members());
             }
             tokio::time::sleep(FORWARD_PAUSE).await;
@@ -212,7 +206,7 @@ impl Reconfigurer {
     /// # Errors
     /// [`EtcdError::NotLeader`], [`EtcdError::BadLeaderTransferee`], or a timeout.
     pub(crate) async fn move_leader(&self, _: &Authority, to: MemberId) -> Result<(), EtcdError> {
-        if !self.cluster.status.is_leader() {
+        if !self.cluster.raft.is_leader() {
             return Err(EtcdError::NotLeader);
         }
         if self.cluster.membership().member(to).is_none_or(|member| member.is_learner) {
@@ -225,7 +219,7 @@ impl Reconfigurer {
         self.proposer.send(Input::Transfer(to, reply))?;
         begun.await.map_err(|_| EtcdError::Stopped)??;
         let limit = self.cluster.config.request_timeout();
-        if self.cluster.leader_becomes(limit, |leader| leader == Some(to)).await {
+        if self.cluster.raft.leader_becomes(limit, |leader| leader == Some(to)).await {
             return Ok(());
         }
         Err(EtcdError::TimeoutLeaderTransfer)
@@ -244,7 +238,7 @@ impl Reconfigurer {
             return;
         }
         let moved = |now: Option<MemberId>| now.is_some() && now != Some(leader);
-        if !self.cluster.leader_becomes(HAND_OVER_MAX, moved).await {
+        if !self.cluster.raft.leader_becomes(HAND_OVER_MAX, moved).await {
             tracing::warn!(%leader, "removing the leader although it did not transfer its leadership");
         }
     }

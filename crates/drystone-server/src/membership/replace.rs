@@ -4,13 +4,13 @@
 //! the old entry is removed, and a learner with a new id and the same peer URLs is added, which
 //! starts with an empty log. It is promoted like any learner once it has caught up.
 
-use crate::auth::access::Authority;
-use crate::membership::quorum::Contact;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::membership::reconfigure::contact;
+use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_discovery::same_text;
 use drystone_machine::{Change, Member, Membership};
+use drystone_member::reconfigure::Contact;
 use drystone_peer::{ReplaceRefused, Replacement};
 
 /// The steps that remain.
@@ -34,7 +34,7 @@ impl Reconfigurer {
         &self,
         replacement: Replacement,
     ) -> Result<Vec<Member>, ReplaceRefused> {
-        if !self.cluster.status.is_leader() {
+        if !self.cluster.raft.is_leader() {
             return Err(ReplaceRefused::NotLeader);
         }
         let _alone =

@@ -3,10 +3,10 @@
 //! It is replicated. The leader raises it when every member runs a newer release, and lowers it
 //! when an operator began a downgrade (etcd's `server/etcdserver/version`).
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
+use drystone_access::Authority;
 use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use drystone_datadir::version::{OWN, cluster, downgrade, for_peers, may_lower, release};
@@ -95,7 +95,7 @@ pub(crate) async fn decided(proposer: &Proposer) {
         {
             return;
         }
-        if proposer.cluster.status.is_leader() {
+        if proposer.cluster.raft.is_leader() {
             let fetch = proposer.cluster.fetch.with_timeout(FIRST_ASK_TIMEOUT);
             // First, so that the first client of a new cluster gets today's rules.
             super::level::try_to_raise(proposer, &fetch).await;
@@ -110,7 +110,7 @@ pub(crate) async fn decided(proposer: &Proposer) {
 pub(crate) async fn keep(proposer: Arc<Proposer>, mut stop: watch::Receiver<bool>) {
     loop {
         let now = cluster(&proposer.cluster.membership());
-        if now.is_some() && proposer.cluster.status.is_leader() {
+        if now.is_some() && proposer.cluster.raft.is_leader() {
             update(&proposer, &proposer.cluster.fetch).await;
         }
         let is_oldest = now.is_none_or(|version| version == ApiVersion::OLDEST);
@@ -151,8 +151,11 @@ pub(crate) async fn end_downgrades(proposer: Arc<Proposer>, mut stop: watch::Rec
         return;
     }
     while sleep_unless_stopped(interval, &mut stop).await {
+        if !proposer.cluster.raft.is_leader() {
+            continue;
+        }
         let target = downgrade(&proposer.cluster.view().membership);
-        let Some(target) = target.filter(|_| proposer.cluster.status.is_leader()) else {
+        let Some(target) = target else {
             continue;
         };
         let done = members(&proposer.cluster, &proposer.cluster.fetch)

@@ -5,12 +5,12 @@
 //! more. What follows from a difference is decided in `drystone_member::open_cluster`.
 
 use super::programs::program;
-use crate::auth::access::Authority;
 use crate::integrity::corrupt::{as_kv, frozen, own_hash, raise};
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
+use drystone_access::Authority;
 use drystone_api::drystonepb::Comparison;
 use drystone_machine::{Member, Membership};
 use drystone_member::open_cluster::{Compared, Decision, decide};
@@ -28,7 +28,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 const PAUSE_MIN: Duration = Duration::from_secs(1);
-/// A pause over the time of the two hashes before it.
+/// The pause between comparisons is this many times as long as their hashes took.
 const PAUSE_TIMES: u32 = 100;
 const LARGE_PAUSE_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -159,7 +159,7 @@ impl Comparer {
     pub(crate) async fn run(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
         let cluster = &self.reader.cluster;
         let compare = async {
-            let _ = cluster.ready.subscribe().wait_for(|ready| *ready).await;
+            let _ = cluster.lifecycle.ready.subscribe().wait_for(|ready| *ready).await;
             self.warn_of_missing_alarm();
             let mut next_log = Instant::now();
             let mut last_check = Instant::now();
@@ -206,7 +206,7 @@ impl Comparer {
     fn is_corrupt_check_due(&self, last_check: Instant) -> bool {
         let cluster = &self.reader.cluster;
         self.raises_alarms()
-            && cluster.status.is_leader()
+            && cluster.raft.is_leader()
             && last_check.elapsed() >= cluster.config.corrupt_check_interval
     }
 
@@ -216,7 +216,7 @@ impl Comparer {
             return false;
         }
         let membership = cluster.membership();
-        match cluster.status.leader().and_then(|leader| membership.member(leader)) {
+        match cluster.raft.leader().and_then(|leader| membership.member(leader)) {
             Some(leader) => self.is_etcd(leader).await,
             None => false,
         }
@@ -232,7 +232,7 @@ impl Comparer {
     /// Runs one round, and acts on its result. A new store is due at once.
     async fn compare_if_due(&self, scope: Scope) {
         let cluster = &self.reader.cluster;
-        if !cluster.status.has_migrated() {
+        if !cluster.applied.has_migrated() {
             return;
         }
         let membership = cluster.membership();
@@ -266,7 +266,7 @@ impl Comparer {
             Decision::Corrupt(_) | Decision::Nothing => {}
         }
         // One stall of either member must not leave a small store unchecked for minutes.
-        let by_size = Duration::from_secs(2 + (cluster.status.live_bytes() >> 20));
+        let by_size = Duration::from_secs(2 + (cluster.applied.live_bytes() >> 20));
         let pause = (hashing * PAUSE_TIMES).min(by_size).min(PAUSE_MAX);
         let pause = match self.is_large() {
             // A difference is decided as soon as etcd has a hash.
@@ -294,8 +294,7 @@ impl Comparer {
     fn in_order<'a>(&self, membership: &'a Membership, scope: Scope) -> Vec<&'a Member> {
         let cluster = &self.reader.cluster;
         // Right after a start the leader is heard from before it counts as connected.
-        let is_up =
-            |id| cluster.connected_since(id).is_some() || cluster.status.leader() == Some(id);
+        let is_up = |id| cluster.connected_since(id).is_some() || cluster.raft.leader() == Some(id);
         let mut others: Vec<&Member> = membership.members().collect();
         others.retain(|member| member.member_id() != cluster.member && is_up(member.member_id()));
         let state = self.state.lock();
@@ -362,7 +361,7 @@ impl Comparer {
     }
 
     fn is_large(&self) -> bool {
-        self.reader.cluster.status.live_bytes() > HASHED_BYTES_MAX
+        self.reader.cluster.applied.live_bytes() > HASHED_BYTES_MAX
     }
 
     async fn compare_at(

@@ -6,8 +6,8 @@
 use super::programs::supported;
 use super::progress::{self, Stoppable};
 use super::snapshots::check_members;
-use crate::auth::tokens::Tokens;
 use anyhow::{Context as _, bail, ensure};
+use drystone_access::tokens::Tokens;
 use drystone_backend::{Backend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;

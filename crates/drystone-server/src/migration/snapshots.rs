@@ -39,7 +39,7 @@ impl Converter {
     }
 
     fn stoppable<R>(&self, records: R) -> Stoppable<R> {
-        Stoppable { records, stop: self.cluster.closing.subscribe() }
+        Stoppable { records, stop: self.cluster.lifecycle.closing.subscribe() }
     }
 
     /// The checkpoint that was made for the member ends at exactly the message's entry.

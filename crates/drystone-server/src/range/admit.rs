@@ -1,8 +1,8 @@
 //! Admission of reads. The index tells their cost before any value is read. A read first waits for
 //! the memory of its response. Then a small one runs on the worker, and a large one in the pool.
 
-use crate::auth::access::{Authority, Caller};
 use crate::member::reader::Reader;
+use drystone_access::{Authority, Caller};
 use drystone_limits::turn;
 use drystone_mvcc::{CompareTarget, Op, RangeQuery, Snapshot, Txn};
 use std::sync::Arc;
@@ -81,7 +81,8 @@ type Read<Q, T> = fn(Admitted<'_>, Q) -> Result<T, Status>;
 /// Runs `read` once there is room for it. Only the caller's deadline ends the wait.
 pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
     reader: &Arc<Reader>,
-    (caller, authority): (&Caller, Authority),
+    caller: &Caller,
+    authority: Authority,
     query: Q,
     cost: impl FnOnce(&Snapshot, &Q) -> Cost,
     read: Read<Q, T>,

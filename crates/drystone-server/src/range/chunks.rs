@@ -7,11 +7,11 @@
 //! A range that is not sorted by key has to be read and sorted as a whole. It is held in memory
 //! until the client has received it.
 
-use crate::auth::access::{Authority, Caller};
 use crate::member::reader::Reader;
 use crate::range::admit::{self, Admitted, Cost};
 use crate::range::read_error;
 use bytes::Bytes;
+use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::raw::{RangeResponse, RangeStreamResponse};
 use drystone_mvcc::{RangeQuery, Snapshot, SortOrder, SortTarget};
@@ -49,7 +49,8 @@ pub(crate) fn check(query: &RangeQuery) -> Result<(), EtcdError> {
 /// such as a compacted revision, are returned here.
 pub(crate) async fn stream(
     reader: Arc<Reader>,
-    (caller, authority): (&Caller, Authority),
+    caller: &Caller,
+    authority: Authority,
     query: RangeQuery,
 ) -> Result<impl Stream<Item = Result<RangeStreamResponse, Status>> + Send + use<>, Status> {
     let client = authority.client();
@@ -60,13 +61,12 @@ pub(crate) async fn stream(
         if is_held { whole } else { Cost { bytes: whole.bytes.min(chunk_bytes), ..whole } }
     };
     let first = |read: Admitted<'_>, query| ChunkedRange::begin(read, query)?.next();
-    let (mut rest, mut chunk) =
-        admit::run(&reader, (caller, authority), query, cost, first).await?;
+    let (mut rest, mut chunk) = admit::run(&reader, caller, authority, query, cost, first).await?;
     Ok(async_stream::try_stream! {
         loop {
             yield RangeStreamResponse { range_response: Some(chunk) };
             let Some(range) = rest else { return };
-            if range.reader.cluster.stopping.load(std::sync::atomic::Ordering::Acquire) {
+            if range.reader.cluster.lifecycle.is_stopping() {
                 Err(EtcdError::Stopped)?;
             }
             (rest, chunk) = reader.range_pool.run(client, chunk_bytes, move || range.next()).await??;

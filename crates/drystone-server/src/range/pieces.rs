@@ -172,7 +172,7 @@ fn prefetch(kvs: &[Bytes]) {
 /// # Errors
 /// As [`Pieces::of`].
 pub(crate) fn frame(length: usize, head: &mut impl BufMut) -> Result<(), Status> {
-    let framed = u32::try_from(length).ok().filter(|_| length <= RESPONSE_BYTES_MAX);
+    let framed = if length <= RESPONSE_BYTES_MAX { u32::try_from(length).ok() } else { None };
     let Some(framed) = framed else {
         return Err(Status::resource_exhausted(format!(
             "grpc: trying to send message larger than max ({length} vs. {RESPONSE_BYTES_MAX})"

@@ -2,11 +2,11 @@
 //! first, since gRPC sends a message's length before its content. Then they are read page by page
 //! as the client receives them.
 
-use crate::auth::access::Authority;
 use crate::member::reader::Reader;
 use crate::range::admit::{Admitted, Cost};
 use crate::range::read_error;
 use bytes::Bytes;
+use drystone_access::Authority;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::raw::RangeResponse;
 use drystone_machine::convert;
@@ -191,7 +191,10 @@ impl RemainingPages {
     }
 
     fn continue_at(mut self, next: Option<Bytes>) -> Option<Self> {
-        self.query.range.start = next.filter(|_| self.left > 0)?;
+        if self.left == 0 {
+            return None;
+        }
+        self.query.range.start = next?;
         Some(self)
     }
 

@@ -1,9 +1,9 @@
 //! Shows a damaged member that it can count on this one.
 
 use super::scan::scan_log;
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
+use drystone_access::Authority;
 use drystone_peer::CommitProof;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,8 +28,8 @@ impl Prover {
         if !self.scan_log(cluster).await {
             return Err("this member cannot read its log".to_owned());
         }
-        let term = cluster.status.term();
-        let leader = cluster.status.leader().ok_or("there is no leader")?;
+        let term = cluster.raft.term();
+        let leader = cluster.raft.leader().ok_or("there is no leader")?;
         if !cluster.can_be_counted_on() {
             return Err(format!("this member is {}, or does not serve", cluster.health().name()));
         }
@@ -38,10 +38,10 @@ impl Prover {
             .propose(&own, cluster.own_attributes())
             .await
             .map_err(|error| error.to_string())?;
-        if cluster.status.term() != term || !cluster.can_be_counted_on() {
+        if cluster.raft.term() != term || !cluster.can_be_counted_on() {
             return Err("the leader or the state of this member has changed".to_owned());
         }
-        let terms = cluster.terms.read().to_string();
+        let terms = cluster.histories.terms.read().to_string();
         Ok(CommitProof {
             member: cluster.member.0,
             leader: leader.0,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 /// Brings the files up to date after each change of the cluster.
 pub(super) async fn keep(cluster: &Arc<Cluster>) -> Infallible {
-    let mut ready = cluster.ready.subscribe();
+    let mut ready = cluster.lifecycle.ready.subscribe();
     loop {
         let changed = cluster.view_changed.notified();
         let is_ready = *ready.borrow_and_update();

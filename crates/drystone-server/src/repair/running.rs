@@ -53,7 +53,7 @@ async fn until_proved(cluster: &Cluster, survey: &Survey<'_>, hand_over: impl As
         if cluster.layout.quarantine().ok() != Some(cluster.quarantine.get()) {
             continue;
         }
-        let terms = cluster.terms.read().clone();
+        let terms = cluster.histories.terms.read().clone();
         let obstacle = match survey.next_step(health, terms).await {
             Step::BeginRepair | Step::Exit => return,
             Step::HandOver => {

@@ -1,8 +1,8 @@
 //! Reads the log and the store, so that damage is found before the data is needed.
 
-use crate::auth::access::Authority;
 use crate::integrity::corrupt::frozen;
 use crate::member::cluster::Cluster;
+use drystone_access::Authority;
 use drystone_backend::{Backend, Table};
 use drystone_types::text::with_sources;
 use drystone_types::{LogIndex, Revision};
@@ -10,7 +10,6 @@ use drystone_wal::{Error, FsDisk, Wal};
 use std::convert::Infallible;
 use std::io::ErrorKind;
 use std::ops::{Bound, ControlFlow};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -23,7 +22,7 @@ const DAMAGED_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(super) async fn periodically(cluster: &Cluster, interval: Duration) -> Infallible {
     loop {
-        sleep(if cluster.status.is_log_damaged() {
+        sleep(if cluster.integrity.is_log_damaged() {
             interval.min(DAMAGED_INTERVAL)
         } else {
             interval
@@ -95,7 +94,7 @@ pub(super) async fn scan_log(cluster: &Cluster) -> bool {
         let Some(again) = log_damage(cluster).await else { return false };
         damage = damage.filter(|first| Some(first) == again.as_ref());
     }
-    let was_damaged = cluster.status.is_log_damaged.swap(damage.is_some(), Ordering::AcqRel);
+    let was_damaged = cluster.integrity.set_log_damaged(damage.is_some());
     if !was_damaged && let Some(error) = damage {
         tracing::error!(
             error,

@@ -198,7 +198,7 @@ pub(super) fn explain(obstacle: Obstacle, layout: &Layout) -> String {
             "the other members were restored or founded again, so this member may have the only copy of \
              its data. If that data is not wanted, replace it"
         }
-        Obstacle::Forked => crate::member::histories::FORKED,
+        Obstacle::Forked => crate::member::cluster::FORKED,
         Obstacle::NoAgreement => {
             "the hashes of the other members differ, or cannot be compared. Compare them with `endpoint \
              hashkv`"

@@ -67,7 +67,7 @@ pub(super) fn launch(
     let cluster =
         Cluster::open(Identity { cluster, member }, config, layout, metrics, resumed, fetch)?;
     if machine.membership().is_removed(member) {
-        cluster.leave();
+        cluster.lifecycle.leave();
     }
 
     // The log's queue and the apply queue have no bound of their own: raft bounds what is in them.

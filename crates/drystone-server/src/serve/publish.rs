@@ -1,19 +1,18 @@
 //! From started threads to clients: the member publishes itself to the cluster, then serves.
 
 use super::Listener;
-use crate::auth::access::Authority;
 use crate::http::Endpoint;
 use crate::integrity::start::Recheck;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::times::Times;
 use crate::services::Services;
+use drystone_access::Authority;
 use drystone_go::format_duration;
 use drystone_limits::admission::Admission;
 use drystone_limits::connection::{Accept, Connection};
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -76,8 +75,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         "ready to serve client requests"
     );
     services.cluster.times.record(services.cluster.revision(), Times::now_ms());
-    services.cluster.ready.send_replace(true);
-    services.cluster.status.serves_only_status.store(false, Ordering::Release);
+    services.cluster.lifecycle.become_ready();
     serve();
     while served.join_next().await.is_some() {}
 }
@@ -88,7 +86,7 @@ async fn report_fork(cluster: &Cluster, serve: impl FnOnce()) -> Infallible {
     while !cluster.is_in_minority_of_fork() {
         tokio::time::sleep(PUBLISH_PAUSE).await;
     }
-    cluster.status.serves_only_status.store(true, Ordering::Release);
+    cluster.lifecycle.serve_only_status();
     serve();
     std::future::pending().await
 }
@@ -99,8 +97,8 @@ async fn log_waiting(cluster: &Cluster) -> Infallible {
         tokio::time::sleep(WAITING_LOG_PAUSE).await;
         let membership = cluster.membership();
         let reason = if let Some(mismatch) = cluster.mismatches().first() {
-            crate::member::histories::explain(*mismatch)
-        } else if cluster.status.leader().is_none() {
+            crate::member::cluster::explain(*mismatch)
+        } else if cluster.raft.leader().is_none() {
             "there is no leader; a majority of the voters must run and reach each other"
         } else if !is_published(cluster) {
             "it has not caught up with the leader"

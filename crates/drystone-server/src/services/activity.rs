@@ -1,10 +1,10 @@
 //! The Activity service: this member's clock, its last hour, and who made a revision.
 
-use crate::auth::access::split;
 use crate::member::cluster::Cluster;
 use crate::member::times::Times;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
+use drystone_access::split;
 use drystone_api::activitypb::{self as pb, activity_server::Activity};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{MemberListRequest, SnapshotRequest};

@@ -1,17 +1,17 @@
 //! The Auth service: users, roles, permissions, and logging in.
 //!
-//! Passwords are handled only in this file and in [`crate::auth::passwords`]: proposals contain
+//! Passwords are handled only in this file and in [`drystone_access::passwords`]: proposals contain
 //! their hashes, and the server's log contains neither.
 
-use crate::auth::access::{Authority, Caller, split};
-use crate::auth::passwords::check_length;
-use crate::auth::tokens::Tokens;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use bytes::Bytes;
+use drystone_access::passwords::check_length;
+use drystone_access::tokens::Tokens;
+use drystone_access::{Authority, Caller, split};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::auth_server::Auth;
 use drystone_api::etcdserverpb::*;

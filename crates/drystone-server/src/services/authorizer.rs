@@ -1,13 +1,11 @@
 //! The check of permissions with which every call begins.
 
-use crate::auth::access::{
-    AttachedKeys, Authority, Authorized, Caller, ClientRequest, check, decide,
-};
-use crate::auth::passwords::Passwords;
-use crate::auth::tokens::Tokens;
 use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
 use bytes::Bytes;
+use drystone_access::passwords::Passwords;
+use drystone_access::tokens::Tokens;
+use drystone_access::{AttachedKeys, Authority, Authorized, Caller, ClientRequest, check, decide};
 use drystone_api::errors::EtcdError;
 use drystone_auth::token_index;
 use prost::Message;
@@ -76,7 +74,7 @@ impl Authorizer {
             }
             Err(_) => {
                 Box::pin(self.reader.confirm_read()).await.map_err(|error| match error {
-                    EtcdError::Timeout if self.cluster.status.leader().is_none() => {
+                    EtcdError::Timeout if self.cluster.raft.leader().is_none() => {
                         EtcdError::ContextDeadlineExceeded
                     }
                     error => error,
@@ -97,7 +95,7 @@ impl Authorizer {
     /// that. Otherwise returns `error`.
     async fn await_token(&self, caller: &Caller, error: EtcdError) -> Result<(), EtcdError> {
         let index = caller.token().and_then(token_index);
-        let applied = self.cluster.status.applied();
+        let applied = self.cluster.applied.index();
         if error != EtcdError::InvalidAuthToken || index.is_none_or(|index| index < applied) {
             return Err(error);
         }

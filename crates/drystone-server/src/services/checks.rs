@@ -65,8 +65,9 @@ impl CallRules {
     /// # Errors
     /// Why the member does not serve the call now. With [`EtcdError::NoLeader`] the call may wait.
     pub(crate) fn check(self, cluster: &Cluster) -> Result<(), EtcdError> {
-        let is_withheld = cluster.quarantine.get().is_some() || cluster.status.serves_only_status();
-        if !self.is_for_learners && cluster.status.is_learner() {
+        let is_withheld =
+            cluster.quarantine.get().is_some() || cluster.lifecycle.serves_only_status();
+        if !self.is_for_learners && cluster.applied.is_learner() {
             Err(EtcdError::NotSupportedForLearner)
         } else if !self.reports_member_state && is_withheld {
             Err(EtcdError::Corrupt)
@@ -132,7 +133,11 @@ async fn call_with_leader<S>(mut inner: S, cluster: Arc<Cluster>, request: Reque
 where
     S: Service<Request<Body>, Response = Response<Body>, Error = Infallible>,
 {
-    if cluster.leader_becomes(cluster.config.election_timeout(), |leader| leader.is_some()).await {
+    if cluster
+        .raft
+        .leader_becomes(cluster.config.election_timeout(), |leader| leader.is_some())
+        .await
+    {
         return inner.call(request).await;
     }
     Ok(Status::from(EtcdError::NoLeader).into_http())

@@ -1,11 +1,11 @@
 //! The Cluster service: the members, and changes of membership.
 
-use crate::auth::access::split;
 use crate::member::cluster::Cluster;
 use crate::member::reader::Reader;
 use crate::membership::reconfigure::Reconfigurer;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
+use drystone_access::split;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     self, MemberAddRequest, MemberAddResponse, MemberListRequest, MemberListResponse,
@@ -13,7 +13,7 @@ use drystone_api::etcdserverpb::{
     MemberUpdateRequest, MemberUpdateResponse, cluster_server,
 };
 use drystone_config::check_urls;
-use drystone_machine::Member;
+use drystone_machine::{Member, convert};
 use drystone_types::MemberId;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -64,7 +64,7 @@ impl cluster_server::Cluster for ClusterService {
         let member = self.reconfigurer.add_member(&authority, urls, request.is_learner).await?;
         Ok(Response::new(MemberAddResponse {
             header: self.cluster.header(0),
-            member: Some(wire_member(member)),
+            member: Some(convert::member_message(member)),
             members: wire(self.cluster.members()),
         }))
     }
@@ -112,15 +112,5 @@ impl cluster_server::Cluster for ClusterService {
 }
 
 fn wire(members: Vec<Member>) -> Vec<etcdserverpb::Member> {
-    members.into_iter().map(wire_member).collect()
-}
-
-fn wire_member(member: Member) -> etcdserverpb::Member {
-    etcdserverpb::Member {
-        id: member.id,
-        name: member.name,
-        peer_ur_ls: member.peer_urls,
-        client_ur_ls: member.client_urls,
-        is_learner: member.is_learner,
-    }
+    members.into_iter().map(convert::member_message).collect()
 }

@@ -1,9 +1,9 @@
 //! Maintenance.Downgrade: validate, enable and cancel.
 
-use crate::auth::access::Authorized;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::membership::version::set_downgrade;
+use drystone_access::Authorized;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     DowngradeRequest, DowngradeResponse, downgrade_request::DowngradeAction,

@@ -148,7 +148,8 @@ fn decompress(compressed: &[u8], bytes_max: usize) -> Result<Bytes, Status> {
         Status::internal(format!("grpc: failed to decompress the received message: {error}"))
     })?;
     let length = framed.len() - FRAME_HEADER_BYTES;
-    let length = u32::try_from(length).ok().filter(|_| length <= bytes_max).ok_or_else(|| {
+    let length = if length <= bytes_max { u32::try_from(length).ok() } else { None };
+    let length = length.ok_or_else(|| {
         Status::resource_exhausted(format!(
             "grpc: received message after decompression larger than max {bytes_max}"
         ))
@@ -205,7 +206,10 @@ impl CompressedBody {
             self.passing -= bytes;
             return Ok(Some(self.held.split_to(bytes).freeze()));
         }
-        let Some(length) = length(&self.held).filter(|_| self.passing == 0) else {
+        if self.passing > 0 {
+            return Ok(None);
+        }
+        let Some(length) = length(&self.held) else {
             return Ok(None);
         };
         if length > ANSWER_BYTES_MAX {

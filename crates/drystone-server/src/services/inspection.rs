@@ -1,11 +1,11 @@
 //! The Inspection service: load, space and history, as this member knows them.
 
-use crate::auth::access::{Authority, split};
 use crate::member::hub::{Command, HubHandle};
 use crate::member::reader::Reader;
 use crate::range::read_error;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
+use drystone_access::{Authority, split};
 use drystone_api::drystonepb::{self as pb, inspection_server::Inspection};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::SnapshotRequest;

@@ -4,7 +4,6 @@
 
 pub(crate) mod wire;
 
-use crate::auth::access::{Authority, Caller, split};
 use crate::member::cluster::Cluster;
 use crate::member::etcd_checks::{check_compaction, check_txn};
 use crate::member::proposer::Proposer;
@@ -15,6 +14,7 @@ use crate::range::streamed::{self, RangeReply};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};
+use drystone_access::{Authority, Caller, split};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, InternalRaftRequest, PutRequest,
@@ -69,7 +69,7 @@ impl KvService {
         request: RangeRequest,
     ) -> Result<(RangeQuery, Authority), Status> {
         let serializable = request.serializable;
-        if !serializable && self.cluster.status.is_learner() {
+        if !serializable && self.cluster.applied.is_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
         let query = convert::range(request.clone());
@@ -90,14 +90,8 @@ impl KvService {
         let began = Instant::now();
         let listed = match self.admit_range(caller, request).await {
             Ok((query, authority)) => {
-                admit::run(
-                    &self.reader,
-                    (caller, authority),
-                    query,
-                    streamed::cost,
-                    streamed::begin,
-                )
-                .await
+                admit::run(&self.reader, caller, authority, query, streamed::cost, streamed::begin)
+                    .await
             }
             Err(status) => Err(status),
         };
@@ -215,8 +209,7 @@ impl KvService {
         }
         let (_, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
         let read = |read: Admitted<'_>, txn| read.snapshot.txn_read_only(&txn).map_err(read_error);
-        let outcome =
-            admit::run(&self.reader, (caller, authority), txn, Cost::of_txn, read).await?;
+        let outcome = admit::run(&self.reader, caller, authority, txn, Cost::of_txn, read).await?;
         let mut response = convert::txn_response(outcome);
         self.cluster.complete(&mut response.header);
         Ok(response)
@@ -240,8 +233,7 @@ impl Kv for KvService {
         let answer = async {
             let (caller, request) = split(request);
             let (query, authority) = self.admit_range(&caller, request).await?;
-            let asker = (&caller, authority);
-            admit::run(&self.reader, asker, query, Cost::of_range, streamed::whole)
+            admit::run(&self.reader, &caller, authority, query, Cost::of_range, streamed::whole)
                 .await
                 .map(Response::new)
         };
@@ -267,7 +259,7 @@ impl Kv for KvService {
         }
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
         let chunks =
-            crate::range::chunks::stream(self.reader.clone(), (&caller, authority), query).await?;
+            crate::range::chunks::stream(self.reader.clone(), &caller, authority, query).await?;
         Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, chunks))))
     }
 

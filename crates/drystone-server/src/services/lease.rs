@@ -4,7 +4,6 @@ mod renewals;
 
 pub(crate) use renewals::{renew, renew_here};
 
-use crate::auth::access::{Authority, split};
 use crate::member::cluster::Cluster;
 use crate::member::inputs::ApplyInput;
 use crate::member::proposer::Proposer;
@@ -12,6 +11,7 @@ use crate::member::reader::Reader;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};
+use drystone_access::{Authority, split};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
@@ -19,7 +19,7 @@ use drystone_api::etcdserverpb::{
     LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
     lease_server::Lease,
 };
-use drystone_machine::Answer;
+use drystone_machine::{Answer, convert};
 use drystone_peer::{FetchError, LeaseRefused, PeerUrl};
 use drystone_types::LeaseId;
 use std::pin::Pin;
@@ -67,16 +67,7 @@ pub(crate) async fn time_to_live_here(
     let found =
         proposer.ask(&own, |reply| ApplyInput::TimeToLive(id, request.keys, reply)).await??;
     let header = proposer.cluster.header(proposer.cluster.revision());
-    Ok(match found {
-        Some(found) => LeaseTimeToLiveResponse {
-            header,
-            id: request.id,
-            ttl: found.remaining_seconds,
-            granted_ttl: found.granted_seconds,
-            keys: found.keys,
-        },
-        None => LeaseTimeToLiveResponse { header, id: request.id, ttl: -1, ..Default::default() },
-    })
+    Ok(convert::time_to_live_response(header, request.id, found))
 }
 
 /// True for errors after which a retry, maybe with another leader, can succeed.
@@ -91,7 +82,7 @@ async fn time_to_live(
     let cluster = &*proposer.cluster;
     let deadline = Instant::now() + cluster.config.request_timeout();
     loop {
-        if proposer.cluster.status.is_leader() {
+        if proposer.cluster.raft.is_leader() {
             match time_to_live_here(proposer, request).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,
@@ -107,12 +98,8 @@ async fn time_to_live(
                     return Ok(response);
                 }
                 Err(FetchError::Refused(LeaseRefused::NotFound)) => {
-                    return Ok(LeaseTimeToLiveResponse {
-                        header: proposer.cluster.header(proposer.cluster.revision()),
-                        id: request.id,
-                        ttl: -1,
-                        ..Default::default()
-                    });
+                    let header = cluster.header(cluster.revision());
+                    return Ok(convert::time_to_live_response(header, request.id, None));
                 }
                 Err(error) => tracing::debug!(%error, "failed to read a lease; retrying"),
             }
@@ -123,7 +110,7 @@ async fn time_to_live(
 
 async fn pause(cluster: &Cluster, deadline: Instant) -> Result<(), EtcdError> {
     if Instant::now() >= deadline {
-        return Err(match cluster.status.leader() {
+        return Err(match cluster.raft.leader() {
             None => EtcdError::NoLeader,
             Some(_) => EtcdError::Timeout,
         });
@@ -137,13 +124,13 @@ async fn ask_leader<F: Future>(
     cluster: &Cluster,
     call: impl FnOnce(PeerUrl) -> F,
 ) -> Option<F::Output> {
-    let leader = cluster.status.leader()?;
+    let leader = cluster.raft.leader()?;
     let url =
         cluster.membership().member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())?;
     tokio::select! {
         biased;
         answer = call(url) => Some(answer),
-        true = cluster.leader_becomes(Duration::MAX, |now| now != Some(leader)) => None,
+        true = cluster.raft.leader_becomes(Duration::MAX, |now| now != Some(leader)) => None,
     }
 }
 

@@ -1,7 +1,5 @@
 //! The Maintenance service: status, hashes, alarms, snapshots and downgrades.
 
-use crate::auth::access::Authority;
-use crate::auth::access::split;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
@@ -10,6 +8,8 @@ use crate::range::read_error;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::snapshot;
+use drystone_access::Authority;
+use drystone_access::split;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeInfo,
@@ -58,7 +58,7 @@ impl MaintenanceService {
 
     fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
-        if self.cluster.status.leader().is_none() {
+        if self.cluster.raft.leader().is_none() {
             errors.push(EtcdError::NoLeader.message().to_owned());
         }
         if let Some(quarantine) = self.cluster.quarantine.get() {
@@ -68,8 +68,7 @@ impl MaintenanceService {
             ));
         }
         for member in self.cluster.forked_members() {
-            errors
-                .push(format!("forked from member {member}: {}", crate::member::histories::FORKED));
+            errors.push(format!("forked from member {member}: {}", crate::member::cluster::FORKED));
         }
         if self.cluster.health() == Health::Degraded {
             errors.push("degraded: its log is damaged".to_owned());
@@ -98,7 +97,7 @@ async fn defragment(proposer: &Proposer, authority: &Authority) -> Result<(), Et
     // Scripts compact without `--physical`, and then defragment.
     proposer.swept(authority).await?;
     if let Some(reclaimer) = backend().reclaimer() {
-        reclaimer.defragment(cluster.status.live_bytes());
+        reclaimer.defragment(cluster.applied.live_bytes());
     }
     while backend().reclaimer().is_some_and(Reclaimer::is_defragmenting) {
         tokio::time::sleep(DEFRAGMENT_POLL).await;
@@ -149,10 +148,10 @@ impl Maintenance for MaintenanceService {
             header: cluster.header(cluster.revision()),
             version: crate::ETCD_VERSION.to_owned(),
             db_size: i64::try_from(allocated_bytes).unwrap_or(i64::MAX),
-            leader: cluster.status.leader().map_or(0, |id| id.0),
-            raft_index: cluster.status.committed(),
-            raft_term: cluster.status.applied_term(),
-            raft_applied_index: cluster.status.applied(),
+            leader: cluster.raft.leader().map_or(0, |id| id.0),
+            raft_index: cluster.raft.committed(),
+            raft_term: cluster.applied.term(),
+            raft_applied_index: cluster.applied.index(),
             errors: self.errors(),
             db_size_in_use: i64::try_from(in_use_bytes).unwrap_or(i64::MAX),
             is_learner,

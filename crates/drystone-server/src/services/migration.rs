@@ -1,6 +1,5 @@
 //! The Migration service: opens a cluster to etcd, and closes it.
 
-use crate::auth::access::{Authority, split};
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::settings::settings;
@@ -10,6 +9,7 @@ use crate::migration::agreement::Comparer;
 use crate::migration::programs::{FOUNDED_WITH_ETCD, program};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
+use drystone_access::{Authority, split};
 use drystone_api::drystonepb::{
     FinishRequest, MigrationStatus, MigrationStatusRequest, ReopenRequest, migration_server,
 };
@@ -71,7 +71,8 @@ impl MigrationService {
         {
             let id = member.member_id();
             // The switch would make the two look alike.
-            if self.cluster.peer_histories.get(id).is_some() && self.cluster.refuses(id).is_some() {
+            if self.cluster.histories.peers.get(id).is_some() && self.cluster.refuses(id).is_some()
+            {
                 return refuse(format!("the data of member {id} has another history: replace it"));
             }
             match program(&self.cluster.fetch, &member.peer_urls).await {

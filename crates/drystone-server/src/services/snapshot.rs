@@ -2,10 +2,10 @@
 
 mod checkpoint_archive;
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use bytes::Bytes;
+use drystone_access::Authority;
 use drystone_api::etcdserverpb::SnapshotResponse;
 use drystone_snapshot::Export;
 use sha2::{Digest, Sha256};

@@ -80,7 +80,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
     let inner = services.memory_limit.layer(inner);
     let inner = CallChecks { inner, cluster: services.cluster.clone() };
     let inner = Deadline { inner };
-    let inner = ShutdownService { inner, closing: services.cluster.closing.clone() };
+    let inner = ShutdownService { inner, closing: services.cluster.lifecycle.closing.clone() };
     let inner = MapResponse::new(inner, with_status_of_go as fn(_) -> _);
     // Around all layers that may refuse a call, so that refused calls are observed too.
     let inner = CallObserver { inner, observers: services.observers.clone() };

@@ -5,7 +5,6 @@
 //! Deadline, memory limit and observers apply as in the layers. Every other call goes through the
 //! layers, which have the errors for it.
 
-use crate::auth::access::Caller;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
 use crate::range::streamed::RangeReply;
 use crate::services::Services;
@@ -13,6 +12,7 @@ use crate::services::checks::CallRules;
 use crate::services::framing;
 use crate::services::kv::{KvService, wire};
 use bytes::Bytes;
+use drystone_access::Caller;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::limits::RESPONSE_BYTES_MAX;

@@ -4,12 +4,12 @@ mod wire;
 
 pub(crate) use wire::Wire;
 
-use crate::auth::access::{Caller, cancel_reason};
 use crate::member::cluster::Cluster;
 use crate::member::hub::{Command, HubHandle, Piece, PieceReceiver, pieces};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};
+use drystone_access::{Caller, cancel_reason};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;

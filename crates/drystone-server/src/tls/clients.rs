@@ -31,7 +31,8 @@ impl Connection for Incoming {
             None => true,
             Some(_) => self.or_clear && !self.raw.begins_secure().await?,
         };
-        let Some(tls) = self.tls.filter(|_| !is_plaintext) else {
+        let tls = if is_plaintext { None } else { self.tls };
+        let Some(tls) = tls else {
             return Ok((self.raw.into_stream(), PeerIdentity::plaintext(address)));
         };
         let remote = address.map(|address| address.ip());
@@ -53,7 +54,7 @@ pub(crate) fn accepted(
     bound: BoundSocket,
     tls: Option<&ClientTls>,
 ) -> impl Accept<Incoming> + use<> {
-    let tls = tls.filter(|_| bound.is_secure).cloned();
+    let tls = if bound.is_secure { tls.cloned() } else { None };
     futures::stream::unfold((bound, tls), |(bound, tls)| async move {
         let raw = bound.accept().await;
         let incoming = raw.map(|raw| Incoming { raw, tls: tls.clone(), or_clear: bound.is_clear });

@@ -21,7 +21,7 @@ struct PeerListener {
 
 /// A listener for other members. `acceptor` is used if it has a URL with TLS.
 pub(crate) fn listening(bound: BoundSocket, acceptor: Option<&Acceptor>) -> Box<dyn Listen> {
-    let acceptor = acceptor.filter(|_| bound.is_secure).cloned();
+    let acceptor = if bound.is_secure { acceptor.cloned() } else { None };
     Box::new(PeerListener { bound, acceptor })
 }
 
@@ -35,7 +35,8 @@ impl Listen for PeerListener {
                 raw.prepare()?;
                 let address = raw.address();
                 let is_plaintext = acceptor.is_none() || (or_clear && !raw.begins_secure().await?);
-                let Some(acceptor) = acceptor.filter(|_| !is_plaintext) else {
+                let acceptor = if is_plaintext { None } else { acceptor };
+                let Some(acceptor) = acceptor else {
                     return Ok(AcceptedStream::unauthenticated(raw.into_stream()));
                 };
                 let remote = address.map(|address| address.ip());

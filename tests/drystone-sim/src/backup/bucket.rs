@@ -207,7 +207,8 @@ impl ObjectStore for Bucket {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (bucket, prefix) = (self.clone(), prefix.cloned());
+        let bucket = self.clone();
+        let prefix = prefix.cloned();
         let list = async move {
             bucket.pass(Mode::Down).await.map(|()| bucket.objects.list(prefix.as_ref()))
         };

@@ -229,7 +229,8 @@ impl Checker {
             .await?;
         let mut failed = Error::Cancelled;
         for plan in choice.plans() {
-            let (name, mut bytes) = (plan.base.name, Vec::new());
+            let name = plan.base.name;
+            let mut bytes = Vec::new();
             let out = |_: &_, piece: &[u8]| {
                 bytes.extend_from_slice(piece);
                 Ok(())

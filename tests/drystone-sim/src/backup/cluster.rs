@@ -116,7 +116,8 @@ impl Cluster {
     /// This cluster as it was some entries ago.
     pub(super) fn copy(&self, entries_ago: usize) -> Self {
         let entries = self.log.len().saturating_sub(entries_ago);
-        let (log, states) = (self.log[..entries].to_vec(), self.states[..=entries].to_vec());
+        let log = self.log[..entries].to_vec();
+        let states = self.states[..=entries].to_vec();
         let first = Self::restored(self.origin.fork(), states[0].0.clone());
         Self { history: self.history, retention: self.retention, log, states, ..first }
     }
@@ -183,7 +184,10 @@ impl Clusters {
             let mut machine = open(&store);
             machine.apply(&cluster.log, Duration::ZERO).expect("the entries are sound");
             let (log_start, recent, report, claim) = Default::default();
-            let (is_lagging, leads, skew_ms, key) = (false, None, 0, 0);
+            let is_lagging = false;
+            let leads = None;
+            let skew_ms = 0;
+            let key = 0;
             let member = Member {
                 store,
                 machine,
@@ -205,11 +209,12 @@ impl Clusters {
 
     /// Puts or deletes keys, by their numbers.
     pub(super) fn write(&mut self, cluster: usize, writes: &[(u8, bool)]) {
-        let (now, cluster) = (self.now(), &mut self.clusters[cluster]);
+        let now = self.now();
+        let cluster = &mut self.clusters[cluster];
         for (key, deletes) in writes {
             self.writes += 1;
-            let (key, value) =
-                (Bytes::from(format!("k{key}")), Bytes::from(self.writes.to_string()));
+            let key = Bytes::from(format!("k{key}"));
+            let value = Bytes::from(self.writes.to_string());
             let mut model = cluster.model();
             let header = Some(header(self.writes, None));
             let mut request = InternalRaftRequest { header, ..InternalRaftRequest::default() };
@@ -227,7 +232,8 @@ impl Clusters {
     }
 
     pub(super) fn elect(&mut self, cluster: usize, member: usize, by_snapshot: bool) {
-        let (now, cluster) = (self.now(), &mut self.clusters[cluster]);
+        let now = self.now();
+        let cluster = &mut self.clusters[cluster];
         cluster.catch_up(member, by_snapshot, now);
         let term = Term(cluster.term().0 + 1);
         cluster.members.iter_mut().filter(|it| !it.is_lagging).for_each(|it| it.leads = None);
@@ -237,7 +243,8 @@ impl Clusters {
     }
 
     pub(super) fn depose(&mut self, number: usize, member: usize, by_snapshot: bool) {
-        let (now, cluster) = (self.now(), &mut self.clusters[number]);
+        let now = self.now();
+        let cluster = &mut self.clusters[number];
         cluster.catch_up(member, by_snapshot, now);
         cluster.members[cluster.leader].is_lagging = cluster.leader != member;
         self.elect(number, member, false);
@@ -252,7 +259,8 @@ impl Clusters {
 
     /// A frozen member applies the entries of its term, and still believes that it leads.
     pub(super) fn thaw(&mut self, cluster: usize, member: usize) {
-        let (now, cluster) = (self.now(), &mut self.clusters[cluster]);
+        let now = self.now();
+        let cluster = &mut self.clusters[cluster];
         let member = &mut cluster.members[member];
         let own = cluster.log.partition_point(|entry| Some(entry.term) <= member.leads);
         member.is_frozen = false;
@@ -260,7 +268,8 @@ impl Clusters {
     }
 
     pub(super) fn toggle_lag(&mut self, cluster: usize, member: usize, by_snapshot: bool) {
-        let (now, cluster) = (self.now(), &mut self.clusters[cluster]);
+        let now = self.now();
+        let cluster = &mut self.clusters[cluster];
         if cluster.members[member].is_lagging {
             cluster.catch_up(member, by_snapshot, now);
         } else {
@@ -284,7 +293,8 @@ impl fmt::Display for Clusters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "at {}", self.now().wall_ms)?;
         for (number, cluster) in self.clusters.iter().enumerate().filter(|(_, it)| it.is_running) {
-            let (leader, entries) = (cluster.leader, cluster.log.len());
+            let leader = cluster.leader;
+            let entries = cluster.log.len();
             let Report { lag, restorable, failures, .. } = cluster.members[leader].report;
             write!(
                 f,
@@ -394,7 +404,8 @@ impl Source for Process {
     }
 
     fn report(&self, report: &Report) {
-        let (mut sim, cluster) = (self.sim.lock(), self.cluster);
+        let mut sim = self.sim.lock();
+        let cluster = self.cluster;
         let time_ms = sim.now().wall_ms - report.lag.as_millis() as u64;
         let kept_ms = sim.clusters[cluster].retention.unwrap_or_default().as_millis() as u64;
         let member = &mut sim.clusters[cluster].members[self.member];
@@ -426,7 +437,8 @@ pub(super) fn records(store: &MemBackend) -> Result<Records, Cause> {
 }
 
 pub(super) fn store_of(records: Records, applied: drystone_types::Applied) -> MemBackend {
-    let (store, mut batch) = (MemBackend::new(), Batch::new());
+    let store = MemBackend::new();
+    let mut batch = Batch::new();
     records.into_iter().for_each(|(key, value)| batch.put(Table::Key, key, value));
     batch.set_applied(applied);
     store.write(&batch).expect("a store in memory takes it");

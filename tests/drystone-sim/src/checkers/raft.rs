@@ -198,7 +198,8 @@ impl Raft {
                 let over = image.hard_state.term > message.term;
                 let short = message.index.0 > image.last();
                 if !over && (short || message.term > image.hard_state.term) {
-                    let (last, state) = (image.last(), image.hard_state);
+                    let last = image.last();
+                    let state = image.hard_state;
                     self.add_violation(
                         "entries are durable before they are acknowledged",
                         format_args!(
@@ -250,13 +251,15 @@ impl Raft {
     /// A member that leads was elected by a majority of those who vote, as of what it knows to be
     /// committed: it does not stand for election before it has applied what changed that.
     fn elected(&mut self, now: Micros, m: usize, term: Term) {
-        let (id, commit) = (self.ids[m], self.members[m].commit);
+        let id = self.ids[m];
+        let commit = self.members[m].commit;
         let members = self.memberships.at(commit);
         let voted = |voter: MemberId| {
             let number = self.ids.iter().position(|id| *id == voter);
             voter == id || number.is_some_and(|n| self.votes.get(&(n, term)) == Some(&id))
         };
-        let (may_lead, has_votes) = (members.voters().any(|v| v == id), members.majority(voted));
+        let may_lead = members.voters().any(|v| v == id);
+        let has_votes = members.majority(voted);
         let voters: Vec<_> = members.voters().filter(|voter| voted(*voter)).collect();
         if !may_lead {
             let text =
@@ -300,7 +303,8 @@ impl Raft {
     /// A member hands entries to its store.
     pub(crate) fn handed_out(&mut self, now: Micros, m: usize, entries: &[Entry]) {
         for entry in entries {
-            let (index, term) = (entry.index.0, entry.term);
+            let index = entry.index.0;
+            let term = entry.term;
             self.memberships.learn(entry);
             let chosen = *self.chosen.entry(index).or_insert(term);
             if chosen != term {
@@ -419,7 +423,8 @@ impl Raft {
             })
             .min()
             .unwrap_or(u64::MAX);
-        let (before, terms) = (found.start, &found.entries);
+        let before = found.start;
+        let terms = &found.entries;
         let lost = image
             .entries
             .iter()
@@ -434,7 +439,8 @@ impl Raft {
                 ),
             );
         }
-        let (was, is) = (image.hard_state, found.hard_state);
+        let was = image.hard_state;
+        let is = found.hard_state;
         if is.term < was.term || (is.term == was.term && !was.vote.is_none() && is.vote != was.vote)
         {
             self.add_violation(

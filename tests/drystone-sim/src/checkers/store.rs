@@ -69,7 +69,8 @@ impl Stores {
             let _ = model.apply(&command);
         }
         self.written_before += 1;
-        let (index, applied_at) = (LogIndex(self.written_before), Some(Duration::ZERO));
+        let index = LogIndex(self.written_before);
+        let applied_at = Some(Duration::ZERO);
         log.push(Committed { index, term: Term(0), command: Some(command), applied_at });
     }
 

@@ -28,7 +28,8 @@ pub(crate) struct Campaign {
 
 /// Runs it and prints what came of it; true if nothing is wrong.
 pub(crate) fn run(campaign: &Campaign) -> anyhow::Result<bool> {
-    let (began, used) = (Instant::now(), processor_time());
+    let began = Instant::now();
+    let used = processor_time();
     let bar = bar((campaign.minutes.is_none()).then_some(campaign.runs));
     let tally = all(campaign, &bar);
     bar.finish_and_clear();

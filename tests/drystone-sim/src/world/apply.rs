@@ -82,7 +82,8 @@ impl World {
             return;
         }
         if now < process.apply_busy_until {
-            let (until, incarnation) = (process.apply_busy_until, self.hosts[m].incarnation);
+            let until = process.apply_busy_until;
+            let incarnation = self.hosts[m].incarnation;
             if let Some(process) = &mut self.hosts[m].process {
                 process.awake[Actor::Apply as usize] = true;
             }
@@ -211,7 +212,13 @@ impl World {
         let clock = self.hosts[m].clock.duration(self.now);
         let inbox_max = self.knobs.inbox_max;
         let Some(process) = &mut self.hosts[m].process else { return };
-        for command in process.apply.lease_commands(clock) {
+        let mut commands = process.apply.lease_commands(clock);
+        // Half of the members propose everything, as earlier releases do. The machine must bear that too.
+        if m % 2 == 1 {
+            let membership = process.apply.machine().membership();
+            commands.retain(|command| command.decision.may_be_proposed(membership));
+        }
+        for command in commands {
             let Some(process) = &mut self.hosts[m].process else { return };
             if process.inbox.len() >= inbox_max {
                 return;

@@ -63,8 +63,8 @@ impl World {
         let rng = &mut stream(self.seed, Purpose::Birth);
         let mut ops = vec![Op::Grant { id: EARLIER_LEASE, ttl: rng.random_range(2..=8) }];
         for value in EARLIER_VALUES_FROM..EARLIER_VALUES_FROM + rng.random_range(1..8) {
-            let (key, lease) =
-                (rng.random_range(0..self.knobs.keys), rng.pick(&[0, EARLIER_LEASE]));
+            let key = rng.random_range(0..self.knobs.keys);
+            let lease = rng.pick(&[0, EARLIER_LEASE]);
             ops.push(Op::Put(Put { key, value, lease, ..Put::default() }));
         }
         ops.push(Op::Delete { keys: Keys::One(0), prev_kv: false });
@@ -76,7 +76,8 @@ impl World {
         let mut machine = open(&store).expect("an empty store opens");
         for (index, op) in (1..).zip(&ops) {
             let request = requests::request(op, &Seen::default()).expect("these are requests");
-            let (id, mut command) = (self.fresh_id(), command(request.clone()));
+            let id = self.fresh_id();
+            let mut command = command(request.clone());
             command.header = Some(header(id, None));
             let data = command.encode_to_vec().into();
             let entry = Entry { term: Term(1), index: LogIndex(index), data, ..Entry::default() };

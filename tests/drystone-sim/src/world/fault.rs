@@ -129,7 +129,8 @@ impl World {
             }
             Fault::Isolate { member, inward, outward, ms } => {
                 self.counts.fault("isolation");
-                let (m, until) = (self.member(member), self.until(ms));
+                let m = self.member(member);
+                let until = self.until(ms);
                 for other in (0..self.hosts.len()).filter(|other| *other != m) {
                     if inward {
                         self.network.cut(other, m, until);
@@ -141,7 +142,8 @@ impl World {
             }
             Fault::Bridge { member, ms } => {
                 self.counts.fault("bridge");
-                let (m, until) = (self.member(member), self.until(ms));
+                let m = self.member(member);
+                let until = self.until(ms);
                 for from in (0..self.hosts.len()).filter(|from| *from != m) {
                     for to in (0..self.hosts.len()).filter(|to| *to != m && *to != from) {
                         self.network.cut(from, to, until);

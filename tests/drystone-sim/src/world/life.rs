@@ -105,7 +105,8 @@ impl World {
     ) {
         let sector = if self.knobs.large_sectors { Sector::Bytes4096 } else { Sector::Bytes512 };
         let log = SimDisk::with_sector(self.disk_rng.random(), sector);
-        let (config, identity) = (self.wal_config(), self.identity(m));
+        let config = self.wal_config();
+        let identity = self.identity(m);
         let mut wal = Wal::create(Arc::new(log.clone()), Path::new(LOG_DIR), config, identity)
             .expect("a new disk takes a new log");
         if !entries.is_empty() || hard_state.is_some() {
@@ -229,8 +230,8 @@ impl World {
         m: usize,
         (mut wal, mut recovered): (Wal, drystone_wal::Recovered),
     ) -> anyhow::Result<Process> {
-        let (election_seed, first_read_context) =
-            (self.elections.random(), self.elections.random());
+        let election_seed = self.elections.random();
+        let first_read_context = self.elections.random();
         let hub_seed = self.elections.random();
         let (flags, is_earlier_release) = self.draw_flags(m);
         let Some(disks) = &self.hosts[m].disks else { anyhow::bail!("the disk is lost") };
@@ -239,7 +240,8 @@ impl World {
         let quarantine = Quarantine::recover(disks.store_index, disks.quarantine);
         let disk = disks.log.clone();
         let stored_terms = disks.terms.clone();
-        let (store, log) = (Arc::new(disks.store.clone()), (&mut wal, &mut recovered));
+        let store = Arc::new(disks.store.clone());
+        let log = (&mut wal, &mut recovered);
         let mut applier = start::resume(disks.origin, store, log, self.applier_config(flags))?;
         if let Some(trail) = self.checkers.audit.started(m, applier.machine().applied().index) {
             applier.audit_with(trail);
@@ -291,7 +293,8 @@ impl World {
         let clock = self.hosts[m].clock.duration(self.now);
         let first_tick = clock + Duration::from_micros(wait);
         let snapshot = applier.machine().reader().snapshot();
-        let (revision, compacted) = (snapshot.revision(), snapshot.compacted());
+        let revision = snapshot.revision();
+        let compacted = snapshot.compacted();
         let hub = Hub::new(self.hub_config(), hub_seed, revision, compacted);
         let auth = applier.machine().auth_reader().latest();
         let log = LogWriter::new(wal).with_term_limit(limit);

@@ -46,7 +46,8 @@ impl LiveCluster {
 
     /// Runs everything up to `now`, and returns when the next event is due.
     pub fn advance(&mut self, now: Duration) -> Option<Duration> {
-        let (world, now) = (&mut self.0, u64::try_from(now.as_micros()).unwrap_or(u64::MAX));
+        let world = &mut self.0;
+        let now = u64::try_from(now.as_micros()).unwrap_or(u64::MAX);
         while world.queue.peek().is_some_and(|next| next.0.at <= now)
             && let Some(Reverse(due)) = world.queue.pop()
         {

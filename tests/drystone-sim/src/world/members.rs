@@ -14,8 +14,9 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_judge::{MembersRequest, Outcome, Request, Response};
-use drystone_machine::{Change, Member, member_id};
+use drystone_machine::{Change, Member, convert, member_id};
 use drystone_member::NotReady;
+use drystone_member::reconfigure::{Contact, QuorumCheck};
 use drystone_raft::ApplyConfChangeError;
 use drystone_types::{ConfState, LogIndex, MemberId};
 use prost::Message as _;
@@ -70,7 +71,8 @@ impl World {
             }
             Op::Alarm { action, who, alarm } => {
                 let MemberId(member_id) = self.who(m, *who)?;
-                let (action, alarm) = (*action, *alarm);
+                let action = *action;
+                let alarm = *alarm;
                 return Some(Request::Alarm(etcd::AlarmRequest { action, member_id, alarm }));
             }
             _ => return None,
@@ -160,12 +162,12 @@ impl World {
                 Origin::Client => return self.try_later(m, id),
                 Origin::Member(..) => return self.turn_away(m, id, EtcdError::NotLeader),
             },
-            Err(NotReady::NotLearner(_)) => EtcdError::MemberNotLearner,
-            Err(NotReady::Behind(_)) => {
-                drystone_probe::mark!("sim.learner_not_ready");
-                EtcdError::LearnerNotReady
+            Err(not_ready) => {
+                if let NotReady::Behind(_) = not_ready {
+                    drystone_probe::mark!("sim.learner_not_ready");
+                }
+                not_ready.refusal()
             }
-            Err(_) => EtcdError::MemberNotFound,
         };
         self.finish_request(m, id, Outcome::Refused(refusal));
     }
@@ -174,14 +176,8 @@ impl World {
     pub(super) fn list_members(&mut self, m: usize, id: u64) {
         let header = self.header(m);
         let Some(process) = &self.hosts[m].process else { return };
-        let listed = |member: &Member| etcd::Member {
-            id: member.id,
-            name: member.name.clone(),
-            peer_ur_ls: member.peer_urls.clone(),
-            client_ur_ls: member.client_urls.clone(),
-            is_learner: member.is_learner,
-        };
-        let members = process.apply.machine().membership().members().map(listed).collect();
+        let members = process.apply.machine().membership().members();
+        let members = members.cloned().map(convert::member_message).collect();
         let response = Response::Members(MemberListResponse { header, members });
         self.finish_request(m, id, Outcome::Answered(response));
     }
@@ -211,34 +207,11 @@ impl World {
         if !self.knobs.strict_reconfig {
             return None;
         }
-        let voters: Vec<&Member> = membership.members().filter(|v| !v.is_learner).collect();
-        let quorum = |voters: usize| voters / 2 + 1;
-        let started = |v: &&&Member| !v.name.is_empty();
-        let all_started = voters.iter().filter(started).count();
-        let connected = voters.iter().filter(|v| self.is_counted_on(m, v.member_id())).count();
-        let alone = voters.len() == 1;
-        let (few, unhealthy) = (EtcdError::MemberNotEnoughStarted, EtcdError::Unhealthy);
+        let check = QuorumCheck { membership, contact: |id| self.contact(m, id) };
         match change {
-            Change::Add(new) => {
-                let short = all_started < quorum(voters.len() + 1) && !(alone && all_started == 1);
-                if !new.is_learner && short {
-                    return Some(few);
-                }
-                (!alone && connected < quorum(voters.len() + 1)).then_some(unhealthy)
-            }
-            Change::Promote(_) => (all_started + 1 < quorum(voters.len() + 1)).then_some(few),
-            Change::Remove(id) => {
-                if membership.member(*id).is_some_and(|member| member.is_learner) {
-                    return None;
-                }
-                let rest: Vec<_> = voters.iter().filter(|v| v.member_id() != *id).collect();
-                if rest.iter().filter(|v| !v.name.is_empty()).count() < quorum(rest.len()) {
-                    return Some(few);
-                }
-                let reached = self.reaches(m, *id);
-                let needed = 1 + voters.len().saturating_sub(1) / 2;
-                (reached && connected.saturating_sub(1) < needed).then_some(unhealthy)
-            }
+            Change::Add(new) => check.may_add(new.is_learner).err(),
+            Change::Promote(_) => check.may_promote().err(),
+            Change::Remove(id) => check.may_remove(*id).err(),
             Change::Update(_) => None,
         }
     }
@@ -250,11 +223,14 @@ impl World {
         other == m || (self.hosts[other].process.is_some() && !cut)
     }
 
-    fn is_counted_on(&self, m: usize, id: MemberId) -> bool {
-        let Some(&other) = self.numbers.get(&id) else { return false };
+    fn contact(&self, m: usize, id: MemberId) -> Contact {
+        if !self.reaches(m, id) {
+            return Contact::None;
+        }
+        let other = self.numbers[&id];
         let long = self.knobs.election_ms() * MILLISECOND * CONTACT_ELECTIONS;
         let up = self.now.saturating_sub(self.hosts[other].up_since);
-        self.reaches(m, id) && (other == m || up >= long)
+        if other == m || up >= long { Contact::Lasting } else { Contact::Fresh }
     }
 
     /// True when a member is a learner by what it has applied.

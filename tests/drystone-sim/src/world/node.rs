@@ -27,7 +27,8 @@ pub(super) struct Driver<'a> {
 
 impl ConsensusDriver<ByNumber> for Driver<'_> {
     fn answer(&mut self, answer: ConsensusAnswer<ByNumber>) {
-        let (world, m) = (&mut *self.world, self.m);
+        let world = &mut *self.world;
+        let m = self.m;
         match answer {
             ConsensusAnswer::Refused(id, EtcdError::TimeoutDueToLeaderFail) => {
                 world.finish_request(m, id, Outcome::Unknown)
@@ -48,7 +49,8 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
     }
 
     fn leadership_changed(&mut self, leadership: Leadership) {
-        let (world, m) = (&mut *self.world, self.m);
+        let world = &mut *self.world;
+        let m = self.m;
         let by_itself = if leadership.is_leader { ", itself" } else { "" };
         let Leadership { leader, term, .. } = leadership;
         world
@@ -82,7 +84,8 @@ impl ConsensusDriver<ByNumber> for Driver<'_> {
     }
 
     fn apply(&mut self, input: ApplyInput) {
-        let (world, m) = (&mut *self.world, self.m);
+        let world = &mut *self.world;
+        let m = self.m;
         if world.hosts[m].process.is_none() {
             return;
         }
@@ -196,6 +199,7 @@ impl World {
                 self.open_or_close(m);
                 self.false_alarm(m);
                 self.keep_health(m);
+                self.compare_hashes(m);
                 self.compare_digests(m);
             }
         }
@@ -215,7 +219,8 @@ impl World {
     pub(super) fn await_inputs(&mut self, m: usize) {
         let clock = self.hosts[m].clock.duration(self.now);
         let Some(process) = &self.hosts[m].process else { return };
-        let (due_at, next_tick) = (process.inbox.due_at(), process.consensus.next_tick());
+        let due_at = process.inbox.due_at();
+        let next_tick = process.consensus.next_tick();
         if due_at <= clock {
             self.wake(m, Actor::Node);
         } else {

@@ -28,7 +28,8 @@ impl World {
         let log = disks.log.fork(self.disk_rng.random());
         log.crash(CrashMode::Any);
         let received = disks.received.iter().map(|(index, store)| (*index, store.fork()));
-        let (store, terms) = (disks.store.fork(), disks.terms.clone());
+        let store = disks.store.fork();
+        let terms = disks.terms.clone();
         let copy = Disks { log, store, received: received.collect(), terms, ..*disks };
         host.copy = Some(copy);
         self.after(ms * MILLISECOND, Event::PutBack(m));

@@ -5,15 +5,24 @@
 
 use super::World;
 use crate::host::Process;
-use drystone_member::{DigestStatus, Digests, Position};
+use drystone_member::open_cluster::{Compared, Decision, decide};
+use drystone_member::{Difference, DigestStatus, Digests, HashVerdict, Position};
 use drystone_mvcc::DigestMark;
+use drystone_types::MemberId;
 
 impl Process {
+    fn revision(&self) -> i64 {
+        self.apply.machine().reader().revision()
+    }
+
+    fn differs_at(&self, revision: i64) -> bool {
+        self.differs_after.is_some_and(|last_equal| revision > last_equal)
+    }
+
     /// `marks` of this member's store, as it reports them.
     fn digests(&self, mut marks: Vec<DigestMark>) -> Digests {
         for mark in &mut marks {
-            let differs = self.differs_after.is_some_and(|revision| mark.revision > revision);
-            mark.sum = mark.sum.wrapping_add(differs.into());
+            mark.sum = mark.sum.wrapping_add(self.differs_at(mark.revision).into());
         }
         let machine = self.apply.machine();
         let position =
@@ -61,6 +70,61 @@ impl World {
             return self.checkers.add_violation("quarantine", "a sound member serves", text);
         };
         self.quarantine(m, revision + 1);
+    }
+
+    /// A member of an open cluster also compares hashes, because etcd has no digests. No member here is etcd, so
+    /// those with odd numbers count as if they were.
+    pub(super) fn compare_hashes(&mut self, m: usize) {
+        let Some(process) = &self.hosts[m].process else { return };
+        let own = self.hosts[m].id;
+        let membership = process.apply.machine().membership();
+        if !membership.is_open_to_etcd() || process.is_quarantined() {
+            return;
+        }
+        let mut round = Vec::new();
+        let mut wrong_voters = 0;
+        for member in membership.members() {
+            let id = member.member_id();
+            let Some(&number) = self.numbers.get(&id) else { continue };
+            let Some(other) = &self.hosts[number].process else { continue };
+            wrong_voters += usize::from(!member.is_learner && other.differs_after.is_some());
+            if id == own || !self.reaches(m, id) {
+                continue;
+            }
+            let revision = process.revision().min(other.revision());
+            let is_equal = process.differs_at(revision) == other.differs_at(revision);
+            round.push(Compared {
+                member: id,
+                is_voter: !member.is_learner,
+                is_etcd: number % 2 == 1,
+                verdict: if is_equal {
+                    HashVerdict::Equal
+                } else {
+                    HashVerdict::Differs(Difference::Hash)
+                },
+                revision,
+                hashing: None,
+            });
+        }
+        let voters = membership.conf_state().voters;
+        let decision = decide(own, &voters, &round);
+        let suspects = match &decision {
+            Decision::Nothing => return,
+            Decision::Quarantine { .. } => vec![own],
+            Decision::Corrupt(members) => members.clone(),
+        };
+        let is_sound = |id: &MemberId| {
+            let process = self.hosts[self.numbers[id]].process.as_ref();
+            process.is_some_and(|process| process.differs_after.is_none())
+        };
+        // Without a sound majority, no vote can tell which side is right.
+        if 2 * wrong_voters < voters.len() && suspects.iter().any(is_sound) {
+            let text = format!("m{m} at {} us: {decision:?}", self.now);
+            return self.checkers.add_violation("quarantine", "a sound member serves", text);
+        }
+        if let (Decision::Quarantine { .. }, Some(revision)) = (decision, process.differs_after) {
+            self.quarantine(m, revision + 1);
+        }
     }
 
     /// A running member finds that its store is wrong from `revision` on.

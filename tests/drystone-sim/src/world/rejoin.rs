@@ -56,11 +56,13 @@ impl World {
         let Some(leader) = self.leader() else {
             return self.after(PAUSE, Event::Rejoin(m, has_leftovers, note));
         };
-        let (id, unused_id) = (self.hosts[m].id, MemberId(self.fresh_id()));
+        let id = self.hosts[m].id;
+        let unused_id = MemberId(self.fresh_id());
         let Some(process) = &self.hosts[leader].process else { return };
         let membership = process.apply.machine().membership();
         let entry = membership.member(id);
-        let (cluster, ran_as) = (self.founding.cluster, has_leftovers.then_some(id));
+        let cluster = self.founding.cluster;
+        let ran_as = has_leftovers.then_some(id);
         let note = match (Situation { cluster, entry, note, ran_as, unused_id }).decide() {
             Decision::Replace(note) => note,
             Decision::FirstStart(_) if entry.is_some_and(|own| !own.client_urls.is_empty()) => {
@@ -78,7 +80,8 @@ impl World {
             None if membership.is_removed(note.new) || self.hosts.len() + 4 > HOSTS_MAX => return,
             None if entry.is_some() => Some(Change::Remove(note.old)),
             None => {
-                let (id, peer_urls) = (note.new.0, vec![url(self.hosts[m].address)]);
+                let id = note.new.0;
+                let peer_urls = vec![url(self.hosts[m].address)];
                 Some(Change::Add(Member { id, peer_urls, is_learner: true, ..Member::default() }))
             }
             Some(new) if new.is_learner && note.votes => {

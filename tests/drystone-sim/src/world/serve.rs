@@ -106,7 +106,8 @@ impl World {
                     self.apply_input(m, ApplyInput::Renew(lease, id));
                 }
                 Request::LeaseTimeToLive(request) => {
-                    let (lease, keys) = (LeaseId(request.id), request.keys);
+                    let lease = LeaseId(request.id);
+                    let keys = request.keys;
                     self.apply_input(m, ApplyInput::TimeToLive(lease, keys, id));
                 }
                 Request::Members(_) => self.list_members(m, id),
@@ -217,7 +218,8 @@ impl World {
                 _ => self.confirm(m, id),
             };
         }
-        let (leader, passed_on) = (process.leadership.leader, pending.origin != Origin::Client);
+        let leader = process.leadership.leader;
+        let passed_on = pending.origin != Origin::Client;
         let Some(&to) = self.numbers.get(&leader).filter(|_| !passed_on) else {
             return self.try_later(m, id);
         };
@@ -332,21 +334,7 @@ impl World {
         else {
             return;
         };
-        let response = match found {
-            Some(found) => etcd::LeaseTimeToLiveResponse {
-                header,
-                id: request.id,
-                ttl: found.remaining_seconds,
-                granted_ttl: found.granted_seconds,
-                keys: found.keys,
-            },
-            None => etcd::LeaseTimeToLiveResponse {
-                header,
-                id: request.id,
-                ttl: -1,
-                ..Default::default()
-            },
-        };
+        let response = convert::time_to_live_response(header, request.id, found);
         self.finish_request(m, id, Outcome::Answered(Response::LeaseTimeToLive(response)));
     }
 

@@ -200,7 +200,8 @@ impl World {
             let number = |n: usize| u8::try_from(n).unwrap_or(0);
             let read = Range { serializable: true, ..Range::default() };
             let op = if self.is_learner(m) { Op::Range(read) } else { Op::Put(put) };
-            let (client, member) = (number(client), number(m));
+            let client = number(client);
+            let member = number(m);
             self.enqueue(Ask { client, member, retries: 0, op });
         }
     }

@@ -21,7 +21,8 @@ impl World {
             EntrySettings::fallback_of(&disks.store).is_ok_and(|found| found.is_some())
                 || FeatureLevel::of(&disks.store).is_ok_and(|level| level > FeatureLevel::INITIAL)
         });
-        let (learners_max, ttl_seconds_min) = (knobs.learners_max, knobs.ttl_seconds_min);
+        let learners_max = knobs.learners_max;
+        let ttl_seconds_min = knobs.ttl_seconds_min;
         if !knobs.flags_vary || is_earlier || knobs.earlier_release_starts > 0 && !has_them {
             return (EntrySettings::new(learners_max, ttl_seconds_min), is_earlier);
         }

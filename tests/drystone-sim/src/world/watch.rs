@@ -60,7 +60,8 @@ impl World {
         let member = self.hosts[m].id.0;
         let Some(process) = &mut self.hosts[m].process else { return };
         let Process { watches, feed, apply, commands, outlets, .. } = process;
-        let (machine, knobs) = (apply.machine(), &self.knobs);
+        let machine = apply.machine();
+        let knobs = &self.knobs;
         let mut driver = HubDriver { member, feed, machine, outlets, knobs, pieces: Vec::new() };
         for command in std::mem::take(commands) {
             driver.take(watches, command, clock);
@@ -123,8 +124,11 @@ impl World {
             self.at(until, Event::Read(stream));
             return;
         }
-        let (client, slot, record) = (entry.client, entry.slot, entry.record);
-        let (m, incarnation) = (entry.member, entry.incarnation);
+        let client = entry.client;
+        let slot = entry.slot;
+        let record = entry.record;
+        let m = entry.member;
+        let incarnation = entry.incarnation;
         let Some(piece) = entry.arrived.pop_front() else {
             entry.reading = false;
             return;
@@ -176,7 +180,8 @@ impl World {
         let at = (free + span).max(entry.last_request);
         entry.last_request = at;
         entry.requests.push_back(command);
-        let (m, incarnation) = (entry.member, entry.incarnation);
+        let m = entry.member;
+        let incarnation = entry.incarnation;
         self.at(at, Event::Command(m, incarnation, stream));
     }
 

@@ -92,8 +92,9 @@ impl Env {
     fn tls(&self, prefix: &str) -> Result<drystone_tls::Connector, Error> {
         // The system's authorities are those of `SSL_CERT_FILE` and `SSL_CERT_DIR` together. A file
         // alone is named here, so that it is checked now and read again when it changes.
-        let system = self.get("SSL_CERT_FILE").filter(|_| self.get("SSL_CERT_DIR").is_none());
-        let bundle = self.get("AWS_CA_BUNDLE").filter(|_| prefix == "AWS_").or(system);
+        let has_folder = self.get("SSL_CERT_DIR").is_some();
+        let system = if has_folder { None } else { self.get("SSL_CERT_FILE") };
+        let bundle = if prefix == "AWS_" { self.get("AWS_CA_BUNDLE").or(system) } else { system };
         let trusted_ca = bundle.map(|bundle| PathBuf::from(bundle.trimmed()));
         let settings = drystone_tls::Settings { trusted_ca, ..Default::default() };
         drystone_tls::Connector::new(&settings, &[]).map_err(|error| {

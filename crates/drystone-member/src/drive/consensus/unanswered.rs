@@ -46,7 +46,9 @@ impl Unanswered {
     pub(super) fn snapshot_received(&mut self, snapshot: Applied) {
         (self.snapshot, self.ticks_since_snapshot) = (snapshot.index, 0);
         for sent in self.sent.iter_mut().filter(|sent| sent.term <= snapshot.term) {
-            sent.proposal.take_if(|_| !mutant!("member.proposed_again_after_snapshot"));
+            if sent.proposal.is_some() && !mutant!("member.proposed_again_after_snapshot") {
+                sent.proposal = None;
+            }
         }
     }
 

@@ -120,7 +120,8 @@ impl Backpressure {
             self.memory.promise(must_narrow.then_some(more));
         }
         // One request is always admitted: only those that end give memory back.
-        while let Some(&(length, stream)) = self.waiting.first().filter(|_| self.is_narrowed)
+        while self.is_narrowed
+            && let Some(&(length, stream)) = self.waiting.first()
             && (self.admitted_bytes == 0
                 || length == 0
                 || self.admitted_bytes + length <= spare / ADMITTED_SHARE)

@@ -1,14 +1,13 @@
 //! Metrics that are sampled from the server's state for each scrape.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::services::Services;
+use drystone_access::Authority;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
 use drystone_observability::metrics::{peers, process};
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
 
 /// Updates all sampled metrics. May take milliseconds, and reads small files.
 pub(super) fn sample(services: &Services) {
@@ -48,10 +47,9 @@ fn size(registry: &Registry, name: &'static str, value: usize) {
 }
 
 fn member(cluster: &Cluster, registry: &Registry) {
-    let status = &cluster.status;
-    flag(registry, metric!("etcd_server_has_leader"), status.leader().is_some());
-    flag(registry, metric!("etcd_server_is_leader"), status.is_leader());
-    flag(registry, metric!("etcd_server_is_learner"), status.is_learner());
+    flag(registry, metric!("etcd_server_has_leader"), cluster.raft.leader().is_some());
+    flag(registry, metric!("etcd_server_is_leader"), cluster.raft.is_leader());
+    flag(registry, metric!("etcd_server_is_learner"), cluster.applied.is_learner());
     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
     let quota = cluster.config.quota_backend_bytes as f64;
     level(registry, metric!("etcd_server_quota_backend_bytes"), quota);
@@ -68,7 +66,7 @@ fn member(cluster: &Cluster, registry: &Registry) {
         let open = f64::from(u8::from(feature.open));
         registry.gauge(metric!("etcd_server_feature_enabled"), &labels).set(open);
     }
-    flag(registry, metric!("drystone_stopping"), cluster.stopping.load(Ordering::Acquire));
+    flag(registry, metric!("drystone_stopping"), cluster.lifecycle.is_stopping());
     number(
         registry,
         metric!("drystone_feature_level"),
@@ -84,7 +82,7 @@ fn member(cluster: &Cluster, registry: &Registry) {
     level(registry, metric!("drystone_digest_unconfirmed_seconds"), unconfirmed_seconds);
     let refused = cluster.mismatches().len() as u64;
     number(registry, metric!("drystone_members_of_other_history"), refused);
-    flag(registry, metric!("drystone_log_damaged"), cluster.status.is_log_damaged());
+    flag(registry, metric!("drystone_log_damaged"), cluster.integrity.is_log_damaged());
     let repaired = cluster.layout.repairs().pop().unwrap_or_default();
     number(registry, metric!("drystone_repair_seconds"), repaired);
     let quarantine = cluster.quarantine.get().map_or(0, |quarantine| quarantine.revision);
@@ -105,17 +103,17 @@ fn certificates(services: &Services, registry: &Registry) {
 }
 
 fn raft(proposer: &Proposer, registry: &Registry) {
-    let status = &proposer.cluster.status;
+    let cluster = &proposer.cluster;
     // Read `applied` first, so that it is never ahead of `committed`.
-    let applied = status.applied();
-    let committed = status.committed().max(applied);
+    let applied = cluster.applied.index();
+    let committed = cluster.raft.committed().max(applied);
     number(registry, metric!("etcd_server_proposals_committed_total"), committed);
     number(registry, metric!("etcd_server_proposals_applied_total"), applied);
     size(registry, metric!("etcd_server_proposals_pending"), proposer.consensus.waiters.len());
     size(registry, metric!("drystone_waiters"), proposer.consensus.waiters.len());
     number(registry, metric!("drystone_apply_lag_entries"), committed - applied);
-    number(registry, metric!("drystone_raft_term"), status.term());
-    number(registry, metric!("drystone_flushed_index"), status.flushed());
+    number(registry, metric!("drystone_raft_term"), cluster.raft.term());
+    number(registry, metric!("drystone_flushed_index"), cluster.durable.flushed());
 }
 
 fn queues(services: &Services, registry: &Registry) {
@@ -149,7 +147,7 @@ fn keys(cluster: &Cluster, registry: &Registry) {
     let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
     number(registry, metric!("etcd_mvcc_db_total_size_in_bytes"), allocated_bytes);
     number(registry, metric!("etcd_mvcc_db_total_size_in_use_in_bytes"), in_use_bytes);
-    number(registry, metric!("drystone_live_bytes"), cluster.status.live_bytes());
+    number(registry, metric!("drystone_live_bytes"), cluster.applied.live_bytes());
     size(registry, metric!("drystone_value_cache_bytes"), reader.cached_bytes());
     size(registry, metric!("drystone_value_cache_bytes_max"), cluster.config.value_cache_bytes);
 }

@@ -1,25 +1,15 @@
-//! CPU profiles: samples of the stacks of running threads.
-//!
-//! A timer signal interrupts a running thread, and its handler records the stack. Threads inside
-//! the system's libraries are skipped: they may hold a lock that walking the stack needs.
-
-mod format;
+//! `/debug/pprof/profile`: a CPU profile.
 
 use super::{answers, refusal};
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use http::{HeaderValue, Response, StatusCode};
-use pprof::{ProfilerGuard, ProfilerGuardBuilder};
 use std::time::Duration;
 use tonic::body::Body;
 
-/// Samples per second of processor time, as in Go.
-const SAMPLES_PER_SECOND: i32 = 100;
 /// Default duration of a profile.
 const SECONDS_DEFAULT: u64 = 30;
 /// Maximum duration of a profile.
 const SECONDS_MAX: u64 = 300;
-/// Libraries in which no stack is recorded.
-const LEFT_OUT: [&str; 4] = ["libc", "libgcc", "pthread", "vdso"];
 const BINARY: HeaderValue = HeaderValue::from_static("application/octet-stream");
 const FILE: HeaderValue = HeaderValue::from_static("attachment; filename=\"profile\"");
 
@@ -33,7 +23,7 @@ pub(super) async fn answer(query: &str) -> Response<Body> {
         );
         return refusal(StatusCode::BAD_REQUEST, &text);
     }
-    match profile(Duration::from_secs(seconds)).await {
+    match drystone_observability::profile::record(Duration::from_secs(seconds)).await {
         Ok(bytes) => download(FILE, bytes),
         Err(text) => refusal(StatusCode::INTERNAL_SERVER_ERROR, &text),
     }
@@ -45,30 +35,6 @@ fn download(disposition: HeaderValue, bytes: Vec<u8>) -> Response<Body> {
     answer.headers_mut().insert(CONTENT_TYPE, BINARY);
     answer.headers_mut().insert(CONTENT_DISPOSITION, disposition);
     answer
-}
-
-async fn profile(length: Duration) -> Result<Vec<u8>, String> {
-    let begun = tokio::task::spawn_blocking(begin).await;
-    let guard = begun.map_err(|error| error.to_string())??;
-    tokio::time::sleep(length).await;
-    // Looking up names in the debugging information takes a while, so it runs on a blocking thread.
-    let profile = tokio::task::spawn_blocking(move || {
-        let report = guard.report().build().map_err(|error| error.to_string())?;
-        drop(guard);
-        Ok(format::gzipped(&report))
-    });
-    profile.await.map_err(|error| error.to_string())?
-}
-
-fn begin() -> Result<ProfilerGuard<'static>, String> {
-    let builder = ProfilerGuardBuilder::default().frequency(SAMPLES_PER_SECOND);
-    builder.blocklist(&LEFT_OUT).build().map_err(|error| match error {
-        // Go's text, which tools know.
-        pprof::Error::Running => {
-            "Could not enable CPU profiling: cpu profiling already in use".to_owned()
-        }
-        error => format!("Could not enable CPU profiling: {error}"),
-    })
 }
 
 /// The requested duration in seconds. Invalid values mean the default, as in Go.

@@ -2,7 +2,6 @@
 //! that wait for them.
 
 use super::{fatal, release, send, store_failed};
-use crate::auth::tokens::Tokens;
 use crate::member::checkpoint;
 use crate::member::cluster::Cluster;
 use crate::member::hub::HubHandle;
@@ -14,25 +13,22 @@ use crate::member::times::Times;
 use crate::member::view::View;
 use crate::member::wait::receive;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender};
+use drystone_access::tokens::Tokens;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_backend::Backend;
 use drystone_machine::quota::QuotaMonitor;
 use drystone_machine::{Alarm, Answer, Call, Machine, MachineError, TokenChange};
-use drystone_machine::{FeatureLevel, Membership, Migration};
-use drystone_member::Applier;
-use drystone_member::Position;
 use drystone_member::drive::{
     AppliedBatch, ApplyAnswer, ApplyDriver, ApplyLoop, ApplyLoopConfig, ApplyStep, Swept,
 };
-use drystone_member::{Decision, Work};
+use drystone_member::{Applier, Work};
 use drystone_observability::metrics::Batch;
 use drystone_raft::{ConfChange, SnapshotMeta};
 use drystone_types::{Applied, Entry, LeaseId, LogIndex, RevisionEvents};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 /// How often the size of the store is compared with the quota.
@@ -120,7 +116,7 @@ impl ApplyThread {
             }
             let commands = self.apply.lease_commands(now).into_iter();
             let membership = self.apply.machine().membership();
-            for command in commands.filter(|command| is_proposed(&command.decision, membership)) {
+            for command in commands.filter(|command| command.decision.may_be_proposed(membership)) {
                 // If the inbox is full, the lessor repeats the command after a pause.
                 if self.proposer.consensus.offer(Input::Lead(command), INBOX_MAX).is_err() {
                     break;
@@ -191,7 +187,7 @@ impl ApplyThread {
         while self.apply.has_work() {
             let now = self.cluster.now();
             let began = Instant::now();
-            let persisted = self.cluster.status.persisted.load(Ordering::Acquire);
+            let persisted = self.cluster.durable.persisted();
             match self.apply.advance(now, persisted)? {
                 ApplyStep::Idle => {}
                 ApplyStep::Applied(batch) => {
@@ -243,7 +239,7 @@ impl ApplyThread {
             events: &batch.done.events,
             took,
             expected: self.cluster.config.warning_apply_duration,
-            is_leader: self.cluster.status.is_leader(),
+            is_leader: self.cluster.raft.is_leader(),
         });
     }
 
@@ -252,7 +248,7 @@ impl ApplyThread {
     fn check_quota(&mut self) {
         let cluster = &self.cluster;
         // The alarm can only be cleared while there is a leader.
-        if cluster.status.leader().is_none() {
+        if cluster.raft.leader().is_none() {
             return;
         }
         let machine = self.apply.machine();
@@ -284,13 +280,12 @@ impl ApplyThread {
 
     /// A member that replays its log or has no leader does not know the cluster's revision.
     fn record_time(&self, revision: i64) {
-        let is_known = self.cluster.has_leader() && *self.cluster.ready.borrow();
+        let is_known = self.cluster.has_leader() && self.cluster.lifecycle.is_ready();
         self.cluster.times.observe(is_known.then_some(revision), Times::now_ms());
     }
 
     fn note_live_bytes(&self) {
-        let live_bytes = self.apply.machine().live_bytes();
-        self.cluster.status.live_bytes.store(live_bytes, Ordering::Release);
+        self.cluster.applied.set_live_bytes(self.apply.machine());
     }
 
     /// Deletes the next batch of compacted revisions.
@@ -357,7 +352,7 @@ impl ApplyThread {
         let batch = self.apply.install(store, self.cluster.now())?;
         let index = batch.done.applied.index;
         tracing::info!(%index, "installed a snapshot");
-        self.cluster.status.flushed.store(index.0, Ordering::Release);
+        self.cluster.durable.raise_flushed(index);
         batch.carry_out(self);
         self.cluster.quarantine.store_replaced(snapshot.index);
         self.cluster.metrics.installing.set(0.0);
@@ -386,12 +381,7 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn applied(&mut self, applied: Applied) {
         self.note_live_bytes();
-        let status = &self.cluster.status;
-        let machine = self.apply.machine();
-        *status.position.lock() =
-            Position { index: machine.applied().index, revision: machine.reader().revision() };
-        status.applied_term.store(applied.term.0, Ordering::Release);
-        status.applied.store(applied.index.0, Ordering::Release);
+        self.cluster.applied.set_applied(applied, self.apply.machine());
     }
 
     fn cluster_changed(&mut self) {
@@ -404,17 +394,12 @@ impl ApplyDriver<Oneshot> for ApplyThread {
             crate::member::transport::follow(transport, &view.membership);
         }
         let own = self.cluster.member;
-        let is_learner = view.membership.member(own).is_some_and(|member| member.is_learner);
-        self.cluster.status.is_learner.store(is_learner, Ordering::Release);
-        let has_migrated = view.membership.migration() != Migration::Never;
-        self.cluster.status.has_migrated.store(has_migrated, Ordering::Release);
-        let has_fast_failover = view.membership.feature_level() >= FeatureLevel::FAST_FAILOVER;
-        self.cluster.status.has_fast_failover.store(has_fast_failover, Ordering::Release);
+        self.cluster.applied.set_membership(&view.membership, own);
         let is_removed = view.membership.is_removed(own);
         *self.cluster.view.write() = view;
         self.cluster.view_changed.notify_waiters();
         if is_removed {
-            self.cluster.leave();
+            self.cluster.lifecycle.leave();
         }
     }
 
@@ -430,7 +415,7 @@ impl ApplyDriver<Oneshot> for ApplyThread {
     }
 
     fn answered(&mut self, upto: Applied) {
-        if self.cluster.status.answered_term.swap(upto.term.0, Ordering::AcqRel) != upto.term.0 {
+        if self.cluster.applied.set_answered_term(upto.term) != upto.term {
             self.wake_consensus();
         }
     }
@@ -446,41 +431,5 @@ impl ApplyDriver<Oneshot> for ApplyThread {
 
     fn wake_consensus(&mut self) {
         self.proposer.consensus.wake();
-    }
-}
-
-/// By default etcd applies the remaining time of a lease but never clears it, and would end the lease
-/// early although it is renewed. At the initial level a member may be etcd too: earlier releases accept it.
-fn is_proposed(decision: &Decision, membership: &Membership) -> bool {
-    let may_have_etcd =
-        membership.is_open_to_etcd() || membership.feature_level() == FeatureLevel::INITIAL;
-    !may_have_etcd || !matches!(decision, Decision::Checkpoint(_))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use drystone_backend::{MemBackend, Table};
-
-    #[test]
-    fn leases_are_checkpointed_only_when_no_member_is_etcd() {
-        let checkpoint = Decision::Checkpoint(vec![(LeaseId(1), 20)]);
-        for (level, migration, expected) in [
-            ("0", None, false),
-            ("1", None, true),
-            ("3", Some("open"), false),
-            ("3", Some("finished"), true),
-        ] {
-            let store = MemBackend::new();
-            let mut batch = drystone_backend::Batch::new();
-            batch.put(Table::Meta, "drystoneFeatureLevel", level);
-            if let Some(migration) = migration {
-                batch.put(Table::Meta, "drystoneMigration", migration);
-            }
-            store.write(&batch).unwrap();
-            let membership = Membership::load(&store).unwrap();
-            assert_eq!(is_proposed(&checkpoint, &membership), expected);
-            assert!(is_proposed(&Decision::Revoke(LeaseId(1)), &membership));
-        }
     }
 }

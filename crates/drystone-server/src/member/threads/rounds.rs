@@ -13,7 +13,7 @@ use drystone_member::drive::{
 use drystone_member::{Append, Leadership, Node};
 use drystone_raft::{Message, StepError};
 use drystone_types::{Entry, LogIndex, Term};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::task::{Wake, Waker};
 use std::time::{Duration, Instant};
@@ -70,31 +70,31 @@ impl Rounds {
 
     /// Ends the current round, and carries out its effects.
     fn finish(&mut self, consensus: &Consensus) {
-        let status = &consensus.cluster.status;
-        if status.should_campaign.swap(false, Ordering::AcqRel) {
+        let cluster = &consensus.cluster;
+        if consensus.should_campaign.swap(false, Ordering::AcqRel) {
             self.core.campaign();
         }
-        if status.has_migrated() {
+        if cluster.applied.has_migrated() {
             self.core.withhold_first_entry();
         }
         // The other threads have stored these counters. A stale value only delays a step.
         let progress = Progress {
-            persisted: status.persisted.load(Ordering::Acquire),
-            applied: LogIndex(status.applied()),
-            flushed: LogIndex(status.flushed()),
-            is_quarantined: consensus.cluster.quarantine.get().is_some(),
+            persisted: cluster.durable.persisted(),
+            applied: LogIndex(cluster.applied.index()),
+            flushed: LogIndex(cluster.durable.flushed()),
+            is_quarantined: cluster.quarantine.get().is_some(),
         };
-        let answered = Term(status.answered_term.load(Ordering::Acquire));
-        self.core.set_fast_failover(status.has_fast_failover(), answered);
+        let answered = cluster.applied.answered_term();
+        self.core.set_fast_failover(cluster.applied.has_fast_failover(), answered);
         if self.core.node().has_leader() {
-            status.rounds_with_leader.fetch_add(1, Ordering::SeqCst);
+            cluster.raft.count_round_with_leader();
         }
         let now = consensus.now();
         let is_waiting = |id| consensus.waiters.contains_key(&id);
         let round = self.core.finish_round(now, progress, is_waiting);
-        status.has_lost_entries.store(self.core.node().has_lost_entries(), Ordering::Release);
+        cluster.raft.set_lost_entries(self.core.node().has_lost_entries());
         if round.is_heartbeat_late {
-            consensus.cluster.metrics.late_ticks.increment(1);
+            cluster.metrics.late_ticks.increment(1);
         }
         self.report_appends(&round.effects.append);
         round.carry_out(&mut Driver { consensus, log: &self.log });
@@ -126,6 +126,7 @@ pub(crate) struct Consensus {
     /// Requests that wait for the result of their proposal, by its id.
     pub(crate) waiters: DashMap<u64, Reply>,
     pub(super) handover: Handover<Rounds>,
+    should_campaign: AtomicBool,
     origin: Instant,
 }
 
@@ -142,6 +143,7 @@ impl Consensus {
             apply,
             waiters: DashMap::new(),
             handover: Handover::default(),
+            should_campaign: AtomicBool::new(false),
             origin: Instant::now(),
         }
     }
@@ -174,6 +176,12 @@ impl Consensus {
     pub(crate) fn send(&self, input: Input) {
         // After a stop nothing needs it.
         let _ = self.offer(input, usize::MAX);
+    }
+
+    /// Starts an election in the next round, if this member knows no leader.
+    pub(crate) fn campaign(&self) {
+        self.should_campaign.store(true, Ordering::Release);
+        self.wake();
     }
 
     /// Sends the result of a proposal to its waiter, if there is one.
@@ -232,31 +240,25 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     }
 
     fn leadership_changed(&mut self, leadership: Leadership) {
-        let status = &self.consensus.cluster.status;
-        let leader = leadership.leader.0;
-        if status.leader.swap(leader, Ordering::AcqRel) != leader {
+        let cluster = &self.consensus.cluster;
+        if cluster.raft.leader().unwrap_or_default() != leadership.leader {
             tracing::info!(leader = %leadership.leader, term = %leadership.term, "leader changed");
-            if leader != 0 {
-                let now =
-                    u64::try_from(self.consensus.cluster.now().as_millis()).unwrap_or(u64::MAX);
-                status.elected_millis.store(now, Ordering::Release);
-                self.consensus.cluster.metrics.leader_changes.increment(1);
+            if !leadership.leader.is_none() {
+                cluster.metrics.leader_changes.increment(1);
             }
         }
-        status.term.store(leadership.term.0, Ordering::Release);
         // A quarantined member is elected only to hand over. It must not compact, compare hashes or write
         // a backup from its store meanwhile.
-        let is_quarantined = self.consensus.cluster.quarantine.get().is_some();
-        status.is_leader.store(leadership.is_leader && !is_quarantined, Ordering::Release);
-        status.leader_changed.notify_waiters();
+        let is_leader = leadership.is_leader && cluster.quarantine.get().is_none();
+        cluster.raft.set_leadership(Leadership { is_leader, ..leadership }, cluster.now());
     }
 
     fn committed(&mut self, index: LogIndex) {
-        self.consensus.cluster.status.committed.store(index.0, Ordering::Release);
+        self.consensus.cluster.raft.set_committed(index);
     }
 
     fn applied(&self) -> LogIndex {
-        LogIndex(self.consensus.cluster.status.applied())
+        LogIndex(self.consensus.cluster.applied.index())
     }
 
     fn send(&mut self, messages: Vec<Message>) {
@@ -273,7 +275,7 @@ impl ConsensusDriver<Oneshot> for Driver<'_> {
     fn apply(&mut self, input: ApplyInput) {
         // Before the entries are applied, so that no peer compares their effects and misses a fork.
         if let ApplyInput::Work(work) = &input {
-            let mut terms = self.consensus.cluster.terms.write();
+            let mut terms = self.consensus.cluster.histories.terms.write();
             work.iter().for_each(|work| terms.add_work(work));
         }
         // This fails only during a stop. The next start applies the entries from the log.

@@ -5,12 +5,12 @@
 //! from pairs that are encoded in the store's cache already, or, for large ranges, from pages that
 //! are read one after the other. The bytes are the same as those of the generated service.
 
-use crate::auth::access::split;
 use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, of_streamed, ok_trailers};
 use crate::range::streamed::RangeReply;
 use crate::services::framing;
 use crate::services::kv::KvService;
 use bytes::{Bytes, BytesMut};
+use drystone_access::split;
 use drystone_api::etcdserverpb::RangeRequest;
 use drystone_api::raw::kv_server::Kv;
 use http::{HeaderMap, HeaderValue, Request, Response};

@@ -2,11 +2,11 @@
 //! permissions, one forward to the leader and one confirmation of its leadership.
 
 use super::{LeaseService, ask_leader, may_pass, pause};
-use crate::auth::access::{Authority, Caller};
 use crate::member::inbox::Class;
 use crate::member::inputs::{ApplyInput, LeaseBatch};
 use crate::member::proposer::Proposer;
 use crate::services::authorizer::Authorizer;
+use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest,
@@ -104,7 +104,7 @@ async fn renew_all(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i64>, EtcdErr
     let forward = |url| async move { proposer.cluster.fetch.renew_leases(&url, ids).await };
     let deadline = Instant::now() + proposer.cluster.config.request_timeout();
     loop {
-        if proposer.cluster.status.is_leader() {
+        if proposer.cluster.raft.is_leader() {
             match renew_here(proposer, ids).await {
                 Err(error) if may_pass(error) => {}
                 other => return other,

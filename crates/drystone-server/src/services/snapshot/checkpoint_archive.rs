@@ -4,10 +4,10 @@
 //! the store by hard links where possible, so it needs little space. It is read from disk as the
 //! client reads the stream, and removed at the end.
 
-use crate::auth::access::Authority;
 use crate::member::cluster::Cluster;
 use crate::services::snapshot::{Item, MESSAGE_BYTES, Messages, Outcome};
 use anyhow::Context;
+use drystone_access::Authority;
 use drystone_snapshot::checkpoint::{FORMAT, MANIFEST};
 use drystone_types::Applied;
 use serde_json::json;

@@ -96,7 +96,10 @@ fn create_locked(destination: &Path) -> io::Result<(PathBuf, File)> {
 
 /// Creates the missing folders, durably, and only for this user: an archive has every key.
 pub(super) fn create_folders(folder: &Path) -> io::Result<()> {
-    let Some(parent) = folder.parent().filter(|_| !folder.exists()) else { return Ok(()) };
+    if folder.exists() {
+        return Ok(());
+    }
+    let Some(parent) = folder.parent() else { return Ok(()) };
     create_folders(parent)?;
     match DirBuilder::new().mode(0o700).create(folder) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),

@@ -26,7 +26,7 @@ pub(super) fn apply(env: &mut Env) -> Result<(), Error> {
     let Some(profile) = find(env, &name)? else {
         let missing =
             format!("names {name:?}, which is in neither the config nor the credentials file");
-        let named = env.first(&PROFILE).filter(|_| name != "default");
+        let named = if name == "default" { None } else { env.first(&PROFILE) };
         return named.map_or(Ok(()), |variable| Err(variable.invalid(missing)));
     };
     let label = |key: &str| format!("{key} of the AWS profile {name:?}");
@@ -88,7 +88,7 @@ fn login(profile: &Section) -> Result<Vec<Pair>, Pair> {
 fn find(env: &Env, name: &str) -> Result<Option<Section>, Error> {
     let mut config = read(env, CONFIG_FILE, "config")?;
     let sections = [
-        config.remove("default").filter(|_| name == "default"),
+        if name == "default" { config.remove("default") } else { None },
         config.remove(&format!("profile {name}")),
         read(env, CREDENTIALS_FILE, "credentials")?.remove(name),
     ];

@@ -1,6 +1,5 @@
 //! Authentication tokens (`--auth-token`).
 
-use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
 use drystone_auth::{
     Claims, Jwt, JwtError, JwtSpec, SIMPLE_TOKENS_MAX, SimpleTokens, TokenSpec, WORD_LETTERS,
@@ -12,16 +11,13 @@ use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::sync::watch;
 
-/// How often to check whether the key files have changed.
-const KEYS_PAUSE: Duration = Duration::from_secs(5);
 /// Maximum size of a key file.
 const KEY_BYTES_MAX: u64 = 64 << 10;
 
 /// The configured kind of tokens.
 #[derive(Debug)]
-pub(crate) enum Tokens {
+pub enum Tokens {
     /// No tokens are issued or accepted.
     Off,
     /// Random tokens that every member knows from the log.
@@ -32,7 +28,7 @@ pub(crate) enum Tokens {
 
 /// The simple tokens that this member knows.
 #[derive(Debug)]
-pub(crate) struct Issued {
+pub struct Issued {
     tokens: SimpleTokens,
     /// The auth revision up to which tokens were ended. The state machine publishes users a moment
     /// before that.
@@ -41,12 +37,12 @@ pub(crate) struct Issued {
 
 /// The user of a token.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct TokenOwner {
-    pub(crate) user: String,
+pub struct TokenOwner {
+    pub user: String,
     /// An auth revision at which the login was valid.
-    pub(crate) revision: u64,
+    pub revision: u64,
     /// Whether the token is a JWT, whose revision is that of its login.
-    pub(crate) is_signed: bool,
+    pub is_signed: bool,
 }
 
 impl Tokens {
@@ -54,7 +50,7 @@ impl Tokens {
     ///
     /// # Errors
     /// The key that cannot be used, and why, after etcd's text.
-    pub(crate) fn open(spec: &TokenSpec, ttl: Duration) -> anyhow::Result<Self> {
+    pub fn open(spec: &TokenSpec, ttl: Duration) -> anyhow::Result<Self> {
         Ok(match spec {
             TokenSpec::Off => Self::Off,
             TokenSpec::Simple => {
@@ -69,7 +65,7 @@ impl Tokens {
 
     /// The user of `token`; `None` if it is invalid. `now` is the server's own time. A simple
     /// token's lifetime starts again.
-    pub(crate) fn read(&self, token: &str, now: Duration) -> Option<TokenOwner> {
+    pub fn read(&self, token: &str, now: Duration) -> Option<TokenOwner> {
         match self {
             Self::Off => None,
             Self::Simple(issued) => {
@@ -90,13 +86,13 @@ impl Tokens {
     }
 
     /// The random part of a new simple token.
-    pub(crate) fn random_part() -> String {
+    pub fn random_part() -> String {
         let random: [u32; WORD_LETTERS] = std::array::from_fn(|_| rand::random());
         random_word(random)
     }
 
     /// A signed token; `None` when tokens are not signed here.
-    pub(crate) fn sign(&self, user: &str, revision: u64) -> Option<Result<String, JwtError>> {
+    pub fn sign(&self, user: &str, revision: u64) -> Option<Result<String, JwtError>> {
         match self {
             Self::Jwt(keys) => Some(keys.jwt().sign(user, revision, since_1970())),
             Self::Off | Self::Simple(_) => None,
@@ -105,7 +101,7 @@ impl Tokens {
 
     /// Issues and ends simple tokens as the log says. `revision` is the auth revision after
     /// `changes`.
-    pub(crate) fn change(&self, changes: Vec<TokenChange>, revision: u64, now: Duration) {
+    pub fn change(&self, changes: Vec<TokenChange>, revision: u64, now: Duration) {
         let Self::Simple(issued) = self else { return };
         if changes.is_empty() {
             return;
@@ -122,7 +118,7 @@ impl Tokens {
     }
 
     /// Ends all simple tokens.
-    pub(crate) fn end_all(&self) {
+    pub fn end_all(&self) {
         if let Self::Simple(issued) = self {
             issued.lock().tokens.clear();
         }
@@ -131,7 +127,7 @@ impl Tokens {
     /// Reloads keys whose files have changed. Blocks on files. If the new keys are invalid, a
     /// warning is logged and the old ones stay in use: the files may be in the middle of being
     /// replaced.
-    fn follow_keys(&self) {
+    pub fn follow_keys(&self) {
         if let Self::Jwt(keys) = self {
             match keys.follow() {
                 Ok(false) => {}
@@ -150,7 +146,7 @@ impl Tokens {
 
 /// JSON Web Tokens and their key files.
 #[derive(Debug)]
-pub(crate) struct Keys {
+pub struct Keys {
     spec: JwtSpec,
     loaded: RwLock<Loaded>,
 }
@@ -206,19 +202,6 @@ fn read_key(path: &Path) -> anyhow::Result<Vec<u8>> {
         Ok(bytes)
     };
     read().with_context(|| format!("cannot read the key {}", path.display()))
-}
-
-/// Reloads the keys of signed tokens when their files change, until `stop` is set.
-pub(crate) async fn follow_keys(tokens: Arc<Tokens>, mut stop: watch::Receiver<bool>) {
-    if !matches!(*tokens, Tokens::Jwt(_)) {
-        return;
-    }
-    while sleep_unless_stopped(KEYS_PAUSE, &mut stop).await {
-        let tokens = tokens.clone();
-        if tokio::task::spawn_blocking(move || tokens.follow_keys()).await.is_err() {
-            return;
-        }
-    }
 }
 
 fn since_1970() -> Duration {

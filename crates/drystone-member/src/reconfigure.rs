@@ -1,4 +1,7 @@
 //! Whether a change of membership endangers the quorum (etcd's `--strict-reconfig-check`).
+//!
+//! Raft is safe after any single change, but may be left without a quorum, and then no second change can undo the
+//! first. So a change is proposed only if the voters that have started and are reachable form a quorum after it.
 
 use drystone_api::errors::EtcdError;
 use drystone_machine::{Member, Membership};
@@ -6,7 +9,7 @@ use drystone_types::MemberId;
 
 /// Whether this member can reach another one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Contact {
+pub enum Contact {
     /// Not reachable.
     None,
     /// Reachable since a short time.
@@ -16,9 +19,10 @@ pub(crate) enum Contact {
 }
 
 /// Checks a change against the members and their connections.
-pub(crate) struct QuorumCheck<'a, F> {
-    pub(crate) membership: &'a Membership,
-    pub(crate) contact: F,
+#[derive(Debug)]
+pub struct QuorumCheck<'a, F> {
+    pub membership: &'a Membership,
+    pub contact: F,
 }
 
 impl<F: Fn(MemberId) -> Contact> QuorumCheck<'_, F> {
@@ -31,7 +35,7 @@ impl<F: Fn(MemberId) -> Contact> QuorumCheck<'_, F> {
     }
 
     /// Whether a member may be added.
-    pub(crate) fn may_add(&self, is_learner: bool) -> Result<(), EtcdError> {
+    pub fn may_add(&self, is_learner: bool) -> Result<(), EtcdError> {
         let voters = self.voters().count();
         let started = self.voters().filter(|voter| is_started(voter)).count();
         // A single member may always be extended: a restored member gets its cluster back this way.
@@ -46,7 +50,7 @@ impl<F: Fn(MemberId) -> Contact> QuorumCheck<'_, F> {
     }
 
     /// Whether the member may be removed.
-    pub(crate) fn may_remove(&self, id: MemberId) -> Result<(), EtcdError> {
+    pub fn may_remove(&self, id: MemberId) -> Result<(), EtcdError> {
         if self.membership.member(id).is_some_and(|member| member.is_learner) {
             return Ok(());
         }
@@ -67,7 +71,7 @@ impl<F: Fn(MemberId) -> Contact> QuorumCheck<'_, F> {
     }
 
     /// Whether the reachable members have a quorum without this voter, which is down.
-    pub(crate) fn may_lose(&self, id: MemberId) -> Result<(), EtcdError> {
+    pub fn may_lose(&self, id: MemberId) -> Result<(), EtcdError> {
         let reached = self.voters().filter(|voter| {
             voter.member_id() != id && (self.contact)(voter.member_id()) != Contact::None
         });
@@ -78,7 +82,7 @@ impl<F: Fn(MemberId) -> Contact> QuorumCheck<'_, F> {
     }
 
     /// Whether a learner may be promoted.
-    pub(crate) fn may_promote(&self) -> Result<(), EtcdError> {
+    pub fn may_promote(&self) -> Result<(), EtcdError> {
         let voters = self.voters().count();
         let started = self.voters().filter(|voter| is_started(voter)).count();
         if started + 1 < quorum(voters + 1) {

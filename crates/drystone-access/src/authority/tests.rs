@@ -1,8 +1,11 @@
 //! Callers, identified by their tokens and by their connections.
 
 use super::*;
-use drystone_limits::connection::PeerIdentity;
+use drystone_api::etcdserverpb as pb;
+use drystone_limits::connection::{ConnectionInfo, PeerIdentity};
 use parking_lot::Mutex;
+use tonic::Extensions;
+use tonic::metadata::MetadataMap;
 
 fn caller(pairs: &[(&'static str, &'static str)]) -> Option<String> {
     let mut metadata = MetadataMap::new();
@@ -46,7 +49,7 @@ fn a_token_that_is_no_text_is_a_bad_one() {
 
 #[test]
 fn debug_output_has_no_token() {
-    let caller = Caller { token: Some(strip("hsuEZDJyIutCAcuV.44")), ..Caller::default() };
+    let caller = by_certificate(&[("token", "hsuEZDJyIutCAcuV.44")]);
     let shown = format!("{caller:?}");
     assert!(!shown.contains("hsuEZ"), "{shown}");
 }

@@ -20,7 +20,7 @@ const ADVISED_CHARS_MIN: usize = 8;
 
 /// Hashes and compares passwords with one cost.
 #[derive(Debug)]
-pub(crate) struct Passwords {
+pub struct Passwords {
     cost: u32,
     pool: Pool,
     /// A hash to compare with when the user does not exist, so that the response time does not
@@ -30,7 +30,7 @@ pub(crate) struct Passwords {
 
 impl Passwords {
     /// `cost` is bcrypt's, from 4 to 31.
-    pub(crate) fn new(cost: u32) -> Self {
+    pub fn new(cost: u32) -> Self {
         Self { cost, pool: Pool::new(THREADS), decoy: Arc::default() }
     }
 
@@ -38,11 +38,7 @@ impl Passwords {
     ///
     /// # Errors
     /// The password is too long.
-    pub(crate) async fn hash(
-        &self,
-        client: ClientId,
-        password: String,
-    ) -> Result<String, EtcdError> {
+    pub async fn hash(&self, client: ClientId, password: String) -> Result<String, EtcdError> {
         if is_short(&password) {
             // The user is not named, since it would help an attacker who can read the log.
             tracing::warn!("a password of fewer than {ADVISED_CHARS_MIN} characters was set");
@@ -65,7 +61,7 @@ impl Passwords {
     ///
     /// # Errors
     /// [`EtcdError::Stopped`].
-    pub(crate) async fn matches(
+    pub async fn matches(
         &self,
         client: ClientId,
         password: String,
@@ -95,7 +91,7 @@ impl Passwords {
 ///
 /// # Errors
 /// [`EtcdError::PasswordTooLong`].
-pub(crate) fn check_length(password: &str) -> Result<(), EtcdError> {
+pub fn check_length(password: &str) -> Result<(), EtcdError> {
     let fits = password.len() <= PASSWORD_BYTES_MAX;
     if fits { Ok(()) } else { Err(EtcdError::PasswordTooLong) }
 }

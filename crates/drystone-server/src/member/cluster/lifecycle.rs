@@ -1,0 +1,58 @@
+//! How far a member's start or stop has come. `serve.rs` takes the steps; only a removal can come from elsewhere.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use tokio::sync::watch;
+
+/// The steps, in their usual order. A member may also be stopped or removed before it is ready.
+#[derive(Debug, Default)]
+pub(crate) struct Lifecycle {
+    /// Clients are accepted before this member is ready, only to learn of a fork from its status.
+    serves_only_status: AtomicBool,
+    /// True once this member is published to the cluster and serves clients.
+    pub(crate) ready: watch::Sender<bool>,
+    /// True once shutdown began: no new connections or long calls, open calls are still answered.
+    pub(crate) closing: Arc<watch::Sender<bool>>,
+    /// True once this member accepts no proposals any more.
+    stopping: AtomicBool,
+    /// True once this member is known to have been removed from the cluster.
+    pub(crate) left: watch::Sender<bool>,
+}
+
+impl Lifecycle {
+    pub(crate) fn serves_only_status(&self) -> bool {
+        self.serves_only_status.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn is_ready(&self) -> bool {
+        *self.ready.borrow()
+    }
+
+    pub(crate) fn is_stopping(&self) -> bool {
+        self.stopping.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn serve_only_status(&self) {
+        self.serves_only_status.store(true, Ordering::Release);
+    }
+
+    pub(crate) fn become_ready(&self) {
+        self.ready.send_replace(true);
+        self.serves_only_status.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn refuse_proposals(&self) {
+        self.stopping.store(true, Ordering::Release);
+    }
+
+    /// Begins to shut down because this member was removed from the cluster.
+    pub(crate) fn leave(&self) {
+        if !self.left.send_replace(true) {
+            // Proposals of a removed member are never committed: clients must use another member.
+            self.refuse_proposals();
+            self.closing.send_replace(true);
+            tracing::error!("the member has been permanently removed from the cluster");
+            tracing::error!("data-dir used by this member must be removed");
+        }
+    }
+}
