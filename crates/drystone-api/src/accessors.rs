@@ -75,7 +75,7 @@ impl Event {
 
     /// The new pair; `None` for a deletion.
     pub fn pair(&self) -> Option<&KeyValue> {
-        self.kv.as_ref().filter(|_| self.is_put())
+        if self.is_put() { self.kv.as_ref() } else { None }
     }
 
     /// The revision of the change.

@@ -59,12 +59,15 @@ pub const APPLY_LAG_ENTRIES_MAX_URGENT: u64 = 10_000;
 pub const WATCH_FRAGMENT_BYTES: usize = 2_097_152;
 
 /// Bytes of each piece of a snapshot but the last.
+#[deprecated(note = "this is a default of etcd, which the server does not read from here")]
 pub const SNAPSHOT_CHUNK_BYTES: usize = 32_768;
 
 /// Pause between reports of progress on an idle watch (`--watch-progress-notify-interval`).
+#[deprecated(note = "this is a default of etcd, which the server does not read from here")]
 pub const WATCH_PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Pause between heartbeats (`--heartbeat-interval`).
+#[deprecated(note = "this is a default of etcd, which the server does not read from here")]
 pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Silence after which a follower campaigns (`--election-timeout`).

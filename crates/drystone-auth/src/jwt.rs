@@ -118,10 +118,10 @@ impl Jwt {
     ) -> Result<Self, JwtError> {
         let signing = private.map(|bytes| SigningKey::read(algorithm, bytes)).transpose()?;
         // HMAC has a single secret; a public key is ignored, as in etcd.
-        let given = public
-            .filter(|_| !key::is_hmac(algorithm))
-            .map(|bytes| VerifyingKey::read(algorithm, bytes))
-            .transpose()?;
+        let given = match public {
+            Some(bytes) if !key::is_hmac(algorithm) => Some(VerifyingKey::read(algorithm, bytes)?),
+            _ => None,
+        };
         let derived = signing.as_ref().map(SigningKey::verifying).transpose()?;
         let verifying = match (given, derived) {
             (Some(given), Some(derived)) if given != derived => {

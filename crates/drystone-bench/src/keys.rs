@@ -1,6 +1,7 @@
 //! Selects the next key and value, determined by the seed.
 
 use bytes::Bytes;
+pub(crate) use drystone_types::splitmix::mix;
 
 use crate::args::Common;
 
@@ -100,14 +101,6 @@ pub(crate) fn under(prefix: &[u8]) -> (Bytes, Bytes) {
 
 fn decimal_digits(number: u64) -> usize {
     number.checked_ilog10().unwrap_or(0) as usize + 1
-}
-
-/// Distributes numbers evenly (the finalizer of SplitMix64).
-pub(crate) fn mix(number: u64) -> u64 {
-    let mut z = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    z ^ (z >> 31)
 }
 
 #[cfg(test)]

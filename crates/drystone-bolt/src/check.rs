@@ -142,10 +142,12 @@ impl PageSet {
 
     /// Tells whether the page is new.
     fn insert(&mut self, page: u64) -> Result<bool, Error> {
+        let absent = Flaw::Absent { pages: self.pages };
+        if page >= self.pages {
+            return Err(absent.of(page));
+        }
         let word = usize::try_from(page / 64).ok().and_then(|word| self.bits.get_mut(word));
-        let Some(word) = word.filter(|_| page < self.pages) else {
-            return Err(Flaw::Absent { pages: self.pages }.of(page));
-        };
+        let Some(word) = word else { return Err(absent.of(page)) };
         let is_new = *word >> (page % 64) & 1 == 0;
         *word |= 1 << (page % 64);
         self.len += u64::from(is_new);

@@ -64,8 +64,10 @@ impl<R: ReadAt> Database<R> {
         fill(&mut bytes, id)?;
         let overflow = Header::decode(&bytes).ok_or(Flaw::Short.of(id))?.overflow;
         if overflow > 0 {
+            if u64::from(overflow) >= pages - id {
+                return Err(Flaw::Overflow { overflow }.of(id));
+            }
             let length = size.checked_mul(overflow as usize + 1);
-            let length = length.filter(|_| u64::from(overflow) < pages - id);
             let length = length.ok_or(Flaw::Overflow { overflow }.of(id))?;
             bytes.reserve_exact(length - size);
             bytes.resize(length, 0);

@@ -123,7 +123,7 @@ impl Endpoint {
 
 fn authority_of(address: Address<'_>) -> Option<Authority> {
     let is_host = !address.host().is_empty() && !address.host().contains('@');
-    address.without_zone().to_string().parse().ok().filter(|_| is_host)
+    if is_host { address.without_zone().to_string().parse().ok() } else { None }
 }
 
 impl FromStr for Endpoint {

@@ -93,7 +93,7 @@ impl Stream {
         let response = if moves { client.with_deadline(opening).await } else { opening.await }?;
         Ok(Stream {
             _slot: response.extensions().get().cloned(),
-            member: response.extensions().get().filter(|_| moves).cloned(),
+            member: if moves { response.extensions().get().cloned() } else { None },
             responses: response.into_inner(),
         })
     }
@@ -188,7 +188,10 @@ impl Watch {
     }
 
     fn flush_progress(&mut self) {
-        let Some(Source::Own(requests, _)) = self.source.as_ref().filter(|_| self.announced) else {
+        if !self.announced {
+            return;
+        }
+        let Some(Source::Own(requests, _)) = &self.source else {
             return;
         };
         let progress = RequestUnion::ProgressRequest(pb::WatchProgressRequest {});

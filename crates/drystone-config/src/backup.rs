@@ -44,7 +44,7 @@ pub(super) fn backup(values: &Values) -> Option<Backup> {
         interval: values.duration("backup-interval"),
         base_interval: values.duration("backup-base-interval"),
         retention: values.duration("backup-retention"),
-        key_file: Some(PathBuf::from(path)).filter(|_| !path.is_empty()),
+        key_file: (!path.is_empty()).then(|| PathBuf::from(path)),
     })
 }
 

@@ -118,7 +118,7 @@ fn check_listeners(values: &Values, config: &TlsConfig) -> Result<(), UsageError
     };
     let no_client_pair = config.client.pair.is_none() && !config.client_auto;
     for list in ["listen-client-urls", "listen-client-http-urls"] {
-        if let Some(url) = secure(list).filter(|_| no_client_pair) {
+        if no_client_pair && let Some(url) = secure(list) {
             return Err(UsageError::config(format!(
                 "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} \
                  with HTTPS scheme"
@@ -131,7 +131,7 @@ fn check_listeners(values: &Values, config: &TlsConfig) -> Result<(), UsageError
         ));
     }
     let no_peer_pair = config.peer.pair.is_none() && !config.peer_auto;
-    if let Some(url) = secure("listen-peer-urls").filter(|_| no_peer_pair) {
+    if no_peer_pair && let Some(url) = secure("listen-peer-urls") {
         let address = url.split_once("://").map_or("", |(_, address)| address);
         return Err(UsageError::config(format!(
             "cannot listen on TLS for {address}: {}",

@@ -107,8 +107,11 @@ impl Health {
     pub(crate) fn failures_left(&self) -> Option<usize> {
         self.leader()?;
         let presences = Vec::from_iter(self.voters().map(|member| self.presence(member)));
+        if presences.contains(&Presence::Unknown) {
+            return None;
+        }
         let running = presences.iter().filter(|it| **it != Presence::Down).count();
-        running.checked_sub(self.quorum()).filter(|_| !presences.contains(&Presence::Unknown))
+        running.checked_sub(self.quorum())
     }
 
     pub(crate) fn statuses(&self) -> impl Iterator<Item = (&Member, &StatusResponse)> {

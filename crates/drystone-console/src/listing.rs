@@ -91,8 +91,9 @@ impl Listing {
         let folder = |key: &Bytes| {
             Some(key.slice(..=(prefix.len().max(1)..key.len()).find(|at| key[*at] == b'/')?))
         };
-        while let Some(start) =
-            next.take_if(|_| entries.len() < ENTRIES_MAX && began.elapsed() < READ_MAX)
+        while entries.len() < ENTRIES_MAX
+            && began.elapsed() < READ_MAX
+            && let Some(start) = next.take()
         {
             let page = view
                 .page(
@@ -130,7 +131,9 @@ impl Listing {
         let mut next = Some(start);
         let mut limit = ENTRIES_MAX;
         let began = Instant::now();
-        while let Some(start) = next.take_if(|_| began.elapsed() < READ_MAX) {
+        while began.elapsed() < READ_MAX
+            && let Some(start) = next.take()
+        {
             let page = view
                 .page(KeyRange { start, ..KeyRange::prefix(prefix) }, limit, !search.is_in_values)
                 .await?;
@@ -182,7 +185,10 @@ async fn read_details(view: &View, key: &mut Key) {
 
 /// `None` if there is no such lease, or it cannot be read.
 pub(crate) async fn time_to_live(view: &View, lease: i64) -> Option<Duration> {
-    let client = view.cluster().filter(|_| lease != 0)?.client();
+    if lease == 0 {
+        return None;
+    }
+    let client = view.cluster()?.client();
     let response = timeout(
         READ_MAX,
         client.lease_time_to_live(LeaseTimeToLiveRequest { id: lease, keys: false }),

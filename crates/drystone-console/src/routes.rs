@@ -66,10 +66,8 @@ impl Console {
         if name.is_none() && self.settings.client_ca.is_some() {
             return Err("Your certificate has no common name.");
         }
-        let forwarded = request
-            .headers()
-            .get("x-forwarded-for")
-            .filter(|_| matches!(self.guard, Guard::Public { .. }));
+        let is_public = matches!(self.guard, Guard::Public { .. });
+        let forwarded = if is_public { request.headers().get("x-forwarded-for") } else { None };
         let forwarded_for =
             forwarded.map(|it| cut(&escape(it.as_bytes()), LOGGED_BYTES_MAX).to_owned());
         Ok(Visitor { name, address: peer.address, forwarded_for })
@@ -124,7 +122,9 @@ async fn respond(
             log_in(&console, visitor, if is_post { params } else { Params::new() }, &here).await
         );
     };
-    if let Some(user) = session.user().filter(|_| session.is_login) {
+    if session.is_login
+        && let Some(user) = session.user()
+    {
         visitor.name = Some(escape(user.as_bytes()));
     }
     if is_post && page == "logout" {

@@ -59,7 +59,10 @@ impl Session {
 
     /// Whether the user of this login was deleted, or has another password now.
     pub(crate) async fn is_revoked(&self) -> bool {
-        let Some(cluster) = self.inspector.cluster().ok().filter(|_| self.is_login) else {
+        if !self.is_login {
+            return false;
+        }
+        let Ok(cluster) = self.inspector.cluster() else {
             return false;
         };
         let refusal = authenticate(cluster.client()).await.err();

@@ -260,7 +260,8 @@ impl Context<'_> {
             .map_err(|error| Failure::arguments(error.to_string()))?;
         let text = |name| Some(self.flags.text(&flag(name))).filter(|text| !text.is_empty());
         // With secure discovery, the servers' certificates must be valid for the domain.
-        let domain = text("discovery-srv").filter(|_| !self.flags.bool("insecure-discovery"));
+        let domain =
+            if self.flags.bool("insecure-discovery") { None } else { text("discovery-srv") };
         let settings = TlsSettings {
             client_pair: pair,
             trusted_ca: text("cacert").map(Into::into),

@@ -105,9 +105,9 @@ async fn dispatch(
         None => print(io, cli::help(program, &resolved.path)),
         Some(Action::Help) => {
             let Resolved { path, unknown, .. } = cli::resolve(&ROOT, &flags.args);
-            match unknown.filter(|_| path.len() == 1) {
-                Some(arg) => Err(unknown_command(program, &arg)),
-                None => print(io, cli::help(program, &path)),
+            match unknown {
+                Some(arg) if path.len() == 1 => Err(unknown_command(program, &arg)),
+                _ => print(io, cli::help(program, &path)),
             }
         }
         Some(Action::Completion) => match completion::script(&flags.args) {

@@ -34,7 +34,10 @@ impl Parts {
     /// The next piece of the object. Empty for a part that contains only zeros.
     pub(crate) fn next(&mut self, part: &DynamicMessage) -> Bytes {
         let json = message(part);
-        let Some((field, _)) = part.fields().next().filter(|_| json.len() > 2) else {
+        if json.len() <= "{}".len() {
+            return Bytes::new();
+        }
+        let Some((field, _)) = part.fields().next() else {
             return Bytes::new();
         };
         let mut piece = Vec::with_capacity(json.len() + 2);

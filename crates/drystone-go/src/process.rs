@@ -16,8 +16,11 @@ const IGNORED_ON_LINUX: [std::ops::RangeInclusive<c_int>; 2] = [30..=30, 35..=64
 /// Lets the process survive the signals that Go's runtime ignores. A handler that does nothing is used, because
 /// a program that this one starts would inherit `SIG_IGN`.
 pub fn ignore_signals() {
-    let on_linux = IGNORED_ON_LINUX.into_iter().flatten().filter(|_| cfg!(target_os = "linux"));
-    for signal in IGNORED.into_iter().chain(on_linux) {
+    let mut signals = IGNORED.to_vec();
+    if cfg!(target_os = "linux") {
+        signals.extend(IGNORED_ON_LINUX.into_iter().flatten());
+    }
+    for signal in signals {
         // valgrind and qemu keep some signals for themselves.
         drop(signal_hook::flag::register(signal, Arc::default()));
     }

@@ -130,7 +130,7 @@ pub fn lease_id(text: &str) -> Result<i64, String> {
 
 fn other_id(text: &str) -> Option<u64> {
     let hex = crate::parse_hex_u64(text.strip_prefix("0x").unwrap_or(text)).ok();
-    hex.or_else(|| text.parse().ok().filter(|_| is_digits(text)))
+    if hex.is_none() && is_digits(text) { text.parse().ok() } else { hex }
 }
 
 #[cfg(test)]

@@ -53,8 +53,9 @@ impl Backup {
         let mut command = utl();
         command.args(["backup", name, &self.url]);
         command.args(self.key_files.iter().map(|file| format!("--key-file={file}")));
-        let [named, timeline] = [&self.cluster, &self.timeline]
-            .map(|id| id.clone().filter(|_| cluster.is_none() || chosen));
+        let keeps_ids = cluster.is_none() || chosen;
+        let named = if keeps_ids { self.cluster.clone() } else { None };
+        let timeline = if keeps_ids { self.timeline.clone() } else { None };
         let id = named.or(cluster.map(|cluster| format!("{:x}", cluster.id)));
         command.args(id.map(|id| format!("--cluster={id}")));
         command.args(timeline.map(|id| format!("--timeline={id}")));

@@ -193,7 +193,7 @@ impl History {
                 format!("The backup of this history begins after revision {after}. `drystone utl backup list` shows any from before a restore.")
             }),
         };
-        self.older_in_backup = span.has_older_images.then_some(after).filter(|_| !self.has_older);
+        self.older_in_backup = (span.has_older_images && !self.has_older).then_some(after);
         self.logged = Some(table);
         Ok(())
     }
@@ -213,11 +213,10 @@ impl History {
     #[doc(hidden)]
     #[must_use]
     pub fn older(&self) -> Option<i64> {
-        self.revisions
-            .front()
-            .filter(|_| self.has_older)
-            .map(|first| first - 1)
-            .or(self.older_in_backup)
+        match self.revisions.front() {
+            Some(first) if self.has_older => Some(first - 1),
+            _ => self.older_in_backup,
+        }
     }
 
     /// Who made one of the revisions. What is unknown is 0 or empty.

@@ -74,7 +74,7 @@ impl Times {
         let is_near =
             |offset_ms: i64, other_ms: i64| (offset_ms - other_ms).abs() <= CLOCK_OFFSET_MS_MAX;
         let is_any_right = offsets.values().any(|offset_ms| is_near(*offset_ms, 0));
-        let offset_ms = median(offsets.values().copied()).filter(|_| !is_any_right);
+        let offset_ms = if is_any_right { None } else { median(offsets.values().copied()) };
         members.retain(|(name, _)| {
             offsets.get(name).is_none_or(|it| is_near(*it, offset_ms.unwrap_or(0)))
         });

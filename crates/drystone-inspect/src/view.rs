@@ -52,7 +52,10 @@ pub struct Page {
 
 impl Page {
     fn new(pairs: Vec<KeyValue>, more: bool) -> Self {
-        let next = pairs.last().filter(|_| more).map(|last| [&last.key[..], b"\0"].concat().into());
+        let next = match pairs.last() {
+            Some(last) if more => Some([&last.key[..], b"\0"].concat().into()),
+            _ => None,
+        };
         Self { pairs, next }
     }
 

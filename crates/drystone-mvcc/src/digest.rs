@@ -6,6 +6,7 @@
 //! does not depend on when a member was started, so members compare differences.
 
 use crate::checksum::Checksum;
+use drystone_types::splitmix::mix;
 use parking_lot::Mutex;
 use std::collections::VecDeque;
 
@@ -39,14 +40,6 @@ impl RecordsDigest {
     pub(crate) fn at(self, revision: i64) -> u64 {
         mix(u64::from(self.0.crc) << 32 ^ mix(revision.cast_unsigned()))
     }
-}
-
-/// Spreads every bit over the whole number (the finalizer of `splitmix64`).
-fn mix(number: u64) -> u64 {
-    let number = number.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let number = (number ^ (number >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let number = (number ^ (number >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    number ^ (number >> 31)
 }
 
 /// The marks of the newest revisions: all of the last ones, a few of those before.

@@ -329,8 +329,9 @@ impl Snapshot {
         let mut any = false;
         let _ = self.state.tree.visit(Span::ALL, false, &mut |_, entry| {
             // etcd takes a key that one transaction deleted and put again at `at` for deleted.
-            let live = entry.live_at(at).filter(|_| !entry.has_tombstone_at(at));
-            if let Some(version) = live {
+            if let Some(version) = entry.live_at(at)
+                && !entry.has_tombstone_at(at)
+            {
                 any = true;
                 keep.extend((version.main <= compacted).then(|| version.revision()));
             }
@@ -346,7 +347,7 @@ impl Snapshot {
 
     fn view(&self) -> View<'_> {
         let State { tree, revision, compacted, .. } = &*self.state;
-        let mut view = self.shared.view(tree, (*revision, *compacted), &[], &[]);
+        let mut view = self.shared.view(tree, *revision, *compacted, &[], &[]);
         view.values.backend = self.reads();
         view
     }

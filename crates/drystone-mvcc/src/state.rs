@@ -64,7 +64,8 @@ impl Shared {
     pub(crate) fn view<'a>(
         &'a self,
         tree: &'a Tree,
-        (revision, compacted): (i64, i64),
+        revision: i64,
+        compacted: i64,
         staged: &'a [(Revision, Bytes)],
         staged_deltas: &'a [Delta],
     ) -> View<'a> {

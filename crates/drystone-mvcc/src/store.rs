@@ -310,7 +310,7 @@ impl Store {
         let swept = self.swept();
         let by_sweep = mutant!("mvcc.txn_judged_by_sweep");
         let compacted = if by_sweep { swept } else { self.compacted };
-        self.shared.view(&self.tree, (revision, compacted), pairs, deltas)
+        self.shared.view(&self.tree, revision, compacted, pairs, deltas)
     }
 }
 

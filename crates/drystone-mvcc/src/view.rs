@@ -256,7 +256,7 @@ impl<'a> View<'a> {
 
     /// The entry of a range of one key. No request can mean the empty key (see [`Span::of`]).
     fn single(&self, range: &KeyRange) -> Option<(Key<'a>, EntryRef<'a>)> {
-        self.tree.get_pair(&range.start).filter(|_| !range.start.is_empty())
+        if range.start.is_empty() { None } else { self.tree.get_pair(&range.start) }
     }
 
     /// Live keys of `range` at `at`.

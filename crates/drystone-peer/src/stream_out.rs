@@ -102,7 +102,9 @@ impl Drop for StreamBody {
         // Bytes that the connection had accepted but not sent are lost too, so raft always gets a
         // report.
         let lost = self.peer.stream(self.kind).detach(self.ticket);
-        if let Some(lost) = lost.filter(|_| !self.peer.stop.is_cancelled()) {
+        if let Some(lost) = lost
+            && !self.peer.stop.is_cancelled()
+        {
             tracing::debug!(peer = %self.peer.id, stream = self.kind.name(), "lost a stream");
             self.peer.lost(lost);
         }

@@ -88,7 +88,7 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
         let (_, address) = metrics.split_once("://").unwrap_or(("", metrics));
         let listener =
             listen::bind(listen::resolve(&unescape_zone(address.trim_end_matches('/')))?)?;
-        let tls = service.tls.clone().filter(|_| is_secure);
+        let tls = if is_secure { service.tls.clone() } else { None };
         let service = listener::Service { router: None, tls, ..service.clone() };
         serving.spawn(listener::serve(listener, service, stop.clone()));
     }

@@ -21,7 +21,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         let mut messages = Vec::new();
         for (id, replica) in &mut replicas {
             replica.tick();
-            if let Some(command) = command.take_if(|_| replica.role() == Role::Leader) {
+            if replica.role() == Role::Leader
+                && let Some(command) = command.take()
+            {
                 replica.propose(command.into())?;
             }
             while let Some(ready) = replica.ready() {

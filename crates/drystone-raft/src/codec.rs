@@ -141,7 +141,7 @@ fn from_wire(wire: raftpb::Message) -> Result<Message, MessageError> {
     let kind = u64::try_from(number).ok().and_then(MessageKind::from_number);
     let kind = kind.filter(|kind| !kind.is_local()).ok_or(MessageError::Kind(number))?;
     // Etcd up to 3.5 puts an empty snapshot into every message.
-    let snapshot = wire.snapshot.filter(|_| kind == MessageKind::Snapshot);
+    let snapshot = if kind == MessageKind::Snapshot { wire.snapshot } else { None };
     Ok(Message {
         kind,
         to: MemberId(wire.to),

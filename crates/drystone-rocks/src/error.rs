@@ -123,7 +123,9 @@ pub(crate) fn from_opening(dir: &Path, error: &rocksdb::Error) -> BackendError {
         return BackendError::InUse { place: dir.display().to_string() };
     }
     // Such as the manifest that a damaged CURRENT names.
-    if let Some(file) = damaged_file(text).filter(|_| text.contains("No such file or directory")) {
+    if text.contains("No such file or directory")
+        && let Some(file) = damaged_file(text)
+    {
         return BackendError::corrupt(file, error);
     }
     from_engine("open", dir, error)

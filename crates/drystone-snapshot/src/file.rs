@@ -81,7 +81,10 @@ impl Read for SnapshotFile {
         visit: &mut Visit<'_>,
     ) -> Result<(), BackendError> {
         let bucket = self.database.bucket(table.name().as_bytes()).map_err(|e| failed(&e))?;
-        let Some(bucket) = bucket.filter(|_| !bounds_are_empty(bounds)) else { return Ok(()) };
+        let Some(bucket) = bucket else { return Ok(()) };
+        if bounds_are_empty(bounds) {
+            return Ok(());
+        }
         let (Bound::Included(start) | Bound::Excluded(start)) = bounds.0 else {
             return visit_all(bucket.iter(), bounds, visit);
         };

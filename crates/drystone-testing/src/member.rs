@@ -42,7 +42,7 @@ impl Member {
 
     /// The server, if it runs and its peers can reach it.
     pub(crate) fn server(&self) -> Option<&Server> {
-        self.running.as_ref().map(|(_, server)| server).filter(|_| !self.link.is_cut())
+        if self.link.is_cut() { None } else { self.running.as_ref().map(|(_, server)| server) }
     }
 
     pub(crate) fn start(&mut self) -> anyhow::Result<()> {

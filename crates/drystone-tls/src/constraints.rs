@@ -86,7 +86,8 @@ impl NameConstraints {
         for host in &names.uri_hosts {
             let is_name =
                 !host.is_empty() && !host.contains(':') && host.parse::<IpAddr>().is_err();
-            check("URI host", host, domain(host).filter(|_| is_name).map(Name::Uri))?;
+            let name = if is_name { domain(host).map(Name::Uri) } else { None };
+            check("URI host", host, name)?;
         }
         for email in &names.emails {
             let name = mailbox(email).map(|(user, domain)| Name::Email { user, domain });

@@ -209,18 +209,22 @@ impl<T> Watched<T> {
 /// A pipe gives its content once, and opening it again would wait for ever. But a listener and a
 /// connector may both name it, and a file beside it may change.
 fn read_pipe(path: &Path, inode: u64) -> Result<Vec<u8>, Error> {
-    static CONTENTS: Mutex<VecDeque<(PathBuf, u64, Vec<u8>)>> = Mutex::new(VecDeque::new());
+    struct Pipe {
+        path: PathBuf,
+        inode: u64,
+        content: Vec<u8>,
+    }
+    static CONTENTS: Mutex<VecDeque<Pipe>> = Mutex::new(VecDeque::new());
+    // Held during the read, so that two callers do not each get a part of one pipe.
     let mut contents = CONTENTS.lock();
-    let known =
-        contents.iter().find(|(its_path, its_inode, _)| its_path == path && *its_inode == inode);
-    if let Some((.., bytes)) = known {
-        return Ok(bytes.clone());
+    if let Some(known) = contents.iter().find(|pipe| pipe.path == path && pipe.inode == inode) {
+        return Ok(known.content.clone());
     }
     let bytes = read(path)?;
     if contents.len() == PIPES_MAX {
         contents.pop_front();
     }
-    contents.push_back((path.to_owned(), inode, bytes.clone()));
+    contents.push_back(Pipe { path: path.to_owned(), inode, content: bytes.clone() });
     Ok(bytes)
 }
 

@@ -81,7 +81,10 @@ impl<'a> Walk<'a> {
 
     /// Keeps the policies that the next certificate asserts.
     fn narrow(&mut self, next: &'a Policies, any_counts: bool) {
-        self.valid = self.valid.take().filter(|_| !next.asserted.is_empty()).map(|before| {
+        if next.asserted.is_empty() {
+            self.valid = None;
+        }
+        self.valid = self.valid.take().map(|before| {
             let named = next.asserted.iter().map(Vec::as_slice).filter(|policy| *policy != ANY);
             let mut valid: BTreeSet<_> =
                 named.filter(|policy| before.contains(policy) || before.contains(ANY)).collect();

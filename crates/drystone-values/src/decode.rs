@@ -81,8 +81,9 @@ pub fn decode_as(key: &[u8], value: &[u8], secrets: Secrets, reading: Reading) -
     let decoded = match reading {
         Reading::Text => finish(Format::Text, "text", printable::as_text(value)?.to_owned(), false),
         Reading::Hex => finish(Format::Binary, "binary", printable::hex_dump(value), false),
+        Reading::Protobuf if value.is_empty() => return None,
         Reading::Protobuf => {
-            let tree = kubernetes::read_by_numbers(value).filter(|_| !value.is_empty())?;
+            let tree = kubernetes::read_by_numbers(value)?;
             input.tree(Format::Yaml, "protobuf", tree, yaml::write)
         }
     };

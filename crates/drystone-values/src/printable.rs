@@ -35,7 +35,7 @@ pub(crate) fn as_text(bytes: &[u8]) -> Option<&str> {
 pub(crate) fn as_name(bytes: &[u8]) -> Option<&str> {
     let is_name =
         (1..=320).contains(&bytes.len()) && bytes.iter().all(|b| matches!(b, b' '..=b'~'));
-    str::from_utf8(bytes).ok().filter(|_| is_name)
+    if is_name { str::from_utf8(bytes).ok() } else { None }
 }
 
 pub(crate) fn hex_dump(bytes: &[u8]) -> String {

@@ -1,6 +1,7 @@
 //! Settings and their bounds.
 
 use crate::Error;
+use drystone_types::splitmix;
 
 /// Largest payload of one record that the format allows, in bytes.
 pub const RECORD_BYTES_MAX: u32 = 512 << 20;
@@ -62,12 +63,10 @@ impl Config {
         Ok(())
     }
 
-    /// The seed of the checksums of one segment (the finalizer of splitmix64).
+    /// The seed of the checksums of one segment.
     pub(crate) fn salt(&self, segment: u64) -> u32 {
-        let mut x = self.checksum_seed ^ segment.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        let [.., a, b, c, d] = (x ^ (x >> 31)).to_be_bytes();
+        let seed = self.checksum_seed ^ segment.wrapping_mul(splitmix::STEP);
+        let [.., a, b, c, d] = splitmix::finalize(seed).to_be_bytes();
         u32::from_be_bytes([a, b, c, d])
     }
 }

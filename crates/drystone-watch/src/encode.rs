@@ -141,7 +141,10 @@ impl Encoder {
 /// transaction, also with the later changes.
 fn replaced(batch: &RevisionEvents, place: usize, compacted: i64) -> Option<Revision> {
     let event = &batch.events[place];
-    let prev = event.prev.filter(|_| batch.revision > compacted)?;
+    if batch.revision <= compacted {
+        return None;
+    }
+    let prev = event.prev?;
     if prev.main < batch.revision {
         return Some(prev);
     }

@@ -32,9 +32,11 @@ pub(super) async fn run(
     let read = || process::read_bytes(pid(&cluster, 0)?).context("the system counts no reads");
     let restart = read()?;
 
-    let (key, range_end) = ("quiet/".into(), "quiet0".into());
+    let key = "quiet/".into();
+    let range_end = "quiet0".into();
     let quiet = WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() };
-    let (mut watch, mut events) = (cluster.client().watch(quiet, Default::default()), 0);
+    let mut watch = cluster.client().watch(quiet, Default::default());
+    let mut events = 0;
     while events < 2 {
         events += timeout(RUN_MAX, watch.next()).await??.context("the watch ended")?.events.len();
     }

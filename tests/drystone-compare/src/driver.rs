@@ -107,7 +107,8 @@ impl Driver {
         args: &str,
         latencies: &mut Latencies,
     ) -> anyhow::Result<Measure> {
-        let (members, mut args) = (cluster.members().len(), args.to_owned());
+        let members = cluster.members().len();
+        let mut args = args.to_owned();
         for n in 0..members {
             args += &format!(" --server-pid {}", pid(cluster, n)?);
         }

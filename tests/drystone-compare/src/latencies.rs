@@ -47,7 +47,8 @@ impl Latencies {
     }
 
     fn percentile_us(&self, percent: u64) -> Option<f64> {
-        let (slower, mut seen) = (self.buckets.values().sum::<u64>() * (100 - percent) / 100, 0);
+        let slower = self.buckets.values().sum::<u64>() * (100 - percent) / 100;
+        let mut seen = 0;
         let bucket = self.buckets.iter().rev().find(|(_, count)| {
             seen += **count;
             seen > slower

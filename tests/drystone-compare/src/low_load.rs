@@ -17,7 +17,8 @@ pub(super) async fn idle(
     // The work that follows a start does not count.
     sleep(period).await;
     let times = || anyhow::Ok([cpu_time(&clusters[0])?, cpu_time(&clusters[1])?]);
-    let (before, duration) = (times()?, 4 * period);
+    let before = times()?;
+    let duration = 4 * period;
     sleep(duration).await;
     let after = times()?;
     Ok([0, 1]
@@ -33,7 +34,9 @@ pub(super) async fn puts(
     notes: &mut Vec<String>,
 ) -> anyhow::Result<Vec<[Measure; 2]>> {
     let load = format!("{PUTS} --duration {}s", period.as_secs());
-    let (mut all, mut bytes, mut switches) = (Turns::default(), [0; 2], [0.0; 2]);
+    let mut all = Turns::default();
+    let mut bytes = [0; 2];
+    let mut switches = [0.0; 2];
     for _ in 0..turns {
         let mut turn = [Measure::default(); 2];
         for (side, cluster) in clusters.iter().enumerate() {

@@ -32,12 +32,14 @@ pub(super) async fn run(
     let mut endpoints = cluster.endpoints();
     endpoints.remove(leader);
     let client = cluster.members()[(leader + 1) % 3].client();
-    let (begun, duration) = (Instant::now(), Duration::from_secs(60) * minutes);
+    let begun = Instant::now();
+    let duration = Duration::from_secs(60) * minutes;
 
     let args = format!("{LOAD} --duration {minutes}m");
     let load = driver.report(&endpoints, &args, duration + RUN_MAX);
     let gaps = async {
-        let (mut last, mut longest) = (begun, Duration::ZERO);
+        let mut last = begun;
+        let mut longest = Duration::ZERO;
         while begun.elapsed() < duration {
             client.put(PutRequest { key: "gap".into(), ..Default::default() }).await?;
             (last, longest) = (Instant::now(), longest.max(last.elapsed()));
@@ -46,7 +48,8 @@ pub(super) async fn run(
         Ok(longest)
     };
     let upkeep = async {
-        let (mut revision, mut memory) = (1, Vec::new());
+        let mut revision = 1;
+        let mut memory = Vec::new();
         for period in 1..=PERIODS {
             sleep_until(begun + duration / PERIODS * period).await;
             client.compact(CompactionRequest { revision, physical: false }).await?;
@@ -56,7 +59,8 @@ pub(super) async fn run(
             if period == PERIODS / 6 {
                 cluster.member_mut(leader).restart(Stop::Terminate).await?;
             } else if period == PERIODS / 3 {
-                let (folder, mut save) = (tempfile::tempdir()?, Command::new(program.path()));
+                let folder = tempfile::tempdir()?;
+                let mut save = Command::new(program.path());
                 save.args(["ctl", "--endpoints", &endpoints[0], "snapshot", "save"]);
                 output(save.arg(folder.path().join("snapshot.db")), RUN_MAX).await?;
             }

@@ -52,10 +52,12 @@ impl Usage {
         load: &str,
         driver: &Driver,
     ) -> anyhow::Result<Usage> {
-        let (threads_before, time_before) = (threads(cluster), cpu_time(cluster)?);
+        let threads_before = threads(cluster);
+        let time_before = cpu_time(cluster)?;
         let report = driver.report(&cluster.endpoints(), load, RUN_MAX).await;
         let report = report.with_context(|| cluster.logs())?;
-        let (time, mut threads) = (cpu_time(cluster)? - time_before, threads(cluster));
+        let time = cpu_time(cluster)? - time_before;
+        let mut threads = threads(cluster);
         for (id, before) in threads_before {
             if let Some(thread) = threads.get_mut(&id) {
                 thread.cpu_time -= before.cpu_time;

@@ -210,8 +210,8 @@ impl Workload {
                     .await?
             }
             Kind::BusiestThread => {
-                let (clusters, puts) =
-                    (start_both(programs, 1).await?, run.turn(&format!("put {CROWD}")));
+                let clusters = start_both(programs, 1).await?;
+                let puts = run.turn(&format!("put {CROWD}"));
                 vec![busiest_thread::run(&clusters, &puts, self.turns, driver, notes).await?]
             }
             Kind::BytesRead { mib } => bytes_read::run(programs[0], *mib, driver).await?,
@@ -274,7 +274,8 @@ impl Run<'_> {
 
     async fn many_keys(&self, program: &Program, keys: u32) -> anyhow::Result<Vec<Measure>> {
         let mut cluster = Cluster::start(program, &launch(1)).await?;
-        let (pid, args) = (pid(&cluster, 0)?, format!("{CROWD} --keys {keys}"));
+        let pid = pid(&cluster, 0)?;
+        let args = format!("{CROWD} --keys {keys}");
         self.driver.measure(&cluster, &format!("put --sequential --total {keys} {args}")).await?;
         let uniform = self.timed(&cluster, &format!("range {args}")).await?;
         let skewed = format!("mix --skewed --updates 0 --pages 0 --watchers 0 {args}");
@@ -302,7 +303,8 @@ impl Run<'_> {
     /// Each turn has two new servers that are filled together. One that has run for longer has a
     /// lower p99.
     async fn compaction(&self, program: &Program, revisions: u32) -> anyhow::Result<[Measure; 2]> {
-        let (fill, mut turns) = (format!("put {CROWD} --total {revisions}"), Vec::new());
+        let fill = format!("put {CROWD} --total {revisions}");
+        let mut turns = Vec::new();
         for _ in 0..self.turns {
             let clusters = start_both([program; 2], 1).await?;
             let [first, second] = clusters.each_ref().map(|it| self.driver.measure(it, &fill));

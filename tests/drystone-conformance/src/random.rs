@@ -156,7 +156,8 @@ pub async fn run(
     }
     let (ours, theirs) =
         tokio::join!(Cluster::start(drystone, &ours), Cluster::start(etcd, &theirs));
-    let (mut ours, mut theirs) = (ours?, theirs?);
+    let mut ours = ours?;
+    let mut theirs = theirs?;
     let mut stream = Stream::new(config, version, &ours, &theirs, report);
     let done = stream.run(&mut ours).await;
     let mut outcome = stream.outcome;
@@ -164,7 +165,8 @@ pub async fn run(
         Ok(()) => {}
         Err(Stopped::Harness(error)) => return Err(error),
         Err(Stopped::Different(what)) => {
-            let (seed, operations) = (config.seed, outcome.operations);
+            let seed = config.seed;
+            let operations = outcome.operations;
             let ended = gone(&mut ours) + &gone(&mut theirs);
             outcome.difference = Some(format!(
                 "operation {operations}: {what}\n{ended}again: cargo xtask conform --random \

@@ -201,7 +201,8 @@ impl Report {
         for Exercise { field, cases } in fields::exercises() {
             let results: BTreeSet<&str> = cases.iter().map(|case| self.result(case)).collect();
             let results: Vec<&str> = results.into_iter().collect();
-            let (call, path) = (field.call, field.path);
+            let call = field.call;
+            let path = field.path;
             let _ = writeln!(
                 page,
                 "| `{call}` | `{path}` | {} | {} |",
@@ -287,7 +288,8 @@ impl Report {
                 Some([major, minor, patch]) => format!("etcd before {major}.{minor}.{patch}"),
                 None => "every etcd".to_owned(),
             };
-            let (what, why) = (known.what, known.reason);
+            let what = known.what;
+            let why = known.reason;
             let _ = writeln!(page, "| {what} | {treatment} | {versions} | {why} |");
         }
     }

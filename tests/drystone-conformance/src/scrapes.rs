@@ -188,7 +188,8 @@ fn difference(here: &Scraped, there: &Scraped) -> Option<String> {
         return Some(format!("a {} here, a {} in etcd", here.kind, there.kind));
     }
     // Without samples the labels are unknown.
-    let (ours, theirs) = (labels_of(here), labels_of(there));
+    let ours = labels_of(here);
+    let theirs = labels_of(there);
     if ours != theirs && !there.samples.is_empty() {
         return Some(format!("labels {ours:?} here, {theirs:?} in etcd"));
     }

@@ -152,12 +152,15 @@ async fn compare_random(args: &RandomArgs) -> anyhow::Result<ExitCode> {
         Some(path) => Program::at("etcd", path)?,
         None => Program::newest_etcd()?,
     };
-    let (drystone, etcd) = (drystone.delayed(args.delay), etcd.delayed(args.delay));
-    let (titles, seed) = (format!("{} with {}", drystone.title(), etcd.title()), config.seed);
+    let drystone = drystone.delayed(args.delay);
+    let etcd = etcd.delayed(args.delay);
+    let titles = format!("{} with {}", drystone.title(), etcd.title());
+    let seed = config.seed;
     eprintln!("random: {titles}, {} operations from seed {seed}", config.operations);
     let begun = Instant::now();
     let outcome = random::run(&drystone, &etcd, &config, |outcome| {
-        let (done, time) = (outcome.operations, begun.elapsed());
+        let done = outcome.operations;
+        let time = begun.elapsed();
         eprintln!("random: {done} operations in {} s", time.as_secs());
     });
     let outcome = outcome.await?;

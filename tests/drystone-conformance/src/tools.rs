@@ -147,7 +147,8 @@ impl Tools {
     async fn etcdctl(&self, drystone: &Program, story: &Story) -> anyhow::Result<Vec<Finding>> {
         let transcripts = async |path: PathBuf| {
             let cluster = Cluster::start(drystone, &Launch::of(1)).await?;
-            let (member, folder) = (&cluster.members()[0], tempfile::tempdir()?);
+            let member = &cluster.members()[0];
+            let folder = tempfile::tempdir()?;
             // The address of members that are added, and never answer.
             let idle = std::net::TcpListener::bind("127.0.0.1:0")?;
             let runner = Runner::at(path)
@@ -272,7 +273,8 @@ fn compared(story: &Story, ours: &[Vec<String>], theirs: &[Vec<String>]) -> Vec<
             (Some(_), Some(reason)) => Verdict::Otherwise { reason: reason.to_owned() },
             (Some(found), None) => {
                 let line = |line: Option<String>| line.unwrap_or_else(|| "(nothing more)".into());
-                let (first, second) = (line(found.first), line(found.second));
+                let first = line(found.first);
+                let second = line(found.second);
                 let after = found.after;
                 let what =
                     format!("after `{after}`:\n    Drystone's  {first}\n    etcd's  {second}");

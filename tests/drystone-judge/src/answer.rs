@@ -26,7 +26,8 @@ pub(crate) fn is_command_of(command: &InternalRaftRequest, request: &Request) ->
         }
         Request::Alarm(request) => command.alarm.as_ref() == Some(request),
         Request::Auth(request) => {
-            let (header, id) = (command.header.clone(), command.id);
+            let header = command.header.clone();
+            let id = command.id;
             *command == InternalRaftRequest { header, id, ..(**request).clone() }
         }
         Request::Range(_)

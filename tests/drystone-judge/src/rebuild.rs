@@ -218,7 +218,9 @@ fn txn_of(changes: &[Event]) -> TxnRequest {
     let op = |event: &Event| {
         let pair = event.kv.clone().unwrap_or_default();
         let request = if event.r#type == EventType::Put as i32 {
-            let (key, value, lease) = (pair.key, pair.value, pair.lease);
+            let key = pair.key;
+            let value = pair.value;
+            let lease = pair.lease;
             OpRequest::RequestPut(PutRequest { key, value, lease, ..Default::default() })
         } else {
             OpRequest::RequestDeleteRange(DeleteRangeRequest {

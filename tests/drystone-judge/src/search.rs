@@ -242,12 +242,14 @@ fn candidates(history: &History) -> Vec<Candidate> {
     // No client sees the change of rules, which may have come at any time.
     let rules = Model::etcd_rules();
     if history.log.iter().any(|entry| entry.command.as_ref() == Some(&rules)) {
-        let (what, called_at) = (What::Command(Box::new(rules)), Duration::ZERO);
+        let what = What::Command(Box::new(rules));
+        let called_at = Duration::ZERO;
         candidates.push(Candidate { called_at, returned_at: Duration::MAX, what, known: None });
     }
     for operation in &history.operations {
         let Operation { called_at, returned_at, request, outcome, .. } = operation;
-        let (called_at, returned_at) = (*called_at, *returned_at);
+        let called_at = *called_at;
+        let returned_at = *returned_at;
         let known = match outcome {
             Outcome::TurnedAway(_) => continue,
             Outcome::Refused(error) if is_refused_unseen(request, *error) => continue,
@@ -361,7 +363,8 @@ impl List {
     /// Removes a candidate.
     fn lift(&mut self, number: usize) {
         for event in [number * 2, number * 2 + 1] {
-            let (before, next) = (self.before[event], self.next[event]);
+            let before = self.before[event];
+            let next = self.next[event];
             (self.next[before], self.before[next]) = (next, before);
         }
     }
@@ -369,7 +372,8 @@ impl List {
     /// Inserts the candidate that was removed last again.
     fn unlift(&mut self, number: usize) {
         for event in [number * 2 + 1, number * 2] {
-            let (before, next) = (self.before[event], self.next[event]);
+            let before = self.before[event];
+            let next = self.next[event];
             (self.next[before], self.before[next]) = (event, event);
         }
     }

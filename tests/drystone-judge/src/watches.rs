@@ -196,7 +196,8 @@ impl<'r> Stream<'r, '_> {
         if revision != 0 {
             self.add(FRAME, sent.at, format_args!("a cancelled watch has header {revision}"));
         }
-        let (compacted, next) = (response.compact_revision, watcher.next_revision());
+        let compacted = response.compact_revision;
+        let next = watcher.next_revision();
         let was = (0..=self.replay.end()).any(|p| self.replay.point(p).compacted == compacted);
         if !was || compacted > sent.compacted_max || next >= compacted {
             self.add(

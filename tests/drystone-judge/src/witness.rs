@@ -60,7 +60,8 @@ pub(crate) fn check(history: &History, replay: &Replay<'_>) -> Verdict {
 /// Checks the log itself: no gaps, no decreasing terms, no proposal applied twice.
 fn log(replay: &Replay<'_>, verdict: &mut Verdict) {
     for pair in replay.log.windows(2) {
-        let (before, after) = (&pair[0], &pair[1]);
+        let before = &pair[0];
+        let after = &pair[1];
         if after.index != before.index.next() || after.term < before.term {
             verdict.add(
                 CHECKER,

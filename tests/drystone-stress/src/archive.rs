@@ -59,7 +59,9 @@ pub struct Outcome {
 
 impl fmt::Display for Outcome {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (restored, revision, faults) = (self.restored, self.revision, self.faults.len());
+        let restored = self.restored;
+        let revision = self.revision;
+        let faults = self.faults.len();
         writeln!(f, "restored {restored} of {revision} revisions, {faults} fault(s)")
     }
 }
@@ -135,7 +137,8 @@ pub async fn run(
 /// Changes keys one after the other, and asks for a hash now and then.
 async fn busy(client: Client, mut random: SmallRng, until: Instant) -> anyhow::Result<Hashes> {
     let mut hashes = Hashes::new();
-    let (mut revision, mut lease) = (1, 0);
+    let mut revision = 1;
+    let mut lease = 0;
     while Instant::now() < until {
         for _ in 0..HASH_EVERY {
             // What fails while a leader is killed may have been done or not.
@@ -220,8 +223,10 @@ async fn restore(
     revision: i64,
     folder: &Path,
 ) -> anyhow::Result<String> {
-    let (dir, file) = (folder.join("restored"), folder.join("restored.db"));
-    let (dir, file) = (dir.display().to_string(), file.display().to_string());
+    let dir = folder.join("restored");
+    let file = folder.join("restored.db");
+    let dir = dir.display().to_string();
+    let file = file.display().to_string();
     let to = revision.to_string();
     utl(program, &["backup", "restore", url, "--to-revision", &to, "--data-dir", &dir]).await?;
     utl(program, &["export", &file, "--data-dir", &dir]).await?;

@@ -58,7 +58,8 @@ impl BulkWriter {
         SmallRng::seed_from_u64(number).fill_bytes(&mut value[..self.random_bytes]);
         let value = Bytes::from(value);
         loop {
-            let (key, value) = (key.clone().into(), value.clone());
+            let key = key.clone().into();
+            let value = value.clone();
             let put = pb::PutRequest { key, value, ..Default::default() };
             match self.client.put(put).await {
                 Ok(_) => {

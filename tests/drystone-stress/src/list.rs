@@ -206,7 +206,10 @@ fn everything() -> pb::RangeRequest {
 /// Chunks and bytes of a list by `RangeStream`.
 async fn in_chunks(cluster: &Cluster, config: &Config) -> anyhow::Result<(u64, u64)> {
     let mut stream = cluster.client().range_stream(everything()).await?;
-    let (mut chunks, mut bytes, mut pairs, mut last) = (0, 0, 0, Bytes::new());
+    let mut chunks = 0;
+    let mut bytes = 0;
+    let mut pairs = 0;
+    let mut last = Bytes::new();
     let mut count = 0;
     while let Some(chunk) = stream.message().await? {
         chunks += 1;
@@ -241,7 +244,8 @@ async fn at_once(cluster: &Cluster, config: &Config) -> anyhow::Result<(u64, u64
     let response = Transport::new(&client)?.call(request).await?;
     let mut status = response.headers().get("grpc-status").cloned();
     let mut body = response.into_body();
-    let (mut head, mut bytes) = (BytesMut::new(), 0_u64);
+    let mut head = BytesMut::new();
+    let mut bytes = 0_u64;
     while let Some(frame) = body.frame().await {
         match frame?.into_data() {
             Ok(data) => {
@@ -271,7 +275,9 @@ async fn fill(client: &Client, config: &Config) -> anyhow::Result<()> {
     let next = Arc::new(AtomicU64::new(0));
     let mut tasks: JoinSet<anyhow::Result<()>> = JoinSet::new();
     for _ in 0..FILL_CLIENTS {
-        let (client, next, config) = (client.clone(), next.clone(), config.clone());
+        let client = client.clone();
+        let next = next.clone();
+        let config = config.clone();
         tasks.spawn(async move {
             loop {
                 let first = next.fetch_add(FILL_OPS, Ordering::Relaxed);

@@ -624,8 +624,9 @@ async fn list(args: &ListArgs) -> anyhow::Result<ExitCode> {
 }
 
 async fn client(args: &ClientArgs) -> anyhow::Result<ExitCode> {
-    let (program, flags, rounds) =
-        (args.server.program()?, args.server.flags.clone(), args.rounds.into());
+    let program = args.server.program()?;
+    let flags = args.server.flags.clone();
+    let rounds = args.rounds.into();
     let run = tokio::task::spawn_blocking(move || chaos::run_client(&program, &flags, rounds));
     print(&format!("{:#?}\n", run.await.context("the run died")??))?;
     Ok(ExitCode::SUCCESS)

@@ -91,7 +91,8 @@ pub async fn run(drystone: &Program, etcd: &Program, config: &Config) -> anyhow:
     let mut done = steps::run(&mut fleet, config.time).await;
     load.stop_clients().await?;
 
-    let (mut outcome, mut history) = (Outcome::default(), History::default());
+    let mut outcome = Outcome::default();
+    let mut history = History::default();
     if done.is_ok() {
         done = settle(&mut fleet, load, &mut history, &mut outcome.counts).await;
     }

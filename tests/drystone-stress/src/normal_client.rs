@@ -102,7 +102,8 @@ async fn pace(
     for n in numbers {
         ticks.tick().await;
         let begun = Instant::now();
-        let (client, seen) = (client.clone(), seen.clone());
+        let client = client.clone();
+        let seen = seen.clone();
         // The client's timeout limits how many there are.
         tokio::spawn(async move {
             let asked = ask(&client, n).await;

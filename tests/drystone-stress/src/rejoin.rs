@@ -220,7 +220,8 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
         ..Launch::default()
     };
     // Declared before the cluster, so that it is dropped after it.
-    let (mut dir, mut disks) = (None, Vec::new());
+    let mut dir = None;
+    let mut disks = Vec::new();
     let mut cluster = if config.stall.is_zero() {
         Cluster::start(program, &launch).await?
     } else {

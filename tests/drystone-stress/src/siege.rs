@@ -115,7 +115,8 @@ async fn measure(
     config: &Config,
 ) -> anyhow::Result<Row> {
     plan.connections = plan.connections.min(config.connections_max);
-    let (mut baseline, mut attacked) = (Latencies::default(), Latencies::default());
+    let mut baseline = Latencies::default();
+    let mut attacked = Latencies::default();
     let mut seen = Seen::default();
     let counted = server.counts().await?;
     let before = process::memory(server.pid()?).now;

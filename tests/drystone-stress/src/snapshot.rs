@@ -125,11 +125,13 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
     let mut save = Command::new("chrt");
     save.args(["--idle", "0"]).arg(program.path());
     save.args(["ctl", "--endpoints", member.client_address(), "snapshot", "save"]).arg(&file);
-    let (before, begun) = (process::memory(pid).now, Instant::now());
+    let before = process::memory(pid).now;
+    let begun = Instant::now();
     process::reset_peak(pid).context("cannot reset the peak of the server's memory")?;
     let saved = tokio::time::timeout(STEP_MAX, crate::tools::finish(&mut save)).await;
     saved.with_context(|| format!("the snapshot took over {STEP_MAX:?}"))??;
-    let (took, saving) = (begun.elapsed(), puts.take());
+    let took = begun.elapsed();
+    let saving = puts.take();
     let rise_bytes = process::memory(pid).peak.saturating_sub(before);
 
     let bytes = std::fs::metadata(file)?.len();

@@ -145,7 +145,8 @@ impl Writer {
 
     /// Waits for one more acknowledged write.
     async fn goes_on(&self) -> anyhow::Result<()> {
-        let (until, before) = (Instant::now() + STEP_MAX, self.acked.lock().len());
+        let until = Instant::now() + STEP_MAX;
+        let before = self.acked.lock().len();
         while self.acked.lock().len() == before {
             ensure!(Instant::now() < until, "no write is accepted within {STEP_MAX:?}");
             tokio::time::sleep(POLL).await;

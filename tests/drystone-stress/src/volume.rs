@@ -59,7 +59,8 @@ impl Volume {
 
     /// Mounts it; whether its journal had something to recover.
     pub(crate) fn mount(&mut self) -> anyhow::Result<bool> {
-        let (image, root) = (tools::path_arg(&self.image)?, tools::path_arg(&self.root)?);
+        let image = tools::path_arg(&self.image)?;
+        let root = tools::path_arg(&self.root)?;
         let features = tools::run(["dumpe2fs", "-h", image])?;
         tools::run(["mount", "-o", "loop,errors=remount-ro", image, root])?;
         self.mounted = true;
@@ -88,7 +89,8 @@ impl Volume {
     pub(crate) fn fill_but(&self, free_bytes: u64) -> anyhow::Result<()> {
         let ballast = File::create(self.ballast()).context("cannot create the ballast file")?;
         let free = statvfs(&self.root).context("cannot read the free space")?;
-        let (mut length, mut piece) = (0, free.f_bfree * free.f_frsize);
+        let mut length = 0;
+        let mut piece = free.f_bfree * free.f_frsize;
         while piece >= PIECE_MIN {
             match fallocate(&ballast, FallocateFlags::empty(), length, piece) {
                 Ok(()) => length += piece,
@@ -197,7 +199,8 @@ pub(crate) fn volumes(
 ) -> anyhow::Result<(Vec<Volume>, Vec<Place>)> {
     tools::check_for(&PROGRAMS)?;
     let ports = free_ports(6).context("cannot find free loopback ports")?;
-    let (mut volumes, mut places) = (Vec::new(), Vec::new());
+    let mut volumes = Vec::new();
+    let mut places = Vec::new();
     for (n, ports) in ports.chunks(2).enumerate() {
         let name = format!("disk{n}");
         if n < count {

@@ -59,7 +59,7 @@ impl Source {
                     _ => (path.last().cloned(), after),
                 };
                 // The first one counts: imports come first, and "use" also occurs in strings.
-                if let Some(alias) = alias.filter(|_| is_use) {
+                if is_use && let Some(alias) = alias {
                     self.imports.entry(alias).or_insert_with(|| path.clone());
                 }
                 self.paths.push(path);

@@ -2,6 +2,7 @@
 
 use super::reference::{Model, NUMBER_KEY, number_of};
 use crate::{Backend, BackendError, Batch, Table};
+use drystone_types::splitmix;
 use drystone_types::{Applied, LogIndex, Term};
 use std::ops::ControlFlow;
 
@@ -133,13 +134,8 @@ fn batch(seed: u64, number: u64) -> Batch {
 
 /// A pseudo-random number for its arguments (splitmix64's finalizer).
 fn noise(seed: u64, number: u64, place: u64) -> u64 {
-    let mut x = seed
-        .wrapping_add(number.wrapping_mul(0x9e37_79b9_7f4a_7c15))
+    let x = seed
+        .wrapping_add(number.wrapping_mul(splitmix::STEP))
         .wrapping_add(place.wrapping_mul(0xd1b5_4a32_d192_ed03));
-    for _ in 0..2 {
-        x = (x ^ (x >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        x = (x ^ (x >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        x ^= x >> 31;
-    }
-    x
+    splitmix::finalize(splitmix::finalize(x))
 }

@@ -91,7 +91,10 @@ impl Lease {
         work: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let done = self.ended.run_until_cancelled(work).await;
-        done.filter(|_| self.is_alive()).unwrap_or(Err(Error::SessionLost))
+        match done {
+            Some(done) if self.is_alive() => done,
+            _ => Err(Error::SessionLost),
+        }
     }
 
     pub(super) fn turn(&self, name: &[u8]) -> Arc<tokio::sync::Mutex<()>> {

@@ -141,7 +141,8 @@ impl Run {
                 txn = txn.when(kv.compare(key).mod_revision().eq(read));
             }
         }
-        let snapshot = reads.revision.filter(|_| *isolation == Isolation::SerializableSnapshot);
+        let is_snapshot = *isolation == Isolation::SerializableSnapshot;
+        let snapshot = if is_snapshot { reads.revision } else { None };
         for (key, value) in self.writes.lock().iter() {
             if let Some(snapshot) = snapshot
                 && !reads.pairs.contains_key(key)

@@ -64,7 +64,7 @@ impl Call<RangeRequest> {
                     call.request.revision = page.revision();
                 }
                 page.header.get_or_insert_default().revision = call.request.revision;
-                let last = page.kvs.last().filter(|_| page.more);
+                let last = if page.more { page.kvs.last() } else { None };
                 let next = last.map(|last| call.kv.full_key(&[&last.key[..], &[0]].concat()));
                 yield page;
                 let Some(next) = next else { break };

@@ -118,8 +118,11 @@ impl BalancedChannel {
                     Err(error) => error,
                 };
             let is_late = error.source().is_some_and(|it| it.is::<tonic::TimeoutExpired>());
-            let unsent = unread.lock().take().filter(|_| !is_late && attempts.next().is_some());
-            body = unsent.ok_or_else(|| Status::from_error(error.into()))?;
+            let unsent = unread.lock().take();
+            body = match unsent {
+                Some(unsent) if !is_late && attempts.next().is_some() => unsent,
+                _ => return Err(Status::from_error(error.into())),
+            };
         }
     }
 }

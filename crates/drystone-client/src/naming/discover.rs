@@ -171,7 +171,11 @@ async fn connect(
         let on_read = move |bytes: &[u8]| {
             // Is dropped with the socket.
             let _open = &open;
-            silent.take_if(|_| !bytes.is_empty()).inspect(CancellationToken::cancel);
+            if !bytes.is_empty()
+                && let Some(silent) = silent.take()
+            {
+                silent.cancel();
+            }
         };
         async {
             crate::dial::connect(target)

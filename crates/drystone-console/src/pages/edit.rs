@@ -130,7 +130,7 @@ pub(crate) async fn save(visit: &Visit) -> Reply {
         }
         Err(error) => (status(&error), unwritten(&error)),
     };
-    let key = visit.key().ok().filter(|_| visit.page == "edit");
+    let key = if visit.page == "edit" { visit.key().ok() } else { None };
     // What was posted has CRLF, for which the editor would show escapes.
     let typed = visit.text("value").replace("\r\n", "\n");
     Reply::Page(

@@ -111,7 +111,7 @@ async fn write(visit: &Visit, plan: &Plan) -> Result<Markup> {
             @if has_written && record.is_some() { a.button href=(undo_link(&header.id)) { "Undo" } }
             @else if has_written && !visit.has("undo") && !visit.has("record") { a.button href=(visit.with(&[("undo", "1"), ("detach", "")])) { "Undo" } }
         }
-        @if let Some(dir) = record.as_ref().and_then(|it| it.path().parent()).filter(|_| has_written) {
+        @if has_written && let Some(dir) = record.as_ref().and_then(|it| it.path().parent()) {
             p.muted { "On the console's machine, this undoes it too: " code { "drystone ctl revert --undo --record " (header.id) " --cluster-id=" (header.cluster()) " --record-dir=" (shell_word(dir.as_os_str().as_encoded_bytes())) } }
         }
         @if !rows.is_empty() { (table("Exceptions", &["Outcome", "Key"], "", html! { @for row in rows { (row) } })) }

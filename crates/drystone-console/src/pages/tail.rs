@@ -61,7 +61,7 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
     Ok(html! {
         (staleness(&now))
         // A member without a quorum may be behind what the page has.
-        ol data-after=(asked.filter(|_| now.may_be_stale).unwrap_or(0).max(now.revision)) {
+        ol data-after=(if now.may_be_stale { now.revision.max(asked.unwrap_or(0)) } else { now.revision }) {
             @for row in rows {
                 li {
                     a href=(between(row.revision - 1, row.revision)) { "revision " (row.revision) }

@@ -119,7 +119,10 @@ impl Layout {
 
     /// The directory of the log, if it is not the default one.
     pub fn separate_wal(&self) -> Option<PathBuf> {
-        std::path::absolute(&self.wal).ok().filter(|_| self.wal != self.member.join("wal"))
+        if self.wal == self.member.join("wal") {
+            return None;
+        }
+        std::path::absolute(&self.wal).ok()
     }
 
     /// Fails if the log is not lost, but in the directory that the last start used.

@@ -62,7 +62,9 @@ fn collect<'a>(command: &'a Command, all: &mut Vec<&'a Arg>) {
 fn walk<'a>(root: &'a Command, args: &[Vec<u8>], takes_next: impl Fn(&[u8]) -> bool) -> Found<'a> {
     let mut found = Found { path: vec![root], args: args.to_vec(), unknown: None };
     let mut at = 0;
-    while let Some(arg) = found.args.get(at).filter(|_| found.command().has_subcommands()) {
+    while found.command().has_subcommands()
+        && let Some(arg) = found.args.get(at)
+    {
         match arg.as_slice() {
             b"--" => break,
             [b'-', _, ..] => at += if takes_next(arg) { 2 } else { 1 },
@@ -85,7 +87,10 @@ fn child<'a>(command: &'a Command, name: &str) -> Option<&'a Command> {
     if let Some(exact) = command.find_subcommand(name) {
         return Some(exact);
     }
+    if name.is_empty() {
+        return None;
+    }
     let mut matches = command.get_subcommands().filter(|child| child.get_name().starts_with(name));
-    let first = matches.next().filter(|_| !name.is_empty())?;
+    let first = matches.next()?;
     matches.next().is_none().then_some(first)
 }

@@ -65,7 +65,8 @@ impl Values {
             Kind::Bool => Value::Bool(crate::parse_bool(text)?),
             Kind::Text => Value::Text(text.to_owned()),
             Kind::Int => Value::Int(crate::parse_i64_any_base(text).or_else(|error| {
-                let size = crate::read::size(text).ok().filter(|_| flag.name.ends_with("-bytes"));
+                let is_size = flag.name.ends_with("-bytes");
+                let size = if is_size { crate::read::size(text).ok() } else { None };
                 size.or(crate::read::with_exponent(text))
                     .and_then(|it| i64::try_from(it).ok())
                     .ok_or(error)

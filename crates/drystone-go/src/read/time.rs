@@ -126,7 +126,10 @@ fn read_date(words: &[&str], today: NaiveDate) -> Option<NaiveDate> {
     if let [first, rest @ ..] = words
         && let Ok(weekday) = first.parse::<Weekday>()
     {
-        let date = read_date(rest, today).filter(|_| !rest.is_empty())?;
+        if rest.is_empty() {
+            return None;
+        }
+        let date = read_date(rest, today)?;
         return (date.weekday() == weekday).then_some(date);
     }
     let text = words.join(" ");

@@ -75,9 +75,9 @@ impl Groups {
         let mut deleted = Self::single(key, author);
         deleted.author = marked_by.unwrap_or(deleted.author);
         deleted.had_lease = before.as_ref().is_some_and(|pair| pair.lease != 0);
-        deleted.namespace = deleted
-            .namespace
-            .filter(|_| before.as_ref().and_then(|it| stored_as(&it.value)).is_some());
+        if before.as_ref().and_then(|it| stored_as(&it.value)).is_none() {
+            deleted.namespace = None;
+        }
         self.add(Deleted { is_examined: true, ..deleted });
     }
 

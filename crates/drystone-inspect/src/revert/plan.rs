@@ -128,7 +128,9 @@ impl PlanBuilder {
             let mut given = Circumstances { is_newer: newer.contains(&change.key), ..self.given };
             given.is_lease_gone =
                 change.after.as_ref().is_some_and(|wanted| gone.contains(&wanted.lease));
-            if let Some(wanted) = change.after.as_ref().filter(|_| !given.is_newer) {
+            if !given.is_newer
+                && let Some(wanted) = &change.after
+            {
                 given.is_unreadable =
                     self.readers.is_unreadable(&change.key, &wanted.value).await?
                         && !self.may_write_unreadable;
@@ -204,7 +206,7 @@ impl Plan {
             meant.check(identity, "this command")?;
         }
         if let (true, Some(Point::Revision(since))) = (options.undo, &options.unchanged_since) {
-            let id = record_id(identity, &selection, (&to.pinned(), *since), options);
+            let id = record_id(identity, &selection, &to.pinned(), *since, options);
             if options.records.has(&id) {
                 return Self::undo(inspector, &id, selection.excluded(), options).await;
             }
@@ -233,7 +235,7 @@ impl Plan {
         // An undo without a record has no record to continue either.
         let recorded_since = if options.undo { -now.revision } else { revision };
         let header = Header {
-            id: record_id(identity, &selection, (&to, recorded_since), options),
+            id: record_id(identity, &selection, &to, recorded_since, options),
             selection: describe(&selection),
             target: target.name(),
             ..Header::new(identity, selection.prefix(), &now, options)
@@ -417,7 +419,8 @@ async fn gone_leases(cluster: &Cluster, changes: &[Change]) -> Result<BTreeSet<i
 pub(super) fn record_id(
     cluster: Identity,
     selection: &KeySelection,
-    (to, since): (&str, i64),
+    to: &str,
+    since: i64,
     options: &Options,
 ) -> String {
     let mut hash = Sha256::new();

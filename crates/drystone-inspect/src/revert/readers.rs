@@ -65,7 +65,9 @@ impl Readers {
             )),
             None => None,
         };
-        self.notes.extend(note.filter(|_| self.notes.len() < NOTES_MAX));
+        if self.notes.len() < NOTES_MAX {
+            self.notes.extend(note);
+        }
         Ok(!resource.stored_as.is_empty())
     }
 }

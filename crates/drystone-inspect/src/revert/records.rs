@@ -63,11 +63,10 @@ impl Records {
     }
 
     fn find(&self, id: &str) -> Option<PathBuf> {
-        self.dirs
-            .iter()
-            .filter(|_| is_id(id))
-            .map(|dir| path_in(dir, id))
-            .find(|path| path.is_file())
+        if !is_id(id) {
+            return None;
+        }
+        self.dirs.iter().map(|dir| path_in(dir, id)).find(|path| path.is_file())
     }
 
     pub(super) fn has(&self, id: &str) -> bool {

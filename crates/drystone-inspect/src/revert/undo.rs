@@ -96,7 +96,7 @@ impl Plan {
         let undone =
             KeySelection::new(id.to_owned(), Vec::new()).without_keys(excluded.iter().cloned());
         let header = Header {
-            id: record_id(identity, &undone, ("undo", now.revision), &options),
+            id: record_id(identity, &undone, "undo", now.revision, &options),
             selection: revert.selection,
             target: format!("before {id}"),
             undoes: id.to_owned(),

@@ -153,7 +153,7 @@ impl Entry {
 
     /// Bytes of the stored pair of `revision`. `None` unless it is the newest.
     pub(crate) fn length_of(&self, revision: Revision) -> Option<usize> {
-        self.length().filter(|_| self.newest().revision() == revision)
+        if self.newest().revision() == revision { self.length() } else { None }
     }
 
     /// The newest revision, and the bytes of its pair up to [`LENGTH_MAX`].

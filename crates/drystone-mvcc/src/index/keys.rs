@@ -199,7 +199,9 @@ impl Keys {
     }
 
     pub(crate) fn insert(&mut self, at: usize, key: &[u8]) {
-        if let Some(rest) = key.strip_prefix(self.0.prefix()).filter(|_| self.len() > 0) {
+        if self.len() > 0
+            && let Some(rest) = key.strip_prefix(self.0.prefix())
+        {
             return Arc::make_mut(&mut self.0).insert(at, rest);
         }
         *self = Self::of(self.iter().take(at).chain([Key::whole(key)]).chain(self.iter().skip(at)));

@@ -547,7 +547,8 @@ impl Inner {
         for at in (first..=last).filter(is_wanted) {
             // The children between the two ends lie in the span, and need not compare keys.
             let start = if at == first { span.start } else { b"" };
-            let span = Span { start, end: span.end.filter(|_| at == last) };
+            let end = if at == last { span.end } else { None };
+            let span = Span { start, end };
             self.children[at].visit(span, wanted, visit)?;
         }
         ControlFlow::Continue(())

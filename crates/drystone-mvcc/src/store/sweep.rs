@@ -185,12 +185,13 @@ impl Store {
                 // so 2 goes, 5 stays, and 9 is not touched. Had 5 been a delete, it would
                 // go too. Records are ordered by revision, so only the index knows this.
                 let Compaction { previous, revision, .. } = compaction;
-                let revisions = (self.sweeper.changed_from, revision);
-                let next = prune(&mut self.tree, revisions, &next, budget, |removed| {
-                    assert!(removed.main <= revision, "a compaction removes nothing above it");
-                    dead.insert(removed);
-                    new_dead += usize::from(removed.main > previous);
-                });
+                let changed_from = self.sweeper.changed_from;
+                let next =
+                    prune(&mut self.tree, changed_from, revision, &next, budget, |removed| {
+                        assert!(removed.main <= revision, "a compaction removes nothing above it");
+                        dead.insert(removed);
+                        new_dead += usize::from(removed.main > previous);
+                    });
                 // Publish the pruned index now, unless there are unpublished changes: they publish
                 // it later.
                 if !self.staged.any {
@@ -199,7 +200,7 @@ impl Store {
                 match next {
                     Some(next) => Part::Index { next, dead, new_dead },
                     None => {
-                        self.sweeper.changed_from = revisions.0.max(revision);
+                        self.sweeper.changed_from = changed_from.max(revision);
                         let new = self.blocks.records_in(previous + 1..=revision);
                         let purges = is_worth_purging(new, new_dead, budget);
                         Part::Records(Records::new(previous, revision, dead, purges))
@@ -254,7 +255,8 @@ impl Store {
 /// Prunes the entries of up to `budget` keys from `next` on; returns the key to continue with.
 fn prune(
     tree: &mut Tree,
-    (changed_from, revision): (i64, i64),
+    changed_from: i64,
+    revision: i64,
     next: &[u8],
     budget: usize,
     mut removed: impl FnMut(Revision),

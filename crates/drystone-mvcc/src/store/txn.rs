@@ -64,7 +64,7 @@ impl Store {
         let path = if mutant!("mvcc.txn_decided_on_published_state") {
             let State { tree, revision, compacted, .. } = &**self.shared.published.load();
             decide(
-                &self.shared.view(tree, (*revision, *compacted), &[], &[]),
+                &self.shared.view(tree, *revision, *compacted, &[], &[]),
                 txn,
                 Some(leases),
                 revision_min,

@@ -136,9 +136,10 @@ impl<'s> Change<'s> {
             kv: pair.clone(),
             // For watchers, a key that was created in this revision had no pair before it (etcd's
             // `IsCreateEvent`).
-            prev: prev_event
-                .filter(|_| numbers.create_revision != next.main)
-                .map(Version::revision),
+            prev: match prev_event {
+                Some(prev) if numbers.create_revision != next.main => Some(prev.revision()),
+                _ => None,
+            },
         });
         self.record(next, &put.key, numbers, pair.clone());
         let staged = &mut self.store.staged;
@@ -153,7 +154,7 @@ impl<'s> Change<'s> {
             Some(_) => self.store.tree.add_version(&put.key, next.main, change),
             None => self.store.tree.set(&put.key, change),
         }
-        Ok(old.map(|(_, pair)| pair).filter(|_| put.prev_kv))
+        Ok(if put.prev_kv { old.map(|(_, pair)| pair) } else { None })
     }
 
     /// Deletes the keys of a range; returns how many, and the pairs if requested.

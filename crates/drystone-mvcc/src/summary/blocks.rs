@@ -36,7 +36,9 @@ impl Block {
         let mut is_stored = false;
         scan_blocks(store, self.last, |summaries| {
             is_stored = summaries[0].revision() == self.first;
-            summaries.iter().filter(|_| is_stored).for_each(&mut visit);
+            if is_stored {
+                summaries.iter().for_each(&mut visit);
+            }
             ControlFlow::Break(())
         })?;
         if is_stored {

@@ -67,8 +67,10 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
         }
         return Some(reply::text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
     }
-    let etcd = versions.0.filter(|_| is_from_etcd(headers));
-    if let Some(reason) = etcd.and_then(|version| shared.handler.refuses_etcd(version)) {
+    if let Some(version) = versions.0
+        && is_from_etcd(headers)
+        && let Some(reason) = shared.handler.refuses_etcd(version)
+    {
         if shared.refusal_pace.is_due() {
             let remote_member = text(headers, &SERVER_FROM);
             tracing::error!(remote_member, reason, "refused a member that runs etcd");
@@ -117,7 +119,9 @@ pub(super) fn refuse_history(shared: &Shared, headers: &HeaderMap) -> Option<Ans
 /// Stores the URLs of a peer that this member does not know yet, so that it can respond.
 fn remember(transport: &Inner, headers: &HeaderMap) {
     let urls = parse_list(text(headers, &PEER_URLS), REMOTE_URLS_MAX);
-    if let Some(from) = parse_member(text(headers, &SERVER_FROM)).filter(|_| !urls.is_empty()) {
+    if !urls.is_empty()
+        && let Some(from) = parse_member(text(headers, &SERVER_FROM))
+    {
         transport.add_remote(from, urls);
     }
 }

@@ -115,7 +115,10 @@ pub(super) fn replay_observed(
             Err(error) => error,
         };
         let is_damaged = matches!(error.downcast_ref(), Some(Error::Damaged { .. }));
-        let Some(older) = plans.next().filter(|_| is_damaged) else { return Err(error) };
+        if !is_damaged {
+            return Err(error);
+        }
+        let Some(older) = plans.next() else { return Err(error) };
         eprintln!("warning: {error}; trying the image before it");
         plan = older;
     };

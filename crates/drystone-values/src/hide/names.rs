@@ -168,7 +168,9 @@ fn last_words(name: &str) -> Vec<String> {
         if !byte.is_ascii_alphanumeric() || (follows_small && byte.is_ascii_uppercase()) {
             words.push(String::new());
         }
-        if let Some(word) = words.last_mut().filter(|_| byte.is_ascii_alphanumeric()) {
+        if byte.is_ascii_alphanumeric()
+            && let Some(word) = words.last_mut()
+        {
             word.push(char::from(byte.to_ascii_lowercase()));
         }
         follows_small = byte.is_ascii_lowercase();

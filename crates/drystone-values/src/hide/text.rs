@@ -72,7 +72,11 @@ fn url_passwords(text: &str) -> impl Iterator<Item = Range<usize>> {
         let (user, rest) = authority.split_once(':')?;
         // People leave slashes in passwords unescaped. But after a port, a slash begins the path.
         let is_port = rest.rsplit(':').next()?.parse::<u16>().is_ok() || user.starts_with('[');
-        let end = authority.rfind('@').or_else(|| url.find('@').filter(|_| !is_port))?;
+        let end = match authority.rfind('@') {
+            Some(end) => end,
+            None if is_port => return None,
+            None => url.find('@')?,
+        };
         Some(start + user.len() + 1..start + end)
     })
 }

@@ -644,8 +644,7 @@ fn expected(
                 continue;
             }
             // The pair before the whole revision; none for a put that creates the key.
-            let prev = newest.get(&event.key).copied().flatten();
-            let prev = prev.filter(|_| event.prev.is_some());
+            let prev = event.prev.and(newest.get(&event.key).copied().flatten());
             let field = |tag: u8, bytes: &Bytes| {
                 assert!(bytes.len() < 128, "one byte of length");
                 [&[tag, bytes.len().to_le_bytes()[0]], bytes.as_ref()].concat()
@@ -653,7 +652,9 @@ fn expected(
             let kind: &[u8] = if event.kind == EventKind::Delete { &[8, 1] } else { &[] };
             let plain = [kind, &field(0x12, &event.kv)].concat();
             let mut with_prev = plain.clone();
-            if let Some(prev) = prev.filter(|_| create.prev_kv) {
+            if create.prev_kv
+                && let Some(prev) = prev
+            {
                 with_prev.extend(field(0x1a, &values[&prev]));
             }
             events.push((batch.revision, plain.into(), with_prev.into()));

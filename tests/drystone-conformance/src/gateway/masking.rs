@@ -83,7 +83,8 @@ fn members_in_order(text: &str) -> String {
 /// Go's newer writers put spaces behind some commas, on purpose and at random.
 fn without_gaps(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     for letter in text.chars() {
         if letter == ' ' && !quoted && out.ends_with([',', ':']) {
             continue;

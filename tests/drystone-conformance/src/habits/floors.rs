@@ -119,7 +119,8 @@ fn fairness(measured: &[Measured; 2], page: &mut String, missed: &mut Vec<String
     for (habit, name) in GREEDY.iter().filter(|it| measured[0].contains_key(it.0)) {
         let _ = write!(page, "\n| {name} |");
         for kind in KINDS {
-            let (beside, calm) = (both(measured, habit, kind), both(measured, "calm", kind));
+            let beside = both(measured, habit, kind);
+            let calm = both(measured, "calm", kind);
             let [ours, theirs] = [0, 1].map(|side| beside[side] / calm[side]);
             let _ = write!(page, " {ours:.1} / {theirs:.1} |");
             if ours.is_nan() || ours > SLOWDOWN_MAX {

@@ -77,7 +77,8 @@ mod tests {
 
     #[test]
     fn only_the_section_is_replaced() {
-        let (old, new) = (section(&[], &[]), section(NETWORKS, &[]));
+        let old = section(&[], &[]);
+        let new = section(NETWORKS, &[]);
         let page = with_section("# Page\n", &old);
         assert_eq!(section_of(&page), old);
         assert_eq!(with_section(&page, &new), format!("# Page\n{new}"));

@@ -226,7 +226,8 @@ impl Side {
     }
 
     async fn send(&self, call: Call, who: &Who) -> Reply {
-        let (mut kv, mut lease) = (self.kv.clone(), self.lease.clone());
+        let mut kv = self.kv.clone();
+        let mut lease = self.lease.clone();
         match call {
             Call::Range(request) => reply(kv.range(self.by(who, request)).await, Reply::Range),
             Call::Put(request) => reply(kv.put(self.by(who, request)).await, Reply::Put),

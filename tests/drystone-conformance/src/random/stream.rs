@@ -333,7 +333,8 @@ impl<'a, T: FnMut(&Outcome)> Stream<'a, T> {
     /// Hashes once both have removed what was compacted, as far as they depend on it: at the
     /// compacted revision, and where nothing lived. Others as they are.
     async fn swept(&self, call: &Call, ours: Reply, theirs: Reply) -> (Reply, Reply) {
-        let (mut ours, mut theirs) = (ours, theirs);
+        let mut ours = ours;
+        let mut theirs = theirs;
         let (Call::HashKv(request), Reply::HashKv(_)) = (call.bare(), &ours) else {
             return (ours, theirs);
         };
@@ -504,7 +505,8 @@ fn apart(call: &Call, ours: &impl Debug, theirs: &impl Debug) -> String {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text,
     };
-    let (call, ours) = (short(format!("{call:?}")), short(format!("{ours:?}")));
+    let call = short(format!("{call:?}"));
+    let ours = short(format!("{ours:?}"));
     let theirs = short(format!("{theirs:?}"));
     format!("{call}:\n  Drystone {ours}\n  etcd     {theirs}")
 }

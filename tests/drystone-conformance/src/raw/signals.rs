@@ -18,7 +18,8 @@ pub(super) async fn observe(mut site: Site) -> anyhow::Result<Vec<Observed>> {
     let mut seen = Vec::new();
     // The member is last, since the proxies need it.
     for number in [3, 2, 0] {
-        let (place, listener) = (site.processes[number].name, site.processes[number].listener);
+        let place = site.processes[number].name;
+        let listener = site.processes[number].listener;
         let mut add = |case: String, text: String| seen.push(Observed { place, case, text });
         let mut ended_by = Vec::new();
         for signal in HARMLESS {

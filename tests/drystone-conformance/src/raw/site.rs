@@ -86,7 +86,8 @@ impl Site {
         let http_urls = format!("--listen-client-http-urls={}", only_http.url());
         let second = member("b", second_peer, only_grpc.url(), http_urls);
         let in_front = |command: &str, listener: Listener| {
-            let (own, behind) = (listener.port, client.port);
+            let own = listener.port;
+            let behind = client.port;
             format!("{command} start --listen-addr=127.0.0.1:{own} --endpoints=127.0.0.1:{behind}")
         };
         let processes = [
@@ -118,7 +119,8 @@ impl Site {
     /// Starts a process, and waits until it is ready.
     pub(super) async fn spawn(&mut self, number: usize) -> anyhow::Result<()> {
         let Process { name, args, listener, child } = &mut self.processes[number];
-        let (name, listener) = (*name, *listener);
+        let name = *name;
+        let listener = *listener;
         let log_path = self.dir.path().join(name);
         // A shell's background job would inherit ignored signals.
         let mut command = Command::new("env");

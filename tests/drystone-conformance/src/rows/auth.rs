@@ -90,7 +90,8 @@ async fn allow(s: &mut Session, role: &str, perm: Permission) {
 }
 
 fn shown(perm: &Permission) -> String {
-    let (key, end) = (perm.key.escape_ascii(), perm.range_end.escape_ascii());
+    let key = perm.key.escape_ascii();
+    let end = perm.range_end.escape_ascii();
     format!("{} [{key}, {end})", perm.perm_type().as_str_name())
 }
 

@@ -83,7 +83,8 @@ pub(super) const ROWS: &[Row] = rows! {
     ", |s| {
         s.client.put(put("k", "1")).await.ok();
         let all = || range_to("k", "l");
-        let (descend, ascend) = (SortOrder::Descend.into(), SortOrder::Ascend.into());
+        let descend = SortOrder::Descend.into();
+        let ascend = SortOrder::Ascend.into();
         for request in [
             RangeRequest { sort_order: descend, ..all() },
             RangeRequest { sort_order: ascend, sort_target: SortTarget::Mod.into(), ..all() },

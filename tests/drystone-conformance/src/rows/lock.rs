@@ -42,7 +42,8 @@ fn begin_campaign(
     value: &str,
 ) -> Pending<epb::CampaignResponse> {
     let mut client = ElectionClient::new(session.client.transport());
-    let (name, value) = (name.to_owned().into(), value.to_owned().into());
+    let name = name.to_owned().into();
+    let value = value.to_owned().into();
     let request = epb::CampaignRequest { name, lease, value };
     tokio::spawn(async move { client.campaign(request).await })
 }

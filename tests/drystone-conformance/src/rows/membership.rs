@@ -21,7 +21,8 @@ fn shown(members: &[Member], own: u64) -> String {
             let id = if member.id == own { "itself" } else { "another" };
             let urls =
                 if member.id == own { "its URL".into() } else { member.peer_ur_ls.join(" ") };
-            let (named, clients) = (!member.name.is_empty(), member.client_ur_ls.len());
+            let named = !member.name.is_empty();
+            let clients = member.client_ur_ls.len();
             let learner = member.is_learner;
             format!("{id} at {urls}, named {named}, {clients} client URL, learner {learner}")
         })
@@ -37,7 +38,8 @@ async fn add(s: &mut Session, urls: &[&str], is_learner: bool) -> u64 {
     let peer_ur_ls = urls.iter().map(|url| (*url).to_owned()).collect();
     let answer = s.client.member_add(MemberAddRequest { peer_ur_ls, is_learner }).await;
     let Some(answer) = s.note(answer, |_| "added".to_owned()) else { return 0 };
-    let (member, own) = (answer.member.unwrap_or_default(), s.member);
+    let member = answer.member.unwrap_or_default();
+    let own = s.member;
     let header = answer.header.unwrap_or_default();
     s.record(format!(
         "header of itself {}, rev {}; urls {:?}, learner {}, name {:?}",

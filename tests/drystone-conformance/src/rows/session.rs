@@ -175,7 +175,9 @@ impl Session {
         use futures::StreamExt as _;
         let client = self.client.clone();
         let puts = (0..count).map(|n| {
-            let (client, key, value) = (client.clone(), format!("{prefix}{n}"), value.clone());
+            let client = client.clone();
+            let key = format!("{prefix}{n}");
+            let value = value.clone();
             async move { client.put(put(&key, value)).await }
         });
         let mut answers = futures::stream::iter(puts).buffer_unordered(64);

@@ -300,7 +300,8 @@ pub(super) const ROWS: &[Row] = rows! {
         silence
     ", |s| {
         let mut w = s.watches();
-        let (put_, delete_) = (FilterType::Noput.into(), FilterType::Nodelete.into());
+        let put_ = FilterType::Noput.into();
+        let delete_ = FilterType::Nodelete.into();
         for filters in [vec![put_], vec![delete_], vec![put_, delete_]] {
             w.create(s, WatchCreateRequest { filters, ..watch("a") }).await;
         }

@@ -32,7 +32,8 @@ pub(super) async fn check(tool: &Path, story: &Story) -> anyhow::Result<Finding>
     global.dedup();
 
     let mut missing: Vec<String> = global.iter().filter(|flag| !has(&[], flag)).cloned().collect();
-    let (mut commands, mut flags) = (0, global.len());
+    let mut commands = 0;
+    let mut flags = global.len();
     let mut waiting = vec![Vec::new()];
     while let Some(command) = waiting.pop() {
         // `help` completes to all other commands.

@@ -39,7 +39,8 @@ fn txn(success: Vec<RequestOp>) -> TxnRequest {
 
 fn pair(key: &'static str, value: &'static str, numbers: [i64; 3]) -> KeyValue {
     let [create_revision, mod_revision, version] = numbers;
-    let (key, value) = (key.into(), value.into());
+    let key = key.into();
+    let value = value.into();
     KeyValue { key, value, create_revision, mod_revision, version, lease: 0 }
 }
 
@@ -342,7 +343,8 @@ fn alarms_refuse_what_they_are_for() {
 
 #[test]
 fn equal_states_have_equal_fingerprints_however_they_came_about() {
-    let (mut left, mut right) = (Model::default(), Model::default());
+    let mut left = Model::default();
+    let mut right = Model::default();
     for id in [5, 6] {
         grant(&mut left, id, 10).unwrap();
         grant(&mut right, 11 - id, 10).unwrap();

@@ -121,7 +121,8 @@ impl Fleet {
 
     /// What the member's last process has logged.
     pub(super) fn output(&self, n: usize) -> anyhow::Result<String> {
-        let (mut file, mut bytes) = (File::open(self.member(n).log_path())?, Vec::new());
+        let mut file = File::open(self.member(n).log_path())?;
+        let mut bytes = Vec::new();
         file.seek(SeekFrom::Start(self.output_from[n]))?;
         file.read_to_end(&mut bytes)?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
@@ -222,7 +223,8 @@ impl Fleet {
             let read = pb::RangeRequest { key: "ready".into(), ..Default::default() };
             self.client(n).range(read).await.with_context(|| self.member(n).name().to_owned())?;
         }
-        let (mut hashes, mut compacted) = (Vec::new(), Vec::new());
+        let mut hashes = Vec::new();
+        let mut compacted = Vec::new();
         for n in 0..MEMBERS {
             let answer = self.client(n).hash_kv(pb::HashKvRequest { revision }).await?;
             hashes.push(answer.hash);

@@ -138,7 +138,8 @@ impl Fleet {
         if kind == Etcd {
             let dir = self.member(n).data_dir();
             let new = dir.with_extension("etcd");
-            let (from, to) = (tools::path_arg(dir)?, tools::path_arg(&new)?);
+            let from = tools::path_arg(dir)?;
+            let to = tools::path_arg(&new)?;
             self.command(&["utl", "export", "--data-dir", from, "--to-data-dir", to]).await?;
             fs::remove_dir_all(dir)?;
             fs::rename(new, dir)?;
@@ -191,7 +192,8 @@ impl Fleet {
     }
 
     async fn lead(&mut self, n: usize) -> anyhow::Result<()> {
-        let (from, target_id) = (self.leader().await?, self.id(n).await?);
+        let from = self.leader().await?;
+        let target_id = self.id(n).await?;
         if from == n {
             return Ok(());
         }
@@ -246,7 +248,8 @@ impl Fleet {
 
     /// The learner takes over the addresses, so that clients and watches go on with it.
     async fn replace(&mut self, n: usize, kind: Kind) -> anyhow::Result<()> {
-        let (old, url) = (self.id(n).await?, self.member(n).peer_url());
+        let old = self.id(n).await?;
+        let url = self.member(n).peer_url();
         self.stop_somehow(n).await?;
         let other = (n + self.random.random_range(1..MEMBERS)) % MEMBERS;
         let client = self.client(other);

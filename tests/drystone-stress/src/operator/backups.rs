@@ -52,7 +52,8 @@ impl Operator {
         to: &Path,
         more: &[&str],
     ) -> anyhow::Result<()> {
-        let (file, archive) = (self.path("snapshot.db"), self.archive_url());
+        let file = self.path("snapshot.db");
+        let archive = self.archive_url();
         let Backup { oldest, time, .. } = self.backup;
         let revision = format!("--to-revision={oldest}");
         let time = format!("--to-time=@{}.{:03}", time.as_secs(), time.subsec_millis());
@@ -65,7 +66,8 @@ impl Operator {
         if source != Source::Snapshot && self.setup.options.has_key {
             args.extend(["--key-file", &key]);
         }
-        let (node, initial) = (&self.nodes[n], self.initial_cluster());
+        let node = &self.nodes[n];
+        let initial = self.initial_cluster();
         args.extend(["--name", node.process.name(), "--initial-cluster", &initial]);
         args.extend(["--initial-advertise-peer-urls", &node.initial_peer_url]);
         args.extend(["--data-dir", tools::path_arg(to)?]);

@@ -319,7 +319,8 @@ impl Operator {
         }
         // Nothing is ever compacted, so a store does not shrink by much. `--auto-join` removes what is
         // left once the cluster has replaced the member.
-        let (before, kept) = (node.store_bytes, files::kept_bytes(&node.data_dir()));
+        let before = node.store_bytes;
+        let kept = files::kept_bytes(&node.data_dir());
         if kept < before / 4 && !node.had_disk_fault && !self.setup.options.auto_join {
             let error = anyhow!("{kept} of {before} bytes of its store are left when {exit}");
             return Err(Property::LastCopy.broken_by(error));

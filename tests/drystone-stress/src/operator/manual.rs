@@ -323,7 +323,8 @@ impl Operator {
         let minor = etcd.version().split('.').take(2).collect::<Vec<_>>().join(".");
         self.ctl(&self.members(), &["migrate", "reopen", "--to", &minor]).await?;
         self.nodes[n].stop(Stop::Terminate).await?;
-        let (from, to) = (self.nodes[n].data_dir(), self.nodes[n].beside("exported"));
+        let from = self.nodes[n].data_dir();
+        let to = self.nodes[n].beside("exported");
         let paths = [&from, &to].map(|path| path.display().to_string());
         self.command(&["utl", "export", "--data-dir", &paths[0], "--to-data-dir", &paths[1]])
             .await?;

@@ -223,7 +223,8 @@ pub(super) fn lower_priority() {
 
 fn run(plan: Plan, target: Arc<Target>, stopped: oneshot::Receiver<()>) -> f64 {
     lower_priority();
-    let (begun, used) = (Instant::now(), processor_time());
+    let begun = Instant::now();
+    let used = processor_time();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let Ok(runtime) = runtime else { return 0.0 };
     runtime.block_on(async {

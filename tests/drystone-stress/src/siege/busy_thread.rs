@@ -47,7 +47,8 @@ impl Drop for BusyThread {
 
 fn run(share: f64, stopped: &AtomicBool) {
     lower_priority();
-    let (begun, used) = (Instant::now(), processor_time());
+    let begun = Instant::now();
+    let used = processor_time();
     while !stopped.load(Ordering::Acquire) {
         let due = begun.elapsed().mul_f64(share.clamp(0.0, 1.0));
         if processor_time() - used < due {

@@ -132,7 +132,8 @@ pub(super) async fn rapid_resets(counters: &Counters, connection: Stream) {
 
 /// Calls that are reset while the server works on them.
 pub(super) async fn late_resets(counters: &Counters, connection: Stream) {
-    let (block, everything) = (call(RANGE), message(EVERYTHING));
+    let block = call(RANGE);
+    let everything = message(EVERYTHING);
     let mut before: Option<u32> = None;
     let pieces = streams(move |stream| {
         let mut piece = frame(HEADERS, END_HEADERS, stream, &block);

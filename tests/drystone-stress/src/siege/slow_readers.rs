@@ -65,7 +65,8 @@ pub(super) async fn uploads(counters: &Counters, mut connection: Stream) {
 
 /// The windows of a stream and of the connection, from the server's first frames.
 fn windows(mut bytes: &[u8]) -> (usize, usize) {
-    let (mut of_stream, mut of_connection) = (WINDOW_BYTES, WINDOW_BYTES);
+    let mut of_stream = WINDOW_BYTES;
+    let mut of_connection = WINDOW_BYTES;
     while let Some(head) = bytes.get(..HEAD_BYTES) {
         let length = usize::from(head[0]) << 16 | usize::from(head[1]) << 8 | usize::from(head[2]);
         let payload = bytes.get(HEAD_BYTES..HEAD_BYTES + length).unwrap_or_default();

@@ -74,7 +74,8 @@ impl Row {
 impl ReportRow {
     /// The p99 under attack over the baseline's; `None` when either is missing.
     fn ratio(&self) -> Option<f64> {
-        let (baseline, attacked) = (self.baseline[1]?, self.attacked[1]?);
+        let baseline = self.baseline[1]?;
+        let attacked = self.attacked[1]?;
         Some(attacked.as_secs_f64() / baseline.as_secs_f64())
     }
 

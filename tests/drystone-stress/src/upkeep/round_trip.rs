@@ -55,7 +55,8 @@ pub(super) async fn run(
 }
 
 async fn enable_auth(client: &Client) -> anyhow::Result<()> {
-    let (name, password) = (ROOT.to_owned(), ROOT.to_owned());
+    let name = ROOT.to_owned();
+    let password = ROOT.to_owned();
     client.user_add(pb::AuthUserAddRequest { name, password, ..Default::default() }).await?;
     let grant = pb::AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
     client.user_grant_role(grant).await?;

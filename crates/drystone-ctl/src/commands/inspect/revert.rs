@@ -251,19 +251,18 @@ async fn apply(
     let Report { reverted, not_reverted, .. } = report;
     // The last transaction may have been written too.
     let at_least = if ended.is_err() { "at least " } else { "" };
-    let undo = undo.filter(|_| reverted > 0 || ended.is_err());
+    let undo = if reverted > 0 || ended.is_err() { undo } else { None };
     let mut text = format!("Reverted {at_least}{reverted} of {}.\n", keys(plan.writes()));
-    let path = record
-        .as_ref()
-        .map(|record| record.path().display().to_string())
-        .filter(|_| undo.is_some());
-    text.extend(path.iter().map(|path| format!("Their values from before are in {path}.\n")));
+    let kept = if undo.is_some() { record.as_ref() } else { None };
+    if let Some(kept) = kept {
+        text += &format!("Their values from before are in {}.\n", kept.path().display());
+    }
     text.extend(undo.iter().map(|undo| format!("Undo this with:\n  {undo}\n")));
     let fields = vec![
         Field::new("reverted", reverted),
         Field::new("not_reverted", plan.writes() - reverted),
         Field::new("undo", undo),
-        Field::new("record", path.map(|_| plan.header.id.clone())),
+        Field::new("record", kept.map(|_| plan.header.id.clone())),
     ];
     ended.and(records.summary(context, "result", fields, &text))?;
     match first {

@@ -100,8 +100,8 @@ impl Copier {
     /// Whether the position is still one of the source's history.
     pub(super) async fn can_continue(&self) -> Result<bool, Error> {
         let (key, range_end) = bounds(&self.names.prefix, None, true, false);
-        let copied = (key, self.copy_from.clone().unwrap_or(range_end));
-        self.history.is_at(&self.clients.source, copied).await
+        let copied_to = self.copy_from.clone().unwrap_or(range_end);
+        self.history.is_at(&self.clients.source, key, copied_to).await
     }
 
     /// Copies from the last position on, until something fails.
@@ -134,7 +134,7 @@ impl Copier {
         let pairs: Vec<Event> = page.kvs.into_iter().map(put).collect();
         self.write(pairs.clone()).await?;
         self.history.record(self.revision, &pairs);
-        self.copy_from = after_last.filter(|_| page.more);
+        self.copy_from = if page.more { after_last } else { None };
         Ok(())
     }
 

@@ -40,7 +40,8 @@ impl History {
     pub(super) async fn is_at(
         &self,
         source: &Client,
-        (key, range_end): (Bytes, Bytes),
+        key: Bytes,
+        range_end: Bytes,
     ) -> Result<bool, Error> {
         match self.compare(source, key, range_end).await {
             Err(error) if error.is(EtcdError::FutureRev) => Ok(false),

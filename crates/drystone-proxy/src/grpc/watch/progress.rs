@@ -44,5 +44,5 @@ async fn ask_groups(members: &[(Arc<Group>, u64)]) -> Option<Vec<ResponseHeader>
     let answers = futures::future::join_all(groups.iter().map(|group| group.progress())).await;
     // A watcher that is still in its group has all that the group delivered before the answer.
     let have_stayed = members.iter().all(|(group, id)| group.contains(*id));
-    answers.into_iter().collect::<Option<_>>().filter(|_| have_stayed)
+    if have_stayed { answers.into_iter().collect() } else { None }
 }

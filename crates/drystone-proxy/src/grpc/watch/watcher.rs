@@ -185,7 +185,8 @@ impl Watcher {
         {
             return Ok(Prepared::Join(place.insert(self.share(feed, at)).clone(), header));
         }
-        Ok(Prepared::Own(header, Box::new(feed), at, permit.filter(|_| at < now)))
+        let permit = if at < now { permit } else { None };
+        Ok(Prepared::Own(header, Box::new(feed), at, permit))
     }
 
     /// Makes its own watch a shared one.
@@ -244,7 +245,7 @@ impl Watcher {
                     return Ok(EventSource::Own(
                         Box::new(feed),
                         at,
-                        permit.filter(|_| at < answer.revision()),
+                        if at < answer.revision() { permit } else { None },
                     ));
                 }
                 Err(status) if is_transient(&status) => tokio::time::sleep(REOPEN_PAUSE).await,
@@ -302,7 +303,9 @@ impl Watcher {
                     return Ok(Some(EventSource::Open(last)));
                 }
                 at = at.max(last);
-                permit = permit.filter(|_| at < now);
+                if at >= now {
+                    drop(permit.take());
+                }
             }
             if let Some(membership) = self.try_join(at) {
                 return Ok(Some(EventSource::Share(membership)));

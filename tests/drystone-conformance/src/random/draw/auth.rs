@@ -232,7 +232,8 @@ impl Draw {
             0 => (None, EtcdError::PermissionNotGiven),
             1 => (Some(Permission::default()), EtcdError::InvalidAuthMgmt),
             _ => {
-                let (key, range_end) = ("k3".into(), "k2".into());
+                let key = "k3".into();
+                let range_end = "k2".into();
                 let perm = Permission { perm_type: 2, key, range_end };
                 (Some(perm), EtcdError::InvalidAuthMgmt)
             }

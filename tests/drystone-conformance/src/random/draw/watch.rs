@@ -79,7 +79,8 @@ impl Draw {
             answer.created && answer.canceled && answer.cancel_reason.starts_with(DENIED)
         };
         if self.etcd.has_one_refusal() && denied(ours) && denied(&theirs) {
-            let (watch_id, cancel_reason) = (ours.watch_id, ours.cancel_reason.clone());
+            let watch_id = ours.watch_id;
+            let cancel_reason = ours.cancel_reason.clone();
             return WatchResponse { watch_id, cancel_reason, ..theirs };
         }
         theirs

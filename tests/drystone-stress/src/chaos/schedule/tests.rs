@@ -20,7 +20,8 @@ fn no_kind_comes_twice_before_every_kind_came() {
         for kind in kinds {
             *counts.entry(kind).or_default() += 1;
         }
-        let (least, most) = (counts.values().min(), counts.values().max());
+        let least = counts.values().min();
+        let most = counts.values().max();
         assert_eq!(counts.len(), Kind::ALL.len(), "seed {seed}");
         assert!(most.unwrap() - least.unwrap() <= 1, "seed {seed}: {counts:?}");
     }

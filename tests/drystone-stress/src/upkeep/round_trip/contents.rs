@@ -14,7 +14,8 @@ impl Contents {
         let mut lines = Vec::new();
         for &revision in revisions {
             let found = client.hash_kv(pb::HashKvRequest { revision }).await?;
-            let (hash, compacted) = (found.hash, found.compact_revision);
+            let hash = found.hash;
+            let compacted = found.compact_revision;
             lines.push(format!("hash {hash} at revision {revision}, compacted at {compacted}"));
         }
         lines.extend(all_pairs(client).await?.iter().map(|pair| format!("{pair:?}")));
@@ -44,7 +45,8 @@ impl Contents {
     /// Fails at the first difference.
     pub(super) fn compare(&self, restored: &Contents) -> anyhow::Result<()> {
         for n in 0..self.0.len().max(restored.0.len()) {
-            let (saved, restored) = (self.0.get(n), restored.0.get(n));
+            let saved = self.0.get(n);
+            let restored = restored.0.get(n);
             ensure!(saved == restored, "saved {saved:?}, restored {restored:?}");
         }
         Ok(())

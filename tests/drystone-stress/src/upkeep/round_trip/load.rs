@@ -44,7 +44,8 @@ impl RandomWorkload {
 
     /// Revisions that are not compacted, in ascending order.
     pub(super) fn sample_revisions(&mut self) -> Vec<i64> {
-        let (first, last) = (self.compacted + 1, self.revision);
+        let first = self.compacted + 1;
+        let last = self.revision;
         let mut revisions = (first..=last).choose_multiple(&mut self.random, SAMPLES);
         revisions.extend([first, last]);
         revisions.sort_unstable();
@@ -62,8 +63,10 @@ impl RandomWorkload {
             }
             self.revision += 1;
             for event in events_until(&mut watch, revision).await? {
-                let (kind, pair) = (event.r#type(), event.kv.unwrap_or_default());
-                let (found, expected) = (pair.mod_revision, self.revision);
+                let kind = event.r#type();
+                let pair = event.kv.unwrap_or_default();
+                let found = pair.mod_revision;
+                let expected = self.revision;
                 ensure!(found == expected, "an event has revision {found} instead of {expected}");
                 match kind {
                     EventType::Put => self.pairs.insert(pair.key.clone(), pair),

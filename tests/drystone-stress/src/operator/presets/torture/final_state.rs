@@ -76,7 +76,8 @@ pub(super) async fn compare(
         match pairs(endpoint, last).await {
             Ok(pairs) if pairs == expected => {}
             Ok(pairs) => {
-                let (found, wanted) = (pairs.len(), expected.len());
+                let found = pairs.len();
+                let wanted = expected.len();
                 let differs = pairs.iter().zip(&expected).find(|(one, other)| one != other);
                 faults.push(format!(
                     "{endpoint} lists {found} keys of {wanted}; the first different one: {differs:?}"
