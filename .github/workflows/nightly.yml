@@ -12,9 +12,29 @@ env:
   CARGO_INCREMENTAL: 0
 
 jobs:
-  tests:
+  run:
+    name: ${{ matrix.name }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - name: tests
+            run: cargo xtask test --all
+          - name: chaos
+            run: cargo xtask chaos --minutes 60
+          - name: operator
+            run: cargo xtask chaos operator --debug --minutes 120 --clusters 4 --keep-going
+          - name: mixed clusters
+            run: cargo xtask stress mixed --minutes 60
+          - name: failover and repair
+            run: >-
+              cargo build --locked --release --package drystone &&
+              failover="$(tests/drystone-cluster/go/build)/failover -drystone target/release/drystone" &&
+              $failover -seed $GITHUB_RUN_NUMBER flap && $failover -seed $GITHUB_RUN_NUMBER flip
+          - name: fuzzers
+            run: cargo xtask fuzz --seconds 600
     steps:
       - uses: actions/checkout@v4
         with:
@@ -27,41 +47,18 @@ jobs:
         uses: actions/cache@v4
         with:
           path: ~/.cache/drystone
-          key: nightly-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
-          restore-keys: nightly-
+          key: nightly-${{ matrix.name }}-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
+          restore-keys: nightly-${{ matrix.name }}-
       - run: |
           rustup toolchain install 1.95 --profile minimal
           rustup default 1.95
-      - run: cargo xtask test --all
-
-  operator:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 240
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version-file: tests/drystone-cluster/go/go.mod
-          cache-dependency-path: tests/drystone-cluster/go/go.sum
-      - name: Cache RocksDB and etcd
-        uses: actions/cache@v4
-        with:
-          path: ~/.cache/drystone
-          key: operator-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
-          restore-keys: operator-
-      - run: |
-          rustup toolchain install 1.95 --profile minimal
-          rustup default 1.95
-      - name: Build the server, the operator and etcd
-        run: |
-          cargo xtask chaos operator --debug --dry-run --runs 0
-          echo "ETCD_BIN=$(tests/drystone-cluster/go/build)/etcd" >> "$GITHUB_ENV"
-      - name: Two hours of right and wrong actions
-        run: >
-          sudo env "ETCD_BIN=$ETCD_BIN" target/debug/drystone-stress chaos operator
-          --bin target/debug/drystone --minutes 120 --clusters 4 --keep-going
+      - name: Run as root, which faults of disks and networks need
+        run: sudo -E env "PATH=$PATH" "HOME=$HOME" bash -ec '${{ matrix.run }}'
       - if: failure()
-        run: sudo sh -c 'tail -n 50 /tmp/drystone-operator-*/*.log'
+        run: sudo sh -c 'tail -n 50 /tmp/drystone-*/*.log; base64 fuzz/artifacts/*/*' || true
+      - name: Let the cache read what root has written
+        if: always()
+        run: sudo chown -R "$USER" ~/.cache ~/go
 
   chart:
     runs-on: ubuntu-24.04

@@ -1,6 +1,6 @@
 //! The checks of CI, and automatic fixes.
 
-use crate::process::Step;
+use crate::process::{Step, skip};
 use crate::{codegen, console, etcd, features, layers, prerequisites, public_items, sim, tools};
 use std::path::Path;
 
@@ -19,28 +19,20 @@ pub(crate) struct TestArgs {
     /// its mutants.
     #[arg(long)]
     all: bool,
+    /// Only install and build what the tests need.
+    #[arg(long)]
+    no_run: bool,
 }
-
-/// Every eighth of the slow tests, so that all commits run the same ones.
-const SLOW_SHARE: &str = "--partition=slice:1/8";
 
 /// Installs prerequisites, then runs the tests. `.config/nextest.toml` lists the slow ones.
 pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
-    let nextest = tools::ensure(root, tools::NEXTEST)?;
-    // Always the whole workspace: another selection of packages has other features of the crates that
-    // they share, and compiles them again. Benches and examples have no tests: clippy compiles them.
-    let run = || {
-        let step = Step::like_cargo(root, &nextest).env("DRYSTONE_PYTHON_TESTS", "1");
-        etcd::first(step, root).args("nextest run --workspace --tests")
-    };
-    if args.all {
-        run().arg("--ignore-default-filter").run()?;
-    } else {
-        run().run()?;
-        let slow = run().args("--ignore-default-filter --no-tests pass --filterset");
-        slow.arg("not default()").arg(SLOW_SHARE).run()?;
+    if args.no_run {
+        console::install(root)?;
+        return nextest(root)?.arg("--no-run").run();
     }
+    let tests = etcd::first(nextest(root)?, root).env("DRYSTONE_PYTHON_TESTS", "1");
+    if args.all { tests.arg("--ignore-default-filter") } else { tests }.run()?;
     // nextest has built the binary for the tests of its crate.
     console::test(root)?;
     Step::cargo(root).args("test --workspace --doc").run()?;
@@ -51,6 +43,13 @@ pub(crate) fn test(args: &TestArgs, root: &Path) -> anyhow::Result<()> {
         sim::share(root)?;
     }
     Ok(())
+}
+
+/// Always the whole workspace: another selection of packages has other features of the crates that they
+/// share, and compiles them again. Benches and examples have no tests: clippy compiles them.
+fn nextest(root: &Path) -> anyhow::Result<Step> {
+    let program = tools::ensure(root, tools::NEXTEST)?;
+    Ok(Step::like_cargo(root, &program).args("nextest run --workspace --tests"))
 }
 
 /// Runs all checks of CI: formatting, lints, layers, generated code, dependencies, features, fuzz targets, docs,
@@ -67,7 +66,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     deny.args("--log-level error check bans licenses sources").run()?;
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
     Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
-    Step::cargo(root).args("test --quiet --package xtask -- --ignored").run()?;
+    nextest(root)?.args("--run-ignored only --filterset package(xtask)").run()?;
     features::check(root)?;
     public_items::check(root)?;
     if args.without_tests { Ok(()) } else { test(&TestArgs::default(), root) }
@@ -76,8 +75,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
 /// Formatting and lints of the Go programs that tests build.
 fn check_go(root: &Path) -> anyhow::Result<()> {
     if etcd::folder(root).is_none() {
-        eprintln!("skipped gofmt and go vet: needs Go");
-        return Ok(());
+        return skip("gofmt, go vet and go test need Go");
     }
     let module = root.join("tests/drystone-cluster/go");
     Step::new(&module, "gofmt").args("-d .").run()?;

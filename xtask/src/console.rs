@@ -41,8 +41,14 @@ fn in_browser(root: &Path, name: &str, binary: &Path) -> anyhow::Result<Step> {
     Ok(script(root, name)?.env("DRYSTONE_BIN", &binary.to_string_lossy()))
 }
 
-/// A script of `package.json`. Installs the packages first if the lock file has changed.
-fn script(root: &Path, name: &str) -> anyhow::Result<Step> {
+/// Installs all that [`lint`] and [`test`] need.
+pub(crate) fn install(root: &Path) -> anyhow::Result<()> {
+    prerequisites::browser(root)?;
+    install_packages(root)
+}
+
+/// Installs the packages of `package.json`, if the lock file has changed.
+fn install_packages(root: &Path) -> anyhow::Result<()> {
     prerequisites::node(root)?;
     let package = root.join(PACKAGE);
     let lock = fs::read(package.join("package-lock.json"))?;
@@ -51,5 +57,11 @@ fn script(root: &Path, name: &str) -> anyhow::Result<Step> {
         Step::new(&package, "npm").args("ci --include=dev --prefer-offline").run()?;
         fs::write(installed, lock)?;
     }
-    Ok(Step::new(&package, "npm").arg("run").arg(name))
+    Ok(())
+}
+
+/// A script of `package.json`.
+fn script(root: &Path, name: &str) -> anyhow::Result<Step> {
+    install_packages(root)?;
+    Ok(Step::new(&root.join(PACKAGE), "npm").arg("run").arg(name))
 }

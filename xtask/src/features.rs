@@ -2,7 +2,7 @@
 //! turned on by another.
 
 use crate::prerequisites;
-use crate::process::Step;
+use crate::process::{Step, skip};
 use anyhow::ensure;
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -41,7 +41,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
     }
     for target in CLIENT_TARGETS {
         if Step::new(root, "rustup").args("target add").arg(target).run().is_err() {
-            eprintln!("skipped the client for {target}: rustup cannot install it");
+            skip(&format!("the client for {target} needs a target that rustup cannot install"))?;
             continue;
         }
         // Nothing is linked, so ring's C needs no cross compiler.

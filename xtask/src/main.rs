@@ -7,6 +7,7 @@ mod codegen;
 mod console;
 mod etcd;
 mod features;
+mod fuzz;
 mod image;
 mod layers;
 mod libraries;
@@ -52,6 +53,8 @@ enum Verb {
     Conform(programs::Arguments),
     /// Simulate whole clusters, each from one seed, and check their histories.
     Sim(programs::Arguments),
+    /// Fuzz the parsers of bytes from disks and networks.
+    Fuzz(fuzz::Args),
     /// Test the web console in Chromium; with --screenshot, write docs/console.png.
     Console(console::Args),
     /// Build target/release/drystone as it is packaged, with profile-guided optimisation.
@@ -87,6 +90,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Bench(args) => programs::bench(&args, &root),
         Verb::Conform(args) => programs::conform(&args, &root),
         Verb::Sim(args) => sim::run(&args, &root),
+        Verb::Fuzz(args) => fuzz::run(&args, &root),
         Verb::Console(args) => console::run(&args, &root),
         Verb::Optimize => optimize::build(&root).map(drop),
         Verb::Package(args) => package::run(&args, &root),

@@ -1,7 +1,7 @@
 //! What the build needs beyond the Rust toolchain, checked and, where possible, installed.
 
 use crate::etcd;
-use crate::process::{Step, is_there};
+use crate::process::{Step, is_ci, is_there};
 use crate::{rocksdb, unpacked};
 use anyhow::{bail, ensure};
 use std::path::Path;
@@ -55,6 +55,16 @@ const COMPARE: &[Need] = &[
         what: "python3 with venv, for the Python client",
         packages: &["python3", "python3-venv"],
         found: python_venv_found,
+    },
+];
+
+/// Without these, a few tests are skipped, which CI does not allow.
+const IN_CI: &[Need] = &[
+    Need { what: "strace, to count syncs", packages: &["strace"], found: || in_path("strace") },
+    Need {
+        what: "systemd-analyze, to check the unit",
+        packages: &["systemd"],
+        found: || in_path("systemd-analyze"),
     },
 ];
 
@@ -137,6 +147,9 @@ pub(crate) fn build_beside(
 /// As [`build`], and what the comparison with etcd needs.
 pub(crate) fn compare(root: &Path) -> anyhow::Result<()> {
     build(root)?;
+    if is_ci() {
+        ensure(root, IN_CI)?;
+    }
     ensure(root, COMPARE)
 }
 

@@ -93,3 +93,17 @@ pub(crate) fn is_there(program: &str) -> bool {
         .status()
         .is_ok()
 }
+
+/// Whether this runs in CI, where nothing may be skipped.
+pub(crate) fn is_ci() -> bool {
+    std::env::var_os("CI").is_some_and(|value| !value.is_empty())
+}
+
+/// Reports why a check does not run. In CI that is an error.
+pub(crate) fn skip(reason: &str) -> anyhow::Result<()> {
+    if is_ci() {
+        bail!("{reason}; nothing may be skipped in CI");
+    }
+    eprintln!("skipped: {reason}");
+    Ok(())
+}

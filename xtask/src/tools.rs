@@ -9,6 +9,7 @@ pub(crate) type Tool = (&'static str, &'static str);
 
 pub(crate) const NEXTEST: Tool = ("cargo-nextest", "0.9.132");
 pub(crate) const DENY: Tool = ("cargo-deny", "0.19.0");
+pub(crate) const FUZZ: Tool = ("cargo-fuzz", "0.13.2");
 
 /// The path or the name with which a tool starts.
 pub(crate) fn ensure(root: &Path, (name, version): Tool) -> anyhow::Result<String> {
@@ -20,7 +21,7 @@ pub(crate) fn ensure(root: &Path, (name, version): Tool) -> anyhow::Result<Strin
     if !program.exists() {
         eprintln!("installing {name} {version} into {}", folder.display());
         let folder = folder.to_string_lossy();
-        // conda-forge has them compiled, which saves many minutes.
+        // conda-forge has most of them compiled, which saves many minutes.
         let conda = Step::new(root, "micromamba").args("create -qy -c conda-forge -p").arg(&folder);
         if !is_there("micromamba") || conda.arg(format!("{name}={version}")).run().is_err() {
             let install = Step::cargo(root).args("install --locked --root").arg(&folder);

@@ -14,9 +14,22 @@ const CLIENT_PORT: u16 = 2379;
 const PORT_STEP: u16 = 10_000;
 /// How long members usually take to elect a leader.
 const START_TIME: Duration = Duration::from_secs(3);
-/// The large libraries of the binary, which can be built before RocksDB is. The binary is selected too, so
-/// that all crates get the features that it needs, and are not compiled again.
-const LIBRARIES: &str = "--lib --package drystone --package drystone-server --package drystone-ctl --package drystone-bench";
+/// What cargo is asked for. Another selection has other features of the shared crates, and compiles them again.
+struct Selection {
+    /// The large libraries of the binary, which can be built before RocksDB is.
+    libraries: &'static str,
+    binary: &'static str,
+}
+
+const RELEASE: Selection = Selection {
+    libraries: "--release --lib --package drystone --package drystone-server --package drystone-ctl --package drystone-bench",
+    binary: "--release --package drystone",
+};
+/// With the whole workspace and an example, all crates get the features that `cargo xtask test` needs.
+const DEBUG: Selection = Selection {
+    libraries: "--workspace --example ctl",
+    binary: "--workspace --example ctl --bin drystone",
+};
 
 /// Arguments of `cargo xtask up`.
 #[derive(clap::Args)]
@@ -37,7 +50,8 @@ pub(crate) struct Args {
 
 /// Runs the command until a member exits, or until Ctrl-C, which the members receive, too.
 pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
-    prerequisites::build_beside(root, || compile(root, LIBRARIES, args.release))?;
+    let libraries = if args.release { RELEASE } else { DEBUG }.libraries;
+    prerequisites::build_beside(root, || Step::cargo(root).arg("build").args(libraries).run())?;
     let binary = build(root, args.release)?;
     let members: Vec<Local> = (0..args.members).map(Local::new).collect();
     let cluster: Vec<String> =
@@ -82,7 +96,7 @@ fn start_console(binary: &Path, endpoints: &str) -> anyhow::Result<(Child, Strin
 
 /// Builds the binary and returns its path.
 pub(crate) fn build(root: &Path, release: bool) -> anyhow::Result<PathBuf> {
-    compile(root, "--package drystone", release)?;
+    Step::cargo(root).arg("build").args(if release { RELEASE } else { DEBUG }.binary).run()?;
     Ok(binary(root, if release { "release" } else { "debug" }))
 }
 
@@ -99,11 +113,6 @@ pub(crate) fn binary(root: &Path, profile: &str) -> PathBuf {
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| root.join("target"), PathBuf::from);
     root.join(target).join(profile).join("drystone")
-}
-
-fn compile(root: &Path, targets: &str, release: bool) -> anyhow::Result<()> {
-    let step = Step::cargo(root).arg("build").args(targets);
-    if release { step.arg("--release") } else { step }.run()
 }
 
 /// One member of a cluster on loopback.
