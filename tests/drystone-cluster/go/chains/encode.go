@@ -10,18 +10,20 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 // der is an element with this first byte.
 func der(tag byte, parts ...[]byte) []byte {
-	return must(asn1.Marshal(asn1.RawValue{
+	return must.Get(asn1.Marshal(asn1.RawValue{
 		Class: int(tag >> 6), IsCompound: tag&0x20 != 0, Tag: int(tag & 0x1f), Bytes: slices.Concat(parts...),
 	}))
 }
 
 func sequence(parts ...[]byte) []byte   { return der(0x30, parts...) }
 func text(tag byte, text string) []byte { return der(tag, []byte(text)) }
-func integer(value int) []byte          { return must(asn1.Marshal(value)) }
+func integer(value int) []byte          { return must.Get(asn1.Marshal(value)) }
 func bits(content []byte) []byte        { return der(3, []byte{0}, content) }
 
 var null, yes = der(5), der(1, []byte{0xff})
@@ -29,9 +31,9 @@ var null, yes = der(5), der(1, []byte{0xff})
 func oid(dotted string) []byte {
 	var id asn1.ObjectIdentifier
 	for arc := range strings.SplitSeq(dotted, ".") {
-		id = append(id, must(strconv.Atoi(arc)))
+		id = append(id, must.Get(strconv.Atoi(arc)))
 	}
-	return must(asn1.Marshal(id))
+	return must.Get(asn1.Marshal(id))
 }
 
 func section(label string, content []byte) []byte {
@@ -117,7 +119,7 @@ func (c *certificate) encode() []byte {
 		extensions = der(0xa3, sequence(extensions))
 	}
 	signed := sequence(version, c.serial, c.algorithm.id, c.issuer, sequence(c.notBefore, c.notAfter),
-		c.subject, must(x509.MarshalPKIXPublicKey(c.key.Public())), extensions)
+		c.subject, must.Get(x509.MarshalPKIXPublicKey(c.key.Public())), extensions)
 	outer := c.outerAlgorithm
 	if outer == nil {
 		outer = c.algorithm.id

@@ -12,6 +12,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+
+	"drystone/load/internal/must"
 )
 
 type key struct {
@@ -31,7 +33,7 @@ func (k *key) sign(by algorithm, message []byte) []byte {
 		state.Write(message)
 		message = state.Sum(nil)
 	}
-	return must(k.Sign(rand.Reader, message, by.options))
+	return must.Get(k.Sign(rand.Reader, message, by.options))
 }
 
 var curves = map[string]struct {
@@ -61,7 +63,7 @@ func keyOf(kind string, number int) *key {
 
 func newKey(kind string) *key {
 	if curve, ok := curves[kind]; ok {
-		return &key{must(ecdsa.GenerateKey(curve.Curve, rand.Reader)), []algorithm{
+		return &key{must.Get(ecdsa.GenerateKey(curve.Curve, rand.Reader)), []algorithm{
 			{sequence(oid("1.2.840.10045.4.3.2")), crypto.SHA256},
 			{sequence(oid("1.2.840.10045.4.3.3")), crypto.SHA384},
 			{sequence(oid("1.2.840.10045.4.3.4")), crypto.SHA512},
@@ -72,14 +74,14 @@ func newKey(kind string) *key {
 	}
 	if kind == "Ed25519" {
 		_, private, err := ed25519.GenerateKey(rand.Reader)
-		check(err)
+		must.Do(err)
 		plain := algorithm{sequence(oid("1.3.101.112")), crypto.Hash(0)}
 		withNull := algorithm{sequence(oid("1.3.101.112"), null), crypto.Hash(0)}
 		return &key{private, []algorithm{plain, plain, plain, withNull}}
 	}
 	var size int
-	must(fmt.Sscanf(kind, "RSA-%d", &size))
-	return &key{must(rsa.GenerateKey(rand.Reader, size)), rsaAlgorithms()}
+	must.Get(fmt.Sscanf(kind, "RSA-%d", &size))
+	return &key{must.Get(rsa.GenerateKey(rand.Reader, size)), rsaAlgorithms()}
 }
 
 func rsaAlgorithms() (all []algorithm) {
@@ -118,15 +120,15 @@ func (k *key) schemes(version uint16) []tls.SignatureScheme {
 
 // files are the ways in which the key is saved.
 func (k *key) files() [][]byte {
-	all := [][]byte{section("PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(k.Signer)))}
+	all := [][]byte{section("PRIVATE KEY", must.Get(x509.MarshalPKCS8PrivateKey(k.Signer)))}
 	switch private := k.Signer.(type) {
 	case *rsa.PrivateKey:
 		all = append(all, section("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(private)))
 	case *ecdsa.PrivateKey:
-		curve, secret := oid(curves[private.Params().Name].id), der(4, must(private.Bytes()))
+		curve, secret := oid(curves[private.Params().Name].id), der(4, must.Get(private.Bytes()))
 		// The last two are without the public key.
 		all = append(all,
-			append(section("EC PARAMETERS", curve), section("EC PRIVATE KEY", must(x509.MarshalECPrivateKey(private)))...),
+			append(section("EC PARAMETERS", curve), section("EC PRIVATE KEY", must.Get(x509.MarshalECPrivateKey(private)))...),
 			section("EC PRIVATE KEY", sequence(integer(1), secret, der(0xa0, curve))),
 			section("PRIVATE KEY", sequence(integer(0), sequence(oid("1.2.840.10045.2.1"), curve),
 				der(4, sequence(integer(1), secret)))))

@@ -10,12 +10,13 @@ import (
 	"crypto/tls"
 	"encoding/json"
 	"io"
-	"log"
 	"net"
 	"os"
 	"strconv"
 
 	"go.etcd.io/etcd/client/pkg/v3/transport"
+
+	"drystone/load/internal/must"
 )
 
 // report has the settings of the verifying side, and etcd's verdict.
@@ -32,19 +33,8 @@ type report struct {
 	User    string
 }
 
-func must[T any](value T, err error) T {
-	check(err)
-	return value
-}
-
-func check(err error) {
-	if err != nil {
-		log.Panic(err)
-	}
-}
-
 func write(name string, content []byte) {
-	check(os.WriteFile(name, content, 0o600))
+	must.Do(os.WriteFile(name, content, 0o600))
 }
 
 // present shows the chain in a handshake, and sends one byte if that succeeds.
@@ -103,17 +93,17 @@ func (t *trial) verify(conn net.Conn) (string, error) {
 }
 
 func main() {
-	first := must(strconv.ParseUint(os.Args[1], 10, 64))
-	end := must(strconv.ParseUint(os.Args[2], 10, 64))
-	etcd := must(net.Listen("unix", "etcd.sock"))
+	first := must.Get(strconv.ParseUint(os.Args[1], 10, 64))
+	end := must.Get(strconv.ParseUint(os.Args[2], 10, 64))
+	etcd := must.Get(net.Listen("unix", "etcd.sock"))
 	for seed := first; seed < end; seed++ {
 		t := generate(seed)
-		go t.present(must(net.Dial("unix", "etcd.sock")))
-		user, err := t.verify(must(etcd.Accept()))
+		go t.present(must.Get(net.Dial("unix", "etcd.sock")))
+		user, err := t.verify(must.Get(etcd.Accept()))
 		if t.User = user; err != nil {
 			t.Refusal = err.Error()
 		}
-		check(json.NewEncoder(os.Stdout).Encode(t.report))
-		t.present(must(net.Dial("unix", "drystone.sock")))
+		must.Do(json.NewEncoder(os.Stdout).Encode(t.report))
+		t.present(must.Get(net.Dial("unix", "drystone.sock")))
 	}
 }

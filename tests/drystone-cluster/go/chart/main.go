@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 )
 
 var (
@@ -76,22 +77,22 @@ func main() {
 func chart() string { return flag.Arg(0) }
 
 func runIsolated() {
-	cmd := exec.Command("unshare", "--net", "--pid", "--mount-proc", "--kill-child", must(os.Executable()))
+	cmd := exec.Command("unshare", "--net", "--pid", "--mount-proc", "--kill-child", must.Get(os.Executable()))
 	cmd.Args = append(cmd.Args, "-run="+*selected)
 	if *previous != "" {
-		cmd.Args = append(cmd.Args, "-previous="+must(filepath.Abs(*previous)))
+		cmd.Args = append(cmd.Args, "-previous="+must.Get(filepath.Abs(*previous)))
 	}
 	for _, path := range flag.Args() {
-		cmd.Args = append(cmd.Args, must(filepath.Abs(path)))
+		cmd.Args = append(cmd.Args, must.Get(filepath.Abs(path)))
 	}
-	cmd.Dir, cmd.Stderr = must(os.MkdirTemp("", "drystone-chart-")), os.Stderr
+	cmd.Dir, cmd.Stderr = must.Get(os.MkdirTemp("", "drystone-chart-")), os.Stderr
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + cmd.Dir}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	log.Print("logs are in ", cmd.Dir)
 	if err := cmd.Run(); err != nil {
 		log.Fatal(err)
 	}
-	check(os.RemoveAll(cmd.Dir))
+	must.Do(os.RemoveAll(cmd.Dir))
 }
 
 func startControlPlane() {
@@ -109,7 +110,7 @@ func startControlPlane() {
 		kube-apiserver "$@" --etcd-servers $store --advertise-address 10.21.0.1 \
 			--service-cluster-ip-range 10.22.0.0/24,fd22::/112 \
 			--disable-admission-plugins StorageObjectInUseProtection &> apiserver.log &`,
-		must(apiServer.Prepare())...)
+		must.Get(apiServer.Prepare())...)
 	await("the API server", func() bool { return api("GET", "/readyz", "", nil) })
 	sh(`kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
 		kube-controller-manager --kubeconfig .kube/config --leader-elect=false --secure-port 0 \
@@ -132,24 +133,11 @@ func output(cmd *exec.Cmd) (string, error) {
 }
 
 func sh(script string, args ...string) string {
-	return must(output(exec.Command("bash", append([]string{"-ec", script, "bash"}, args...)...)))
+	return must.Get(output(exec.Command("bash", append([]string{"-ec", script, "bash"}, args...)...)))
 }
 
 func await(what string, isDone func() bool) {
 	for start := time.Now(); !isDone(); time.Sleep(500 * time.Millisecond) {
-		expect(time.Since(start) < 3*time.Minute, "timeout: ", what)
+		must.Hold(time.Since(start) < 3*time.Minute, "timeout: %v", what)
 	}
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		log.Panic(message...)
-	}
-}
-
-func check(err error) { expect(err == nil, err) }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
 }

@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 type pod struct {
@@ -61,10 +63,10 @@ var (
 
 func runNode() {
 	started := map[string]*pod{}
-	hosts := must(os.OpenFile("hosts", os.O_WRONLY, 0))
+	hosts := must.Get(os.OpenFile("hosts", os.O_WRONLY, 0))
 	for range time.Tick(300 * time.Millisecond) {
 		var list struct{ Items []*pod }
-		expect(api("GET", "pods", "", &list), "cannot list pods")
+		must.Hold(api("GET", "pods", "", &list), "cannot list pods")
 		names := ""
 		for _, listed := range list.Items {
 			meta := listed.Metadata
@@ -86,7 +88,7 @@ func runNode() {
 			}
 		}
 		// The length is fixed, so that readers never see a truncated file.
-		must(hosts.WriteAt(fmt.Appendf(nil, "%-4000s\n", names), 0))
+		must.Get(hosts.WriteAt(fmt.Appendf(nil, "%-4000s\n", names), 0))
 	}
 }
 
@@ -130,7 +132,7 @@ func (p *pod) createVolumes() {
 			await(secret, func() bool { return len(data("", secret)) > 0 })
 		}
 		for name, text := range data(volume.ConfigMap.Name, volume.Secret.SecretName) {
-			check(os.WriteFile(dir+"/"+name, []byte(text), 0o644))
+			must.Do(os.WriteFile(dir+"/"+name, []byte(text), 0o644))
 		}
 	}
 }
@@ -152,7 +154,7 @@ func data(configMap, secret string) map[string]string {
 
 // run runs the containers, and returns the pod's last phase.
 func (p *pod) run(ctx context.Context) string {
-	logs := must(os.OpenFile(p.Metadata.Name+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644))
+	logs := must.Get(os.OpenFile(p.Metadata.Name+".log", os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644))
 	defer logs.Close()
 	succeeds := func(c container) bool {
 		cmd := p.command(ctx, c, append(c.Command, c.Args...))

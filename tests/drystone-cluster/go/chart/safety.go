@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+
+	"drystone/load/internal/must"
 )
 
 // checkInstallWithoutPostHooks covers a release whose install timed out, and that no upgrade has completed.
@@ -23,8 +25,8 @@ func checkInstallWithoutPostHooks() {
 	awaitReady("f-drystone-0")
 	expectAuth("f-drystone-0")
 	awaitMembers("f", 3)
-	must(execIn("f-drystone-0", "etcdctl put kept 1"))
-	expect(len(data("f-drystone-founded", "")) == 0, "a post hook ran")
+	must.Get(execIn("f-drystone-0", "etcdctl put kept 1"))
+	must.Hold(len(data("f-drystone-founded", "")) == 0, "a post hook ran")
 	expectError(deploy("f", "clusterDomain=other"), "restore it as a new release")
 	expectError(deploy("f", "restore.url=s3://b"), "nothing would be restored")
 
@@ -52,8 +54,8 @@ func checkTooFewNodes() {
 	go func() { upgrade <- deploy("g", "replicas=1") }()
 	await("the hook's advice", func() bool { return strings.Contains(hookLogs("g", "post"), "kubectl delete pod") })
 	sh("kubectl delete pod g-drystone-0")
-	check(<-upgrade)
-	must(execIn("g-drystone-0", "etcdctl put kept 1"))
+	must.Do(<-upgrade)
+	must.Get(execIn("g-drystone-0", "etcdctl put kept 1"))
 
 	sh(`kubectl create secret generic g --from-literal password=secret`)
 	resumeFirst := suspend("g-drystone-0")
@@ -67,8 +69,8 @@ func checkTooFewNodes() {
 }
 
 func checkRollingRestart() {
-	check(deploy("h", "replicas=3"))
-	check(deploy("h", "podLabels.a=b", "--wait"))
+	must.Do(deploy("h", "replicas=3"))
+	must.Do(deploy("h", "podLabels.a=b", "--wait"))
 
 	log.Print("a rollback repairs the last pod")
 	expectError(deploy("h", "extraArgs={--wrong}", "--wait", "--timeout=30s"), "not ready")
@@ -80,10 +82,10 @@ func checkRollingRestart() {
 	resume := suspend("h-drystone-0")
 	before := memberPods("h")
 	expectError(deploy("h", "podLabels.a=c"), "pre-upgrade")
-	expect(strings.Contains(hookLogs("h", "pre"), "Not serving: h-drystone-0"), "the hook names no pod")
+	must.Hold(strings.Contains(hookLogs("h", "pre"), "Not serving: h-drystone-0"), "the hook names no pod")
 	override := regexp.MustCompile(`allowOutageUntilRevision=\d+`).FindString(hookLogs("h", "pre"))
-	expect(override == "allowOutageUntilRevision=6", "the hook advises ", override)
-	expect(memberPods("h") == before, "a pod was replaced")
+	must.Hold(override == "allowOutageUntilRevision=6", "the hook advises %v", override)
+	must.Hold(memberPods("h") == before, "a pod was replaced")
 	expectError(deploy("h", "podLabels.a=c,"+override, "--timeout=20s"), "post-upgrade")
 	await("a replaced pod", func() bool { return memberPods("h") != before })
 	await("the other pods", func() bool {
@@ -96,33 +98,33 @@ func checkRollingRestart() {
 	expectError(deploy("h", "podLabels.a=d,"+override), "pre-upgrade")
 	_, err := output(exec.Command("helm", "rollback", "h", "1"))
 	expectError(err, "h-drystone-pre not ready. status: Failed")
-	expect(memberPods("h") == before, "a pod was replaced")
+	must.Hold(memberPods("h") == before, "a pod was replaced")
 	resume()
 	awaitMembers("h", 3)
 	sh("helm rollback h 4 --wait")
-	check(deploy("h", "replicas=3"))
+	must.Do(deploy("h", "replicas=3"))
 	uninstall("h")
 }
 
 // checkLostPassword covers a rollback across auth.rootSecret, and a Secret with another password.
 func checkLostPassword() {
-	check(deploy("i", "replicas=3"))
-	must(execIn("i-drystone-0", "etcdctl put kept 1"))
+	must.Do(deploy("i", "replicas=3"))
+	must.Get(execIn("i-drystone-0", "etcdctl put kept 1"))
 	sh(`kubectl create secret generic i --from-literal password=secret
 		kubectl create secret generic wrong --from-literal password=wrong`)
-	check(deploy("i", "auth.rootSecret=i", "--wait"))
+	must.Do(deploy("i", "auth.rootSecret=i", "--wait"))
 	sh("helm rollback i 1 --wait")
 	expectAuth("i-drystone-0")
 	wipe("i-drystone-1")
 	awaitReady("i-drystone-1")
-	must(execIn("i-drystone-1", "etcdctl --user root:secret get kept | grep kept"))
+	must.Get(execIn("i-drystone-1", "etcdctl --user root:secret get kept | grep kept"))
 
 	expectError(deploy("i", "replicas=1"), "pre-upgrade")
 	expectError(deploy("i", "replicas=5"), "pre-upgrade")
-	expect(strings.Contains(hookLogs("i", "pre"), "there is no password of root"), "pre names no cause")
+	must.Hold(strings.Contains(hookLogs("i", "pre"), "there is no password of root"), "pre names no cause")
 	expectError(deploy("i", "auth.rootSecret=wrong", "--wait"), "post-upgrade")
-	expect(strings.Contains(hookLogs("i", "post"), "is not that of root"), "post names no cause")
-	check(deploy("i", "auth.rootSecret=i", "--wait"))
+	must.Hold(strings.Contains(hookLogs("i", "post"), "is not that of root"), "post names no cause")
+	must.Do(deploy("i", "auth.rootSecret=i", "--wait"))
 	awaitMembers("i", 3, "kept")
 	uninstall("i")
 }
@@ -130,8 +132,8 @@ func checkLostPassword() {
 // checkRecovery follows the README after the loss of two volumes out of three.
 func checkRecovery() {
 	const recoverCluster = "bash /etc/drystone/scripts/recover.sh --bump-revision=1000 --mark-compacted"
-	check(deploy("j", "replicas=3"))
-	must(execIn("j-drystone-1", "etcdctl put kept 1"))
+	must.Do(deploy("j", "replicas=3"))
+	must.Get(execIn("j-drystone-1", "etcdctl put kept 1"))
 	sh(`kubectl create configmap j-drystone-stopped --from-literal pods=j-drystone-1; kubectl delete pod j-drystone-1`)
 	awaitLog("j-drystone-1", "stays stopped")
 	_, err := execInPrepare("j-drystone-1", recoverCluster)
@@ -139,18 +141,18 @@ func checkRecovery() {
 
 	resumeFirst := suspend("j-drystone-0")
 	resumeLast := suspend("j-drystone-2")
-	check(os.RemoveAll("volumes/data-j-drystone-0"))
+	must.Do(os.RemoveAll("volumes/data-j-drystone-0"))
 	resumeFirst()
 	awaitLog("j-drystone-0", "waits for a quorum")
 	_, err = execInPrepare("j-drystone-1", recoverCluster)
 	expectError(err, "nothing was changed")
 
-	check(os.RemoveAll("volumes/data-j-drystone-2"))
+	must.Do(os.RemoveAll("volumes/data-j-drystone-2"))
 	resumeLast()
-	must(execInPrepare("j-drystone-1", "drystone utl export /tmp/saved.db --data-dir /var/lib/drystone/data"))
+	must.Get(execInPrepare("j-drystone-1", "drystone utl export /tmp/saved.db --data-dir /var/lib/drystone/data"))
 	await("the reports of empty volumes", func() bool {
 		_, err := execInPrepare("j-drystone-1", recoverCluster)
-		expect(err == nil || strings.Contains(err.Error(), "nothing was changed"), err)
+		must.Hold(err == nil || strings.Contains(err.Error(), "nothing was changed"), "%v", err)
 		return err == nil
 	})
 	sh(`kubectl delete configmap/j-drystone-stopped pod/j-drystone-1
@@ -165,7 +167,7 @@ func checkRecovery() {
 
 // checkEphemeralRelease also covers what only the scripts can refuse.
 func checkEphemeralRelease() {
-	check(deploy("k", "replicas=1,storage.ephemeral=true,fullnameOverride=etcd,service.type=NodePort"))
+	must.Do(deploy("k", "replicas=1,storage.ephemeral=true,fullnameOverride=etcd,service.type=NodePort"))
 	sh(`kubectl delete pod etcd-0; test -z "$(kubectl get pvc -l app.kubernetes.io/instance=k -o name)"`)
 	awaitReady("etcd-0")
 	expectError(deploy("k", "storage.ephemeral=false"), "storage is fixed")
@@ -188,18 +190,18 @@ func checkUpgradeFromPrevious() {
 		return
 	}
 	sh(`kubectl create secret generic l --from-literal password=secret`)
-	check(deployChart(*previous, "l", "auth.rootSecret=l,global.imageRegistry=mirror.example,"+
+	must.Do(deployChart(*previous, "l", "auth.rootSecret=l,global.imageRegistry=mirror.example,"+
 		"extraEnv[0].name=ETCD_STRICT_RECONFIG_CHECK,extraEnv[0].value=t"))
-	must(execIn("l-drystone-0", "etcdctl put kept 1"))
+	must.Get(execIn("l-drystone-0", "etcdctl put kept 1"))
 	resume := suspend("l-drystone-0")
 	expectError(deploy("l", ""), "pre-upgrade")
 	resume()
 	awaitMembers("l", 3, "kept")
 
 	before := memberPods("l")
-	check(deploy("l", "", "--wait"))
+	must.Do(deploy("l", "", "--wait"))
 	for _, uid := range strings.Fields(before) {
-		expect(!strings.Contains(memberPods("l"), uid), "a pod was not replaced")
+		must.Hold(!strings.Contains(memberPods("l"), uid), "a pod was not replaced")
 	}
 	awaitMembers("l", 3, "kept")
 	expectAuth("l-drystone-0")

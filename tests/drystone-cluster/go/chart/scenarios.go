@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 const sharedVolume = "extraVolumes[0].name=shared,extraVolumes[0].persistentVolumeClaim.claimName=shared," +
@@ -33,7 +35,7 @@ func checkFailedInstall() {
 		return advice != ""
 	})
 	sh(advice)
-	check(<-upgrade)
+	must.Do(<-upgrade)
 	awaitMembers("e", 3)
 	sh("helm uninstall e")
 }
@@ -48,45 +50,45 @@ func checkSecureRelease() {
 		kubectl create secret generic key --from-literal key=$(openssl rand -hex 32)`)
 	go issueCertificate("b-drystone-server")
 	go issueCertificate("b-drystone-peer")
-	check(deploy("b", common+"tls.issuerRef.name=ca,networkPolicy.enabled=true,monitoring.alerts=true,"+
+	must.Do(deploy("b", common+"tls.issuerRef.name=ca,networkPolicy.enabled=true,monitoring.alerts=true,"+
 		"monitoring.serviceMonitor=true,monitoring.dashboard=true,monitoring.labels.release=p,"+
 		"backup.keySecret=key,backup.url="+archive))
 	sh(`kubectl get prometheusrule b-drystone -o yaml | grep 'job="default/b-drystone"'`)
-	must(execIn("b-drystone-1", "etcdctl put kept 1; etcdctl snapshot save /shared/b.db"))
+	must.Get(execIn("b-drystone-1", "etcdctl put kept 1; etcdctl snapshot save /shared/b.db"))
 	_, err := execIn("b-drystone-1", "unset ETCDCTL_USER ETCDCTL_PASSWORD; etcdctl get kept")
 	expectError(err, "permission denied")
 	expectError(deploy("b", "clusterDomain=other"), "restore it as a new release")
 	wipe("b-drystone-1")
 	awaitMembers("b", 3, "kept")
-	check(deploy("b", "replicas=2"))
+	must.Do(deploy("b", "replicas=2"))
 	awaitMembers("b", 2, "kept")
 	sh(`helm uninstall b; test -d 'volumes/shared/a:$(POD)'`)
 
 	const domain = ".default.svc.cluster.local"
 	createCertificate("given", "given", "c-drystone"+domain, "*.c-drystone-peers"+domain)
-	check(deploy("c", common+"tls.serverSecret=given,tls.peerSecret=given,tls.clientCertAuth=false,"+
+	must.Do(deploy("c", common+"tls.serverSecret=given,tls.peerSecret=given,tls.clientCertAuth=false,"+
 		"restore.args={--bump-revision=1000,--mark-compacted},restore.keySecret=key,restore.url="+archive))
 	awaitMembers("c", 3, "kept")
-	must(execIn("c-drystone-0", "etcdctl put later 1"))
+	must.Get(execIn("c-drystone-0", "etcdctl put later 1"))
 	wipe("c-drystone-0")
 	awaitMembers("c", 3, "kept", "later")
-	check(deploy("c", "monitoring.dashboard=true"))
+	must.Do(deploy("c", "monitoring.dashboard=true"))
 	expectError(deploy("c", "restore.args={--to-revision=2}"), "nothing would be restored")
-	check(deploy("d", common+"replicas=1,restore.snapshot=/shared/b.db"))
+	must.Do(deploy("d", common+"replicas=1,restore.snapshot=/shared/b.db"))
 	awaitMembers("d", 1, "kept")
 	sh(`helm uninstall c d; kubectl delete pvc data-d-drystone-0`)
 	expectError(deploy("d", "replicas=1"), "delete the ConfigMap")
 }
 
 func checkScaling() {
-	check(deploy("a", "replicas=3", "--wait"))
+	must.Do(deploy("a", "replicas=3", "--wait"))
 	stopWriter := startWriter("a-drystone-0")
 	for _, replicas := range []int{1, 7, 1, 3} {
 		// The last pod leads, so that a scale-down removes the leader.
-		must(execIn("a-drystone-0", `list=$(etcdctl member list | tr -d " " | sort -t, -k3)
+		must.Get(execIn("a-drystone-0", `list=$(etcdctl member list | tr -d " " | sort -t, -k3)
 			ETCDCTL_ENDPOINTS=$(cut -d, -f5 <<< $list | paste -sd,)
 			etcdctl move-leader $(tail -1 <<< $list | cut -d, -f1)`))
-		check(deploy("a", fmt.Sprint("replicas=", replicas)))
+		must.Do(deploy("a", fmt.Sprint("replicas=", replicas)))
 		awaitMembers("a", replicas)
 	}
 	keys := stopWriter()
@@ -99,7 +101,7 @@ func checkScaling() {
 	awaitMembers("a", 3, keys...)
 
 	log.Print("a pod gets the volume of another cluster")
-	check(deploy("other", "replicas=1"))
+	must.Do(deploy("other", "replicas=1"))
 	uninstall("other")
 	resume = suspend("a-drystone-2")
 	sh("cd volumes; rm -r data-a-drystone-2; mv data-other-drystone-0 data-a-drystone-2")
@@ -111,21 +113,21 @@ func checkScaling() {
 	log.Print("a scale-down needs the members that stay, and not those that go")
 	resume = suspend("a-drystone-0")
 	expectError(deploy("a", "replicas=1", "--timeout=15s"), "pre-upgrade")
-	expect(must(execIn("a-drystone-1", "etcdctl member list | wc -l")) == "3", "a member was removed")
+	must.Hold(must.Get(execIn("a-drystone-1", "etcdctl member list | wc -l")) == "3", "a member was removed")
 	// The Job outlasts helm and removes two members. Their pods join again at the next upgrade.
 	resume()
 	awaitMembers("a", 1, keys...)
-	check(deploy("a", "replicas=3"))
+	must.Do(deploy("a", "replicas=3"))
 	resume = suspend("a-drystone-2")
-	check(deploy("a", "replicas=1"))
+	must.Do(deploy("a", "replicas=1"))
 	resume()
 	sh("helm rollback a")
 	awaitMembers("a", 3, keys...)
 
-	check(deploy("a", "autoCompaction.mode=revision,autoCompaction.retention=10000000", "--wait"))
+	must.Do(deploy("a", "autoCompaction.mode=revision,autoCompaction.retention=10000000", "--wait"))
 	uninstall("a")
 	expectError(deploy("a", "replicas=1"), "have 3 members")
-	check(deploy("a", "replicas=3"))
+	must.Do(deploy("a", "replicas=3"))
 	awaitMembers("a", 3, keys...)
 }
 
@@ -149,7 +151,7 @@ func uninstall(release string) {
 }
 
 func expectError(err error, message string) {
-	expect(err != nil && strings.Contains(err.Error(), message), "expected ", message, ", got ", err)
+	must.Hold(err != nil && strings.Contains(err.Error(), message), "expected %v, got %v", message, err)
 }
 
 func awaitLog(name, text string) {
@@ -164,9 +166,9 @@ func awaitMembers(release string, count int, keys ...string) {
 			list, _ := execIn(name, "etcdctl member list")
 			return strings.Count(list, ", false") == count && !strings.Contains(list, ", true")
 		})
-		found := strings.Fields(must(execIn(name, "etcdctl get '' --prefix --keys-only")))
+		found := strings.Fields(must.Get(execIn(name, "etcdctl get '' --prefix --keys-only")))
 		for _, key := range keys {
-			expect(slices.Contains(found, key), name, " lacks ", key)
+			must.Hold(slices.Contains(found, key), "%v lacks %v", name, key)
 		}
 	}
 }
@@ -182,7 +184,7 @@ func startWriter(name string) func() []string {
 			if _, err := execIn(name, fmt.Sprint("etcdctl put ", n, " v")); err == nil {
 				keys, last = append(keys, fmt.Sprint(n)), time.Now()
 			}
-			expect(time.Since(last) < 10*time.Second, "no write for ten seconds")
+			must.Hold(time.Since(last) < 10*time.Second, "no write for ten seconds")
 			time.Sleep(200 * time.Millisecond)
 		}
 		log.Print(len(keys), " of ", n, " writes were acknowledged")
@@ -206,7 +208,7 @@ func suspend(names ...string) func() {
 
 func wipe(name string) {
 	resume := suspend(name)
-	check(os.RemoveAll("volumes/data-" + name))
+	must.Do(os.RemoveAll("volumes/data-" + name))
 	resume()
 }
 

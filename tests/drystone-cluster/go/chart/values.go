@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"regexp"
 	"strings"
+
+	"drystone/load/internal/must"
 )
 
 func checkBadValues() {
@@ -62,17 +64,17 @@ func checkRendering() {
 		return empty.ReplaceAllString(text, ":"), err
 	}
 	digest := "sha256:" + strings.Repeat("0", 64)
-	expect(strings.Count(must(render("image.tag=v1,image.digest="+digest)), `"r:5000/d:v1@`+digest) == 4, "wrong image")
+	must.Hold(strings.Count(must.Get(render("image.tag=v1,image.digest="+digest)), `"r:5000/d:v1@`+digest) == 4, "wrong image")
 
 	// The schema refuses a null, or it changes nothing, or it turns off one of these.
 	optional := regexp.MustCompile(`^resources|^podSecurityContext|url$|issuerRef$`)
-	usual := must(render(""))
+	usual := must.Get(render(""))
 	const listKeys = `awk -F '[ :]+' '/^[a-z]/ {print top = $1} /^  [a-z]/ {print top "." $2}' "$1/values.yaml"`
 	for _, key := range strings.Fields(sh(listKeys, chart())) {
 		if text, err := render(key + "=null"); err != nil {
 			expectError(err, "specifications of the schema")
 		} else {
-			expect(text == usual || optional.MatchString(key), key, "=null changes the release")
+			must.Hold(text == usual || optional.MatchString(key), "%v=null changes the release", key)
 		}
 	}
 }
@@ -81,7 +83,7 @@ func checkRendering() {
 func checkCommonValues() {
 	render := func(values string, flags ...string) string {
 		args := []string{"template", "a", chart(), "--set", "image.repository=r.example/x/d," + values}
-		return must(output(exec.Command("helm", append(args, flags...)...)))
+		return must.Get(output(exec.Command("helm", append(args, flags...)...)))
 	}
 	for _, c := range []struct {
 		values, text string
@@ -104,7 +106,7 @@ func checkCommonValues() {
 		{variable("ETCD_LOG_LEVEL"), `"ETCD_LOG_LEVEL"`, 2},
 	} {
 		count := strings.Count(render(c.values), c.text)
-		expect(count == c.count, c.values, ": found ", c.text, " ", count, " times")
+		must.Hold(count == c.count, "%v: found %v %v times", c.values, c.text, count)
 	}
 
 	// Before the first install, `pre` has only what the hooks before it have made.
@@ -115,11 +117,11 @@ func checkCommonValues() {
 			pre = hook
 		}
 	}
-	expect(strings.Contains(pre, "configMap: {name: a-drystone-replicas}"), "pre has no scripts of its own")
-	expect(!strings.Contains(pre, "serviceAccountName"), "pre needs the release's account")
+	must.Hold(strings.Contains(pre, "configMap: {name: a-drystone-replicas}"), "pre has no scripts of its own")
+	must.Hold(!strings.Contains(pre, "serviceAccountName"), "pre needs the release's account")
 	for _, reference := range regexp.MustCompile(`Ref: \{.*`).FindAllString(pre, -1) {
 		isThere := strings.Contains(reference, "a-drystone-replicas,") || strings.Contains(reference, "optional: true")
-		expect(isThere, "pre needs ", reference)
+		must.Hold(isThere, "pre needs %v", reference)
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -21,7 +22,7 @@ type cluster struct {
 
 // startCluster returns when all members serve. With a delay, they talk through relays.
 func startCluster(program string, delay time.Duration, flags ...string) *cluster {
-	c := &cluster{dir: must(os.MkdirTemp(".", "cluster-"))}
+	c := &cluster{dir: must.Get(os.MkdirTemp(".", "cluster-"))}
 	addresses := freeAddresses()
 	var peers []string
 	for i := range 3 {
@@ -81,5 +82,5 @@ func (c *cluster) stop() {
 
 func (c *cluster) remove() {
 	c.stop()
-	check(os.RemoveAll(c.dir))
+	must.Do(os.RemoveAll(c.dir))
 }

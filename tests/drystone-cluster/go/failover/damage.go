@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"drystone/load/internal/must"
 )
 
 var numbers = regexp.MustCompile(`[0-9a-f]{6,}`)
@@ -21,12 +23,12 @@ var numbers = regexp.MustCompile(`[0-9a-f]{6,}`)
 // filesByKind lists the files that are not empty. A kind is a path without its numbers.
 func filesByKind(dataDir string) map[string][]string {
 	files, root := map[string][]string{}, filepath.Join(dataDir, "member")
-	check(filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
+	must.Do(filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
 		// The member removes files meanwhile.
 		if err != nil || info.IsDir() || info.Size() == 0 {
 			return nil
 		}
-		kind := numbers.ReplaceAllString(must(filepath.Rel(root, path)), "*")
+		kind := numbers.ReplaceAllString(must.Get(filepath.Rel(root, path)), "*")
 		if strings.Contains(kind, "damaged/") {
 			kind = "damaged/*"
 		}
@@ -59,8 +61,8 @@ func damageAnyFile(random *rand.Rand, dataDir string) (kind, description string,
 // damageLog flips a bit of a value in the log, Drystone's or etcd's.
 func damageLog(dataDir, value string) {
 	for _, path := range filesByKind(dataDir)["wal/*-*.wal"] {
-		if offset := bytes.Index(must(os.ReadFile(path)), []byte(value)); offset >= 0 {
-			check(flipBits(path, offset, 1))
+		if offset := bytes.Index(must.Get(os.ReadFile(path)), []byte(value)); offset >= 0 {
+			must.Do(flipBits(path, offset, 1))
 			return
 		}
 	}

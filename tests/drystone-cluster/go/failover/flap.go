@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -21,17 +22,17 @@ const longestFlap = 8 * time.Second
 func flapLinks() {
 	c := startCluster(*drystone, time.Microsecond)
 	leader, followers := c.roles()
-	first, l := must(leader.status()), startLoad(c.members, 50)
+	first, l := must.Get(leader.status()), startLoad(c.members, 50)
 	expectSameLeader := func() {
 		for _, m := range c.members {
-			term := must(m.status()).RaftTerm
-			expect(term == first.RaftTerm, "%s has term %d, not %d", m.dir, term, first.RaftTerm)
+			term := must.Get(m.status()).RaftTerm
+			must.Hold(term == first.RaftTerm, "%s has term %d, not %d", m.dir, term, first.RaftTerm)
 		}
-		expect(must(leader.status()).Leader == first.Leader, "the leader has stepped down")
+		must.Hold(must.Get(leader.status()).Leader == first.Leader, "the leader has stepped down")
 	}
 	random, count := rand.New(rand.NewPCG(*seed, 0)), 0
 	for _, follower := range followers {
-		id, hits := must(follower.status()).Header.MemberId, leader.relay.hits.Load()
+		id, hits := must.Get(follower.status()).Header.MemberId, leader.relay.hits.Load()
 		for end := time.Now().Add(*duration / 2); time.Now().Before(end); count++ {
 			f, length := pick(random, flaps), randomDuration(random, longestFlap)
 			if count < len(flaps) {
@@ -50,11 +51,11 @@ func flapLinks() {
 			}
 			expectSameLeader()
 		}
-		expect(leader.relay.hits.Load() > hits, "no connection of %s was affected", follower.dir)
+		must.Hold(leader.relay.hits.Load() > hits, "no connection of %s was affected", follower.dir)
 		process.Await(c.sound)
 	}
 	l.stop()
-	check(l.verify(c.members))
+	must.Do(l.verify(c.members))
 	expectSameLeader()
 	c.remove()
 	fmt.Printf("%d faults in %v: the leader and term %d stayed.\n", count, *duration, first.RaftTerm)

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -32,7 +33,7 @@ func flipBytes() {
 		var err error
 		for end := min(n+flipsPerCluster, *flips); n < end && err == nil; n++ {
 			f := flip{outcome: "failed"}
-			err = attempt(func() { f.run(c, l, rand.New(rand.NewPCG(*seed, uint64(n)))) })
+			err = must.Attempt(func() { f.run(c, l, rand.New(rand.NewPCG(*seed, uint64(n)))) })
 			log.Printf("flip %d: %s: %s", n+1, f.description, f.outcome)
 			if tally[f.kind] == nil {
 				tally[f.kind] = map[string]int{}
@@ -47,7 +48,7 @@ func flipBytes() {
 			continue
 		}
 		l.stop()
-		check(l.verify(c.members))
+		must.Do(l.verify(c.members))
 		c.remove()
 	}
 	fmt.Println("| file | harmless | repaired | failed |\n|---|---|---|---|")
@@ -55,7 +56,7 @@ func flipBytes() {
 		row := tally[kind]
 		fmt.Printf("| `%s` | %d | %d | %d |\n", kind, row["harmless"], row["repaired"], row["failed"])
 	}
-	expect(failed == 0, "%d of %d flips with seed %d", failed, *flips, *seed)
+	must.Hold(failed == 0, "%d of %d flips with seed %d", failed, *flips, *seed)
 }
 
 type flip struct {
@@ -101,6 +102,6 @@ func settle(c *cluster, l *load) {
 func allowRepairs(m *member) {
 	path := m.dir + "/member/repairs.json"
 	if list, _ := os.ReadFile(path); bytes.ContainsRune(list, ',') {
-		check(os.Remove(path))
+		must.Do(os.Remove(path))
 	}
 }

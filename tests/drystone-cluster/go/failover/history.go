@@ -10,6 +10,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"drystone/load/internal/must"
 )
 
 const keyPrefix = "key/"
@@ -99,7 +101,7 @@ func (h *history) verify(members []*member) error {
 			return fmt.Errorf("hash of %s: %w", m.dir, err)
 		}
 		hashes[hash.Hash] = append(hashes[hash.Hash], m.dir)
-		expect(len(hashes) == 1, "hashes differ at revision %d: %v", revision, hashes)
+		must.Hold(len(hashes) == 1, "hashes differ at revision %d: %v", revision, hashes)
 	}
 	return nil
 }
@@ -107,5 +109,5 @@ func (h *history) verify(members []*member) error {
 func (h *history) expectNoWrongAnswer() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	expect(len(h.wrong) == 0, "%d wrong answers: %q", len(h.wrong), h.wrong[:min(len(h.wrong), 3)])
+	must.Hold(len(h.wrong) == 0, "%d wrong answers: %q", len(h.wrong), h.wrong[:min(len(h.wrong), 3)])
 }

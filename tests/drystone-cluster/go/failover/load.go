@@ -12,6 +12,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
+
+	"drystone/load/internal/must"
 )
 
 // load sends requests to its members in turn, on a schedule that does not wait for answers.
@@ -30,8 +32,8 @@ func startLoad(members []*member, writesPerSecond int) *load {
 	l := &load{history: history{failures: map[string]int{}}, members: members, cancel: cancel}
 	first, done := context.WithTimeout(ctx, requestTimeout)
 	defer done()
-	l.lease = must(members[0].client.Grant(first, 3600)).ID
-	check(l.write(first, members[0], 0))
+	l.lease = must.Get(members[0].client.Grant(first, 3600)).ID
+	must.Do(l.write(first, members[0], 0))
 	pause := time.Second / time.Duration(writesPerSecond)
 	l.running.Go(func() { l.repeat(ctx, "write", pause, l.write) })
 	l.running.Go(func() { l.repeat(ctx, "read", 10*pause, l.read) })

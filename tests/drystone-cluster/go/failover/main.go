@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -41,19 +42,19 @@ func main() {
 		os.Exit(2)
 	}
 	go exitOnSignal()
-	if err := attempt(func() { inTemporaryFolder(run) }); err != nil {
+	if err := must.Attempt(func() { inTemporaryFolder(run) }); err != nil {
 		killAll()
 		log.Fatal("failed: ", err)
 	}
 }
 
 func inTemporaryFolder(run func()) {
-	*drystone = must(filepath.Abs(must(exec.LookPath(*drystone))))
+	*drystone = must.Get(filepath.Abs(must.Get(exec.LookPath(*drystone))))
 	if flag.Arg(0) == "table" {
-		*etcd = must(filepath.Abs(must(exec.LookPath(*etcd))))
+		*etcd = must.Get(filepath.Abs(must.Get(exec.LookPath(*etcd))))
 	}
-	dir := must(os.MkdirTemp("", "drystone-failover-"))
-	check(os.Chdir(dir))
+	dir := must.Get(os.MkdirTemp("", "drystone-failover-"))
+	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
 	run()
 	_ = os.Remove(dir) // it stays if the files of a cluster were kept
@@ -74,30 +75,4 @@ func killAll() {
 	for _, p := range process.All {
 		p.Kill()
 	}
-}
-
-// attempt returns the panic of run as an error.
-func attempt(run func()) (err error) {
-	defer func() {
-		if reason := recover(); reason != nil {
-			err = fmt.Errorf("%v", reason)
-		}
-	}()
-	run()
-	return nil
-}
-
-func expect(holds bool, format string, args ...any) {
-	if !holds {
-		panic(fmt.Sprintf(format, args...))
-	}
-}
-
-func check(err error) {
-	expect(err == nil, "%v", err)
-}
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
 }

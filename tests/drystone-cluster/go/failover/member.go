@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -43,7 +44,7 @@ func connect(url string) *clientv3.Client {
 		Backoff:           backoff.Config{BaseDelay: pause, Multiplier: 1, MaxDelay: pause},
 		MinConnectTimeout: requestTimeout,
 	})
-	return must(clientv3.New(clientv3.Config{
+	return must.Get(clientv3.New(clientv3.Config{
 		Endpoints: []string{url}, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{redial},
 	}))
 }
@@ -55,9 +56,9 @@ func (m *member) start() {
 }
 
 func (m *member) signal(signal syscall.Signal) {
-	expect(!m.process.HasEnded(), "%s has ended", m.process.Name)
+	must.Hold(!m.process.HasEnded(), "%s has ended", m.process.Name)
 	m.process.MayEnd = true
-	check(m.process.Cmd.Process.Signal(signal))
+	must.Do(m.process.Cmd.Process.Signal(signal))
 }
 
 func (m *member) restart(signal syscall.Signal) {
@@ -75,7 +76,7 @@ func (m *member) status() (*clientv3.StatusResponse, error) {
 // repairs counts those of all its starts.
 func (m *member) repairs() (count int) {
 	for _, name := range m.logs {
-		count += strings.Count(string(must(os.ReadFile(name))), "repairing this member")
+		count += strings.Count(string(must.Get(os.ReadFile(name))), "repairing this member")
 	}
 	return count
 }

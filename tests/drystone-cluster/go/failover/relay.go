@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 // relay is in front of a member's peer port. It delays all bytes, and can break the connections
@@ -33,7 +35,7 @@ type linkFault struct {
 }
 
 func startRelay(address, target string, delay time.Duration) *relay {
-	r := &relay{listener: must(net.Listen("tcp", address)), target: target, delay: delay}
+	r := &relay{listener: must.Get(net.Listen("tcp", address)), target: target, delay: delay}
 	go func() {
 		for {
 			conn, err := r.listener.Accept()

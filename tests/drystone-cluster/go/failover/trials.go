@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -22,8 +23,8 @@ func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pau
 	l := startLoad(followers, writesPerSecond)
 	// The signal comes at any time between two ticks.
 	time.Sleep(500*time.Millisecond + rand.N(100*time.Millisecond))
-	status := must(leader.status())
-	expect(status.Leader == status.Header.MemberId, "the leader changed before the signal")
+	status := must.Get(leader.status())
+	must.Hold(status.Leader == status.Header.MemberId, "the leader changed before the signal")
 	signalled := time.Now()
 	leader.signal(signal)
 	process.Await(func() (err error) {
@@ -31,7 +32,7 @@ func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pau
 		return err
 	})
 	l.stop()
-	check(l.verify(followers))
+	must.Do(l.verify(followers))
 	log.Printf("%s, %v apart, %v: pause %v, %d of %d failed %v", program, delay, signal,
 		pause.Round(100*time.Microsecond), l.failed, l.requests, l.failures)
 	if l.failed > 0 && program == *drystone {
@@ -67,13 +68,13 @@ func needsPerson(program string) bool {
 	l := startLoad(c.members, writesPerSecond)
 	time.Sleep(300 * time.Millisecond)
 	l.stop()
-	check(l.verify(c.members))
+	must.Do(l.verify(c.members))
 	m := c.members[rand.N(len(c.members))]
 	damageLog(m.dir, valueOf(l.acknowledged()[0].key))
 	m.restart(syscall.SIGKILL)
-	err := attempt(func() { process.Await(c.sound) })
+	err := must.Attempt(func() { process.Await(c.sound) })
 	if err == nil {
-		check(l.verify(c.members))
+		must.Do(l.verify(c.members))
 	} else {
 		log.Printf("%s after a flipped bit: %v", program, err)
 	}

@@ -206,6 +206,7 @@ func each(count, atOnce int, work func(n int)) {
 	all.Wait()
 }
 
+// check does not panic as package must does, because the caller puts all of standard error into its report.
 func check(err error) {
 	if err != nil {
 		log.Fatal(err)

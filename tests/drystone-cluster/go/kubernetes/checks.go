@@ -11,6 +11,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"drystone/load/internal/must"
 )
 
 // checkGaps reports failed requests and the times without a completed write.
@@ -49,7 +51,7 @@ func (l *load) checkGaps() {
 func (l *load) checkHistory() (map[string]event, int64) {
 	ctx, cancel := limited()
 	defer cancel()
-	end := must(l.store.Put(ctx, endKey, "")).Header.Revision
+	end := must.Get(l.store.Put(ctx, endKey, "")).Header.Revision
 	time.Sleep(5 * time.Second) // for the watches to deliver it
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
@@ -103,7 +105,7 @@ func (l *load) checkData(filled map[string]uint32, latest map[string]event, revi
 	defer cancel()
 	stored := map[string]uint32{}
 	for from, hasMore := "\x00", true; hasMore; {
-		page := must(l.store.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithRev(revision), clientv3.WithLimit(1000)))
+		page := must.Get(l.store.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithRev(revision), clientv3.WithLimit(1000)))
 		for _, kv := range page.Kvs {
 			stored[string(kv.Key)], from = crc32.ChecksumIEEE(kv.Value), string(kv.Key)+"\x00"
 		}

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -54,7 +55,7 @@ func endpoints() (urls []string) {
 }
 
 func connect(urls ...string) *clientv3.Client {
-	return must(clientv3.New(clientv3.Config{Endpoints: urls, Logger: zap.NewNop()}))
+	return must.Get(clientv3.New(clientv3.Config{Endpoints: urls, Logger: zap.NewNop()}))
 }
 
 func ctl(args ...string) ([]byte, error) {
@@ -106,7 +107,7 @@ func (c *cluster) settle() (s status) {
 		if err != nil {
 			return err
 		}
-		check(json.Unmarshal(text, &s))
+		must.Do(json.Unmarshal(text, &s))
 		if len(s.Obstacles) > 0 || len(s.Members) != len(c.members) || strings.HasPrefix(s.NextStep, "wait") {
 			return fmt.Errorf("%d members, obstacles %q, next: %s", len(s.Members), s.Obstacles, s.NextStep)
 		}
@@ -147,7 +148,7 @@ func (c *cluster) replaceByLearner(program string, m *member) {
 	c.start(m, program, "existing")
 	c.settle()
 	snapshots := regexp.MustCompile(`installed a snapshot|"applied snapshot"`).
-		FindAll(must(os.ReadFile(m.process.Name+".log")), -1)
+		FindAll(must.Get(os.ReadFile(m.process.Name+".log")), -1)
 	verdict(len(snapshots) > 0, "snapshots that %s installed: %d", m, len(snapshots))
 	reconnected := reconnectDeadline(c.clientsBegan)
 	c.migrateCheck()
@@ -166,7 +167,7 @@ func (c *cluster) replaceByLearner(program string, m *member) {
 func (c *cluster) replaceInPlace(program string, m *member) {
 	begin("stop %s, %s %s", m, m.program, m.role)
 	stopped := time.Now()
-	check(m.process.Cmd.Process.Signal(syscall.SIGTERM))
+	must.Do(m.process.Cmd.Process.Signal(syscall.SIGTERM))
 	m.process.Wait()
 	kept := []string{m.dir() + "/member/snap/etcd", m.dir() + "/member/wal/etcd"}
 	if program == "etcd" {
@@ -174,10 +175,10 @@ func (c *cluster) replaceInPlace(program string, m *member) {
 		export := process.Start(m.String()+"-drystone-export", "drystone", "utl", "export",
 			"--data-dir", m.dir(), "--to-data-dir", m.dir()+".etcd")
 		export.Wait()
-		expect(export.Cmd.ProcessState.Success(), export.Cmd.ProcessState)
+		must.Hold(export.Cmd.ProcessState.Success(), "%v", export.Cmd.ProcessState)
 		kept = []string{m.dir() + ".drystone"}
-		check(os.Rename(m.dir(), kept[0]))
-		check(os.Rename(m.dir()+".etcd", m.dir()))
+		must.Do(os.Rename(m.dir(), kept[0]))
+		must.Do(os.Rename(m.dir()+".etcd", m.dir()))
 	}
 	begin("start %s as %s in place", m, program)
 	c.start(m, program, "existing")
@@ -198,8 +199,8 @@ func reconnectDeadline(downSince time.Time) time.Time {
 func cleanUp(reconnected time.Time, dirs ...string) {
 	begin("delete old files, let clients reconnect")
 	for _, dir := range dirs {
-		must(os.Stat(dir))
-		check(os.RemoveAll(dir))
+		must.Get(os.Stat(dir))
+		must.Do(os.RemoveAll(dir))
 	}
 	time.Sleep(time.Until(reconnected))
 }
@@ -209,11 +210,11 @@ func (c *cluster) checkHashes(revision int64) {
 	defer cancel()
 	var hashes []string
 	for _, m := range c.members {
-		expect(!m.process.HasEnded(), m, " has ended")
+		must.Hold(!m.process.HasEnded(), "%v has ended", m)
 		client := connect(m.clientURL())
 		defer client.Close()
-		must(client.Get(ctx, endKey)) // waits for the last compaction's entry
-		hash := must(client.HashKV(ctx, m.clientURL(), revision))
+		must.Get(client.Get(ctx, endKey)) // waits for the last compaction's entry
+		hash := must.Get(client.HashKV(ctx, m.clientURL(), revision))
 		hashes = append(hashes, fmt.Sprintf("%08x, compacted at %d", hash.Hash, hash.CompactRevision))
 	}
 	hashes = slices.Compact(hashes)

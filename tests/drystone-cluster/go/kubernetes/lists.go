@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -24,7 +25,7 @@ func checkRangeStream(flags []string) {
 	process.Await(func() error { return second.Call("GET", "configmaps?resourceVersion=0", "", &cached) })
 	verdict(len(cached.Items) > 0, "its cache has %d config maps", len(cached.Items))
 
-	metrics := must(second.Metrics())
+	metrics := must.Get(second.Metrics())
 	streamed := sum(metrics, "etcd_requests_total", "listStream")
 	failed := sum(metrics, "etcd_request_errors_total", "listStream")
 	paged := sum(metrics, "etcd_requests_total", "list")
@@ -37,7 +38,7 @@ func sum(metrics, name, operation string) (total float64) {
 	for line := range strings.Lines(metrics) {
 		if strings.HasPrefix(line, name+"{") && strings.Contains(line, `operation="`+operation+`"`) {
 			fields := strings.Fields(line)
-			total += must(strconv.ParseFloat(fields[len(fields)-1], 64))
+			total += must.Get(strconv.ParseFloat(fields[len(fields)-1], 64))
 		}
 	}
 	return total

@@ -18,6 +18,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"drystone/load/internal/must"
 )
 
 const (
@@ -121,7 +123,7 @@ func fill(store *clientv3.Client, bytes int) map[string]uint32 {
 		commit(slots, clientv3.OpPut("/entry", ""))
 	}
 	group.Wait()
-	check(ctx.Err())
+	must.Do(ctx.Err())
 	return checksums
 }
 
@@ -130,18 +132,18 @@ func startLoad(store *clientv3.Client) *load {
 	ctx, cancel := limited()
 	defer cancel()
 	l := &load{store: store, stopping: make(chan struct{}), watched: map[string][]change{}}
-	l.base = must(store.Get(ctx, endKey)).Header.Revision
+	l.base = must.Get(store.Get(ctx, endKey)).Header.Revision
 	go l.resume("watch of the store", l.watchStore)
 	for resource := range paths {
 		go l.resume("watch of "+resource, func(last *int64) error { return l.watchAPI(resource, last) })
 	}
 	for n := range leaseCount {
-		lease := must(store.Grant(ctx, leaseTTLSeconds)).ID
-		must(store.Put(ctx, fmt.Sprint("/leased/", n), "", clientv3.WithLease(lease)))
-		must(store.KeepAlive(store.Ctx(), lease)) // the client drops responses that are not read
+		lease := must.Get(store.Grant(ctx, leaseTTLSeconds)).ID
+		must.Get(store.Put(ctx, fmt.Sprint("/leased/", n), "", clientv3.WithLease(lease)))
+		must.Get(store.KeepAlive(store.Ctx(), lease)) // the client drops responses that are not read
 	}
 	for n := range deploymentCount {
-		check(api.Call("POST", paths["deployments"], fmt.Sprintf(`{"metadata":{"name":"d%d"},"spec":{
+		must.Do(api.Call("POST", paths["deployments"], fmt.Sprintf(`{"metadata":{"name":"d%d"},"spec":{
 			"selector":{"matchLabels":{"app":"d%[1]d"}},"template":{"metadata":{"labels":{"app":"d%[1]d"}},
 			"spec":{"containers":[{"name":"c","image":"none"}]}}}}`, n), nil))
 	}

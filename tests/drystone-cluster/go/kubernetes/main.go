@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -39,8 +40,8 @@ func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 15*time.Minute, "limit for each wait and command")
 	flag.Parse()
 	log.SetFlags(log.Ltime | log.Lmicroseconds)
-	dir := must(os.MkdirTemp("", "drystone-kubernetes-"))
-	check(os.Chdir(dir))
+	dir := must.Get(os.MkdirTemp("", "drystone-kubernetes-"))
+	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
 	attempt(run)
 	begin("end")
@@ -51,12 +52,12 @@ func main() {
 		p.Kill()
 		fmt.Printf("%5d MiB  peak RSS of %s\n", p.PeakKiB>>10, p.Name)
 	}
-	check(os.RemoveAll("data"))
+	must.Do(os.RemoveAll("data"))
 	if hasFailed {
 		log.Fatal("failed; logs are in ", dir)
 	}
 	if !*keepLogs {
-		check(os.RemoveAll(dir))
+		must.Do(os.RemoveAll(dir))
 	}
 	log.Print("passed")
 }
@@ -70,7 +71,7 @@ func run() {
 
 	begin("start Kubernetes")
 	cluster.clientsBegan = time.Now()
-	flags := append(must(api.Prepare()),
+	flags := append(must.Get(api.Prepare()),
 		"--etcd-servers="+strings.Join(endpoints(), ","), "--etcd-compaction-interval=1m",
 		"--event-ttl="+eventTTL.String(), "--advertise-address=127.0.0.1",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")
@@ -100,22 +101,22 @@ func run() {
 func migrate(c *cluster, apiFlags []string) {
 	c.migrateCheck()
 	begin("snapshot save")
-	must(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").clientURL()))
-	check(os.Remove("data/before.db"))
+	must.Get(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").clientURL()))
+	must.Do(os.Remove("data/before.db"))
 	c.replaceAll("drystone", 3)
 
 	begin("migrate finish")
-	must(ctl("migrate", "finish", "--endpoints", c.members[0].clientURL()))
-	expect(!c.settle().IsOpen, "the cluster is still open")
+	must.Get(ctl("migrate", "finish", "--endpoints", c.members[0].clientURL()))
+	must.Hold(!c.settle().IsOpen, "the cluster is still open")
 	time.Sleep(10 * time.Second)
 	if *streams {
 		checkRangeStream(apiFlags)
 	}
 
 	begin("migrate reopen")
-	minor := regexp.MustCompile(`3\.\d+`).Find(must(process.Output("etcd", "--version")))
-	must(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.members[0].clientURL()))
-	expect(c.settle().IsOpen, "the cluster is still closed")
+	minor := regexp.MustCompile(`3\.\d+`).Find(must.Get(process.Output("etcd", "--version")))
+	must.Get(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.members[0].clientURL()))
+	must.Hold(c.settle().IsOpen, "the cluster is still closed")
 	c.replaceAll("etcd", 4)
 }
 
@@ -143,27 +144,11 @@ func verdict(holds bool, format string, args ...any) {
 
 // attempt turns a panic into a failed check, so that the report and the cleanup still run.
 func attempt(work func()) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			verdict(false, "%s: %v", stepAt(time.Now()), cause)
-		}
-	}()
-	work()
+	if err := must.Attempt(work); err != nil {
+		verdict(false, "%s: %v", stepAt(time.Now()), err)
+	}
 }
 
 func limited() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), process.Timeout)
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		panic(fmt.Sprint(message...))
-	}
-}
-
-func check(err error) { expect(err == nil, err) }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
 }

@@ -8,6 +8,8 @@ import (
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"drystone/load/internal/must"
 )
 
 func TestRoles(t *testing.T) {
@@ -31,8 +33,8 @@ func TestRoles(t *testing.T) {
 		same(c.equal()["authRoles/r\xff"] != "", minor < 7)
 		if minor < 7 {
 			d.restart(drystone)
-			same(must(d.RoleList(ctx, &pb.AuthRoleListRequest{})).Roles[0], "\uffff72ff")
-			ok(e.conn.Invoke(ctx, pb.Auth_RoleDelete_FullMethodName, request, &emptypb.Empty{}))
+			same(must.Get(d.RoleList(ctx, &pb.AuthRoleListRequest{})).Roles[0], "\uffff72ff")
+			must.Do(e.conn.Invoke(ctx, pb.Auth_RoleDelete_FullMethodName, request, &emptypb.Empty{}))
 			same(c.equal()["authRoles/r\xff"], "")
 		}
 	})
@@ -40,7 +42,7 @@ func TestRoles(t *testing.T) {
 		random := rand.New(rand.NewPCG(*seed, 0))
 		for _, keys := range []int{2, 5, 16} {
 			role := fmt.Sprint("keys", keys)
-			must(e.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: role}))
+			must.Get(e.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: role}))
 			most := 0
 			for range 130 {
 				m := both[random.IntN(2)]
@@ -49,10 +51,10 @@ func TestRoles(t *testing.T) {
 				same(fmt.Sprint(d.permissions(role)), fmt.Sprint(all))
 				if most = max(most, len(all)); len(all) >= 60 || len(all) > 10 && random.IntN(6) == 0 {
 					it := all[random.IntN(len(all))]
-					must(m.RoleRevokePermission(ctx, &pb.AuthRoleRevokePermissionRequest{Role: role, Key: it.Key, RangeEnd: it.RangeEnd}))
+					must.Get(m.RoleRevokePermission(ctx, &pb.AuthRoleRevokePermissionRequest{Role: role, Key: it.Key, RangeEnd: it.RangeEnd}))
 				}
 			}
-			expect(most > 50, "Go sorts otherwise from 50 on, and the role had %d", most)
+			must.Hold(most > 50, "Go sorts otherwise from 50 on, and the role had %d", most)
 			c.equal()
 		}
 	})
@@ -81,11 +83,11 @@ func TestAuth(t *testing.T) {
 		for _, m := range both {
 			stranger := m.as("stranger", "")
 			stranger.lease(1, 9000)
-			ok(m.attach("held", 1))
+			must.Do(m.attach("held", 1))
 			refused(stranger.revoke(1), "permission denied")
 			c.holds("held", "leased")
 			m.put("held", "free")
-			ok(stranger.revoke(1))
+			must.Do(stranger.revoke(1))
 			c.holds("held", "free")
 			same(m.ttl(1), -1)
 		}
@@ -93,10 +95,10 @@ func TestAuth(t *testing.T) {
 	row(t, "root revokes a lease with a JWT from before the last change of auth", func() {
 		for i, m := range both {
 			m.lease(2, 9000)
-			ok(m.attach("held", 2))
+			must.Do(m.attach("held", 2))
 			old := both[1-i].login("root")
 			m.addUser(m.name)
-			ok(m.as("stranger", old).revoke(2))
+			must.Do(m.as("stranger", old).revoke(2))
 			c.holds("held", "")
 		}
 	})
@@ -111,10 +113,10 @@ func TestAuth(t *testing.T) {
 	})
 	row(t, "permissions are checked for nested operations, prev_kv and leases", func() {
 		e.lease(3, 9000)
-		ok(e.attach("held", 3))
+		must.Do(e.attach("held", 3))
 		for _, m := range both {
 			user := m.as("u0", "")
-			ok(user.txn(nest(put("w", m.name))))
+			must.Do(user.txn(nest(put("w", m.name))))
 			refused(user.txn(put("w", "no"), nest(put("first", "no"))), "permission denied")
 			refused(user.txn(op(&pb.PutRequest{Key: []byte("w"), PrevKv: true})), "permission denied")
 			refused(user.txn(op(&pb.PutRequest{Key: []byte("w"), Lease: 3})), "permission denied")

@@ -13,6 +13,8 @@ import (
 
 	"go.etcd.io/bbolt"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 // records are the contents of all buckets, by "bucket/key".
@@ -25,15 +27,15 @@ var local = regexp.MustCompile(`^meta/(consistent_index|term|confState|storageVe
 func (m *member) records() records {
 	ctx, cancel := context.WithTimeout(ctx, *patience)
 	defer cancel()
-	stream, file := must(m.Snapshot(ctx, &pb.SnapshotRequest{})), must(os.Create(m.dir+".db"))
+	stream, file := must.Get(m.Snapshot(ctx, &pb.SnapshotRequest{})), must.Get(os.Create(m.dir+".db"))
 	defer file.Close()
 	for piece, err := stream.Recv(); err != io.EOF; piece, err = stream.Recv() {
-		must(file.Write(must(piece, err).Blob))
+		must.Get(file.Write(must.Get(piece, err).Blob))
 	}
-	db := must(bbolt.Open(file.Name(), 0o600, &bbolt.Options{ReadOnly: true}))
+	db := must.Get(bbolt.Open(file.Name(), 0o600, &bbolt.Options{ReadOnly: true}))
 	defer db.Close()
 	all := records{}
-	ok(db.View(func(tx *bbolt.Tx) error {
+	must.Do(db.View(func(tx *bbolt.Tx) error {
 		return tx.ForEach(func(name []byte, bucket *bbolt.Bucket) error {
 			return bucket.ForEach(func(key, value []byte) error {
 				if path := string(name) + "/" + string(key); !local.MatchString(path) {
@@ -66,7 +68,7 @@ func equal(members ...*member) (first records) {
 		catchUp(members)
 		for i, m := range members {
 			its := m.records()
-			expect(its["meta/scheduledCompactRev"] == its["meta/finishedCompactRev"], "%v still compacts", m)
+			must.Hold(its["meta/scheduledCompactRev"] == its["meta/finishedCompactRev"], "%v still compacts", m)
 			if i == 0 {
 				first = its
 			} else if !maps.Equal(first, its) {
@@ -77,15 +79,15 @@ func equal(members ...*member) (first records) {
 			return
 		}
 		for _, m := range members {
-			expect(m.status().RaftIndex == index, "the log grows, and buckets differ:%s", difference)
+			must.Hold(m.status().RaftIndex == index, "the log grows, and buckets differ:%s", difference)
 		}
 		if differed[index]++; differed[index] == 3 {
 			panic(fmt.Sprintf("buckets differ at entry %d:%s", index, difference))
 		}
-		panic(failure(difference))
+		panic(must.Failure(difference))
 	})
 	for _, m := range members {
-		expect(!m.isQuarantined(), "%v is quarantined", m)
+		must.Hold(!m.isQuarantined(), "%v is quarantined", m)
 	}
 	return first
 }
@@ -98,14 +100,14 @@ func (m *member) isQuarantined() bool {
 func (m *member) tamper(name, from, to string) {
 	m.cluster.equal()
 	m.stop()
-	db := must(bbolt.Open(m.dir+"/member/snap/db", 0o600, &bbolt.Options{Timeout: *patience}))
+	db := must.Get(bbolt.Open(m.dir+"/member/snap/db", 0o600, &bbolt.Options{Timeout: *patience}))
 	defer db.Close()
-	ok(db.Update(func(tx *bbolt.Tx) error {
+	must.Do(db.Update(func(tx *bbolt.Tx) error {
 		replaced := func(it []byte) []byte { return bytes.ReplaceAll(it, []byte(from), []byte(to)) }
 		bucket := tx.Bucket([]byte(name))
 		key, value := bucket.Cursor().First()
 		contains(string(value), from)
-		ok(bucket.Delete(key))
+		must.Do(bucket.Delete(key))
 		return bucket.Put(replaced(key), replaced(value))
 	}))
 }

@@ -17,6 +17,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
+
+	"drystone/load/internal/must"
 )
 
 // A client calls one member.
@@ -38,7 +40,7 @@ func (m *member) as(name, token string) client {
 		}
 		_, address, _ := strings.Cut(m.clientURL, "//")
 		pause := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.2, MaxDelay: time.Second}
-		m.conns[name] = must(grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(transport),
+		m.conns[name] = must.Get(grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(transport),
 			grpc.WithConnectParams(grpc.ConnectParams{Backoff: pause, MinConnectTimeout: *patience})))
 	}
 	p := patient{m.conns[name], m, token}
@@ -83,7 +85,7 @@ func (p patient) Invoke(ctx context.Context, method string, in, out any, options
 
 // fetch returns the body of a response of the client port.
 func (m *member) fetch(method, path string) string {
-	return m.cluster.send(must(http.NewRequest(method, m.clientURL+path, nil)))
+	return m.cluster.send(must.Get(http.NewRequest(method, m.clientURL+path, nil)))
 }
 
 func (c *cluster) send(request *http.Request) string {
@@ -91,15 +93,15 @@ func (c *cluster) send(request *http.Request) string {
 	if c.isSecure {
 		transport.TLSClientConfig = c.tls("root")
 	}
-	response := must((&http.Client{Transport: transport, Timeout: *patience}).Do(request))
+	response := must.Get((&http.Client{Transport: transport, Timeout: *patience}).Do(request))
 	defer response.Body.Close()
-	return string(must(io.ReadAll(response.Body)))
+	return string(must.Get(io.ReadAll(response.Body)))
 }
 
-func (c client) status() *pb.StatusResponse { return must(c.Status(ctx, &pb.StatusRequest{})) }
+func (c client) status() *pb.StatusResponse { return must.Get(c.Status(ctx, &pb.StatusRequest{})) }
 
 func (c client) put(key, value string) int64 {
-	return must(c.Put(ctx, put(key, value).GetRequestPut())).Header.Revision
+	return must.Get(c.Put(ctx, put(key, value).GetRequestPut())).Header.Revision
 }
 
 func (c client) putMany(count int) {
@@ -114,7 +116,7 @@ func (c client) attach(key string, lease int64) error {
 
 // get reads the member's own store.
 func (c client) get(key string) string {
-	for _, it := range must(c.Range(ctx, &pb.RangeRequest{Key: []byte(key), Serializable: true})).Kvs {
+	for _, it := range must.Get(c.Range(ctx, &pb.RangeRequest{Key: []byte(key), Serializable: true})).Kvs {
 		return string(it.Value)
 	}
 	return ""
@@ -125,7 +127,7 @@ func (c client) txn(ops ...*pb.RequestOp) error {
 }
 
 func (c client) revision() int64 {
-	return must(c.Range(ctx, &pb.RangeRequest{Key: []byte("first")})).Header.Revision
+	return must.Get(c.Range(ctx, &pb.RangeRequest{Key: []byte("first")})).Header.Revision
 }
 
 func (c client) compact() {
@@ -142,7 +144,7 @@ func (m *member) compactsByItself() {
 }
 
 func (c client) lease(id, ttl int64) {
-	must(c.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl}))
+	must.Get(c.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: id, TTL: ttl}))
 }
 
 func (c client) revoke(id int64) error {
@@ -150,39 +152,39 @@ func (c client) revoke(id int64) error {
 }
 
 func (c client) ttl(id int64) int64 {
-	return must(c.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: id})).TTL
+	return must.Get(c.LeaseTimeToLive(ctx, &pb.LeaseTimeToLiveRequest{ID: id})).TTL
 }
 
 func (c client) alarm(action pb.AlarmRequest_AlarmAction, member uint64, kind pb.AlarmType) []*pb.AlarmMember {
-	return must(c.Alarm(ctx, &pb.AlarmRequest{Action: action, MemberID: member, Alarm: kind})).Alarms
+	return must.Get(c.Alarm(ctx, &pb.AlarmRequest{Action: action, MemberID: member, Alarm: kind})).Alarms
 }
 
 func (c client) alarms() []*pb.AlarmMember { return c.alarm(pb.AlarmRequest_GET, 0, 0) }
 
 // addUser adds a user with a role of the same name.
 func (c client) addUser(name string) {
-	must(c.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))
-	must(c.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: password}))
-	must(c.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
+	must.Get(c.RoleAdd(ctx, &pb.AuthRoleAddRequest{Name: name}))
+	must.Get(c.UserAdd(ctx, &pb.AuthUserAddRequest{Name: name, Password: password}))
+	must.Get(c.UserGrantRole(ctx, &pb.AuthUserGrantRoleRequest{User: name, Role: name}))
 }
 
 func (c client) permit(role string, kind authpb.Permission_Type, key, end string) {
 	perm := &authpb.Permission{PermType: kind, Key: []byte(key), RangeEnd: []byte(end)}
-	must(c.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: perm}))
+	must.Get(c.RoleGrantPermission(ctx, &pb.AuthRoleGrantPermissionRequest{Name: role, Perm: perm}))
 }
 
 func (c client) permissions(role string) []*authpb.Permission {
-	return must(c.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: role})).Perm
+	return must.Get(c.RoleGet(ctx, &pb.AuthRoleGetRequest{Role: role})).Perm
 }
 
 func (m *member) enableAuth() {
 	m.addUser("root")
-	must(m.AuthEnable(ctx, &pb.AuthEnableRequest{}))
+	must.Get(m.AuthEnable(ctx, &pb.AuthEnableRequest{}))
 	catchUp(m.cluster.running())
 }
 
 func (c client) login(name string) string {
-	return must(c.Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: password})).Token
+	return must.Get(c.Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: password})).Token
 }
 
 func put(key, value string) *pb.RequestOp {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 type cluster struct {
@@ -25,7 +27,7 @@ var shortLog = []string{"--snapshot-count=20", "--snapshot-catchup-entries=5"}
 
 // newCluster has no members yet. Its files are kept if the test fails.
 func newCluster(t *testing.T, flags ...string) *cluster {
-	c := &cluster{t: t, dir: must(os.MkdirTemp("", "drystone-mixed-")), flags: slices.Clone(flags)}
+	c := &cluster{t: t, dir: must.Get(os.MkdirTemp("", "drystone-mixed-")), flags: slices.Clone(flags)}
 	t.Cleanup(func() {
 		for _, m := range c.all {
 			if t.Failed() && m.starts > 0 {
@@ -98,14 +100,14 @@ func (m *member) addLearner() *member {
 	eventually(func() {
 		_, err := m.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{added.peerURL}, IsLearner: true})
 		added.id = m.listed(added).GetID()
-		expect(added.id != 0, "not added: %v", err)
+		must.Hold(added.id != 0, "not added: %v", err)
 	})
 	catchUp(m.cluster.running())
 	return added
 }
 
 func (m *member) listed(other *member) *pb.Member {
-	for _, it := range must(m.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})).Members {
+	for _, it := range must.Get(m.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})).Members {
 		if it.PeerURLs[0] == other.peerURL {
 			return it
 		}
@@ -118,14 +120,14 @@ func (m *member) promote(caller client, leader *member) {
 	eventually(func() {
 		leader.lead()
 		_, err := caller.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: m.id})
-		expect(!leader.listed(m).IsLearner, "not promoted: %v", err)
+		must.Hold(!leader.listed(m).IsLearner, "not promoted: %v", err)
 	})
 	catchUp(m.cluster.running())
 }
 
 func (m *member) remove(other *member) {
 	m.lead()
-	must(m.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: other.id}))
+	must.Get(m.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: other.id}))
 	other.kill()
 	m.cluster.members = slices.DeleteFunc(m.cluster.members, func(it *member) bool { return it == other })
 }
@@ -156,7 +158,7 @@ func catchUp(members []*member) {
 		index = max(index, m.status().RaftIndex)
 	}
 	for _, m := range members {
-		eventually(func() { expect(m.status().RaftAppliedIndex >= index, "%v is behind %d", m, index) })
+		eventually(func() { must.Hold(m.status().RaftAppliedIndex >= index, "%v is behind %d", m, index) })
 	}
 }
 
@@ -185,11 +187,11 @@ func (m *member) fill() {
 
 // relieve undoes fill.
 func (m *member) relieve() {
-	must(m.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("!"), RangeEnd: []byte("#")}))
+	must.Get(m.DeleteRange(ctx, &pb.DeleteRangeRequest{Key: []byte("!"), RangeEnd: []byte("#")}))
 	m.compact()
 	m.cluster.equal()
 	for _, it := range m.cluster.running() {
-		must(it.Defragment(ctx, &pb.DefragmentRequest{}))
+		must.Get(it.Defragment(ctx, &pb.DefragmentRequest{}))
 	}
 	eventually(func() {
 		for _, it := range m.alarms() {

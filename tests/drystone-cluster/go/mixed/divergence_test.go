@@ -8,6 +8,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 var corruptChecks = []string{"--corrupt-check-time=500ms", "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=500ms"}
@@ -17,15 +19,15 @@ func isSetAside(d, e, other *member) {
 	d.logs("is quarantined")
 	eventually(func() { same(d.isQuarantined(), true) })
 	_, err := pb.NewKVClient(d.conn.ClientConn).Range(ctx, &pb.RangeRequest{Key: []byte("first"), Serializable: true})
-	expect(err != nil, "a quarantined member serves keys")
-	eventually(func() { expect(e.status().Leader != d.id, "a quarantined member leads") })
+	must.Hold(err != nil, "a quarantined member serves keys")
+	eventually(func() { must.Hold(e.status().Leader != d.id, "a quarantined member leads") })
 	e.putMany(3)
 	e.compact()
 	equal(e, other)
 	for _, done := range []string{"finished peer corruption check", "finished compaction hash check"} {
 		count := func() int { return strings.Count(e.log()+other.log(), done) }
 		before := count()
-		eventually(func() { expect(count() >= before+2, "etcd does not log %q", done) })
+		eventually(func() { must.Hold(count() >= before+2, "etcd does not log %q", done) })
 	}
 	same(len(e.alarms()), 0)
 	e.put("still", "written")
@@ -60,7 +62,7 @@ func TestDivergence(t *testing.T) {
 			if role == "leader" {
 				d.lead()
 			}
-			ok(e.attach("in etcd", 1))
+			must.Do(e.attach("in etcd", 1))
 			e.attach("in Drystone", 2)
 			isSetAside(d, e, other)
 		})
@@ -125,7 +127,7 @@ func TestLargeStore(t *testing.T) {
 	}
 	compactUntil := func(m *member, logged string) {
 		eventually(func() {
-			must(d.Compact(ctx, &pb.CompactionRequest{Revision: e.put("small", "v"), Physical: true}))
+			must.Get(d.Compact(ctx, &pb.CompactionRequest{Revision: e.put("small", "v"), Physical: true}))
 			contains(m.log(), logged)
 		})
 	}

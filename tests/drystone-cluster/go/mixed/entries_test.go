@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 func TestEntriesOfKeys(t *testing.T) {
@@ -19,7 +21,7 @@ func TestEntriesOfKeys(t *testing.T) {
 
 	row(t, "a txn that reads at revision -1 writes before the first compaction", func() {
 		for _, m := range both {
-			ok(m.txn(put("minus", m.name), read("first", -1), nest(read("first", -1))))
+			must.Do(m.txn(put("minus", m.name), read("first", -1), nest(read("first", -1))))
 			c.holds("minus", m.name)
 		}
 	})
@@ -37,11 +39,11 @@ func TestEntriesOfKeys(t *testing.T) {
 			}
 			return inner
 		}
-		ok(d.txn(deep(49)))
-		expect(d.txn(deep(55)) != nil, "Drystone accepts depth 55 from a client")
+		must.Do(d.txn(deep(49)))
+		must.Hold(d.txn(deep(55)) != nil, "Drystone accepts depth 55 from a client")
 		c.holds("deep", "49")
 		for _, depth := range []int{55, 127, 3000} {
-			ok(e.txn(deep(depth)))
+			must.Do(e.txn(deep(depth)))
 			c.holds("deep", fmt.Sprint(depth))
 		}
 		d.kill()
@@ -56,7 +58,7 @@ func TestEntriesOfKeys(t *testing.T) {
 		c.holds("z", "kept")
 	})
 	row(t, "a compaction at a revision that deletes and creates a key is not proposed", func() {
-		ok(d.txn(fromKey, put("z", "again")))
+		must.Do(d.txn(fromKey, put("z", "again")))
 		refused(errOf(d.Compact(ctx, &pb.CompactionRequest{Revision: d.revision()})), "compact at another revision")
 		d.put("later", "1")
 		d.compact()
@@ -127,7 +129,7 @@ func TestEntriesOfMembersAndAlarms(t *testing.T) {
 		for i, m := range both {
 			eventually(func() {
 				learner.peerURL = c.url()
-				must(m.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: learner.id, PeerURLs: []string{learner.peerURL}}))
+				must.Get(m.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: learner.id, PeerURLs: []string{learner.peerURL}}))
 			})
 			same(both[1-i].listed(learner).GetIsLearner(), true)
 			c.equal()
@@ -156,7 +158,7 @@ func TestEntriesOfMembersAndAlarms(t *testing.T) {
 		d.alarm(pb.AlarmRequest_DEACTIVATE, learner.id, pb.AlarmType_NOSPACE)
 		if minor == 5 {
 			_, err := d.Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: e.id, Alarm: 7})
-			expect(err != nil, "Drystone has proposed it")
+			must.Hold(err != nil, "Drystone has proposed it")
 		} else {
 			e.alarm(pb.AlarmRequest_ACTIVATE, e.id, 7)
 			c.equal()

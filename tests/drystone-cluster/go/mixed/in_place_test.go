@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"drystone/load/internal/must"
 )
 
 func TestInPlace(t *testing.T) {
@@ -48,8 +50,8 @@ func TestInPlace(t *testing.T) {
 		x.stop()
 		contains(x.failsToStart(drystone, y.flags[0]), "etcd is using "+y.dir+".wal")
 		staged := x.dir + "/member/wal/conversion-log"
-		ok(os.Mkdir(staged, 0o700))
-		ok(os.WriteFile(staged+"/0000000000000000-0000000000000000.wal", []byte("left over"), 0o600))
+		must.Do(os.Mkdir(staged, 0o700))
+		must.Do(os.WriteFile(staged+"/0000000000000000-0000000000000000.wal", []byte("left over"), 0o600))
 		goesOn(x, etcd)
 	})
 	row(t, "Drystone converts the directory of a killed etcd and keeps its files", func() {
@@ -57,7 +59,7 @@ func TestInPlace(t *testing.T) {
 		c.equal()
 		x.kill()
 		goesOn(x, drystone)
-		must(os.Stat(x.dir + "/member/snap/etcd/db"))
+		must.Get(os.Stat(x.dir + "/member/snap/etcd/db"))
 	})
 	row(t, "a Drystone that was away too long gets a snapshot of etcd", func() {
 		// etcd keeps its log for 30 s after it has sent a snapshot.
@@ -67,7 +69,7 @@ func TestInPlace(t *testing.T) {
 	row(t, "Drystone converts a member with a separate log directory", func() {
 		y.stop()
 		goesOn(y, drystone)
-		must(os.Stat(y.dir + ".wal/etcd"))
+		must.Get(os.Stat(y.dir + ".wal/etcd"))
 	})
 	row(t, "etcd refuses a converted directory and does not harm it", func() {
 		for _, m := range []*member{x, y} {
@@ -81,7 +83,7 @@ func TestInPlace(t *testing.T) {
 	row(t, "an etcd that was away too long gets a snapshot of Drystone", func() { returns(z, x, snapshotInEtcd) })
 	row(t, "the last member is imported and the version is held", func() {
 		z.stop()
-		must(run(drystone, "utl", "import", "--from-data-dir", z.dir, "--data-dir", z.dir+".new"))
+		must.Get(run(drystone, "utl", "import", "--from-data-dir", z.dir, "--data-dir", z.dir+".new"))
 		z.dir += ".new"
 		goesOn(z, drystone)
 		z.migrate("status", true, "migrate finish")
@@ -101,7 +103,7 @@ func TestInPlace(t *testing.T) {
 				args = append(args, m.flags[0], "--to-wal-dir", m.dir+".wal")
 				m.flags[0] = "--wal-dir=" + m.dir + ".wal"
 			}
-			must(run(drystone, args...))
+			must.Get(run(drystone, args...))
 			goesOn(m, etcd)
 		}
 		c.holds("held", "leased")

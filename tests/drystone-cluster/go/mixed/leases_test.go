@@ -11,6 +11,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"drystone/load/internal/must"
 )
 
 func TestLeases(t *testing.T) {
@@ -24,7 +26,7 @@ func TestLeases(t *testing.T) {
 	row(t, "the least TTL is rounded as in etcd", func() {
 		// One and a half election timeouts are 2,025 ms, or 1,980 ms in whole heartbeats.
 		for _, m := range both {
-			same(must(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1})).TTL, 2)
+			same(must.Get(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1})).TTL, 2)
 			c.equal()
 		}
 	})
@@ -36,9 +38,9 @@ func TestLeases(t *testing.T) {
 			eventually(func() {
 				ctx, cancel := context.WithTimeout(ctx, *patience)
 				defer cancel()
-				stream := must(follower.LeaseKeepAlive(ctx))
-				ok(stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
-				same(must(stream.Recv()).TTL, 9000)
+				stream := must.Get(follower.LeaseKeepAlive(ctx))
+				must.Do(stream.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+				same(must.Get(stream.Recv()).TTL, 9000)
 			})
 			follower.putBriefly("brief")
 			eventually(func() { same(follower.get("brief"), "") })
@@ -48,14 +50,14 @@ func TestLeases(t *testing.T) {
 	row(t, "a checkpoint goes on after an unknown lease", func() {
 		e.lease(2, 9000)
 		// etcd makes one only after five minutes, so it is forwarded here as by a follower.
-		entry := must(proto.Marshal(&pb.InternalRaftRequest{
+		entry := must.Get(proto.Marshal(&pb.InternalRaftRequest{
 			Header:          &pb.RequestHeader{ID: 1},
 			LeaseCheckpoint: &pb.LeaseCheckpointRequest{Checkpoints: []*pb.LeaseCheckpoint{{ID: 99, Remaining_TTL: 5}, {ID: 2, Remaining_TTL: 3000}}},
 		}))
-		message := must(proto.Marshal(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &d.id, To: &e.id, Entries: []*raftpb.Entry{{Data: entry}}}))
+		message := must.Get(proto.Marshal(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &d.id, To: &e.id, Entries: []*raftpb.Entry{{Data: entry}}}))
 		eventually(func() {
 			e.lead()
-			request := must(http.NewRequest("POST", e.peerURL+"/raft", bytes.NewReader(message)))
+			request := must.Get(http.NewRequest("POST", e.peerURL+"/raft", bytes.NewReader(message)))
 			request.Header.Set("X-Etcd-Cluster-ID", fmt.Sprintf("%x", e.status().Header.ClusterId))
 			request.Header.Set("X-Server-Version", fmt.Sprintf("3.%d.0", minor))
 			same(c.send(request), "")
@@ -63,11 +65,11 @@ func TestLeases(t *testing.T) {
 			for _, m := range []*member{d, e} {
 				m.lead()
 				ttl := m.ttl(2)
-				expect(0 < ttl && ttl < 4000, "%v gives the lease %d s", m, ttl)
+				must.Hold(0 < ttl && ttl < 4000, "%v gives the lease %d s", m, ttl)
 			}
 		})
 		// Drystone leaves the remaining time out of a saved snapshot.
-		ok(d.revoke(2))
+		must.Do(d.revoke(2))
 		c.equal()
 	})
 	if *slow {
@@ -77,12 +79,12 @@ func TestLeases(t *testing.T) {
 			time.Sleep(310 * time.Second)
 			c.equal()
 			e.lead()
-			expect(e.ttl(3) > 8800, "the lease is shortened")
+			must.Hold(e.ttl(3) > 8800, "the lease is shortened")
 		})
 	}
 }
 
 // putBriefly puts a key with the shortest lease.
 func (c client) putBriefly(key string) {
-	eventually(func() { ok(c.attach(key, must(c.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1})).ID)) })
+	eventually(func() { must.Do(c.attach(key, must.Get(c.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1})).ID)) })
 }

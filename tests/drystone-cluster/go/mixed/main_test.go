@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 var (
@@ -32,7 +34,7 @@ func TestMain(m *testing.M) {
 	flag.StringVar(&drystone, "drystone", os.Getenv("DRYSTONE_BIN"), "Drystone's program")
 	flag.StringVar(&etcd, "etcd", os.Getenv("ETCD_BIN"), "etcd's program")
 	// Clusters mostly wait, so the number of cores is no measure.
-	ok(flag.Set("test.parallel", "6"))
+	must.Do(flag.Set("test.parallel", "6"))
 	flag.Parse()
 	debug.SetGCPercent(800)
 	version, _ := run(etcd, "--version")
@@ -45,9 +47,7 @@ func TestMain(m *testing.M) {
 // since tells whether etcd has at least the patch given for its minor version.
 func since(of35, of36, of37 int) bool { return patch >= []int{of35, of36, of37, 0}[minor-5] }
 
-// A failure is the panic of a check. report turns it into a failed test.
-type failure string
-
+// report turns a panic into a failed test.
 func report(t *testing.T) {
 	if cause := recover(); cause != nil {
 		t.Errorf("%v\n%s", cause, regexp.MustCompile(`\w+_test.go:\d+`).FindAll(debug.Stack(), -1)[1:])
@@ -61,22 +61,12 @@ func row(t *testing.T, sentence string, body func()) {
 	}
 }
 
-func expect(holds bool, format string, args ...any) {
-	if !holds {
-		panic(failure(fmt.Sprintf(format, args...)))
-	}
-}
-
-func ok(err error) { expect(err == nil, "%v", err) }
-
-func must[T any](value T, err error) T { ok(err); return value }
-
 func errOf[T any](_ T, err error) error { return err }
 
-func same[T comparable](got, want T) { expect(got == want, "got %v, want %v", got, want) }
+func same[T comparable](got, want T) { must.Hold(got == want, "got %v, want %v", got, want) }
 
 func contains(text, part string) {
-	expect(strings.Contains(text, part), "no %q in: %.2000s", part, text)
+	must.Hold(strings.Contains(text, part), "no %q in: %.2000s", part, text)
 }
 
 func refused(err error, reason string) { contains(fmt.Sprint(err), reason) }
@@ -86,7 +76,7 @@ func eventually(body func()) {
 	holds := func() bool {
 		defer func() {
 			cause := recover()
-			if _, isCheck := cause.(failure); cause != nil && !isCheck {
+			if _, isCheck := cause.(must.Failure); cause != nil && !isCheck {
 				panic(cause)
 			}
 		}()

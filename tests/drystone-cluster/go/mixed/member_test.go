@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+
+	"drystone/load/internal/must"
 )
 
 // A member is a directory and two ports, on which either program runs. Its client is root.
@@ -94,11 +96,11 @@ func (m *member) launch(program string, flags ...string) {
 		args[i] = flagsOf35.Replace(args[i])
 	}
 	m.starts++
-	out := must(os.Create(m.logPath()))
+	out := must.Get(os.Create(m.logPath()))
 	defer out.Close()
 	process, exited := command(ctx, program, args...), make(chan struct{})
 	process.Stdout, process.Stderr = out, out
-	ok(process.Start())
+	must.Do(process.Start())
 	go func() { process.Wait(); close(exited) }()
 	m.program, m.process, m.exited, m.conns = program, process, exited, map[string]*grpc.ClientConn{}
 	m.client = m.as("root", "")
@@ -129,8 +131,8 @@ func (m *member) restart(program string, flags ...string) {
 // failsToStart returns the log of a program that must exit with an error.
 func (m *member) failsToStart(program string, flags ...string) string {
 	m.launch(program, flags...)
-	eventually(func() { expect(m.hasExited(), "%v still runs", m) })
-	expect(!m.process.ProcessState.Success(), "%v exited with 0", m)
+	eventually(func() { must.Hold(m.hasExited(), "%v still runs", m) })
+	must.Hold(!m.process.ProcessState.Success(), "%v exited with 0", m)
 	m.kill()
 	return m.log()
 }
@@ -162,7 +164,7 @@ func (m *member) end(signal os.Signal) {
 		conn.Close()
 	}
 	m.process.Process.Signal(signal)
-	eventually(func() { expect(m.hasExited(), "%v does not stop", m) })
+	eventually(func() { must.Hold(m.hasExited(), "%v does not stop", m) })
 	m.process = nil
 }
 
@@ -171,12 +173,12 @@ func (m *member) logPath() string {
 }
 
 // log returns the log since the last start.
-func (m *member) log() string { return string(must(os.ReadFile(m.logPath()))) }
+func (m *member) log() string { return string(must.Get(os.ReadFile(m.logPath()))) }
 
 func (m *member) logs(text string) {
 	eventually(func() {
 		m.mustRun()
-		expect(strings.Contains(m.log(), text), "%v does not log %q", m, text)
+		must.Hold(strings.Contains(m.log(), text), "%v does not log %q", m, text)
 	})
 }
 
@@ -188,7 +190,7 @@ func (m *member) migrate(args string, succeeds bool, text string) {
 	}
 	eventually(func() {
 		out, err := run(drystone, all...)
-		expect((err == nil) == succeeds, "migrate %s has the wrong exit code: %s", args, out)
+		must.Hold((err == nil) == succeeds, "migrate %s has the wrong exit code: %s", args, out)
 		contains(out, text)
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 const downgradeAdvice = "etcdctl downgrade enable 3.7"
@@ -38,7 +40,7 @@ func TestNextRelease(t *testing.T) {
 	})
 	row(t, "after it check passes", func() {
 		eventually(func() {
-			must(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"}))
+			must.Get(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"}))
 		})
 		c.hasVersion(7)
 		x.migrate("check", true, "save a snapshot")
@@ -55,10 +57,10 @@ func TestNextRelease(t *testing.T) {
 	row(t, "its data is imported and converted, also without the .snap files", func() {
 		for _, m := range []*member{z, y, x} {
 			m.stop()
-			for _, file := range must(filepath.Glob(m.dir + "/member/snap/*.snap")) {
-				ok(os.Remove(file))
+			for _, file := range must.Get(filepath.Glob(m.dir + "/member/snap/*.snap")) {
+				must.Do(os.Remove(file))
 			}
-			ok(importFrom(m))
+			must.Do(importFrom(m))
 			m.start(drystone)
 			c.holds("held", "leased")
 		}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/authpb"
+
+	"drystone/load/internal/must"
 )
 
 func TestRecovery(t *testing.T) {
@@ -16,30 +18,30 @@ func TestRecovery(t *testing.T) {
 	c := newCluster(t)
 	e, other, d := c.threeEtcds()
 	archive := "file://" + c.dir + "/archive"
-	ok(os.Mkdir(c.dir+"/archive", 0o700))
+	must.Do(os.Mkdir(c.dir+"/archive", 0o700))
 	d.restart(drystone, "--backup-url="+archive, "--backup-interval=1s")
 
 	row(t, "the backup warns while etcd leads", func() {
 		eventually(func() { e.lead(); contains(d.log(), "nothing is archived while etcd leads") })
 		eventually(func() {
 			e.lead()
-			contains(must(run(drystone, "ctl", "--endpoints", d.clientURL, "migrate", "status")), "archives nothing")
+			contains(must.Get(run(drystone, "ctl", "--endpoints", d.clientURL, "migrate", "status")), "archives nothing")
 		})
 	})
 	row(t, "an archive of an open cluster is replayed by etcd's rules into a closed cluster", func() {
-		eventually(func() { d.lead(); must(run(drystone, "utl", "backup", "verify", archive)) })
+		eventually(func() { d.lead(); must.Get(run(drystone, "utl", "backup", "verify", archive)) })
 		e.addUser("u0")
 		for _, end := range []string{"b", "c", "c"} {
 			e.permit("u0", authpb.Permission_READ, "a", end)
 		}
 		e.lease(1, 9000)
-		ok(e.txn(put("minus", "written"), read("first", -1)))
+		must.Do(e.txn(put("minus", "written"), read("first", -1)))
 		revision, want := fmt.Sprint(e.revision()), c.equal()
 		r := newCluster(t).newMember()
 		eventually(func() {
 			d.lead()
-			ok(os.RemoveAll(r.dir))
-			must(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--data-dir", r.dir,
+			must.Do(os.RemoveAll(r.dir))
+			must.Get(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--data-dir", r.dir,
 				"--name", r.name, "--initial-cluster", r.name+"="+r.peerURL, "--initial-advertise-peer-urls", r.peerURL))
 		})
 		r.start(drystone)
@@ -50,7 +52,7 @@ func TestRecovery(t *testing.T) {
 				return strings.HasPrefix(key, "members") || strings.HasPrefix(key, "cluster/")
 			})
 		}
-		expect(maps.Equal(got, want), "only restored: %s\nlost: %s", got.without(want), want.without(got))
+		must.Hold(maps.Equal(got, want), "only restored: %s\nlost: %s", got.without(want), want.without(got))
 		r.stop()
 	})
 	row(t, "acknowledged writes are read after a leader of either kind is killed", func() {
@@ -59,7 +61,7 @@ func TestRecovery(t *testing.T) {
 			leader.lead()
 			revision := other.put("acknowledged", leader.name)
 			leader.kill()
-			expect(reader.revision() >= revision, "%v reads an older revision", reader)
+			must.Hold(reader.revision() >= revision, "%v reads an older revision", reader)
 			leader.start(leader.program)
 			c.holds("acknowledged", leader.name)
 		}
@@ -67,7 +69,7 @@ func TestRecovery(t *testing.T) {
 	row(t, "an old copy of Drystone's directory recovers under etcd", func() {
 		e.lead()
 		d.stop()
-		must(run("cp", "-a", d.dir, d.dir+".old"))
+		must.Get(run("cp", "-a", d.dir, d.dir+".old"))
 		d.start(drystone)
 		d.put("lost", "found")
 		c.equal()
@@ -78,7 +80,7 @@ func TestRecovery(t *testing.T) {
 	})
 	row(t, "auto-join replaces no member and prints the commands", func() {
 		d.stop()
-		ok(os.RemoveAll(d.dir))
+		must.Do(os.RemoveAll(d.dir))
 		logged := d.failsToStart(drystone, "--auto-join")
 		contains(logged, "does not work while members run etcd")
 		contains(logged, fmt.Sprintf("member remove %x", d.id))

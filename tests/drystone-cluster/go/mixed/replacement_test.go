@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 // What each program logs when it has received a snapshot.
@@ -19,7 +21,7 @@ const snapshotInDrystone, snapshotInEtcd = "received and saved a snapshot", "app
 // populate puts records into most buckets.
 func (m *member) populate() {
 	m.lease(1, 9000)
-	ok(m.attach("held", 1))
+	must.Do(m.attach("held", 1))
 	m.addUser("u0")
 	m.permit("u0", authpb.Permission_READ, "a", "b")
 	m.remove(m.addLearner())
@@ -63,7 +65,7 @@ func TestReplacement(t *testing.T) {
 		d.remove(e)
 		d.restart(drystone)
 		d.migrate("status", true, fmt.Sprint("open to etcd 3.", minor))
-		contains(c.send(must(http.NewRequest("GET", d.peerURL+"/version", nil))), fmt.Sprintf(`"etcdserver":"3.%d.`, minor))
+		contains(c.send(must.Get(http.NewRequest("GET", d.peerURL+"/version", nil))), fmt.Sprintf(`"etcdserver":"3.%d.`, minor))
 		c.hasVersion(minor)
 	})
 	row(t, "finish closes the cluster and raises its version", func() {
@@ -86,7 +88,7 @@ func TestReplacement(t *testing.T) {
 		e.promote(d.client, d)
 		c.equal()
 		e.remove(d)
-		ok(e.revoke(1))
+		must.Do(e.revoke(1))
 		c.holds("held", "")
 	})
 }
@@ -169,7 +171,7 @@ func TestFoundedTogether(t *testing.T) {
 		d.logs("away, and start it with --initial-cluster-state=existing")
 		e.migrate("status", true, "has not started, or cannot join")
 		d.kill()
-		ok(os.RemoveAll(d.dir))
+		must.Do(os.RemoveAll(d.dir))
 		d.start(drystone)
 		d.cluster.holds("first", "original")
 	})
@@ -194,12 +196,12 @@ func TestDowngradeOfClosedCluster(t *testing.T) {
 	c := newCluster(t)
 	d := c.one(drystone)
 	c.hasVersion(7)
-	must(d.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"}))
+	must.Get(d.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"}))
 	d.migrate("reopen --to 3.7", false, "a downgrade to 3.6.0 is in progress")
 	d.reopen()
 	same(d.status().DowngradeInfo.GetEnabled(), false)
 	d.stop()
-	must(run(drystone, "utl", "export", "--data-dir", d.dir, "--to-data-dir", d.dir+".back", "--target-version=3.6"))
+	must.Get(run(drystone, "utl", "export", "--data-dir", d.dir, "--to-data-dir", d.dir+".back", "--target-version=3.6"))
 	d.dir += ".back"
 	d.start(etcd)
 	c.holds("first", "original")
@@ -236,7 +238,7 @@ func TestRefusals(t *testing.T) {
 			snapshots()
 			contains(e.failsToStart(drystone), "/network/config")
 			refused(imports(), "/network/config")
-			ok(imports("--without-v2-keys"))
+			must.Do(imports("--without-v2-keys"))
 			e.start(etcd, "--enable-v2")
 			eventually(func() { e.fetch("DELETE", key); contains(e.fetch("GET", key+"?quorum=true"), "Key not found") })
 			e.stop()
@@ -251,7 +253,7 @@ func TestRefusals(t *testing.T) {
 			contains(wrong.failsToStart(drystone), "disagree about member")
 		})
 		row(t, "Drystone neither joins nor converts during a downgrade", func() {
-			must(e.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: fmt.Sprint("3.", minor-1)}))
+			must.Get(e.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: fmt.Sprint("3.", minor-1)}))
 			contains(e.addLearner().failsToStart(drystone), "cancel its downgrade")
 			e.stop()
 			contains(e.failsToStart(drystone), "a downgrade is in progress")

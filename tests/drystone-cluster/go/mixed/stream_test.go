@@ -16,6 +16,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
+
+	"drystone/load/internal/must"
 )
 
 const roundMax = 25000
@@ -79,11 +81,11 @@ func (s *stream) run(c *cluster, firstRound, total int) {
 	c.equal()
 	for _, m := range c.members {
 		logged := m.log()
-		expect(!strings.Contains(logged, "is quarantined") && !strings.Contains(logged, "another one differs"), "%v has seen a difference", m)
+		must.Hold(!strings.Contains(logged, "is quarantined") && !strings.Contains(logged, "another one differs"), "%v has seen a difference", m)
 		c.t.Logf("%v: %s", m, regexp.MustCompile(`lease_expired_total \d+`).FindString(m.fetch("GET", "/metrics")))
 	}
 	c.t.Logf("seed %d: %d operations in %d rounds, %d entries, revision %d", *seed, total, rounds, entries, e.revision())
-	expect(entries > total/2, "too few operations reached the log")
+	must.Hold(entries > total/2, "too few operations reached the log")
 }
 
 // A round switches auth, moves the leader and exceeds the quota, each with requests under way.
@@ -93,7 +95,7 @@ func (s *stream) round(c *cluster, n, size int) {
 	s.compactionShare = []int{30, 0, 0, 100, 3}[n%5]
 	s.send(tenth/2, 3000)
 	if since(30, 11, 0) {
-		eventually(func() { must(m.AuthEnable(ctx, &pb.AuthEnableRequest{})) })
+		eventually(func() { must.Get(m.AuthEnable(ctx, &pb.AuthEnableRequest{})) })
 	}
 	s.send(tenth-tenth/2, 3000)
 	s.send(3*tenth, 2)
@@ -105,7 +107,7 @@ func (s *stream) round(c *cluster, n, size int) {
 	s.term, s.endTerm = context.WithCancel(c.t.Context())
 	s.send(tenth, 2)
 	if n%3 == 0 {
-		eventually(func() { must(m.AuthDisable(ctx, &pb.AuthDisableRequest{})) })
+		eventually(func() { must.Get(m.AuthDisable(ctx, &pb.AuthDisableRequest{})) })
 	}
 	s.send(size-7*tenth, 0)
 	if since(33, 14, 1) && n%3 != 2 {

@@ -11,6 +11,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 const password = "secret"
@@ -21,10 +23,10 @@ var users = []string{"u0", "u1", "u2", "u3"}
 // secure makes clients and peers use certificates. tokens is "simple" or "jwt".
 func (c *cluster) secure(tokens string) *cluster {
 	write := func(name, kind string, der []byte) {
-		ok(os.WriteFile(c.dir+"/"+name+".pem", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		must.Do(os.WriteFile(c.dir+"/"+name+".pem", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 	}
-	key, caKey := must(ecdsa.GenerateKey(elliptic.P256(), crand.Reader)), must(ecdsa.GenerateKey(elliptic.P256(), crand.Reader))
-	write("key", "PRIVATE KEY", must(x509.MarshalPKCS8PrivateKey(key)))
+	key, caKey := must.Get(ecdsa.GenerateKey(elliptic.P256(), crand.Reader)), must.Get(ecdsa.GenerateKey(elliptic.P256(), crand.Reader))
+	write("key", "PRIVATE KEY", must.Get(x509.MarshalPKCS8PrivateKey(key)))
 	template := func(name string) *x509.Certificate {
 		return &x509.Certificate{
 			Subject: pkix.Name{CommonName: name}, IPAddresses: []net.IP{{127, 0, 0, 1}},
@@ -33,9 +35,9 @@ func (c *cluster) secure(tokens string) *cluster {
 		}
 	}
 	ca := template("ca")
-	write("ca", "CERTIFICATE", must(x509.CreateCertificate(crand.Reader, ca, ca, caKey.Public(), caKey)))
+	write("ca", "CERTIFICATE", must.Get(x509.CreateCertificate(crand.Reader, ca, ca, caKey.Public(), caKey)))
 	for _, name := range append([]string{"member", "root", "stranger"}, users...) {
-		write(name, "CERTIFICATE", must(x509.CreateCertificate(crand.Reader, template(name), ca, key.Public(), caKey)))
+		write(name, "CERTIFICATE", must.Get(x509.CreateCertificate(crand.Reader, template(name), ca, key.Public(), caKey)))
 	}
 	for _, side := range []string{"--", "--peer-"} {
 		c.flags = append(c.flags, side+"client-cert-auth", side+"trusted-ca-file="+c.dir+"/ca.pem",
@@ -50,7 +52,7 @@ func (c *cluster) secure(tokens string) *cluster {
 
 func (c *cluster) tls(name string) *tls.Config {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(os.ReadFile(c.dir + "/ca.pem")))
-	pair := must(tls.LoadX509KeyPair(c.dir+"/"+name+".pem", c.dir+"/key.pem"))
+	roots.AppendCertsFromPEM(must.Get(os.ReadFile(c.dir + "/ca.pem")))
+	pair := must.Get(tls.LoadX509KeyPair(c.dir+"/"+name+".pem", c.dir+"/key.pem"))
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}
 }

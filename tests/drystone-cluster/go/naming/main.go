@@ -4,7 +4,6 @@ package main
 
 import (
 	"context"
-	"log"
 	"os"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -15,25 +14,20 @@ import (
 	"go.etcd.io/etcd/client/v3/naming/resolver"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
+
+	"drystone/load/internal/must"
 )
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		log.Panic(err)
-	}
-	return value
-}
-
 func main() {
-	ctx, client := context.Background(), must(clientv3.NewFromURLs(os.Args[1:]))
-	lock := recipe.NewRWMutex(must(concurrency.NewSession(client)), "lock")
-	must(0, lock.RLock())
-	connection := must(grpc.NewClient("etcd:///rust",
-		grpc.WithResolvers(must(resolver.NewBuilder(client))),
+	ctx, client := context.Background(), must.Get(clientv3.NewFromURLs(os.Args[1:]))
+	lock := recipe.NewRWMutex(must.Get(concurrency.NewSession(client)), "lock")
+	must.Do(lock.RLock())
+	connection := must.Get(grpc.NewClient("etcd:///rust",
+		grpc.WithResolvers(must.Get(resolver.NewBuilder(client))),
 		grpc.WithTransportCredentials(insecure.NewCredentials())))
-	must(pb.NewMaintenanceClient(connection).Status(ctx, &pb.StatusRequest{}))
-	for key, instance := range must(must(endpoints.NewManager(client, "rust")).List(ctx)) {
-		must(0, must(endpoints.NewManager(client, "go")).AddEndpoint(ctx, "go/"+key, instance))
+	must.Get(pb.NewMaintenanceClient(connection).Status(ctx, &pb.StatusRequest{}))
+	for key, instance := range must.Get(must.Get(endpoints.NewManager(client, "rust")).List(ctx)) {
+		must.Do(must.Get(endpoints.NewManager(client, "go")).AddEndpoint(ctx, "go/"+key, instance))
 	}
-	must(0, lock.RUnlock())
+	must.Do(lock.RUnlock())
 }

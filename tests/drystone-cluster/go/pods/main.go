@@ -20,6 +20,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -35,16 +36,16 @@ type object = map[string]any
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
 	flag.Parse()
-	path := must(filepath.Abs(*output))
-	dir := must(os.MkdirTemp("", "drystone-pods-"))
-	check(os.Chdir(dir))
+	path := must.Get(filepath.Abs(*output))
+	dir := must.Get(os.MkdirTemp("", "drystone-pods-"))
+	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
 	var file bytes.Buffer
-	writer := must(gzip.NewWriterLevel(&file, gzip.BestCompression))
-	must(writer.Write(run()))
-	check(writer.Close())
-	check(os.WriteFile(path, file.Bytes(), 0o644))
-	check(os.RemoveAll(dir))
+	writer := must.Get(gzip.NewWriterLevel(&file, gzip.BestCompression))
+	must.Get(writer.Write(run()))
+	must.Do(writer.Close())
+	must.Do(os.WriteFile(path, file.Bytes(), 0o644))
+	must.Do(os.RemoveAll(dir))
 	log.Printf("wrote %d bytes to %s", file.Len(), path)
 }
 
@@ -57,11 +58,11 @@ func run() (objects []byte) {
 	}()
 	workloads := readWorkloads()
 	startControlPlane()
-	store := must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	store := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
 	defer store.Close()
 	read := func(key string) *template {
-		found := must(store.Get(context.Background(), "/registry/"+key)).Kvs
-		expect(len(found) == 1, key, " is not stored")
+		found := must.Get(store.Get(context.Background(), "/registry/"+key)).Kvs
+		must.Hold(len(found) == 1, "%v is not stored", key)
 		log.Printf("%6d bytes in %s", len(found[0].Value), key)
 		return newTemplate(key, found[0].Value)
 	}
@@ -92,7 +93,7 @@ func run() (objects []byte) {
 func startControlPlane() {
 	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
 		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31301")
-	process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+	process.Start("kube-apiserver", "kube-apiserver", append(must.Get(api.Prepare()),
 		"--etcd-servers="+endpoint, "--advertise-address=127.0.0.1", "--disable-admission-plugins=TaintNodesByCondition",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
 	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
@@ -101,20 +102,7 @@ func startControlPlane() {
 }
 
 func send(method, path string, body object, answer any) {
-	if err := api.Call(method, path, string(must(json.Marshal(body))), answer); err != nil {
+	if err := api.Call(method, path, string(must.Get(json.Marshal(body))), answer); err != nil {
 		log.Panic(fmt.Errorf("%s %s: %w", method, path, err))
 	}
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		log.Panic(message...)
-	}
-}
-
-func check(err error) { expect(err == nil, err) }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
 }

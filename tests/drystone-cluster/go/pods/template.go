@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"drystone/load/internal/must"
 )
 
 const (
@@ -123,7 +125,7 @@ func (t *template) mark(scope, form uint64, texts ...string) {
 			}
 		}
 	}
-	expect(len(places) > 0, texts, " is not in ", string(t.text[:t.keyLength]))
+	must.Hold(len(places) > 0, "%v is not in %v", texts, string(t.text[:t.keyLength]))
 	variable := appendNumber(nil, 1, scope)
 	variable = appendNumber(variable, 2, form)
 	variable = appendNumber(variable, 3, uint64(length))

@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"drystone/load/internal/must"
 )
 
 // ordinal is that of each StatefulSet's pod. It is long enough to be found in the stored bytes.
@@ -29,13 +31,13 @@ type workload struct {
 
 func readWorkloads() (workloads []workload) {
 	var file struct{ Workloads []json.RawMessage }
-	check(yaml.Unmarshal(workloadsYAML, &file))
+	must.Do(yaml.Unmarshal(workloadsYAML, &file))
 	for _, raw := range file.Workloads {
 		var names, w workload
-		check(json.Unmarshal(raw, &names))
+		must.Do(json.Unmarshal(raw, &names))
 		text := strings.NewReplacer("$APP", names.Name, "$NS", names.Namespace).Replace(string(raw))
 		text = regexp.MustCompile(`\$SUM`).ReplaceAllStringFunc(text, func(string) string { return checksum() })
-		check(json.Unmarshal([]byte(text), &w))
+		must.Do(json.Unmarshal([]byte(text), &w))
 		workloads = append(workloads, w)
 	}
 	return workloads
@@ -43,7 +45,7 @@ func readWorkloads() (workloads []workload) {
 
 func checksum() string {
 	sum := make([]byte, 32)
-	must(rand.Read(sum))
+	must.Get(rand.Read(sum))
 	return hex.EncodeToString(sum)
 }
 
@@ -101,7 +103,7 @@ func expand(container object, volumes map[string]any) {
 	}
 	container["env"] = pairs("env", variableOf)
 	container["ports"] = pairs("ports", func(name, port string) object {
-		return object{"name": name, "containerPort": must(strconv.Atoi(port))}
+		return object{"name": name, "containerPort": must.Get(strconv.Atoi(port))}
 	})
 	container["volumeMounts"] = pairs("mounts", func(path, source string) object {
 		kind, name, _ := strings.Cut(source, ":")
@@ -147,7 +149,7 @@ func volumeOf(kind, name, path string) object {
 		"claim":  {"persistentVolumeClaim": object{"claimName": name}},
 		"token":  {"projected": object{"sources": []object{token}}},
 	}[kind]
-	expect(isKnown, "unknown kind of volume: ", kind)
+	must.Hold(isKnown, "unknown kind of volume: %v", kind)
 	volume["name"] = name
 	return volume
 }

@@ -19,6 +19,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"sigs.k8s.io/yaml"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -50,13 +51,13 @@ func checkKinds(store *clientv3.Client) {
 	for kind := range resources {
 		failures = append(failures, errorUnless(seen[kind], "no %s is stored; add one to kinds.yaml", kind))
 	}
-	check(errors.Join(failures...))
+	must.Do(errors.Join(failures...))
 	log.Printf("%d keys of %d kinds are decoded", len(keys), len(seen))
 }
 
 func createSamples() map[string]resource {
 	var objects []object
-	check(yaml.Unmarshal(samples, &objects))
+	must.Do(yaml.Unmarshal(samples, &objects))
 	resources := discover()
 	for _, o := range objects {
 		kind := o["kind"].(string)
@@ -71,12 +72,12 @@ func createSamples() map[string]resource {
 		}
 		if kind == "CertificateSigningRequest" {
 			key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
-			request := must(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key))
+			request := must.Get(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{}, key))
 			o.child("spec")["request"] = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: request})
 		}
-		check(api.Call("POST", resources[kind].path("default")+"?fieldValidation=Strict", o.String(), nil))
+		must.Do(api.Call("POST", resources[kind].path("default")+"?fieldValidation=Strict", o.String(), nil))
 		// The API server adds some defaults when it reads. An update stores them.
-		check(api.Call("PATCH", resources[kind].path("default")+"/"+o.meta("name"), "{}", nil))
+		must.Do(api.Call("PATCH", resources[kind].path("default")+"/"+o.meta("name"), "{}", nil))
 	}
 	return resources
 }
@@ -88,24 +89,24 @@ func decode(key string) (stored object, revision int64) {
 		Format, Value string
 	}
 	for line := range bytes.Lines(ctl("history", key, "-w", "json", "--show-secrets")) {
-		check(json.Unmarshal(line, &version))
+		must.Do(json.Unmarshal(line, &version))
 	}
-	expect(!numberedField.MatchString(version.Value), key, " has an unknown field:\n", version.Value)
+	must.Hold(!numberedField.MatchString(version.Value), "%v has an unknown field:\n%v", key, version.Value)
 	err := yaml.UnmarshalStrict([]byte(version.Value), &stored)
-	expect(err == nil, key, ": ", err)
+	must.Hold(err == nil, "%v: %v", key, err)
 	label := fmt.Sprintf("Kubernetes %s %s", stored["apiVersion"], stored["kind"])
-	expect(version.Format == label || version.Format == "JSON", key, " is ", version.Format)
+	must.Hold(version.Format == label || version.Format == "JSON", "%v is %v", key, version.Format)
 	return stored, version.Revision
 }
 
 // fetch gets an object in the version in which it is stored, if that is served.
 func fetch(resources map[string]resource, stored object) (served object) {
 	r, isKnown := resources[stored["kind"].(string)]
-	expect(isKnown, "not served: ", stored)
+	must.Hold(isKnown, "not served: %v", stored)
 	if root := fmt.Sprint("/apis/", stored["apiVersion"]); strings.Count(root, "/") == 3 && api.Call("GET", root, "", nil) == nil {
 		r.root = root
 	}
-	check(api.Call("GET", r.path(stored.meta("namespace"))+"/"+stored.meta("name"), "", &served))
+	must.Do(api.Call("GET", r.path(stored.meta("namespace"))+"/"+stored.meta("name"), "", &served))
 	return served
 }
 

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -32,13 +33,13 @@ var (
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
 	flag.Parse()
-	expect(*only == "" || *only == "kinds" || *only == "revert", "-only takes kinds or revert")
-	expect(*deployments > 0, "-deployments must be at least 1")
-	dir := must(os.MkdirTemp("", "drystone-undo-"))
-	check(os.Chdir(dir))
+	must.Hold(*only == "" || *only == "kinds" || *only == "revert", "-only takes kinds or revert")
+	must.Hold(*deployments > 0, "-deployments must be at least 1")
+	dir := must.Get(os.MkdirTemp("", "drystone-undo-"))
+	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
 	run("file://" + dir + "/backup")
-	check(os.RemoveAll(dir))
+	must.Do(os.RemoveAll(dir))
 	log.Print("passed")
 }
 
@@ -49,7 +50,7 @@ func run(backup string) {
 		}
 	}()
 	startControlPlane(backup)
-	store := must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	store := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
 	defer store.Close()
 	if *only != "revert" {
 		checkKinds(store)
@@ -60,11 +61,11 @@ func run(backup string) {
 }
 
 func startControlPlane(backup string) {
-	check(os.Mkdir("backup", 0o700))
+	must.Do(os.Mkdir("backup", 0o700))
 	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
 		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31201",
 		"--backup-url="+backup, "--backup-interval=1s")
-	process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+	process.Start("kube-apiserver", "kube-apiserver", append(must.Get(api.Prepare()),
 		"--etcd-servers="+endpoint, "--etcd-compaction-interval=0", "--advertise-address=127.0.0.1",
 		"--runtime-config=resource.k8s.io/v1beta2=true,storage.k8s.io/v1beta1=true", // 1.34 stores these
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
@@ -88,18 +89,5 @@ func awaitNamespace(name string) {
 }
 
 func ctl(args ...string) []byte {
-	return must(process.Output("drystone", append(append([]string{"ctl"}, args...), "--endpoints", endpoint)...))
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		log.Panic(message...)
-	}
-}
-
-func check(err error) { expect(err == nil, err) }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
+	return must.Get(process.Output("drystone", append(append([]string{"ctl"}, args...), "--endpoints", endpoint)...))
 }

@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -27,7 +28,7 @@ func (o object) meta(name string) string {
 }
 
 // String is JSON with sorted fields, so it serves to compare objects.
-func (o object) String() string { return string(must(json.Marshal(o))) }
+func (o object) String() string { return string(must.Get(json.Marshal(o))) }
 
 type resource struct {
 	Name, Kind string
@@ -50,7 +51,7 @@ func discover() map[string]resource {
 			Versions []struct{ GroupVersion string }
 		}
 	}
-	check(api.Call("GET", "/apis", "", &apis))
+	must.Do(api.Call("GET", "/apis", "", &apis))
 	roots := []string{"/api/v1"}
 	for _, group := range apis.Groups {
 		for _, version := range group.Versions {
@@ -73,14 +74,14 @@ func discover() map[string]resource {
 
 func list(path string) []object {
 	var list struct{ Items []object }
-	check(api.Call("GET", path, "", &list))
+	must.Do(api.Call("GET", path, "", &list))
 	return list.Items
 }
 
 func storedKeys(store *clientv3.Client) (keys []string, revision int64) {
 	ctx, cancel := context.WithTimeout(context.Background(), process.Timeout)
 	defer cancel()
-	response := must(store.Get(ctx, "/registry/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))
+	response := must.Get(store.Get(ctx, "/registry/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))
 	for _, kv := range response.Kvs {
 		keys = append(keys, string(kv.Key))
 	}

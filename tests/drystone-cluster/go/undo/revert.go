@@ -18,6 +18,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -37,7 +38,7 @@ func checkRevert(store *clientv3.Client, backup string) {
 	keys, revision := shopKeys(store)
 
 	log.Printf("deleting %d keys after revision %d", len(keys), revision)
-	check(api.Call("DELETE", shop, "", nil))
+	must.Do(api.Call("DELETE", shop, "", nil))
 	process.Await(func() error {
 		left, _ := shopKeys(store)
 		return errorUnless(len(left) == 0, "%d keys are left", len(left))
@@ -60,17 +61,17 @@ func checkRevert(store *clientv3.Client, backup string) {
 	awaitPods(replicas * *deployments)
 
 	log.Print("scaling")
-	check(api.Call("PATCH", shopApps+"/deployments/web-0", fmt.Sprintf(`{"spec": {"replicas": %d}}`, replicas+1), nil))
+	must.Do(api.Call("PATCH", shopApps+"/deployments/web-0", fmt.Sprintf(`{"spec": {"replicas": %d}}`, replicas+1), nil))
 	awaitPods(replicas**deployments + 1)
 }
 
 func createShop() {
-	check(api.Call("POST", "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`, nil))
+	must.Do(api.Call("POST", "/api/v1/namespaces", `{"metadata": {"name": "shop"}}`, nil))
 	awaitNamespace("shop")
 	for i := range *deployments {
 		create := func(path, fields string) {
 			body := `{"metadata": {"name": "NAME"}, ` + fields + "}"
-			check(api.Call("POST", path, strings.ReplaceAll(body, "NAME", fmt.Sprint("web-", i)), nil))
+			must.Do(api.Call("POST", path, strings.ReplaceAll(body, "NAME", fmt.Sprint("web-", i)), nil))
 		}
 		create(shop+"/configmaps", `"data": {"title": "NAME"}`)
 		create(shop+"/secrets", `"stringData": {"login": "hunter2-NAME"}`)
@@ -136,7 +137,7 @@ func checkObjects(before map[string]string) {
 			failures = append(failures, fmt.Errorf("%s differs:\nwas %s\nis  %s", name, was, is))
 		}
 	}
-	check(errors.Join(failures...))
+	must.Do(errors.Join(failures...))
 	log.Printf("%d objects are as before; controllers replace %d", len(before)-replaced, replaced)
 }
 
@@ -145,18 +146,18 @@ func checkConsole(backup string, revision int64, keys []string) {
 	defer console.Kill()
 	var address []byte
 	process.Await(func() error {
-		address = regexp.MustCompile(`(?m)^http://\S+/$`).Find(must(os.ReadFile("console.log")))
+		address = regexp.MustCompile(`(?m)^http://\S+/$`).Find(must.Get(os.ReadFile("console.log")))
 		return errorUnless(address != nil, "the console has printed no address")
 	})
-	client := http.Client{Jar: must(cookiejar.New(nil)), Timeout: process.Timeout}
+	client := http.Client{Jar: must.Get(cookiejar.New(nil)), Timeout: process.Timeout}
 	// The backup may not have the revision yet.
 	process.Await(func() error {
-		response := must(client.Get(fmt.Sprintf("%schanges?prefix=/registry/&from=%d", address, revision)))
+		response := must.Get(client.Get(fmt.Sprintf("%schanges?prefix=/registry/&from=%d", address, revision)))
 		defer response.Body.Close()
-		page := must(io.ReadAll(response.Body))
-		check(os.WriteFile("changes.html", page, 0o600))
+		page := must.Get(io.ReadAll(response.Body))
+		must.Do(os.WriteFile("changes.html", page, 0o600))
 		text := html.UnescapeString(string(page))
-		expect(!strings.Contains(text, "hunter2") && !strings.Contains(text, "aHVudGVy"), "changes.html shows a secret")
+		must.Hold(!strings.Contains(text, "hunter2") && !strings.Contains(text, "aHVudGVy"), "changes.html shows a secret")
 		for _, key := range keys[:min(len(keys), pageKeys)] {
 			if !strings.Contains(text, key) {
 				return fmt.Errorf("changes.html (%s) lacks %s", response.Status, key)

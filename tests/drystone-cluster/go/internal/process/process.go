@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"drystone/load/internal/must"
 )
 
 // Timeout limits each wait and command.
@@ -32,13 +34,13 @@ type Process struct {
 // Start runs a program that logs to NAME.log and does not outlive this one.
 func Start(name, program string, args ...string) *Process {
 	file, err := os.Create(name + ".log")
-	expect(err == nil, err)
+	must.Hold(err == nil, "%v", err)
 	defer file.Close()
 	cmd := exec.Command(program, args...)
 	cmd.Stdout, cmd.Stderr = file, file
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err = cmd.Start()
-	expect(err == nil, err)
+	must.Hold(err == nil, "%v", err)
 	p := &Process{Name: name, Cmd: cmd, ended: make(chan struct{})}
 	All = append(All, p)
 	go p.measure()
@@ -58,7 +60,7 @@ func (p *Process) measure() {
 			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 			if _, peak, found := strings.Cut(string(status), "VmHWM:"); found {
 				_, err := fmt.Sscan(peak, &p.PeakKiB)
-				expect(err == nil, err)
+				must.Hold(err == nil, "%v", err)
 			}
 		}
 	}
@@ -104,20 +106,14 @@ func Output(program string, args ...string) ([]byte, error) {
 func Await(try func() error) {
 	deadline, lastLog := time.Now().Add(Timeout), time.Now()
 	for err := try(); err != nil; err = try() {
-		expect(time.Now().Before(deadline), "timeout: ", err)
+		must.Hold(time.Now().Before(deadline), "timeout: %v", err)
 		for _, p := range All {
-			expect(p.MayEnd || !p.HasEnded(), p.Name, " has ended")
+			must.Hold(p.MayEnd || !p.HasEnded(), "%v has ended", p.Name)
 		}
 		if time.Since(lastLog) > 30*time.Second {
 			log.Print("  waiting: ", err)
 			lastLog = time.Now()
 		}
 		time.Sleep(500 * time.Millisecond)
-	}
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		panic(fmt.Sprint(message...))
 	}
 }
