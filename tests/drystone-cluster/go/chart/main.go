@@ -22,12 +22,14 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/harness"
 	"drystone/load/internal/kube"
 	"drystone/load/internal/must"
+	"drystone/load/internal/process"
 )
 
 var (
-	apiServer = kube.Server{Port: 21443}
+	apiServer = kube.Server{Port: 31400}
 	selected  = flag.String("run", "", "run only the checks whose names match")
 	previous  = flag.String("previous", "", "the chart of the last release, to upgrade from")
 )
@@ -103,18 +105,16 @@ func startControlPlane() {
 		ip address add fd21::1/64 dev pods nodad
 		mkdir bin volumes; touch hosts
 		install "$(command -v drystone)" bin; ln -s drystone bin/etcdctl
-		openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out ca.crt
-		store=http://127.0.0.1:21379
-		drystone --listen-client-urls $store --advertise-client-urls $store \
-			--listen-peer-urls http://127.0.0.1:21380 &> store.log &
-		kube-apiserver "$@" --etcd-servers $store --advertise-address 10.21.0.1 \
-			--service-cluster-ip-range 10.22.0.0/24,fd22::/112 \
-			--disable-admission-plugins StorageObjectInUseProtection &> apiserver.log &`,
-		must.Get(apiServer.Prepare())...)
+		openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out ca.crt`)
+	store := harness.Found("drystone", 1, harness.Options{Dir: "."}).Members[0]
+	process.Start("apiserver", "kube-apiserver", append(must.Get(apiServer.Prepare()),
+		"--etcd-servers="+store.ClientURL, "--advertise-address=10.21.0.1",
+		"--service-cluster-ip-range=10.22.0.0/24,fd22::/112",
+		"--disable-admission-plugins=StorageObjectInUseProtection")...)
 	await("the API server", func() bool { return api("GET", "/readyz", "", nil) })
-	sh(`kubectl label namespace default pod-security.kubernetes.io/enforce=restricted
-		kube-controller-manager --kubeconfig .kube/config --leader-elect=false --secure-port 0 \
-			--controllers statefulset,job,garbagecollector,disruption &> controllers.log &`)
+	sh(`kubectl label namespace default pod-security.kubernetes.io/enforce=restricted`)
+	process.Start("controllers", "kube-controller-manager", "--kubeconfig="+kube.Config,
+		"--leader-elect=false", "--secure-port=0", "--controllers=statefulset,job,garbagecollector,disruption")
 }
 
 // api reports whether a request succeeded. A relative path is in the default namespace.

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"drystone/load/internal/harness"
 	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
@@ -22,40 +23,40 @@ const longestFlap = 8 * time.Second
 func flapLinks() {
 	c := startCluster(*drystone, time.Microsecond)
 	leader, followers := c.roles()
-	first, l := must.Get(leader.status()), startLoad(c.members, 50)
+	first, l := must.Get(leader.AskStatus()), startLoad(c.Members, 50)
 	expectSameLeader := func() {
-		for _, m := range c.members {
-			term := must.Get(m.status()).RaftTerm
-			must.Hold(term == first.RaftTerm, "%s has term %d, not %d", m.dir, term, first.RaftTerm)
+		for _, m := range c.Members {
+			term := must.Get(m.AskStatus()).RaftTerm
+			must.Hold(term == first.RaftTerm, "%s has term %d, not %d", m.Dir, term, first.RaftTerm)
 		}
-		must.Hold(must.Get(leader.status()).Leader == first.Leader, "the leader has stepped down")
+		must.Hold(must.Get(leader.AskStatus()).Leader == first.Leader, "the leader has stepped down")
 	}
 	random, count := rand.New(rand.NewPCG(*seed, 0)), 0
 	for _, follower := range followers {
-		id, hits := must.Get(follower.status()).Header.MemberId, leader.relay.hits.Load()
+		id, hits := must.Get(follower.AskStatus()).Header.MemberId, leader.Relay.Hits.Load()
 		for end := time.Now().Add(*duration / 2); time.Now().Before(end); count++ {
 			f, length := pick(random, flaps), randomDuration(random, longestFlap)
 			if count < len(flaps) {
 				f, length = flaps[count], longestFlap
 			}
-			log.Printf("%s: %s for %v", follower.dir, f.name, length)
-			f.atLeader.dialer, f.atFollower.dialer = id, first.Leader
-			leader.relay.set(&f.atLeader)
-			follower.relay.set(&f.atFollower)
+			log.Printf("%s: %s for %v", follower.Dir, f.name, length)
+			f.atLeader.Dialer, f.atFollower.Dialer = id, first.Leader
+			leader.Relay.Set(&f.atLeader)
+			follower.Relay.Set(&f.atFollower)
 			time.Sleep(length)
-			leader.relay.set(nil)
-			follower.relay.set(nil)
+			leader.Relay.Set(nil)
+			follower.Relay.Set(nil)
 			time.Sleep(randomDuration(random, 3*time.Second))
 			if count < len(flaps) {
-				process.Await(func() error { return l.verify(c.members) })
+				process.Await(func() error { return l.verify(c.Members) })
 			}
 			expectSameLeader()
 		}
-		must.Hold(leader.relay.hits.Load() > hits, "no connection of %s was affected", follower.dir)
+		must.Hold(leader.Relay.Hits.Load() > hits, "no connection of %s was affected", follower.Dir)
 		process.Await(c.sound)
 	}
 	l.stop()
-	must.Do(l.verify(c.members))
+	must.Do(l.verify(c.Members))
 	expectSameLeader()
 	c.remove()
 	fmt.Printf("%d faults in %v: the leader and term %d stayed.\n", count, *duration, first.RaftTerm)
@@ -64,14 +65,14 @@ func flapLinks() {
 
 var flaps = []struct {
 	name                 string
-	atLeader, atFollower linkFault
+	atLeader, atFollower harness.LinkFault
 }{
-	{"all connections are reset", linkFault{reset: true}, linkFault{reset: true}},
-	{"the follower's connections are reset", linkFault{reset: true}, linkFault{}},
-	{"the leader's connections are reset", linkFault{}, linkFault{reset: true}},
-	{"silence", linkFault{holdIn: true, holdOut: true}, linkFault{holdIn: true, holdOut: true}},
-	{"silence towards the leader", linkFault{holdIn: true}, linkFault{holdOut: true}},
-	{"silence towards the follower", linkFault{holdOut: true}, linkFault{holdIn: true}},
+	{"all connections are reset", harness.LinkFault{Reset: true}, harness.LinkFault{Reset: true}},
+	{"the follower's connections are reset", harness.LinkFault{Reset: true}, harness.LinkFault{}},
+	{"the leader's connections are reset", harness.LinkFault{}, harness.LinkFault{Reset: true}},
+	{"silence", harness.LinkFault{HoldIn: true, HoldOut: true}, harness.LinkFault{HoldIn: true, HoldOut: true}},
+	{"silence towards the leader", harness.LinkFault{HoldIn: true}, harness.LinkFault{HoldOut: true}},
+	{"silence towards the follower", harness.LinkFault{HoldOut: true}, harness.LinkFault{HoldIn: true}},
 }
 
 // randomDuration is at least 1 ms. Each order of magnitude is equally likely.

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/harness"
 	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
@@ -29,7 +30,7 @@ func flipBytes() {
 		// Frequent flushes put most keys into the store's files, and take them out of the log.
 		c := startCluster(*drystone, 0, "--damage-scan-interval="+scanInterval.String(),
 			"--snapshot-count=200", "--snapshot-catchup-entries=200")
-		l := startLoad(c.members, 50)
+		l := startLoad(c.Members, 50)
 		var err error
 		for end := min(n+flipsPerCluster, *flips); n < end && err == nil; n++ {
 			f := flip{outcome: "failed"}
@@ -42,13 +43,13 @@ func flipBytes() {
 		}
 		if err != nil {
 			failed++
-			log.Printf("FAILED, and %s is kept: %v", c.dir, err)
-			c.stop()
+			log.Printf("FAILED, and %s is kept: %v", c.Dir, err)
+			c.Stop()
 			l.stop()
 			continue
 		}
 		l.stop()
-		must.Do(l.verify(c.members))
+		must.Do(l.verify(c.Members))
 		c.remove()
 	}
 	fmt.Println("| file | harmless | repaired | failed |\n|---|---|---|---|")
@@ -64,34 +65,34 @@ type flip struct {
 }
 
 // run damages a running member, and restarts it so that damage shows which only a start reads.
-func (f *flip) run(c *cluster, l *load, random *rand.Rand) {
-	m, isAtOnce := pick(random, c.members), random.IntN(2) == 0
+func (f *flip) run(c cluster, l *load, random *rand.Rand) {
+	m, isAtOnce := pick(random, c.Members), random.IntN(2) == 0
 	signal := pick(random, []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM})
 	leader, _ := c.roles()
 	allowRepairs(m)
-	repairs := m.repairs()
+	repairs := repairsOf(m)
 	process.Await(func() (err error) {
-		f.kind, f.description, err = damageAnyFile(random, m.dir)
+		f.kind, f.description, err = damageAnyFile(random, m.Dir)
 		return err
 	})
 	f.description += fmt.Sprintf(", leader: %t, %v at once: %t", m == leader, signal, isAtOnce)
 	if !isAtOnce {
 		settle(c, l)
 	}
-	m.restart(signal)
+	restart(m, signal)
 	process.Await(c.sound)
 	settle(c, l)
 	f.outcome = "harmless"
-	if m.repairs() > repairs {
+	if repairsOf(m) > repairs {
 		f.outcome = "repaired"
 	}
 }
 
 // settle leaves time for a scan, and waits until all members are sound and have all data.
-func settle(c *cluster, l *load) {
+func settle(c cluster, l *load) {
 	time.Sleep(3 * scanInterval)
 	process.Await(func() error {
-		if err := l.verify(c.members); err != nil {
+		if err := l.verify(c.Members); err != nil {
 			return err
 		}
 		return c.sound()
@@ -99,8 +100,8 @@ func settle(c *cluster, l *load) {
 }
 
 // allowRepairs lifts the limit of three repairs a day. A list of one stays, to be damaged too.
-func allowRepairs(m *member) {
-	path := m.dir + "/member/repairs.json"
+func allowRepairs(m *harness.Member) {
+	path := m.Dir + "/member/repairs.json"
 	if list, _ := os.ReadFile(path); bytes.ContainsRune(list, ',') {
 		must.Do(os.Remove(path))
 	}

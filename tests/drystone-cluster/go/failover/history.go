@@ -11,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"drystone/load/internal/harness"
 	"drystone/load/internal/must"
 )
 
@@ -64,43 +65,43 @@ func (h *history) wrongAnswer(format string, args ...any) {
 }
 
 // compare takes the writes that were acknowledged before the read was sent.
-func (h *history) compare(m *member, writes []write, response *clientv3.GetResponse) {
+func (h *history) compare(m *harness.Member, writes []write, response *clientv3.GetResponse) {
 	revisions := map[string]int64{}
 	for _, kv := range response.Kvs {
 		revisions[string(kv.Key)] = kv.ModRevision
 		if kv.Version != 1 {
-			h.wrongAnswer("%s applied the write of %s %d times", m.dir, kv.Key, kv.Version)
+			h.wrongAnswer("%s applied the write of %s %d times", m.Dir, kv.Key, kv.Version)
 		}
 		if string(kv.Value) != valueOf(string(kv.Key)) {
-			h.wrongAnswer("%s has %q in %q", m.dir, kv.Value, kv.Key)
+			h.wrongAnswer("%s has %q in %q", m.Dir, kv.Value, kv.Key)
 		}
 	}
 	for _, w := range writes {
 		if revisions[w.key] != w.revision {
-			h.wrongAnswer("%s has %s at revision %d, not %d", m.dir, w.key, revisions[w.key], w.revision)
+			h.wrongAnswer("%s has %s at revision %d, not %d", m.Dir, w.key, revisions[w.key], w.revision)
 		}
 	}
 }
 
 // verify reads all keys and the hash from each member. It returns an error if one does not answer,
 // and panics if any answer so far was wrong.
-func (h *history) verify(members []*member) error {
+func (h *history) verify(members []*harness.Member) error {
 	defer h.expectNoWrongAnswer()
-	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), harness.RequestTimeout)
 	defer cancel()
 	writes, hashes := h.acknowledged(), map[uint32][]string{}
 	revision := writes[len(writes)-1].revision
 	for _, m := range members {
-		response, err := m.client.Get(ctx, keyPrefix, clientv3.WithPrefix())
+		response, err := m.Client().Get(ctx, keyPrefix, clientv3.WithPrefix())
 		if err != nil {
-			return fmt.Errorf("keys of %s: %w", m.dir, err)
+			return fmt.Errorf("keys of %s: %w", m.Dir, err)
 		}
 		h.compare(m, writes, response)
-		hash, err := m.client.HashKV(ctx, m.url, revision)
+		hash, err := m.Client().HashKV(ctx, m.ClientURL, revision)
 		if err != nil {
-			return fmt.Errorf("hash of %s: %w", m.dir, err)
+			return fmt.Errorf("hash of %s: %w", m.Dir, err)
 		}
-		hashes[hash.Hash] = append(hashes[hash.Hash], m.dir)
+		hashes[hash.Hash] = append(hashes[hash.Hash], m.Dir)
 		must.Hold(len(hashes) == 1, "hashes differ at revision %d: %v", revision, hashes)
 	}
 	return nil

@@ -13,13 +13,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
+	"drystone/load/internal/harness"
 	"drystone/load/internal/must"
 )
 
 // load sends requests to its members in turn, on a schedule that does not wait for answers.
 type load struct {
 	history
-	members []*member
+	members []*harness.Member
 	lease   clientv3.LeaseID
 	locked  sync.Map
 	cancel  context.CancelFunc
@@ -27,12 +28,12 @@ type load struct {
 }
 
 // startLoad adds, to 40 writes, 4 linearizable reads, 2 renewals and 1 lock.
-func startLoad(members []*member, writesPerSecond int) *load {
+func startLoad(members []*harness.Member, writesPerSecond int) *load {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &load{history: history{failures: map[string]int{}}, members: members, cancel: cancel}
-	first, done := context.WithTimeout(ctx, requestTimeout)
+	first, done := context.WithTimeout(ctx, harness.RequestTimeout)
 	defer done()
-	l.lease = must.Get(members[0].client.Grant(first, 3600)).ID
+	l.lease = must.Get(members[0].Client().Grant(first, 3600)).ID
 	must.Do(l.write(first, members[0], 0))
 	pause := time.Second / time.Duration(writesPerSecond)
 	l.running.Go(func() { l.repeat(ctx, "write", pause, l.write) })
@@ -48,7 +49,7 @@ func (l *load) stop() {
 	l.running.Wait()
 }
 
-func (l *load) repeat(ctx context.Context, kind string, pause time.Duration, send func(context.Context, *member, int) error) {
+func (l *load) repeat(ctx context.Context, kind string, pause time.Duration, send func(context.Context, *harness.Member, int) error) {
 	for n, began := 1, time.Now(); ; n++ {
 		select {
 		case <-ctx.Done():
@@ -56,16 +57,16 @@ func (l *load) repeat(ctx context.Context, kind string, pause time.Duration, sen
 		case <-time.After(time.Until(began.Add(time.Duration(n) * pause))):
 		}
 		l.running.Go(func() {
-			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), harness.RequestTimeout)
 			defer cancel()
 			l.count(kind, send(ctx, l.members[n%len(l.members)], n))
 		})
 	}
 }
 
-func (l *load) write(ctx context.Context, m *member, n int) error {
+func (l *load) write(ctx context.Context, m *harness.Member, n int) error {
 	key, sent := fmt.Sprintf("%s%08d", keyPrefix, n), time.Now()
-	response, err := m.client.Put(ctx, key, valueOf(key))
+	response, err := m.Client().Put(ctx, key, valueOf(key))
 	if err == nil {
 		l.acknowledge(key, response.Header.Revision, sent)
 	}
@@ -73,27 +74,27 @@ func (l *load) write(ctx context.Context, m *member, n int) error {
 }
 
 // read asks for the latest write that any member has acknowledged.
-func (l *load) read(ctx context.Context, m *member, _ int) error {
+func (l *load) read(ctx context.Context, m *harness.Member, _ int) error {
 	writes := l.acknowledged()
 	latest := writes[len(writes)-1:]
-	response, err := m.client.Get(ctx, latest[0].key)
+	response, err := m.Client().Get(ctx, latest[0].key)
 	if err == nil {
 		l.compare(m, latest, response)
 	}
 	return err
 }
 
-func (l *load) renew(ctx context.Context, m *member, _ int) error {
-	_, err := m.client.KeepAliveOnce(ctx, l.lease)
+func (l *load) renew(ctx context.Context, m *harness.Member, _ int) error {
+	_, err := m.Client().KeepAliveOnce(ctx, l.lease)
 	if errors.Is(err, rpctypes.ErrLeaseNotFound) {
-		l.wrongAnswer("%s does not find the lease", m.dir)
+		l.wrongAnswer("%s does not find the lease", m.Dir)
 	}
 	return err
 }
 
 // Four requests in a row want the same lock, so that one that fails blocks only three others.
-func (l *load) lock(ctx context.Context, m *member, n int) error {
-	session, err := concurrency.NewSession(m.client, concurrency.WithContext(ctx))
+func (l *load) lock(ctx context.Context, m *harness.Member, n int) error {
+	session, err := concurrency.NewSession(m.Client(), concurrency.WithContext(ctx))
 	if err != nil {
 		return err
 	}
@@ -107,6 +108,6 @@ func (l *load) lock(ctx context.Context, m *member, n int) error {
 	}
 	time.Sleep(120 * time.Millisecond)
 	l.locked.Delete(name)
-	_, err = m.client.Revoke(ctx, session.Lease())
+	_, err = m.Client().Revoke(ctx, session.Lease())
 	return err
 }

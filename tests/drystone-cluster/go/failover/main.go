@@ -43,7 +43,7 @@ func main() {
 	}
 	go exitOnSignal()
 	if err := must.Attempt(func() { inTemporaryFolder(run) }); err != nil {
-		killAll()
+		process.KillAll()
 		log.Fatal("failed: ", err)
 	}
 }
@@ -65,14 +65,8 @@ func exitOnSignal() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	received := <-signals
-	for _, p := range process.All {
+	for _, p := range process.All() {
 		_ = p.Cmd.Process.Kill() // it may have ended
 	}
 	log.Fatal(received)
-}
-
-func killAll() {
-	for _, p := range process.All {
-		p.Kill()
-	}
 }

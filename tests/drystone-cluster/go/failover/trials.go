@@ -23,10 +23,10 @@ func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pau
 	l := startLoad(followers, writesPerSecond)
 	// The signal comes at any time between two ticks.
 	time.Sleep(500*time.Millisecond + rand.N(100*time.Millisecond))
-	status := must.Get(leader.status())
+	status := must.Get(leader.AskStatus())
 	must.Hold(status.Leader == status.Header.MemberId, "the leader changed before the signal")
 	signalled := time.Now()
-	leader.signal(signal)
+	leader.Signal(signal)
 	process.Await(func() (err error) {
 		pause, err = longestPause(l.acknowledged(), signalled)
 		return err
@@ -36,8 +36,8 @@ func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pau
 	log.Printf("%s, %v apart, %v: pause %v, %d of %d failed %v", program, delay, signal,
 		pause.Round(100*time.Microsecond), l.failed, l.requests, l.failures)
 	if l.failed > 0 && program == *drystone {
-		log.Print(c.dir, " is kept")
-		c.stop()
+		log.Print(c.Dir, " is kept")
+		c.Stop()
 	} else {
 		c.remove()
 	}
@@ -65,16 +65,16 @@ func longestPause(writes []write, signalled time.Time) (pause time.Duration, err
 // needsPerson flips a bit in a member's log, restarts it, and tells whether it fails to serve again.
 func needsPerson(program string) bool {
 	c := startCluster(program, 0)
-	l := startLoad(c.members, writesPerSecond)
+	l := startLoad(c.Members, writesPerSecond)
 	time.Sleep(300 * time.Millisecond)
 	l.stop()
-	must.Do(l.verify(c.members))
-	m := c.members[rand.N(len(c.members))]
-	damageLog(m.dir, valueOf(l.acknowledged()[0].key))
-	m.restart(syscall.SIGKILL)
+	must.Do(l.verify(c.Members))
+	m := c.Members[rand.N(len(c.Members))]
+	damageLog(m.Dir, valueOf(l.acknowledged()[0].key))
+	restart(m, syscall.SIGKILL)
 	err := must.Attempt(func() { process.Await(c.sound) })
 	if err == nil {
-		must.Do(l.verify(c.members))
+		must.Do(l.verify(c.Members))
 	} else {
 		log.Printf("%s after a flipped bit: %v", program, err)
 	}

@@ -2,7 +2,7 @@
 
 // Kubernetes follows docs/migration.md from three etcd members to three Drystone members and back,
 // under a real kube-apiserver and kube-controller-manager with load. All four must be in PATH.
-// It uses ports 31000 to 31100 and TMPDIR. After a failure the logs are kept.
+// It uses ports 31099 and 31100, and TMPDIR. After a failure the logs are kept.
 package main
 
 import (
@@ -48,7 +48,7 @@ func main() {
 	for i, step := range steps[:len(steps)-1] {
 		fmt.Printf("%7.1f s  %s\n", steps[i+1].began.Sub(step.began).Seconds(), stepAt(step.began))
 	}
-	for _, p := range process.All {
+	for _, p := range process.All() {
 		p.Kill()
 		fmt.Printf("%5d MiB  peak RSS of %s\n", p.PeakKiB>>10, p.Name)
 	}
@@ -65,14 +65,14 @@ func main() {
 func run() {
 	begin("start and fill etcd")
 	cluster := startCluster()
-	store := connect(endpoints()...)
+	store := cluster.Connect()
 	defer store.Close()
 	filled := fill(store, *storeMiB<<20)
 
 	begin("start Kubernetes")
 	cluster.clientsBegan = time.Now()
 	flags := append(must.Get(api.Prepare()),
-		"--etcd-servers="+strings.Join(endpoints(), ","), "--etcd-compaction-interval=1m",
+		"--etcd-servers="+strings.Join(cluster.Endpoints(), ","), "--etcd-compaction-interval=1m",
 		"--event-ttl="+eventTTL.String(), "--advertise-address=127.0.0.1",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")
 	server := process.Start("kube-apiserver", "kube-apiserver", flags...)
@@ -101,12 +101,12 @@ func run() {
 func migrate(c *cluster, apiFlags []string) {
 	c.migrateCheck()
 	begin("snapshot save")
-	must.Get(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").clientURL()))
+	must.Get(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").ClientURL))
 	must.Do(os.Remove("data/before.db"))
-	c.replaceAll("drystone", 3)
+	c.replaceAll("drystone", c.All[3])
 
 	begin("migrate finish")
-	must.Get(ctl("migrate", "finish", "--endpoints", c.members[0].clientURL()))
+	must.Get(ctl("migrate", "finish", "--endpoints", c.Members[0].ClientURL))
 	must.Hold(!c.settle().IsOpen, "the cluster is still open")
 	time.Sleep(10 * time.Second)
 	if *streams {
@@ -115,9 +115,9 @@ func migrate(c *cluster, apiFlags []string) {
 
 	begin("migrate reopen")
 	minor := regexp.MustCompile(`3\.\d+`).Find(must.Get(process.Output("etcd", "--version")))
-	must.Get(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.members[0].clientURL()))
+	must.Get(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.Members[0].ClientURL))
 	must.Hold(c.settle().IsOpen, "the cluster is still closed")
-	c.replaceAll("etcd", 4)
+	c.replaceAll("etcd", c.All[4])
 }
 
 func begin(format string, args ...any) {

@@ -97,18 +97,18 @@ func TestAuth(t *testing.T) {
 			m.lease(2, 9000)
 			must.Do(m.attach("held", 2))
 			old := both[1-i].login("root")
-			m.addUser(m.name)
+			m.addUser(m.Name)
 			must.Do(m.as("stranger", old).revoke(2))
 			c.holds("held", "")
 		}
 	})
 	row(t, "a range that is granted again behind another keeps both permissions", func() {
 		for _, m := range both {
-			m.permit("u0", authpb.Permission_READ, m.name, m.name+"b")
-			m.permit("u0", authpb.Permission_READWRITE, m.name, m.name+"z")
-			m.permit("u0", authpb.Permission_READ, m.name, m.name+"z")
-			m.as("u0", "").put(m.name+"k", "permitted")
-			c.holds(m.name+"k", "permitted")
+			m.permit("u0", authpb.Permission_READ, m.Name, m.Name+"b")
+			m.permit("u0", authpb.Permission_READWRITE, m.Name, m.Name+"z")
+			m.permit("u0", authpb.Permission_READ, m.Name, m.Name+"z")
+			m.as("u0", "").put(m.Name+"k", "permitted")
+			c.holds(m.Name+"k", "permitted")
 		}
 	})
 	row(t, "permissions are checked for nested operations, prev_kv and leases", func() {
@@ -116,16 +116,16 @@ func TestAuth(t *testing.T) {
 		must.Do(e.attach("held", 3))
 		for _, m := range both {
 			user := m.as("u0", "")
-			must.Do(user.txn(nest(put("w", m.name))))
+			must.Do(user.txn(nest(put("w", m.Name))))
 			refused(user.txn(put("w", "no"), nest(put("first", "no"))), "permission denied")
 			refused(user.txn(op(&pb.PutRequest{Key: []byte("w"), PrevKv: true})), "permission denied")
 			refused(user.txn(op(&pb.PutRequest{Key: []byte("w"), Lease: 3})), "permission denied")
-			c.holds("w", m.name)
+			c.holds("w", m.Name)
 		}
 	})
 	row(t, "automatic compactions of either kind need no user", func() {
 		for _, m := range both {
-			m.restart(m.program, "--auto-compaction-retention=1s")
+			m.restart(m.Program, "--auto-compaction-retention=1s")
 			m.compactsByItself()
 			c.holds("automatic", "new")
 		}
@@ -170,7 +170,7 @@ func TestPromotion(t *testing.T) {
 		for _, pair := range [][2]*member{{e, d}, {d, e}} {
 			leader, follower := pair[0], pair[1]
 			learner := follower.addLearner()
-			learner.start(follower.program)
+			learner.start(follower.Program)
 			learner.promote(follower.as("stranger", leader.login("root")), leader)
 			c.holds("first", "original")
 		}

@@ -27,7 +27,7 @@ var local = regexp.MustCompile(`^meta/(consistent_index|term|confState|storageVe
 func (m *member) records() records {
 	ctx, cancel := context.WithTimeout(ctx, *patience)
 	defer cancel()
-	stream, file := must.Get(m.Snapshot(ctx, &pb.SnapshotRequest{})), must.Get(os.Create(m.dir+".db"))
+	stream, file := must.Get(m.Snapshot(ctx, &pb.SnapshotRequest{})), must.Get(os.Create(m.Dir+".db"))
 	defer file.Close()
 	for piece, err := stream.Recv(); err != io.EOF; piece, err = stream.Recv() {
 		must.Get(file.Write(must.Get(piece, err).Blob))
@@ -100,7 +100,7 @@ func (m *member) isQuarantined() bool {
 func (m *member) tamper(name, from, to string) {
 	m.cluster.equal()
 	m.stop()
-	db := must.Get(bbolt.Open(m.dir+"/member/snap/db", 0o600, &bbolt.Options{Timeout: *patience}))
+	db := must.Get(bbolt.Open(m.Dir+"/member/snap/db", 0o600, &bbolt.Options{Timeout: *patience}))
 	defer db.Close()
 	must.Do(db.Update(func(tx *bbolt.Tx) error {
 		replaced := func(it []byte) []byte { return bytes.ReplaceAll(it, []byte(from), []byte(to)) }

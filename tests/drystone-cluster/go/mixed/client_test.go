@@ -35,10 +35,10 @@ type client struct {
 func (m *member) as(name, token string) client {
 	if m.conns[name] == nil {
 		transport := insecure.NewCredentials()
-		if m.cluster.isSecure {
+		if m.cluster.IsSecure {
 			transport = credentials.NewTLS(m.cluster.tls(name))
 		}
-		_, address, _ := strings.Cut(m.clientURL, "//")
+		_, address, _ := strings.Cut(m.ClientURL, "//")
 		pause := backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 1.2, MaxDelay: time.Second}
 		m.conns[name] = must.Get(grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(transport),
 			grpc.WithConnectParams(grpc.ConnectParams{Backoff: pause, MinConnectTimeout: *patience})))
@@ -85,12 +85,12 @@ func (p patient) Invoke(ctx context.Context, method string, in, out any, options
 
 // fetch returns the body of a response of the client port.
 func (m *member) fetch(method, path string) string {
-	return m.cluster.send(must.Get(http.NewRequest(method, m.clientURL+path, nil)))
+	return m.cluster.send(must.Get(http.NewRequest(method, m.ClientURL+path, nil)))
 }
 
 func (c *cluster) send(request *http.Request) string {
 	transport := &http.Transport{DisableKeepAlives: true}
-	if c.isSecure {
+	if c.IsSecure {
 		transport.TLSClientConfig = c.tls("root")
 	}
 	response := must.Get((&http.Client{Transport: transport, Timeout: *patience}).Do(request))

@@ -10,16 +10,23 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"drystone/load/internal/harness"
 	"drystone/load/internal/must"
 )
 
 type cluster struct {
-	t        *testing.T
-	dir      string
-	flags    []string
-	isSecure bool
+	*harness.Cluster
+	t *testing.T
+	// flags have the names of etcd 3.6, and are translated for etcd 3.5.
+	flags []string
 	// all has the removed members too.
 	members, all []*member
+}
+
+// commonFlags have the same names in all versions.
+var commonFlags = []string{
+	"--heartbeat-interval=90", "--election-timeout=1350", "--strict-reconfig-check=false",
+	"--unsafe-no-fsync", "--bcrypt-cost=4",
 }
 
 // shortLog makes a member that misses some dozen entries need a snapshot.
@@ -27,33 +34,29 @@ var shortLog = []string{"--snapshot-count=20", "--snapshot-catchup-entries=5"}
 
 // newCluster has no members yet. Its files are kept if the test fails.
 func newCluster(t *testing.T, flags ...string) *cluster {
-	c := &cluster{t: t, dir: must.Get(os.MkdirTemp("", "drystone-mixed-")), flags: slices.Clone(flags)}
+	options := harness.Options{Dir: must.Get(os.MkdirTemp("", "drystone-mixed-")), Flags: commonFlags}
+	c := &cluster{Cluster: harness.New(options), t: t, flags: slices.Clone(flags)}
 	t.Cleanup(func() {
 		for _, m := range c.all {
-			if t.Failed() && m.starts > 0 {
-				text := m.log()
-				t.Logf("%v, the end of %s:\n%s", m, m.logPath(), text[max(0, len(text)-3000):])
+			if t.Failed() && m.Process != nil {
+				text := m.Log()
+				t.Logf("%v, the end of %s:\n%s", m, m.LogPath(), text[max(0, len(text)-3000):])
 			}
-			m.kill()
+			m.disconnect()
 		}
+		c.Stop()
 		if !t.Failed() {
-			os.RemoveAll(c.dir)
+			os.RemoveAll(c.Dir)
 		}
 	})
 	return c
 }
 
-func (c *cluster) url() string {
-	if c.isSecure {
-		return "https://" + freePort(c.t)
-	}
-	return "http://" + freePort(c.t)
-}
-
 func (c *cluster) newMember() *member {
-	name := fmt.Sprint("m", len(c.all))
-	m := &member{cluster: c, name: name, dir: c.dir + "/" + name, clientURL: c.url(), peerURL: c.url()}
-	c.members, c.all = append(c.members, m), append(c.all, m)
+	m := &member{Member: c.NewMember(), cluster: c}
+	c.Join(m.Member)
+	c.members = append(c.members, m)
+	c.all = append(c.all, m)
 	return m
 }
 
@@ -85,7 +88,7 @@ func (c *cluster) threeEtcds() (_, _, _ *member) {
 }
 
 func (c *cluster) running() []*member {
-	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m.process == nil })
+	return slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return !m.ShouldRun() })
 }
 
 func (c *cluster) hasVersion(minor int) {
@@ -98,7 +101,7 @@ func (c *cluster) hasVersion(minor int) {
 func (m *member) addLearner() *member {
 	added := m.cluster.newMember()
 	eventually(func() {
-		_, err := m.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{added.peerURL}, IsLearner: true})
+		_, err := m.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{added.PeerURL}, IsLearner: true})
 		added.id = m.listed(added).GetID()
 		must.Hold(added.id != 0, "not added: %v", err)
 	})
@@ -108,7 +111,7 @@ func (m *member) addLearner() *member {
 
 func (m *member) listed(other *member) *pb.Member {
 	for _, it := range must.Get(m.MemberList(ctx, &pb.MemberListRequest{Linearizable: true})).Members {
-		if it.PeerURLs[0] == other.peerURL {
+		if it.PeerURLs[0] == other.PeerURL {
 			return it
 		}
 	}
@@ -129,6 +132,7 @@ func (m *member) remove(other *member) {
 	m.lead()
 	must.Get(m.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: other.id}))
 	other.kill()
+	m.cluster.Leave(other.Member)
 	m.cluster.members = slices.DeleteFunc(m.cluster.members, func(it *member) bool { return it == other })
 }
 

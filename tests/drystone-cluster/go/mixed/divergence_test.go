@@ -25,7 +25,7 @@ func isSetAside(d, e, other *member) {
 	e.compact()
 	equal(e, other)
 	for _, done := range []string{"finished peer corruption check", "finished compaction hash check"} {
-		count := func() int { return strings.Count(e.log()+other.log(), done) }
+		count := func() int { return strings.Count(e.Log()+other.Log(), done) }
 		before := count()
 		eventually(func() { must.Hold(count() >= before+2, "etcd does not log %q", done) })
 	}
@@ -77,7 +77,7 @@ func TestDivergence(t *testing.T) {
 			if got, err := d.Range(ctx, &pb.RangeRequest{Key: []byte("first"), Serializable: true}); err == nil {
 				panic(fmt.Sprint("it serves ", got.Kvs))
 			}
-			contains(d.log(), "is quarantined")
+			contains(d.Log(), "is quarantined")
 		})
 		isSetAside(d, e, other)
 	})
@@ -107,7 +107,7 @@ func TestDivergence(t *testing.T) {
 		contains(fmt.Sprint(wrong.records().without(d.records())), "tampered")
 		d.logs("replace no further members")
 		d.migrate("status", true, "differ in their hash")
-		d.migrate("check", false, wrong.name+" differ")
+		d.migrate("check", false, wrong.Name+" differ")
 		same(len(d.alarms()), 0)
 		equal(e, d)
 		e.restart(etcd, corruptChecks...)
@@ -128,7 +128,7 @@ func TestLargeStore(t *testing.T) {
 	compactUntil := func(m *member, logged string) {
 		eventually(func() {
 			must.Get(d.Compact(ctx, &pb.CompactionRequest{Revision: e.put("small", "v"), Physical: true}))
-			contains(m.log(), logged)
+			contains(m.Log(), logged)
 		})
 	}
 

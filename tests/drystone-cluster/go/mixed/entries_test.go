@@ -21,8 +21,8 @@ func TestEntriesOfKeys(t *testing.T) {
 
 	row(t, "a txn that reads at revision -1 writes before the first compaction", func() {
 		for _, m := range both {
-			must.Do(m.txn(put("minus", m.name), read("first", -1), nest(read("first", -1))))
-			c.holds("minus", m.name)
+			must.Do(m.txn(put("minus", m.Name), read("first", -1), nest(read("first", -1))))
+			c.holds("minus", m.Name)
 		}
 	})
 	row(t, "a first compaction at revision 0 leaves equal records", func() {
@@ -67,8 +67,8 @@ func TestEntriesOfKeys(t *testing.T) {
 	row(t, "either leader takes the largest request from the other kind", func() {
 		for i, leader := range both {
 			leader.lead()
-			both[1-i].put("large", strings.Repeat(leader.name, 767<<10))
-			c.holds("large", strings.Repeat(leader.name, 767<<10))
+			both[1-i].put("large", strings.Repeat(leader.Name, 767<<10))
+			c.holds("large", strings.Repeat(leader.Name, 767<<10))
 			leader.put("large", "")
 			leader.compact()
 		}
@@ -100,9 +100,9 @@ func TestEntriesOfMembersAndAlarms(t *testing.T) {
 	both := []*member{e, d}
 
 	row(t, "an etcd that restarts publishes its attributes", func() {
-		e.clientURL = c.url()
+		e.ClientURL = c.NewURL()
 		e.restart(etcd)
-		same(d.listed(e).ClientURLs[0], e.clientURL)
+		same(d.listed(e).ClientURLs[0], e.ClientURL)
 		c.equal()
 	})
 	row(t, "either kind clears an alarm that the other has raised", func() {
@@ -112,13 +112,13 @@ func TestEntriesOfMembersAndAlarms(t *testing.T) {
 			refused(both[1-i].txn(put("cleared", "no")), "space exceeded")
 			both[1-i].alarm(pb.AlarmRequest_DEACTIVATE, d.id, pb.AlarmType_NOSPACE)
 			same(len(m.alarms()), 0)
-			m.put("cleared", m.name)
-			c.holds("cleared", m.name)
+			m.put("cleared", m.Name)
+			c.holds("cleared", m.Name)
 		}
 	})
 	learner := d.addLearner()
 	row(t, "Drystone proposes no second learner", func() {
-		refused(errOf(d.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{c.url()}, IsLearner: true})), "too many learner")
+		refused(errOf(d.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{c.NewURL()}, IsLearner: true})), "too many learner")
 		c.equal()
 	})
 	row(t, "an updated learner stays a learner, or check warns", func() {
@@ -128,8 +128,8 @@ func TestEntriesOfMembersAndAlarms(t *testing.T) {
 		}
 		for i, m := range both {
 			eventually(func() {
-				learner.peerURL = c.url()
-				must.Get(m.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: learner.id, PeerURLs: []string{learner.peerURL}}))
+				learner.PeerURL = c.NewURL()
+				must.Get(m.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: learner.id, PeerURLs: []string{learner.PeerURL}}))
 			})
 			same(both[1-i].listed(learner).GetIsLearner(), true)
 			c.equal()

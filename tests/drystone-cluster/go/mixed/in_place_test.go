@@ -13,7 +13,7 @@ func TestInPlace(t *testing.T) {
 	defer report(t)
 	c := newCluster(t, shortLog...)
 	x, y, z := c.newMember(), c.newMember(), c.newMember()
-	y.flags = []string{"--wal-dir=" + y.dir + ".wal"}
+	y.flags = []string{"--wal-dir=" + y.Dir + ".wal"}
 	c.found(etcd)
 	x.populate()
 	goesOn := func(m *member, program string) {
@@ -30,8 +30,8 @@ func TestInPlace(t *testing.T) {
 			away.stop()
 			writer.lead()
 			writer.putMany(120 * round)
-			goesOn(away, away.program)
-			if strings.Contains(away.log(), logged) {
+			goesOn(away, away.Program)
+			if strings.Contains(away.Log(), logged) {
 				return
 			}
 		}
@@ -39,7 +39,7 @@ func TestInPlace(t *testing.T) {
 	}
 
 	row(t, "etcd does not start beside the guard of an interrupted conversion", func() {
-		guard := x.dir + "/member/wal/ffffffffffffffff-ffffffffffffffff.wal"
+		guard := x.Dir + "/member/wal/ffffffffffffffff-ffffffffffffffff.wal"
 		x.stop()
 		same(os.Mkdir(guard, 0o700), nil)
 		contains(x.failsToStart(etcd), "is a directory")
@@ -48,8 +48,8 @@ func TestInPlace(t *testing.T) {
 	})
 	row(t, "etcd starts beside the log of an interrupted import, and a running etcd keeps its log", func() {
 		x.stop()
-		contains(x.failsToStart(drystone, y.flags[0]), "etcd is using "+y.dir+".wal")
-		staged := x.dir + "/member/wal/conversion-log"
+		contains(x.failsToStart(drystone, y.flags[0]), "etcd is using "+y.Dir+".wal")
+		staged := x.Dir + "/member/wal/conversion-log"
 		must.Do(os.Mkdir(staged, 0o700))
 		must.Do(os.WriteFile(staged+"/0000000000000000-0000000000000000.wal", []byte("left over"), 0o600))
 		goesOn(x, etcd)
@@ -59,7 +59,7 @@ func TestInPlace(t *testing.T) {
 		c.equal()
 		x.kill()
 		goesOn(x, drystone)
-		must.Get(os.Stat(x.dir + "/member/snap/etcd/db"))
+		must.Get(os.Stat(x.Dir + "/member/snap/etcd/db"))
 	})
 	row(t, "a Drystone that was away too long gets a snapshot of etcd", func() {
 		// etcd keeps its log for 30 s after it has sent a snapshot.
@@ -69,13 +69,13 @@ func TestInPlace(t *testing.T) {
 	row(t, "Drystone converts a member with a separate log directory", func() {
 		y.stop()
 		goesOn(y, drystone)
-		must.Get(os.Stat(y.dir + ".wal/etcd"))
+		must.Get(os.Stat(y.Dir + ".wal/etcd"))
 	})
 	row(t, "etcd refuses a converted directory and does not harm it", func() {
 		for _, m := range []*member{x, y} {
 			m.stop()
 			m.failsToStart(etcd, "--initial-cluster-state=new")
-			refused(errOf(run(drystone, "utl", "snapshot", "status", m.dir+"/member/snap/db")), "is not a snapshot")
+			refused(errOf(run(drystone, "utl", "snapshot", "status", m.Dir+"/member/snap/db")), "is not a snapshot")
 			goesOn(m, drystone)
 			m.logs("ignoring an empty database")
 		}
@@ -83,8 +83,8 @@ func TestInPlace(t *testing.T) {
 	row(t, "an etcd that was away too long gets a snapshot of Drystone", func() { returns(z, x, snapshotInEtcd) })
 	row(t, "the last member is imported and the version is held", func() {
 		z.stop()
-		must.Get(run(drystone, "utl", "import", "--from-data-dir", z.dir, "--data-dir", z.dir+".new"))
-		z.dir += ".new"
+		must.Get(run(drystone, "utl", "import", "--from-data-dir", z.Dir, "--data-dir", z.Dir+".new"))
+		z.Dir += ".new"
 		goesOn(z, drystone)
 		z.migrate("status", true, "migrate finish")
 		c.hasVersion(minor)
@@ -98,10 +98,10 @@ func TestInPlace(t *testing.T) {
 	row(t, "etcd goes on from exported directories", func() {
 		for _, m := range c.members {
 			m.stop()
-			args := []string{"utl", "export", "--data-dir", m.dir, "--to-data-dir", m.dir + ".back"}
-			if m.dir += ".back"; m == y {
-				args = append(args, m.flags[0], "--to-wal-dir", m.dir+".wal")
-				m.flags[0] = "--wal-dir=" + m.dir + ".wal"
+			args := []string{"utl", "export", "--data-dir", m.Dir, "--to-data-dir", m.Dir + ".back"}
+			if m.Dir += ".back"; m == y {
+				args = append(args, m.flags[0], "--to-wal-dir", m.Dir+".wal")
+				m.flags[0] = "--wal-dir=" + m.Dir + ".wal"
 			}
 			must.Get(run(drystone, args...))
 			goesOn(m, etcd)

@@ -57,7 +57,7 @@ func TestLeases(t *testing.T) {
 		message := must.Get(proto.Marshal(&raftpb.Message{Type: raftpb.MsgProp.Enum(), From: &d.id, To: &e.id, Entries: []*raftpb.Entry{{Data: entry}}}))
 		eventually(func() {
 			e.lead()
-			request := must.Get(http.NewRequest("POST", e.peerURL+"/raft", bytes.NewReader(message)))
+			request := must.Get(http.NewRequest("POST", e.PeerURL+"/raft", bytes.NewReader(message)))
 			request.Header.Set("X-Etcd-Cluster-ID", fmt.Sprintf("%x", e.status().Header.ClusterId))
 			request.Header.Set("X-Server-Version", fmt.Sprintf("3.%d.0", minor))
 			same(c.send(request), "")

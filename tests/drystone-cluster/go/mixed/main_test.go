@@ -9,11 +9,13 @@ import (
 	"os"
 	"regexp"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"drystone/load/internal/must"
+	"drystone/load/internal/process"
 )
 
 var (
@@ -37,6 +39,11 @@ func TestMain(m *testing.M) {
 	must.Do(flag.Set("test.parallel", "6"))
 	flag.Parse()
 	debug.SetGCPercent(800)
+	process.Timeout = *patience
+	// etcd would take ETCD_BIN for a flag.
+	process.Env = slices.DeleteFunc(os.Environ(), func(it string) bool { return strings.HasPrefix(it, "ETCD") })
+	// Many etcds share few cores.
+	process.Env = append(process.Env, "GOMAXPROCS=1", "GOGC=400")
 	version, _ := run(etcd, "--version")
 	if _, err := fmt.Sscanf(version, "etcd Version: 3.%d.%d", &minor, &patch); err != nil || drystone == "" {
 		log.Fatal("name the programs with -drystone and -etcd")

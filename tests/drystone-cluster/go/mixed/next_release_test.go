@@ -22,7 +22,7 @@ func TestNextRelease(t *testing.T) {
 	x, y, z := c.threeEtcds()
 	x.populate()
 	importFrom := func(m *member) error {
-		return errOf(run(drystone, "utl", "import", "--from-data-dir", m.dir, "--data-dir", m.dir+".new"))
+		return errOf(run(drystone, "utl", "import", "--from-data-dir", m.Dir, "--data-dir", m.Dir+".new"))
 	}
 	var d *member
 
@@ -34,8 +34,8 @@ func TestNextRelease(t *testing.T) {
 		z.stop()
 		contains(z.failsToStart(drystone), downgradeAdvice)
 		refused(importFrom(z), downgradeAdvice)
-		restore := []string{"utl", "snapshot", "restore", z.dir + "/member/snap/db", "--skip-hash-check"}
-		refused(errOf(run(drystone, append(restore, "--data-dir", z.dir+".restored")...)), downgradeAdvice)
+		restore := []string{"utl", "snapshot", "restore", z.Dir + "/member/snap/db", "--skip-hash-check"}
+		refused(errOf(run(drystone, append(restore, "--data-dir", z.Dir+".restored")...)), downgradeAdvice)
 		z.start(etcd)
 	})
 	row(t, "after it check passes", func() {
@@ -57,7 +57,7 @@ func TestNextRelease(t *testing.T) {
 	row(t, "its data is imported and converted, also without the .snap files", func() {
 		for _, m := range []*member{z, y, x} {
 			m.stop()
-			for _, file := range must.Get(filepath.Glob(m.dir + "/member/snap/*.snap")) {
+			for _, file := range must.Get(filepath.Glob(m.Dir + "/member/snap/*.snap")) {
 				must.Do(os.Remove(file))
 			}
 			must.Do(importFrom(m))

@@ -17,15 +17,15 @@ func TestRecovery(t *testing.T) {
 	defer report(t)
 	c := newCluster(t)
 	e, other, d := c.threeEtcds()
-	archive := "file://" + c.dir + "/archive"
-	must.Do(os.Mkdir(c.dir+"/archive", 0o700))
+	archive := "file://" + c.Dir + "/archive"
+	must.Do(os.Mkdir(c.Dir+"/archive", 0o700))
 	d.restart(drystone, "--backup-url="+archive, "--backup-interval=1s")
 
 	row(t, "the backup warns while etcd leads", func() {
-		eventually(func() { e.lead(); contains(d.log(), "nothing is archived while etcd leads") })
+		eventually(func() { e.lead(); contains(d.Log(), "nothing is archived while etcd leads") })
 		eventually(func() {
 			e.lead()
-			contains(must.Get(run(drystone, "ctl", "--endpoints", d.clientURL, "migrate", "status")), "archives nothing")
+			contains(must.Get(run(drystone, "ctl", "--endpoints", d.ClientURL, "migrate", "status")), "archives nothing")
 		})
 	})
 	row(t, "an archive of an open cluster is replayed by etcd's rules into a closed cluster", func() {
@@ -40,9 +40,9 @@ func TestRecovery(t *testing.T) {
 		r := newCluster(t).newMember()
 		eventually(func() {
 			d.lead()
-			must.Do(os.RemoveAll(r.dir))
-			must.Get(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--data-dir", r.dir,
-				"--name", r.name, "--initial-cluster", r.name+"="+r.peerURL, "--initial-advertise-peer-urls", r.peerURL))
+			must.Do(os.RemoveAll(r.Dir))
+			must.Get(run(drystone, "utl", "backup", "restore", archive, "--to-revision", revision, "--data-dir", r.Dir,
+				"--name", r.Name, "--initial-cluster", r.Name+"="+r.PeerURL, "--initial-advertise-peer-urls", r.PeerURL))
 		})
 		r.start(drystone)
 		r.migrate("status", true, "closed to etcd")
@@ -59,28 +59,28 @@ func TestRecovery(t *testing.T) {
 		for _, pair := range [][2]*member{{d, e}, {e, d}} {
 			leader, reader := pair[0], pair[1]
 			leader.lead()
-			revision := other.put("acknowledged", leader.name)
+			revision := other.put("acknowledged", leader.Name)
 			leader.kill()
 			must.Hold(reader.revision() >= revision, "%v reads an older revision", reader)
-			leader.start(leader.program)
-			c.holds("acknowledged", leader.name)
+			leader.start(leader.Program)
+			c.holds("acknowledged", leader.Name)
 		}
 	})
 	row(t, "an old copy of Drystone's directory recovers under etcd", func() {
 		e.lead()
 		d.stop()
-		must.Get(run("cp", "-a", d.dir, d.dir+".old"))
+		must.Get(run("cp", "-a", d.Dir, d.Dir+".old"))
 		d.start(drystone)
 		d.put("lost", "found")
 		c.equal()
 		d.stop()
-		d.dir += ".old"
+		d.Dir += ".old"
 		d.start(drystone)
 		c.holds("lost", "found")
 	})
 	row(t, "auto-join replaces no member and prints the commands", func() {
 		d.stop()
-		must.Do(os.RemoveAll(d.dir))
+		must.Do(os.RemoveAll(d.Dir))
 		logged := d.failsToStart(drystone, "--auto-join")
 		contains(logged, "does not work while members run etcd")
 		contains(logged, fmt.Sprintf("member remove %x", d.id))

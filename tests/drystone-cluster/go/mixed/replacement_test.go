@@ -59,13 +59,13 @@ func TestReplacement(t *testing.T) {
 	row(t, "finish is refused while a member runs etcd", func() {
 		d.promote(e.client, e)
 		d.migrate("finish", false, "runs etcd")
-		d.migrate("status", true, "Next step: replace member "+e.name)
+		d.migrate("status", true, "Next step: replace member "+e.Name)
 	})
 	row(t, "the version is held after the last etcd has left", func() {
 		d.remove(e)
 		d.restart(drystone)
 		d.migrate("status", true, fmt.Sprint("open to etcd 3.", minor))
-		contains(c.send(must.Get(http.NewRequest("GET", d.peerURL+"/version", nil))), fmt.Sprintf(`"etcdserver":"3.%d.`, minor))
+		contains(c.send(must.Get(http.NewRequest("GET", d.PeerURL+"/version", nil))), fmt.Sprintf(`"etcdserver":"3.%d.`, minor))
 		c.hasVersion(minor)
 	})
 	row(t, "finish closes the cluster and raises its version", func() {
@@ -104,7 +104,7 @@ func TestFoundedByDrystone(t *testing.T) {
 		e.launch(etcd)
 		if minor < 7 {
 			// It sees the cluster's version, and never connects as a member.
-			eventually(func() { contains(e.log(), "incompatible with current running cluster") })
+			eventually(func() { contains(e.Log(), "incompatible with current running cluster") })
 		} else {
 			d.logs("closed to etcd: run `drystone ctl migrate reopen`")
 		}
@@ -118,7 +118,7 @@ func TestFoundedByDrystone(t *testing.T) {
 		e = d.addLearner()
 		e.launch(etcd)
 		d.logs("raise --quota-backend-bytes on all members")
-		same(strings.Contains(e.log(), snapshotInEtcd), false)
+		same(strings.Contains(e.Log(), snapshotInEtcd), false)
 	})
 	row(t, "with a higher quota etcd gets a snapshot although the log is whole", func() {
 		d.restart(drystone)
@@ -171,7 +171,7 @@ func TestFoundedTogether(t *testing.T) {
 		d.logs("away, and start it with --initial-cluster-state=existing")
 		e.migrate("status", true, "has not started, or cannot join")
 		d.kill()
-		must.Do(os.RemoveAll(d.dir))
+		must.Do(os.RemoveAll(d.Dir))
 		d.start(drystone)
 		d.cluster.holds("first", "original")
 	})
@@ -201,8 +201,8 @@ func TestDowngradeOfClosedCluster(t *testing.T) {
 	d.reopen()
 	same(d.status().DowngradeInfo.GetEnabled(), false)
 	d.stop()
-	must.Get(run(drystone, "utl", "export", "--data-dir", d.dir, "--to-data-dir", d.dir+".back", "--target-version=3.6"))
-	d.dir += ".back"
+	must.Get(run(drystone, "utl", "export", "--data-dir", d.Dir, "--to-data-dir", d.Dir+".back", "--target-version=3.6"))
+	d.Dir += ".back"
 	d.start(etcd)
 	c.holds("first", "original")
 }
@@ -226,7 +226,7 @@ func TestRefusals(t *testing.T) {
 		row(t, "keys of the v2 API are named, and their empty folders do not count", func() {
 			const key = "/v2/keys/network/config"
 			imports := func(flags ...string) error {
-				return errOf(run(drystone, append([]string{"utl", "import", "--from-data-dir", e.dir, "--data-dir", e.dir + ".new"}, flags...)...))
+				return errOf(run(drystone, append([]string{"utl", "import", "--from-data-dir", e.Dir, "--data-dir", e.Dir + ".new"}, flags...)...))
 			}
 			snapshots := func() { e.start(etcd, "--snapshot-count=1"); e.putMany(5); e.logs("saved snapshot"); e.stop() }
 			e.restart(etcd, "--enable-v2")

@@ -60,7 +60,7 @@ func (g *generator) call() (string, proto.Message) {
 		return "Lease/LeaseGrant", &pb.LeaseGrantRequest{ID: g.lease(), TTL: pick[int64](g, -1, 0, 1, 2, 3, 60, 1<<40)}
 	case n < 555:
 		return "Lease/LeaseRevoke", &pb.LeaseRevokeRequest{ID: g.lease()}
-	case n < 557 && (minor > 5 || g.to.program == drystone):
+	case n < 557 && (minor > 5 || g.to.Program == drystone):
 		// etcd 3.5 crashes on an alarm of unknown type.
 		return "Maintenance/Alarm", &pb.AlarmRequest{Action: pb.AlarmRequest_AlarmAction(g.IntN(3)), MemberID: g.Uint64N(2), Alarm: pick[pb.AlarmType](g, 0, 7)}
 	}
@@ -147,7 +147,7 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 
 func (g *generator) operation(depth int) proto.Message {
 	// Before 3.7 only the etcd that proposes a txn sees its outermost reads, so they must not fail.
-	mayFail := depth > 0 || minor >= 7 || g.to.program == drystone
+	mayFail := depth > 0 || minor >= 7 || g.to.Program == drystone
 	switch n := g.IntN(500); {
 	case n == 0:
 		return nil
@@ -163,7 +163,7 @@ func (g *generator) operation(depth int) proto.Message {
 	// etcd crashes on a put of a key that the txn has deleted, at the latest after an automatic compaction there.
 	case n < 430 && !g.deletedFromKey:
 		return g.put()
-	case n < 300 && g.to.program == drystone:
+	case n < 300 && g.to.Program == drystone:
 		return &pb.PutRequest{Key: key(g.IntN(keyCount)), IgnoreValue: true}
 	}
 	return g.delete()

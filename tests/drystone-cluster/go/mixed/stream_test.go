@@ -80,7 +80,7 @@ func (s *stream) run(c *cluster, firstRound, total int) {
 	eventually(func() { same(e.get("brief"), "") })
 	c.equal()
 	for _, m := range c.members {
-		logged := m.log()
+		logged := m.Log()
 		must.Hold(!strings.Contains(logged, "is quarantined") && !strings.Contains(logged, "another one differs"), "%v has seen a difference", m)
 		c.t.Logf("%v: %s", m, regexp.MustCompile(`lease_expired_total \d+`).FindString(m.fetch("GET", "/metrics")))
 	}

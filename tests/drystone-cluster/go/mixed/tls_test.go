@@ -23,7 +23,7 @@ var users = []string{"u0", "u1", "u2", "u3"}
 // secure makes clients and peers use certificates. tokens is "simple" or "jwt".
 func (c *cluster) secure(tokens string) *cluster {
 	write := func(name, kind string, der []byte) {
-		must.Do(os.WriteFile(c.dir+"/"+name+".pem", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
+		must.Do(os.WriteFile(c.Dir+"/"+name+".pem", pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 	}
 	key, caKey := must.Get(ecdsa.GenerateKey(elliptic.P256(), crand.Reader)), must.Get(ecdsa.GenerateKey(elliptic.P256(), crand.Reader))
 	write("key", "PRIVATE KEY", must.Get(x509.MarshalPKCS8PrivateKey(key)))
@@ -40,19 +40,20 @@ func (c *cluster) secure(tokens string) *cluster {
 		write(name, "CERTIFICATE", must.Get(x509.CreateCertificate(crand.Reader, template(name), ca, key.Public(), caKey)))
 	}
 	for _, side := range []string{"--", "--peer-"} {
-		c.flags = append(c.flags, side+"client-cert-auth", side+"trusted-ca-file="+c.dir+"/ca.pem",
-			side+"cert-file="+c.dir+"/member.pem", side+"key-file="+c.dir+"/key.pem")
+		c.flags = append(c.flags, side+"client-cert-auth", side+"trusted-ca-file="+c.Dir+"/ca.pem",
+			side+"cert-file="+c.Dir+"/member.pem", side+"key-file="+c.Dir+"/key.pem")
 	}
 	if tokens == "jwt" {
-		tokens += ",sign-method=HS256,ttl=1h,priv-key=" + c.dir + "/key.pem"
+		tokens += ",sign-method=HS256,ttl=1h,priv-key=" + c.Dir + "/key.pem"
 	}
-	c.flags, c.isSecure = append(c.flags, "--auth-token="+tokens), true
+	c.flags = append(c.flags, "--auth-token="+tokens)
+	c.IsSecure = true
 	return c
 }
 
 func (c *cluster) tls(name string) *tls.Config {
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must.Get(os.ReadFile(c.dir + "/ca.pem")))
-	pair := must.Get(tls.LoadX509KeyPair(c.dir+"/"+name+".pem", c.dir+"/key.pem"))
+	roots.AppendCertsFromPEM(must.Get(os.ReadFile(c.Dir + "/ca.pem")))
+	pair := must.Get(tls.LoadX509KeyPair(c.Dir+"/"+name+".pem", c.Dir+"/key.pem"))
 	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}}
 }

@@ -2,7 +2,7 @@
 
 // Pods writes the objects of `drystone bench pods`: what a real kube-apiserver stores for one running pod
 // of each workload in workloads.yaml, and for the lease of their node. It needs drystone, kube-apiserver
-// and kube-controller-manager in PATH, and uses ports 31300 to 31302. After a failure the logs are kept.
+// and kube-controller-manager in PATH, and uses port 31302. After a failure the logs are kept.
 package main
 
 import (
@@ -17,14 +17,11 @@ import (
 	"path/filepath"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
+	"drystone/load/internal/harness"
 	"drystone/load/internal/kube"
 	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
-
-const endpoint = "http://127.0.0.1:31300"
 
 var (
 	output = flag.String("o", "../../../crates/drystone-bench/src/pods/objects.pb.gz", "the file to write")
@@ -51,14 +48,10 @@ func main() {
 
 // run returns the message Objects of crates/drystone-bench/src/pods/objects.rs.
 func run() (objects []byte) {
-	defer func() {
-		for _, p := range process.All {
-			p.Kill()
-		}
-	}()
+	defer process.KillAll()
 	workloads := readWorkloads()
-	startControlPlane()
-	store := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	cluster := startControlPlane()
+	store := cluster.Connect()
 	defer store.Close()
 	read := func(key string) *template {
 		found := must.Get(store.Get(context.Background(), "/registry/"+key)).Kvs
@@ -90,15 +83,16 @@ func run() (objects []byte) {
 	return appendBytes(objects, 2, stored.encode())
 }
 
-func startControlPlane() {
-	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
-		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31301")
+func startControlPlane() *harness.Cluster {
+	cluster := harness.Found("drystone", 1, harness.Options{Dir: "."})
+	endpoint := cluster.Members[0].ClientURL
 	process.Start("kube-apiserver", "kube-apiserver", append(must.Get(api.Prepare()),
 		"--etcd-servers="+endpoint, "--advertise-address=127.0.0.1", "--disable-admission-plugins=TaintNodesByCondition",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
 	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
 	process.Start("controllers", "kube-controller-manager", "--kubeconfig="+kube.Config,
 		"--leader-elect=false", "--secure-port=0", "--controllers=deployment,replicaset,statefulset,daemonset,job")
+	return cluster
 }
 
 func send(method, path string, body object, answer any) {

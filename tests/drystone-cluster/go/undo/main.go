@@ -2,7 +2,7 @@
 
 // Undo checks that every kind that a real kube-apiserver stores is decoded, and that one revert from
 // the backup brings a deleted namespace back. It needs drystone, kube-apiserver and
-// kube-controller-manager in PATH, and uses ports 31200 to 31202. After a failure the logs are kept.
+// kube-controller-manager in PATH, and uses port 31202. After a failure the logs are kept.
 package main
 
 import (
@@ -11,14 +11,11 @@ import (
 	"os"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
+	"drystone/load/internal/harness"
 	"drystone/load/internal/kube"
 	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
-
-const endpoint = "http://127.0.0.1:31200"
 
 var (
 	deployments = flag.Int("deployments", 1, "Deployments in the namespace, with six keys each")
@@ -26,6 +23,8 @@ var (
 	only        = flag.String("only", "", "run one check: kinds or revert")
 	stop        = flag.Bool("stop-controllers", false, "stop the controllers during the revert; then no object may be replaced")
 
+	// endpoint is the client URL of the store.
+	endpoint    string
 	controllers *process.Process
 	api         = kube.Server{Port: 31202}
 )
@@ -44,13 +43,9 @@ func main() {
 }
 
 func run(backup string) {
-	defer func() {
-		for _, p := range process.All {
-			p.Kill()
-		}
-	}()
-	startControlPlane(backup)
-	store := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	defer process.KillAll()
+	cluster := startControlPlane(backup)
+	store := cluster.Connect()
 	defer store.Close()
 	if *only != "revert" {
 		checkKinds(store)
@@ -60,11 +55,11 @@ func run(backup string) {
 	}
 }
 
-func startControlPlane(backup string) {
+func startControlPlane(backup string) *harness.Cluster {
 	must.Do(os.Mkdir("backup", 0o700))
-	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
-		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31201",
-		"--backup-url="+backup, "--backup-interval=1s")
+	flags := []string{"--backup-url=" + backup, "--backup-interval=1s"}
+	cluster := harness.Found("drystone", 1, harness.Options{Dir: ".", Flags: flags})
+	endpoint = cluster.Members[0].ClientURL
 	process.Start("kube-apiserver", "kube-apiserver", append(must.Get(api.Prepare()),
 		"--etcd-servers="+endpoint, "--etcd-compaction-interval=0", "--advertise-address=127.0.0.1",
 		"--runtime-config=resource.k8s.io/v1beta2=true,storage.k8s.io/v1beta1=true", // 1.34 stores these
@@ -72,6 +67,7 @@ func startControlPlane(backup string) {
 	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
 	startControllers("controllers")
 	awaitNamespace("default")
+	return cluster
 }
 
 func startControllers(name string) {

@@ -10,7 +10,9 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -20,8 +22,35 @@ import (
 // Timeout limits each wait and command.
 var Timeout time.Duration
 
-// All has every process that was started.
-var All []*Process
+// Env is the environment of all programs. If it is nil, they get this program's.
+var Env []string
+
+var (
+	startedMutex sync.Mutex
+	started      []*Process
+)
+
+// All returns every process that was started.
+func All() []*Process {
+	startedMutex.Lock()
+	defer startedMutex.Unlock()
+	return slices.Clone(started)
+}
+
+// KillAll ends every process that still runs.
+func KillAll() {
+	for _, p := range All() {
+		p.Kill()
+	}
+}
+
+// Command prepares a program that does not outlive this one.
+func Command(ctx context.Context, program string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, program, args...)
+	cmd.Env = Env
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd
+}
 
 type Process struct {
 	Name    string
@@ -31,18 +60,18 @@ type Process struct {
 	PeakKiB int // may be read after the end
 }
 
-// Start runs a program that logs to NAME.log and does not outlive this one.
+// Start runs a program that logs to NAME.log.
 func Start(name, program string, args ...string) *Process {
-	file, err := os.Create(name + ".log")
-	must.Hold(err == nil, "%v", err)
+	file := must.Get(os.Create(name + ".log"))
 	defer file.Close()
-	cmd := exec.Command(program, args...)
-	cmd.Stdout, cmd.Stderr = file, file
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	err = cmd.Start()
-	must.Hold(err == nil, "%v", err)
+	cmd := Command(context.Background(), program, args...)
+	cmd.Stdout = file
+	cmd.Stderr = file
+	must.Do(cmd.Start())
 	p := &Process{Name: name, Cmd: cmd, ended: make(chan struct{})}
-	All = append(All, p)
+	startedMutex.Lock()
+	defer startedMutex.Unlock()
+	started = append(started, p)
 	go p.measure()
 	return p
 }
@@ -59,8 +88,7 @@ func (p *Process) measure() {
 		case <-time.After(100 * time.Millisecond):
 			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 			if _, peak, found := strings.Cut(string(status), "VmHWM:"); found {
-				_, err := fmt.Sscan(peak, &p.PeakKiB)
-				must.Hold(err == nil, "%v", err)
+				must.Get(fmt.Sscan(peak, &p.PeakKiB))
 			}
 		}
 	}
@@ -93,7 +121,7 @@ func Output(program string, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, program, args...)
+	cmd := Command(ctx, program, args...)
 	cmd.Stderr = &stderr
 	text, err := cmd.Output()
 	if err != nil {
@@ -104,10 +132,11 @@ func Output(program string, args ...string) ([]byte, error) {
 
 // Await repeats try until it succeeds. It gives up at once when a server has crashed.
 func Await(try func() error) {
-	deadline, lastLog := time.Now().Add(Timeout), time.Now()
+	deadline := time.Now().Add(Timeout)
+	lastLog := time.Now()
 	for err := try(); err != nil; err = try() {
 		must.Hold(time.Now().Before(deadline), "timeout: %v", err)
-		for _, p := range All {
+		for _, p := range All() {
 			must.Hold(p.MayEnd || !p.HasEnded(), "%v has ended", p.Name)
 		}
 		if time.Since(lastLog) > 30*time.Second {

@@ -1,6 +1,6 @@
 //go:build linux
 
-package main
+package harness
 
 import (
 	"bytes"
@@ -15,27 +15,28 @@ import (
 	"drystone/load/internal/must"
 )
 
-// relay is in front of a member's peer port. It delays all bytes, and can break the connections
+// Relay is in front of a member's peer port. It delays all bytes, and can break the connections
 // that one other member opens.
-type relay struct {
+type Relay struct {
 	listener net.Listener
 	target   string
 	delay    time.Duration
-	fault    atomic.Pointer[linkFault]
+	fault    atomic.Pointer[LinkFault]
 	// open maps each connection to the start of its first request.
 	open sync.Map
-	// hits counts the connections that were reset and the reads that were held back.
-	hits atomic.Int64
+	// Hits counts the connections that were reset and the reads that were held back.
+	Hits atomic.Int64
 }
 
-// linkFault is what happens to the connections of a dialer. Held bytes arrive later, as with TCP.
-type linkFault struct {
-	dialer                 uint64
-	reset, holdIn, holdOut bool
+// LinkFault is what happens to the connections of a dialer. Held bytes arrive later, as with TCP.
+type LinkFault struct {
+	// Dialer is the id of the member that opens the connections.
+	Dialer                 uint64
+	Reset, HoldIn, HoldOut bool
 }
 
-func startRelay(address, target string, delay time.Duration) *relay {
-	r := &relay{listener: must.Get(net.Listen("tcp", address)), target: target, delay: delay}
+func startRelay(address, target string, delay time.Duration) *Relay {
+	r := &Relay{listener: must.Get(net.Listen("tcp", address)), target: target, delay: delay}
 	go func() {
 		for {
 			conn, err := r.listener.Accept()
@@ -48,32 +49,32 @@ func startRelay(address, target string, delay time.Duration) *relay {
 	return r
 }
 
-// set begins a fault; nil ends it.
-func (r *relay) set(fault *linkFault) {
+// Set begins a fault; nil ends it.
+func (r *Relay) Set(fault *LinkFault) {
 	r.fault.Store(fault)
 	for conn, head := range r.open.Range {
-		if r.faultOf(head.([]byte)).reset {
+		if r.faultOf(head.([]byte)).Reset {
 			r.reset(conn.(*net.TCPConn))
 		}
 	}
 }
 
 // All members dial from one address, so only the header of raft's requests tells them apart.
-func (r *relay) faultOf(head []byte) linkFault {
+func (r *Relay) faultOf(head []byte) LinkFault {
 	fault := r.fault.Load()
-	if fault == nil || !bytes.Contains(bytes.ToLower(head), fmt.Appendf(nil, "x-server-from: %x", fault.dialer)) {
-		return linkFault{}
+	if fault == nil || !bytes.Contains(bytes.ToLower(head), fmt.Appendf(nil, "x-server-from: %x", fault.Dialer)) {
+		return LinkFault{}
 	}
 	return *fault
 }
 
-func (r *relay) reset(conn *net.TCPConn) {
-	r.hits.Add(1)
+func (r *Relay) reset(conn *net.TCPConn) {
+	r.Hits.Add(1)
 	_ = conn.SetLinger(0) // it may be closed
 	conn.Close()
 }
 
-func (r *relay) serve(conn *net.TCPConn) {
+func (r *Relay) serve(conn *net.TCPConn) {
 	defer conn.Close()
 	time.Sleep(2 * r.delay) // the handshake, or its refusal
 	server, err := net.Dial("tcp", r.target)
@@ -87,19 +88,19 @@ func (r *relay) serve(conn *net.TCPConn) {
 	head = head[:length]
 	r.open.Store(conn, head)
 	defer r.open.Delete(conn)
-	if r.faultOf(head).reset {
+	if r.faultOf(head).Reset {
 		r.reset(conn)
 		return
 	}
 	go func() {
-		r.forward(server, io.MultiReader(bytes.NewReader(head), conn), func() bool { return r.faultOf(head).holdIn })
+		r.forward(server, io.MultiReader(bytes.NewReader(head), conn), func() bool { return r.faultOf(head).HoldIn })
 		server.Close()
 	}()
-	r.forward(conn, server, func() bool { return r.faultOf(head).holdOut })
+	r.forward(conn, server, func() bool { return r.faultOf(head).HoldOut })
 }
 
 // forward copies one direction. Its end is delayed like the bytes.
-func (r *relay) forward(to io.Writer, from io.Reader, isHeld func() bool) {
+func (r *Relay) forward(to io.Writer, from io.Reader, isHeld func() bool) {
 	type piece struct {
 		data []byte
 		err  error
@@ -123,7 +124,7 @@ func (r *relay) forward(to io.Writer, from io.Reader, isHeld func() bool) {
 	for next := range pieces {
 		time.Sleep(time.Until(next.due))
 		if isHeld() {
-			r.hits.Add(1)
+			r.Hits.Add(1)
 		}
 		for isHeld() {
 			time.Sleep(time.Millisecond)
