@@ -13,6 +13,11 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"drystone/load/internal/load"
 )
 
 const about = `load: writers, readers, a watcher and a lease on a cluster, with etcd's own Go client.
@@ -32,18 +37,12 @@ Options:
 
 // Options is what the command line says.
 type Options struct {
-	endpoints  []string
-	writers    int
-	readers    int
-	clients    int
-	watch      bool
-	leaseTTL   int64
-	duration   time.Duration
-	pause      time.Duration
-	timeout    time.Duration
-	valueBytes int
-	prefix     string
-	json       bool
+	load.Workers
+	endpoints []string
+	clients   int
+	timeout   time.Duration
+	prefix    string
+	json      bool
 }
 
 func parse(args []string) (Options, error) {
@@ -55,15 +54,15 @@ func parse(args []string) (Options, error) {
 		flags.PrintDefaults()
 	}
 	endpoints := flags.String("endpoints", "127.0.0.1:2379", "client addresses of the members, with commas")
-	flags.IntVar(&o.writers, "writers", 40, "writers; each has a key of its own")
-	flags.IntVar(&o.readers, "readers", 4, "readers; each read is linearizable")
+	flags.IntVar(&o.Writers, "writers", 40, "writers; each has a key of its own")
+	flags.IntVar(&o.Readers, "readers", 4, "readers; each read is linearizable")
 	flags.IntVar(&o.clients, "clients", 8, "clients that writers and readers share; each connects to all endpoints")
-	flags.BoolVar(&o.watch, "watch", true, "watch all keys that are written")
-	flags.Int64Var(&o.leaseTTL, "lease-ttl", 10, "seconds of a lease that is kept alive; 0 for none")
-	flags.DurationVar(&o.duration, "duration", 30*time.Second, "how long to write and read")
-	flags.DurationVar(&o.pause, "pause", 10*time.Millisecond, "pause of a writer or reader between two requests")
+	flags.BoolVar(&o.Watch, "watch", true, "watch all keys that are written")
+	flags.Int64Var(&o.LeaseTTL, "lease-ttl", 10, "seconds of a lease that is kept alive; 0 for none")
+	flags.DurationVar(&o.Duration, "duration", 30*time.Second, "how long to write and read")
+	flags.DurationVar(&o.Pause, "pause", 10*time.Millisecond, "pause of a writer or reader between two requests")
 	flags.DurationVar(&o.timeout, "timeout", 30*time.Second, "time after which a request is given up")
-	flags.IntVar(&o.valueBytes, "value-bytes", 256, "bytes of each value")
+	flags.IntVar(&o.ValueBytes, "value-bytes", 256, "bytes of each value")
 	flags.StringVar(&o.prefix, "prefix", "load/", "prefix of the keys; keys below it are deleted first")
 	flags.BoolVar(&o.json, "json", false, "print the result as one line of JSON")
 	if err := flags.Parse(args); err != nil {
@@ -75,16 +74,41 @@ func parse(args []string) (Options, error) {
 		return o, fmt.Errorf("unexpected argument %q: options begin with --", flags.Arg(0))
 	case *endpoints == "":
 		return o, errors.New("--endpoints is empty")
-	case o.writers < 1 || o.readers < 0 || o.clients < 1:
+	case o.Writers < 1 || o.Readers < 0 || o.clients < 1:
 		return o, errors.New("--writers and --clients must be at least 1, --readers at least 0")
-	case o.valueBytes < 0 || o.valueBytes > 1<<20:
+	case o.ValueBytes < 0 || o.ValueBytes > 1<<20:
 		return o, errors.New("--value-bytes must be between 0 and 1048576")
 	case o.prefix == "":
 		return o, errors.New("--prefix is empty: all keys of the cluster would be deleted")
-	case o.duration <= 0 || o.timeout <= 0 || o.pause < 0 || o.leaseTTL < 0:
+	case o.Duration <= 0 || o.timeout <= 0 || o.Pause < 0 || o.LeaseTTL < 0:
 		return o, errors.New("--duration and --timeout must be above 0, --pause and --lease-ttl not below 0")
 	}
 	return o, nil
+}
+
+// run connects its clients with the settings of kube-apiserver.
+func run(ctx context.Context, o Options) (load.Result, error) {
+	options := load.Options{Prefix: o.prefix, Timeout: o.timeout, Output: os.Stderr}
+	for range o.clients {
+		client, err := clientv3.New(clientv3.Config{
+			Endpoints:            o.endpoints,
+			DialTimeout:          20 * time.Second,
+			DialKeepAliveTime:    30 * time.Second,
+			DialKeepAliveTimeout: 10 * time.Second,
+			// Errors are counted where the client returns them.
+			Logger: zap.NewNop(),
+		})
+		if err != nil {
+			return load.Result{}, err
+		}
+		defer client.Close()
+		options.Targets = append(options.Targets, load.Target{Name: "the cluster", Client: client})
+	}
+	result, err := load.Run(ctx, options, o.Workers)
+	if err != nil {
+		err = fmt.Errorf("cannot delete the old keys below %q on %s: %w", o.prefix, strings.Join(o.endpoints, ","), err)
+	}
+	return result, err
 }
 
 func main() {

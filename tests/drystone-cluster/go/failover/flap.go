@@ -48,19 +48,20 @@ func flapLinks() {
 			follower.Relay.Set(nil)
 			time.Sleep(randomDuration(random, 3*time.Second))
 			if count < len(flaps) {
-				process.Await(func() error { return l.verify(c.Members) })
+				process.Await(func() error { return verify(l) })
 			}
 			expectSameLeader()
 		}
 		must.Hold(leader.Relay.Hits.Load() > hits, "no connection of %s was affected", follower.Dir)
 		process.Await(c.sound)
 	}
-	l.stop()
-	must.Do(l.verify(c.Members))
+	l.Stop()
+	must.Do(verify(l))
 	expectSameLeader()
 	c.remove()
 	fmt.Printf("%d faults in %v: the leader and term %d stayed.\n", count, *duration, first.RaftTerm)
-	fmt.Printf("%d of %d requests to all members failed: %v\n", l.failed, l.requests, l.failures)
+	result := l.Result()
+	fmt.Printf("%d of %d requests to all members failed: %v\n", result.Failed(), result.Scheduled, failures(result))
 }
 
 var flaps = []struct {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"drystone/load/internal/harness"
+	"drystone/load/internal/load"
 	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
@@ -45,11 +46,11 @@ func flipBytes() {
 			failed++
 			log.Printf("FAILED, and %s is kept: %v", c.Dir, err)
 			c.Stop()
-			l.stop()
+			l.Stop()
 			continue
 		}
-		l.stop()
-		must.Do(l.verify(c.Members))
+		l.Stop()
+		must.Do(verify(l))
 		c.remove()
 	}
 	fmt.Println("| file | harmless | repaired | failed |\n|---|---|---|---|")
@@ -65,7 +66,7 @@ type flip struct {
 }
 
 // run damages a running member, and restarts it so that damage shows which only a start reads.
-func (f *flip) run(c cluster, l *load, random *rand.Rand) {
+func (f *flip) run(c cluster, l *load.Steady, random *rand.Rand) {
 	m, isAtOnce := pick(random, c.Members), random.IntN(2) == 0
 	signal := pick(random, []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM})
 	leader, _ := c.roles()
@@ -89,10 +90,10 @@ func (f *flip) run(c cluster, l *load, random *rand.Rand) {
 }
 
 // settle leaves time for a scan, and waits until all members are sound and have all data.
-func settle(c cluster, l *load) {
+func settle(c cluster, l *load.Steady) {
 	time.Sleep(3 * scanInterval)
 	process.Await(func() error {
-		if err := l.verify(c.Members); err != nil {
+		if err := verify(l); err != nil {
 			return err
 		}
 		return c.sound()

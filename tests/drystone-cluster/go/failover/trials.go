@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/load"
 	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
@@ -28,31 +29,32 @@ func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pau
 	signalled := time.Now()
 	leader.Signal(signal)
 	process.Await(func() (err error) {
-		pause, err = longestPause(l.acknowledged(), signalled)
+		pause, err = longestPause(l.Writes(), signalled)
 		return err
 	})
-	l.stop()
-	must.Do(l.verify(followers))
+	l.Stop()
+	must.Do(verify(l))
+	result := l.Result()
 	log.Printf("%s, %v apart, %v: pause %v, %d of %d failed %v", program, delay, signal,
-		pause.Round(100*time.Microsecond), l.failed, l.requests, l.failures)
-	if l.failed > 0 && program == *drystone {
+		pause.Round(100*time.Microsecond), result.Failed(), result.Scheduled, failures(result))
+	if result.Failed() > 0 && program == *drystone {
 		log.Print(c.Dir, " is kept")
 		c.Stop()
 	} else {
 		c.remove()
 	}
-	return pause, l.failed
+	return pause, result.Failed()
 }
 
 // longestPause is the longest time between two answers, from the last one before the signal until
 // 100 later writes have succeeded. A leader may still commit a few before the signal takes effect.
-func longestPause(writes []write, signalled time.Time) (pause time.Duration, err error) {
+func longestPause(writes []load.Write, signalled time.Time) (pause time.Duration, err error) {
 	later := 0
 	for i, w := range writes[1:] {
-		if w.answered.After(signalled) {
-			pause = max(pause, w.answered.Sub(writes[i].answered))
+		if w.Answered.After(signalled) {
+			pause = max(pause, w.Answered.Sub(writes[i].Answered))
 		}
-		if w.sent.After(signalled) {
+		if w.Sent.After(signalled) {
 			later++
 		}
 		if later == 100 {
@@ -67,14 +69,14 @@ func needsPerson(program string) bool {
 	c := startCluster(program, 0)
 	l := startLoad(c.Members, writesPerSecond)
 	time.Sleep(300 * time.Millisecond)
-	l.stop()
-	must.Do(l.verify(c.Members))
+	l.Stop()
+	must.Do(verify(l))
 	m := c.Members[rand.N(len(c.Members))]
-	damageLog(m.Dir, valueOf(l.acknowledged()[0].key))
+	damageLog(m.Dir, load.ValueOf(l.Writes()[0].Key))
 	restart(m, syscall.SIGKILL)
 	err := must.Attempt(func() { process.Await(c.sound) })
 	if err == nil {
-		must.Do(l.verify(c.Members))
+		must.Do(verify(l))
 	} else {
 		log.Printf("%s after a flipped bit: %v", program, err)
 	}

@@ -4,7 +4,6 @@ package main
 
 import (
 	"fmt"
-	"hash/crc32"
 	"maps"
 	"slices"
 	"strings"
@@ -12,11 +11,13 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"drystone/load/internal/harness"
+	"drystone/load/internal/ledger"
 	"drystone/load/internal/must"
 )
 
 // checkGaps reports failed requests and the times without a completed write.
-func (l *load) checkGaps() {
+func (l *apiLoad) checkGaps() {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	fmt.Printf("      %d writes through the API server, %.0f a second; %d failed requests\n",
@@ -48,24 +49,26 @@ func (l *load) checkGaps() {
 
 // checkHistory compares the store's watch with the acknowledged writes, the API server's watches and
 // the leases. It returns each key's latest event, and the last revision.
-func (l *load) checkHistory() (map[string]event, int64) {
+func (l *apiLoad) checkHistory() (map[string]ledger.Event, int64) {
 	ctx, cancel := limited()
 	defer cancel()
 	end := must.Get(l.store.Put(ctx, endKey, "")).Header.Revision
 	time.Sleep(5 * time.Second) // for the watches to deliver it
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	history := slices.DeleteFunc(slices.Clone(l.history), func(e event) bool { return e.revision > end })
+	history := slices.DeleteFunc(slices.Clone(l.history), func(e event) bool { return e.Revision > end })
 
-	seen, latest := map[change]bool{}, map[string]event{}
+	latest := map[string]ledger.Event{}
+	seen := map[string]time.Time{}
 	for _, e := range history {
-		seen[e.change], latest[e.key] = true, e
+		latest[e.Key] = e.Event
+		seen[e.Key] = e.seen
 	}
-	faults := l.disorder + len(history) - len(seen)
-	verdict(faults == 0 && latest[endKey].revision == end,
+	faults := l.ledger.Count(ledger.WatchOrder)
+	verdict(faults == 0 && latest[endKey].Revision == end,
 		"watch of the store: %d events for revisions %d to %d, %d gaps or repeats", len(history), l.base+1, end, faults)
 	for _, resource := range slices.Sorted(maps.Keys(paths)) {
-		got := slices.DeleteFunc(slices.Clone(l.watched[resource]), func(c change) bool { return c.revision > end })
+		got := slices.DeleteFunc(slices.Clone(l.watched[resource]), func(c ledger.Change) bool { return c.Revision > end })
 		want := under(history, keyOf(resource, ""))
 		verdict(len(got) > 0 && slices.Equal(got, want), "watch of %s: %d of %d events, in the store's order",
 			resource, len(got), len(want))
@@ -73,17 +76,19 @@ func (l *load) checkHistory() (map[string]event, int64) {
 	pods := len(under(history, keyOf("pods", "")))
 	verdict(pods > deploymentCount, "the controllers changed pods %d times", pods)
 
-	var lost, early []string
+	lost := l.ledger.EndWatch()
+	var early []string
 	expired := 0
 	for _, w := range l.writes {
-		last := latest[w.key]
-		if w.isDelete && !last.isDelete || !w.isDelete && !seen[w.change] {
-			lost = append(lost, w.key)
+		last := latest[w.Key]
+		// The API server gives no revision for a deletion, so the ledger cannot await it.
+		if w.IsDelete && !last.IsDelete {
+			lost = append(lost, w.Key)
 		}
-		if last.isDelete && strings.HasPrefix(w.key, keyOf("events", "")) {
+		if last.IsDelete && strings.HasPrefix(w.Key, keyOf("events", "")) {
 			expired++
-			if last.seen.Sub(w.sent) < eventTTL {
-				early = append(early, w.key)
+			if seen[w.Key].Sub(w.sent) < eventTTL {
+				early = append(early, w.Key)
 			}
 		}
 	}
@@ -91,8 +96,8 @@ func (l *load) checkHistory() (map[string]event, int64) {
 	verdict(expired > 0 && len(early) == 0, "%d Events expired; before their TTL: %s", expired, sample(early))
 	var ended []string
 	for key, last := range latest {
-		if last.isDelete && strings.HasPrefix(key, "/leased/") {
-			ended = append(ended, last.seen.Format(time.TimeOnly)+" in "+stepAt(last.seen))
+		if last.IsDelete && strings.HasPrefix(key, "/leased/") {
+			ended = append(ended, seen[key].Format(time.TimeOnly)+" in "+stepAt(seen[key]))
 		}
 	}
 	verdict(len(ended) == 0, "%d leases were kept alive; ended: %s", leaseCount, sample(ended))
@@ -100,33 +105,43 @@ func (l *load) checkHistory() (map[string]event, int64) {
 }
 
 // checkData reads the whole store, and compares each key with its latest event.
-func (l *load) checkData(filled map[string]uint32, latest map[string]event, revision int64) {
+func (l *apiLoad) checkData(filled map[string]uint32, latest map[string]ledger.Event, revision int64) {
 	ctx, cancel := limited()
 	defer cancel()
 	stored := map[string]uint32{}
 	for from, hasMore := "\x00", true; hasMore; {
 		page := must.Get(l.store.Get(ctx, from, clientv3.WithFromKey(), clientv3.WithRev(revision), clientv3.WithLimit(1000)))
 		for _, kv := range page.Kvs {
-			stored[string(kv.Key)], from = crc32.ChecksumIEEE(kv.Value), string(kv.Key)+"\x00"
+			stored[string(kv.Key)] = ledger.Checksum(kv.Value)
+			from = string(kv.Key) + "\x00"
 		}
 		hasMore = page.More
 	}
 	for key, checksum := range filled {
-		latest[key] = event{checksum: checksum}
+		latest[key] = ledger.Event{Checksum: checksum}
 	}
-	var wrong []string
-	for key, e := range latest {
-		if checksum, exists := stored[key]; exists == e.isDelete || checksum != e.checksum {
-			wrong = append(wrong, key)
-		}
-	}
+	wrong := l.ledger.CheckContents(latest, stored)
 	verdict(len(wrong) == 0, "%d keys read back; lost, changed or not deleted: %s", len(stored), sample(wrong))
 }
 
-func under(history []event, prefix string) (changes []change) {
+func (l *apiLoad) checkHashes(members []*harness.Member, revision int64) {
+	ctx, cancel := limited()
+	defer cancel()
+	var hashes []ledger.Hash
+	for _, m := range members {
+		must.Hold(!m.Process.HasEnded(), "%v has ended", m)
+		must.Get(m.Client().Get(ctx, endKey)) // waits for the last compaction's entry
+		answer := must.Get(m.Client().HashKV(ctx, m.ClientURL, revision))
+		hashes = append(hashes, ledger.Hash{Member: m.Name, Answer: answer})
+	}
+	texts := l.ledger.CheckHashes(revision, hashes)
+	verdict(len(texts) == 1, "HashKV of %v at revision %d: %q", members, revision, texts)
+}
+
+func under(history []event, prefix string) (changes []ledger.Change) {
 	for _, e := range history {
-		if strings.HasPrefix(e.key, prefix) {
-			changes = append(changes, e.change)
+		if strings.HasPrefix(e.Key, prefix) {
+			changes = append(changes, e.Change)
 		}
 	}
 	return changes

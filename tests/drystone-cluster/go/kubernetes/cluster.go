@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -184,19 +183,4 @@ func cleanUp(reconnected time.Time, dirs ...string) {
 		must.Do(os.RemoveAll(dir))
 	}
 	time.Sleep(time.Until(reconnected))
-}
-
-func (c *cluster) checkHashes(revision int64) {
-	ctx, cancel := limited()
-	defer cancel()
-	var hashes []string
-	for _, m := range c.Members {
-		must.Hold(!m.Process.HasEnded(), "%v has ended", m)
-		client := m.Client()
-		must.Get(client.Get(ctx, endKey)) // waits for the last compaction's entry
-		hash := must.Get(client.HashKV(ctx, m.ClientURL, revision))
-		hashes = append(hashes, fmt.Sprintf("%08x, compacted at %d", hash.Hash, hash.CompactRevision))
-	}
-	hashes = slices.Compact(hashes)
-	verdict(len(hashes) == 1, "HashKV of %v at revision %d: %q", c.Members, revision, hashes)
 }

@@ -3,12 +3,10 @@
 package main
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	mathrand "math/rand/v2"
 	"net/http"
@@ -19,6 +17,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"drystone/load/internal/ledger"
+	"drystone/load/internal/load"
 	"drystone/load/internal/must"
 )
 
@@ -48,23 +48,16 @@ type object struct {
 	Message string
 }
 
-type change struct {
-	key      string
-	revision int64
-	isDelete bool
-}
-
 // A write was acknowledged by the API server. A deletion has no revision.
 type write struct {
-	change
+	ledger.Change
 	sent, done time.Time
 }
 
 // An event came from the store's watch.
 type event struct {
-	change
-	checksum uint32
-	seen     time.Time
+	ledger.Event
+	seen time.Time
 }
 
 type failure struct {
@@ -72,19 +65,19 @@ type failure struct {
 	at   time.Time
 }
 
-type load struct {
+// apiLoad writes through the API server, and watches both it and the store.
+type apiLoad struct {
 	store        *clientv3.Client
 	base         int64 // the revision before the load
 	began, ended time.Time
-	stopping     chan struct{}
-	writers      sync.WaitGroup
+	schedule     *load.Schedule
+	ledger       *ledger.Ledger
 
 	mutex    sync.Mutex
 	writes   []write
 	failures []failure
 	history  []event
-	watched  map[string][]change // through the API server, by resource
-	disorder int                 // revisions that the store's watch skipped or repeated
+	watched  map[string][]ledger.Change // through the API server, by resource
 }
 
 // fill writes random values and returns their checksums. It also writes more entries than etcd's log
@@ -112,7 +105,7 @@ func fill(store *clientv3.Client, bytes int) map[string]uint32 {
 		for range batch {
 			key, value := fmt.Sprintf("/fill/%08d", len(checksums)), make([]byte, 4<<10+mathrand.N(28<<10))
 			rand.Read(value)
-			checksums[key] = crc32.ChecksumIEEE(value)
+			checksums[key] = ledger.Checksum(value)
 			puts = append(puts, clientv3.OpPut(key, string(value)))
 			bytes -= len(value)
 		}
@@ -128,14 +121,17 @@ func fill(store *clientv3.Client, bytes int) map[string]uint32 {
 }
 
 // startLoad makes 61 writes a second, besides those of the controllers.
-func startLoad(store *clientv3.Client) *load {
+func startLoad(store *clientv3.Client) *apiLoad {
 	ctx, cancel := limited()
 	defer cancel()
-	l := &load{store: store, stopping: make(chan struct{}), watched: map[string][]change{}}
+	l := &apiLoad{store: store, schedule: load.NewSchedule(), ledger: ledger.New(nil), watched: map[string][]ledger.Change{}}
 	l.base = must.Get(store.Get(ctx, endKey)).Header.Revision
-	go l.resume("watch of the store", l.watchStore)
+	l.ledger.BeginWatch(ledger.WholeStore, l.base)
+	watcher := load.Watcher{Client: store, Ledger: l.ledger, Deliver: l.record}
+	go l.resume("watch of the store", func() error { return watcher.Watch(store.Ctx()) })
 	for resource := range paths {
-		go l.resume("watch of "+resource, func(last *int64) error { return l.watchAPI(resource, last) })
+		last := l.base
+		go l.resume("watch of "+resource, func() error { return l.watchAPI(resource, &last) })
 	}
 	for n := range leaseCount {
 		lease := must.Get(store.Grant(ctx, leaseTTLSeconds)).ID
@@ -148,7 +144,7 @@ func startLoad(store *clientv3.Client) *load {
 			"spec":{"containers":[{"name":"c","image":"none"}]}}}}`, n), nil))
 	}
 	l.began = time.Now()
-	l.every(time.Second/16, func(n int) {
+	l.schedule.Every(time.Second/16, func(n int) {
 		name := fmt.Sprint("c", n)
 		body := func() string {
 			return fmt.Sprintf(`{"metadata":{"name":%q},"data":{"v":%q}}`, name, strings.Repeat(rand.Text(), 40))
@@ -157,12 +153,12 @@ func startLoad(store *clientv3.Client) *load {
 			l.write("DELETE", "configmaps", name, "")
 		}
 	})
-	l.every(time.Second/16, func(n int) {
+	l.schedule.Every(time.Second/16, func(n int) {
 		name := fmt.Sprint("e", n)
 		l.write("POST", "events", name,
 			fmt.Sprintf(`{"metadata":{"name":%q},"involvedObject":{"namespace":"default"}}`, name))
 	})
-	l.every(time.Second, func(n int) {
+	l.schedule.Every(time.Second, func(n int) {
 		// With the label, every patch is a write to the store.
 		l.write("PATCH", "deployments", fmt.Sprint("d", n%deploymentCount),
 			fmt.Sprintf(`{"metadata":{"labels":{"n":"%d"}},"spec":{"replicas":%d}}`, n, 1+n%2*2))
@@ -170,27 +166,12 @@ func startLoad(store *clientv3.Client) *load {
 	return l
 }
 
-// every starts work at a fixed rate, whether or not earlier work has ended.
-func (l *load) every(period time.Duration, work func(n int)) {
-	l.writers.Go(func() {
-		for n, ticks := 0, time.Tick(period); ; n++ {
-			select {
-			case <-l.stopping:
-				return
-			case <-ticks:
-				l.writers.Go(func() { work(n) })
-			}
-		}
-	})
-}
-
-func (l *load) stop() {
+func (l *apiLoad) stop() {
 	l.ended = time.Now()
-	close(l.stopping)
-	l.writers.Wait()
+	l.schedule.Stop()
 }
 
-func (l *load) write(method, resource, name, body string) bool {
+func (l *apiLoad) write(method, resource, name, body string) bool {
 	path, sent := paths[resource], time.Now()
 	if method != "POST" {
 		path += "/" + name
@@ -202,21 +183,24 @@ func (l *load) write(method, resource, name, body string) bool {
 	}
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
-	made := change{keyOf(resource, name), answer.Metadata.ResourceVersion, method == "DELETE"}
+	made := ledger.Change{Key: keyOf(resource, name), Revision: answer.Metadata.ResourceVersion, IsDelete: method == "DELETE"}
+	if !made.IsDelete {
+		l.ledger.AwaitEvent(made)
+	}
 	l.writes = append(l.writes, write{made, sent, time.Now()})
 	return true
 }
 
-func (l *load) fail(what string, err error) {
+func (l *apiLoad) fail(what string, err error) {
 	l.mutex.Lock()
 	defer l.mutex.Unlock()
 	l.failures = append(l.failures, failure{fmt.Sprint(what, ": ", err), time.Now()})
 }
 
 // resume repeats a watch from its last revision, until that is compacted or the client is closed.
-func (l *load) resume(what string, watch func(last *int64) error) {
-	for last := l.base; l.store.Ctx().Err() == nil; time.Sleep(100 * time.Millisecond) {
-		err := watch(&last)
+func (l *apiLoad) resume(what string, watch func() error) {
+	for ; l.store.Ctx().Err() == nil; time.Sleep(100 * time.Millisecond) {
+		err := watch()
 		if err != nil {
 			l.fail(what, err)
 		}
@@ -226,29 +210,15 @@ func (l *load) resume(what string, watch func(last *int64) error) {
 	}
 }
 
-func (l *load) watchStore(last *int64) error {
-	ctx, cancel := context.WithCancel(clientv3.WithRequireLeader(l.store.Ctx()))
-	defer cancel()
-	for response := range l.store.Watch(ctx, "", clientv3.WithPrefix(), clientv3.WithRev(*last+1)) {
-		if err := response.Err(); err != nil {
-			return err
-		}
-		l.mutex.Lock()
-		for i, e := range response.Events {
-			made := change{string(e.Kv.Key), e.Kv.ModRevision, e.Type == clientv3.EventTypeDelete}
-			// All events of a revision are in one response.
-			if made.revision != *last+1 && (i == 0 || made.revision != *last) {
-				l.disorder++
-			}
-			*last = made.revision
-			l.history = append(l.history, event{made, crc32.ChecksumIEEE(e.Kv.Value), time.Now()})
-		}
-		l.mutex.Unlock()
+func (l *apiLoad) record(events []ledger.Event) {
+	l.mutex.Lock()
+	defer l.mutex.Unlock()
+	for _, e := range events {
+		l.history = append(l.history, event{e, time.Now()})
 	}
-	return nil
 }
 
-func (l *load) watchAPI(resource string, last *int64) error {
+func (l *apiLoad) watchAPI(resource string, last *int64) error {
 	body, err := api.Watch(paths[resource], *last)
 	if err != nil {
 		return err
@@ -271,7 +241,7 @@ func (l *load) watchAPI(resource string, last *int64) error {
 		}
 		*last = e.Object.Metadata.ResourceVersion
 		l.mutex.Lock()
-		made := change{keyOf(resource, e.Object.Metadata.Name), *last, e.Type == "DELETED"}
+		made := ledger.Change{Key: keyOf(resource, e.Object.Metadata.Name), Revision: *last, IsDelete: e.Type == "DELETED"}
 		l.watched[resource] = append(l.watched[resource], made)
 		l.mutex.Unlock()
 	}

@@ -83,19 +83,19 @@ func run() {
 	process.Await(func() error { return api.Call("GET", "serviceaccounts/default", "", nil) })
 
 	begin("load on etcd")
-	load := startLoad(store)
+	l := startLoad(store)
 	time.Sleep(10 * time.Second)
 	attempt(func() { migrate(cluster, flags) })
 
 	begin("final checks")
-	load.stop()
-	load.checkGaps()
+	l.stop()
+	l.checkGaps()
 	verdict(!controllers.HasEnded(), "the controller manager runs, so it has kept its leadership")
-	latest, revision := load.checkHistory()
+	latest, revision := l.checkHistory()
 	controllers.Kill()
 	server.Kill() // so that it does not compact the revision
-	load.checkData(filled, latest, revision)
-	cluster.checkHashes(revision)
+	l.checkData(filled, latest, revision)
+	l.checkHashes(cluster.Members, revision)
 }
 
 func migrate(c *cluster, apiFlags []string) {
