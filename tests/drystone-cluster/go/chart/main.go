@@ -88,7 +88,7 @@ func runIsolated() {
 		cmd.Args = append(cmd.Args, must.Get(filepath.Abs(path)))
 	}
 	cmd.Dir, cmd.Stderr = must.Get(os.MkdirTemp("", "drystone-chart-")), os.Stderr
-	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + cmd.Dir}
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "CI=" + os.Getenv("CI")}
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	log.Print("logs are in ", cmd.Dir)
 	if err := cmd.Run(); err != nil {

@@ -186,6 +186,7 @@ func checkEphemeralRelease() {
 // checkUpgradeFromPrevious keeps the old release's values, also those that a new one cannot have.
 func checkUpgradeFromPrevious() {
 	if *previous == "" {
+		must.NotSkipInCI("the chart of the last release (-previous)")
 		log.Print("skipped: needs -previous")
 		return
 	}

@@ -131,8 +131,12 @@ func TestFoundedByDrystone(t *testing.T) {
 func TestUpgradeDuringTrial(t *testing.T) {
 	t.Parallel()
 	defer report(t)
+	if minor >= 7 {
+		t.Skip("an upgrade leads to etcd 3.6 or 3.7")
+	}
 	next := filepath.Dir(etcd) + "/" + map[int]string{5: "etcd-3.6", 6: "etcd"}[minor]
-	if _, err := os.Stat(next); err != nil || minor == 7 || next == etcd {
+	if _, err := os.Stat(next); err != nil || next == etcd {
+		must.NotSkipInCI(fmt.Sprintf("etcd 3.%d at %s", minor+1, next))
 		t.Skip("needs the next minor version beside this etcd")
 	}
 	c := newCluster(t)
