@@ -9,6 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"drystone/load/internal/load"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -22,36 +24,37 @@ func loseLeader(program string, delay time.Duration, signal syscall.Signal) (pau
 	l := startLoad(followers, writesPerSecond)
 	// The signal comes at any time between two ticks.
 	time.Sleep(500*time.Millisecond + rand.N(100*time.Millisecond))
-	status := must(leader.status())
-	expect(status.Leader == status.Header.MemberId, "the leader changed before the signal")
+	status := must.Get(leader.AskStatus())
+	must.Hold(status.Leader == status.Header.MemberId, "the leader changed before the signal")
 	signalled := time.Now()
-	leader.signal(signal)
+	leader.Signal(signal)
 	process.Await(func() (err error) {
-		pause, err = longestPause(l.acknowledged(), signalled)
+		pause, err = longestPause(l.Writes(), signalled)
 		return err
 	})
-	l.stop()
-	check(l.verify(followers))
+	l.Stop()
+	must.Do(verify(l))
+	result := l.Result()
 	log.Printf("%s, %v apart, %v: pause %v, %d of %d failed %v", program, delay, signal,
-		pause.Round(100*time.Microsecond), l.failed, l.requests, l.failures)
-	if l.failed > 0 && program == *drystone {
-		log.Print(c.dir, " is kept")
-		c.stop()
+		pause.Round(100*time.Microsecond), result.Failed(), result.Scheduled, failures(result))
+	if result.Failed() > 0 && program == *drystone {
+		log.Print(c.Dir, " is kept")
+		c.Stop()
 	} else {
 		c.remove()
 	}
-	return pause, l.failed
+	return pause, result.Failed()
 }
 
 // longestPause is the longest time between two answers, from the last one before the signal until
 // 100 later writes have succeeded. A leader may still commit a few before the signal takes effect.
-func longestPause(writes []write, signalled time.Time) (pause time.Duration, err error) {
+func longestPause(writes []load.Write, signalled time.Time) (pause time.Duration, err error) {
 	later := 0
 	for i, w := range writes[1:] {
-		if w.answered.After(signalled) {
-			pause = max(pause, w.answered.Sub(writes[i].answered))
+		if w.Answered.After(signalled) {
+			pause = max(pause, w.Answered.Sub(writes[i].Answered))
 		}
-		if w.sent.After(signalled) {
+		if w.Sent.After(signalled) {
 			later++
 		}
 		if later == 100 {
@@ -64,16 +67,16 @@ func longestPause(writes []write, signalled time.Time) (pause time.Duration, err
 // needsPerson flips a bit in a member's log, restarts it, and tells whether it fails to serve again.
 func needsPerson(program string) bool {
 	c := startCluster(program, 0)
-	l := startLoad(c.members, writesPerSecond)
+	l := startLoad(c.Members, writesPerSecond)
 	time.Sleep(300 * time.Millisecond)
-	l.stop()
-	check(l.verify(c.members))
-	m := c.members[rand.N(len(c.members))]
-	damageLog(m.dir, valueOf(l.acknowledged()[0].key))
-	m.restart(syscall.SIGKILL)
-	err := attempt(func() { process.Await(c.sound) })
+	l.Stop()
+	must.Do(verify(l))
+	m := c.Members[rand.N(len(c.Members))]
+	damageLog(m.Dir, load.ValueOf(l.Writes()[0].Key))
+	restart(m, syscall.SIGKILL)
+	err := must.Attempt(func() { process.Await(c.sound) })
 	if err == nil {
-		check(l.verify(c.members))
+		must.Do(verify(l))
 	} else {
 		log.Printf("%s after a flipped bit: %v", program, err)
 	}

@@ -2,7 +2,7 @@
 
 // Kubernetes follows docs/migration.md from three etcd members to three Drystone members and back,
 // under a real kube-apiserver and kube-controller-manager with load. All four must be in PATH.
-// It uses ports 31000 to 31100 and TMPDIR. After a failure the logs are kept.
+// It uses ports 31099 and 31100, and TMPDIR. After a failure the logs are kept.
 package main
 
 import (
@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
 
@@ -39,24 +40,24 @@ func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 15*time.Minute, "limit for each wait and command")
 	flag.Parse()
 	log.SetFlags(log.Ltime | log.Lmicroseconds)
-	dir := must(os.MkdirTemp("", "drystone-kubernetes-"))
-	check(os.Chdir(dir))
+	dir := must.Get(os.MkdirTemp("", "drystone-kubernetes-"))
+	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
 	attempt(run)
 	begin("end")
 	for i, step := range steps[:len(steps)-1] {
 		fmt.Printf("%7.1f s  %s\n", steps[i+1].began.Sub(step.began).Seconds(), stepAt(step.began))
 	}
-	for _, p := range process.All {
+	for _, p := range process.All() {
 		p.Kill()
 		fmt.Printf("%5d MiB  peak RSS of %s\n", p.PeakKiB>>10, p.Name)
 	}
-	check(os.RemoveAll("data"))
+	must.Do(os.RemoveAll("data"))
 	if hasFailed {
 		log.Fatal("failed; logs are in ", dir)
 	}
 	if !*keepLogs {
-		check(os.RemoveAll(dir))
+		must.Do(os.RemoveAll(dir))
 	}
 	log.Print("passed")
 }
@@ -64,14 +65,14 @@ func main() {
 func run() {
 	begin("start and fill etcd")
 	cluster := startCluster()
-	store := connect(endpoints()...)
+	store := cluster.Connect()
 	defer store.Close()
 	filled := fill(store, *storeMiB<<20)
 
 	begin("start Kubernetes")
 	cluster.clientsBegan = time.Now()
-	flags := append(must(api.Prepare()),
-		"--etcd-servers="+strings.Join(endpoints(), ","), "--etcd-compaction-interval=1m",
+	flags := append(must.Get(api.Prepare()),
+		"--etcd-servers="+strings.Join(cluster.Endpoints(), ","), "--etcd-compaction-interval=1m",
 		"--event-ttl="+eventTTL.String(), "--advertise-address=127.0.0.1",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")
 	server := process.Start("kube-apiserver", "kube-apiserver", flags...)
@@ -82,41 +83,41 @@ func run() {
 	process.Await(func() error { return api.Call("GET", "serviceaccounts/default", "", nil) })
 
 	begin("load on etcd")
-	load := startLoad(store)
+	l := startLoad(store)
 	time.Sleep(10 * time.Second)
 	attempt(func() { migrate(cluster, flags) })
 
 	begin("final checks")
-	load.stop()
-	load.checkGaps()
+	l.stop()
+	l.checkGaps()
 	verdict(!controllers.HasEnded(), "the controller manager runs, so it has kept its leadership")
-	latest, revision := load.checkHistory()
+	latest, revision := l.checkHistory()
 	controllers.Kill()
 	server.Kill() // so that it does not compact the revision
-	load.checkData(filled, latest, revision)
-	cluster.checkHashes(revision)
+	l.checkData(filled, latest, revision)
+	l.checkHashes(cluster.Members, revision)
 }
 
 func migrate(c *cluster, apiFlags []string) {
 	c.migrateCheck()
 	begin("snapshot save")
-	must(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").clientURL()))
-	check(os.Remove("data/before.db"))
-	c.replaceAll("drystone", 3)
+	must.Get(ctl("snapshot", "save", "data/before.db", "--endpoints", c.next("drystone").ClientURL))
+	must.Do(os.Remove("data/before.db"))
+	c.replaceAll("drystone", c.All[3])
 
 	begin("migrate finish")
-	must(ctl("migrate", "finish", "--endpoints", c.members[0].clientURL()))
-	expect(!c.settle().IsOpen, "the cluster is still open")
+	must.Get(ctl("migrate", "finish", "--endpoints", c.Members[0].ClientURL))
+	must.Hold(!c.settle().IsOpen, "the cluster is still open")
 	time.Sleep(10 * time.Second)
 	if *streams {
 		checkRangeStream(apiFlags)
 	}
 
 	begin("migrate reopen")
-	minor := regexp.MustCompile(`3\.\d+`).Find(must(process.Output("etcd", "--version")))
-	must(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.members[0].clientURL()))
-	expect(c.settle().IsOpen, "the cluster is still closed")
-	c.replaceAll("etcd", 4)
+	minor := regexp.MustCompile(`3\.\d+`).Find(must.Get(process.Output("etcd", "--version")))
+	must.Get(ctl("migrate", "reopen", "--to", string(minor), "--endpoints", c.Members[0].ClientURL))
+	must.Hold(c.settle().IsOpen, "the cluster is still closed")
+	c.replaceAll("etcd", c.All[4])
 }
 
 func begin(format string, args ...any) {
@@ -143,27 +144,11 @@ func verdict(holds bool, format string, args ...any) {
 
 // attempt turns a panic into a failed check, so that the report and the cleanup still run.
 func attempt(work func()) {
-	defer func() {
-		if cause := recover(); cause != nil {
-			verdict(false, "%s: %v", stepAt(time.Now()), cause)
-		}
-	}()
-	work()
+	if err := must.Attempt(work); err != nil {
+		verdict(false, "%s: %v", stepAt(time.Now()), err)
+	}
 }
 
 func limited() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), process.Timeout)
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		panic(fmt.Sprint(message...))
-	}
-}
-
-func check(err error) { expect(err == nil, err) }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 const downgradeAdvice = "etcdctl downgrade enable 3.7"
@@ -20,7 +22,7 @@ func TestNextRelease(t *testing.T) {
 	x, y, z := c.threeEtcds()
 	x.populate()
 	importFrom := func(m *member) error {
-		return errOf(run(drystone, "utl", "import", "--from-data-dir", m.dir, "--data-dir", m.dir+".new"))
+		return errOf(run(drystone, "utl", "import", "--from-data-dir", m.Dir, "--data-dir", m.Dir+".new"))
 	}
 	var d *member
 
@@ -32,13 +34,13 @@ func TestNextRelease(t *testing.T) {
 		z.stop()
 		contains(z.failsToStart(drystone), downgradeAdvice)
 		refused(importFrom(z), downgradeAdvice)
-		restore := []string{"utl", "snapshot", "restore", z.dir + "/member/snap/db", "--skip-hash-check"}
-		refused(errOf(run(drystone, append(restore, "--data-dir", z.dir+".restored")...)), downgradeAdvice)
+		restore := []string{"utl", "snapshot", "restore", z.Dir + "/member/snap/db", "--skip-hash-check"}
+		refused(errOf(run(drystone, append(restore, "--data-dir", z.Dir+".restored")...)), downgradeAdvice)
 		z.start(etcd)
 	})
 	row(t, "after it check passes", func() {
 		eventually(func() {
-			must(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"}))
+			must.Get(x.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.7"}))
 		})
 		c.hasVersion(7)
 		x.migrate("check", true, "save a snapshot")
@@ -55,10 +57,10 @@ func TestNextRelease(t *testing.T) {
 	row(t, "its data is imported and converted, also without the .snap files", func() {
 		for _, m := range []*member{z, y, x} {
 			m.stop()
-			for _, file := range must(filepath.Glob(m.dir + "/member/snap/*.snap")) {
-				ok(os.Remove(file))
+			for _, file := range must.Get(filepath.Glob(m.Dir + "/member/snap/*.snap")) {
+				must.Do(os.Remove(file))
 			}
-			ok(importFrom(m))
+			must.Do(importFrom(m))
 			m.start(drystone)
 			c.holds("held", "leased")
 		}

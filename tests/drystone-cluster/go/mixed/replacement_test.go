@@ -11,6 +11,8 @@ import (
 
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"drystone/load/internal/must"
 )
 
 // What each program logs when it has received a snapshot.
@@ -19,7 +21,7 @@ const snapshotInDrystone, snapshotInEtcd = "received and saved a snapshot", "app
 // populate puts records into most buckets.
 func (m *member) populate() {
 	m.lease(1, 9000)
-	ok(m.attach("held", 1))
+	must.Do(m.attach("held", 1))
 	m.addUser("u0")
 	m.permit("u0", authpb.Permission_READ, "a", "b")
 	m.remove(m.addLearner())
@@ -57,13 +59,13 @@ func TestReplacement(t *testing.T) {
 	row(t, "finish is refused while a member runs etcd", func() {
 		d.promote(e.client, e)
 		d.migrate("finish", false, "runs etcd")
-		d.migrate("status", true, "Next step: replace member "+e.name)
+		d.migrate("status", true, "Next step: replace member "+e.Name)
 	})
 	row(t, "the version is held after the last etcd has left", func() {
 		d.remove(e)
 		d.restart(drystone)
 		d.migrate("status", true, fmt.Sprint("open to etcd 3.", minor))
-		contains(c.send(must(http.NewRequest("GET", d.peerURL+"/version", nil))), fmt.Sprintf(`"etcdserver":"3.%d.`, minor))
+		contains(c.send(must.Get(http.NewRequest("GET", d.PeerURL+"/version", nil))), fmt.Sprintf(`"etcdserver":"3.%d.`, minor))
 		c.hasVersion(minor)
 	})
 	row(t, "finish closes the cluster and raises its version", func() {
@@ -86,7 +88,7 @@ func TestReplacement(t *testing.T) {
 		e.promote(d.client, d)
 		c.equal()
 		e.remove(d)
-		ok(e.revoke(1))
+		must.Do(e.revoke(1))
 		c.holds("held", "")
 	})
 }
@@ -102,7 +104,7 @@ func TestFoundedByDrystone(t *testing.T) {
 		e.launch(etcd)
 		if minor < 7 {
 			// It sees the cluster's version, and never connects as a member.
-			eventually(func() { contains(e.log(), "incompatible with current running cluster") })
+			eventually(func() { contains(e.Log(), "incompatible with current running cluster") })
 		} else {
 			d.logs("closed to etcd: run `drystone ctl migrate reopen`")
 		}
@@ -116,7 +118,7 @@ func TestFoundedByDrystone(t *testing.T) {
 		e = d.addLearner()
 		e.launch(etcd)
 		d.logs("raise --quota-backend-bytes on all members")
-		same(strings.Contains(e.log(), snapshotInEtcd), false)
+		same(strings.Contains(e.Log(), snapshotInEtcd), false)
 	})
 	row(t, "with a higher quota etcd gets a snapshot although the log is whole", func() {
 		d.restart(drystone)
@@ -129,8 +131,12 @@ func TestFoundedByDrystone(t *testing.T) {
 func TestUpgradeDuringTrial(t *testing.T) {
 	t.Parallel()
 	defer report(t)
+	if minor >= 7 {
+		t.Skip("an upgrade leads to etcd 3.6 or 3.7")
+	}
 	next := filepath.Dir(etcd) + "/" + map[int]string{5: "etcd-3.6", 6: "etcd"}[minor]
-	if _, err := os.Stat(next); err != nil || minor == 7 || next == etcd {
+	if _, err := os.Stat(next); err != nil || next == etcd {
+		must.NotSkipInCI(fmt.Sprintf("etcd 3.%d at %s", minor+1, next))
 		t.Skip("needs the next minor version beside this etcd")
 	}
 	c := newCluster(t)
@@ -169,7 +175,7 @@ func TestFoundedTogether(t *testing.T) {
 		d.logs("away, and start it with --initial-cluster-state=existing")
 		e.migrate("status", true, "has not started, or cannot join")
 		d.kill()
-		ok(os.RemoveAll(d.dir))
+		must.Do(os.RemoveAll(d.Dir))
 		d.start(drystone)
 		d.cluster.holds("first", "original")
 	})
@@ -194,13 +200,13 @@ func TestDowngradeOfClosedCluster(t *testing.T) {
 	c := newCluster(t)
 	d := c.one(drystone)
 	c.hasVersion(7)
-	must(d.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"}))
+	must.Get(d.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: "3.6"}))
 	d.migrate("reopen --to 3.7", false, "a downgrade to 3.6.0 is in progress")
 	d.reopen()
 	same(d.status().DowngradeInfo.GetEnabled(), false)
 	d.stop()
-	must(run(drystone, "utl", "export", "--data-dir", d.dir, "--to-data-dir", d.dir+".back", "--target-version=3.6"))
-	d.dir += ".back"
+	must.Get(run(drystone, "utl", "export", "--data-dir", d.Dir, "--to-data-dir", d.Dir+".back", "--target-version=3.6"))
+	d.Dir += ".back"
 	d.start(etcd)
 	c.holds("first", "original")
 }
@@ -224,7 +230,7 @@ func TestRefusals(t *testing.T) {
 		row(t, "keys of the v2 API are named, and their empty folders do not count", func() {
 			const key = "/v2/keys/network/config"
 			imports := func(flags ...string) error {
-				return errOf(run(drystone, append([]string{"utl", "import", "--from-data-dir", e.dir, "--data-dir", e.dir + ".new"}, flags...)...))
+				return errOf(run(drystone, append([]string{"utl", "import", "--from-data-dir", e.Dir, "--data-dir", e.Dir + ".new"}, flags...)...))
 			}
 			snapshots := func() { e.start(etcd, "--snapshot-count=1"); e.putMany(5); e.logs("saved snapshot"); e.stop() }
 			e.restart(etcd, "--enable-v2")
@@ -236,7 +242,7 @@ func TestRefusals(t *testing.T) {
 			snapshots()
 			contains(e.failsToStart(drystone), "/network/config")
 			refused(imports(), "/network/config")
-			ok(imports("--without-v2-keys"))
+			must.Do(imports("--without-v2-keys"))
 			e.start(etcd, "--enable-v2")
 			eventually(func() { e.fetch("DELETE", key); contains(e.fetch("GET", key+"?quorum=true"), "Key not found") })
 			e.stop()
@@ -251,7 +257,7 @@ func TestRefusals(t *testing.T) {
 			contains(wrong.failsToStart(drystone), "disagree about member")
 		})
 		row(t, "Drystone neither joins nor converts during a downgrade", func() {
-			must(e.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: fmt.Sprint("3.", minor-1)}))
+			must.Get(e.Downgrade(ctx, &pb.DowngradeRequest{Action: pb.DowngradeRequest_ENABLE, Version: fmt.Sprint("3.", minor-1)}))
 			contains(e.addLearner().failsToStart(drystone), "cancel its downgrade")
 			e.stop()
 			contains(e.failsToStart(drystone), "a downgrade is in progress")

@@ -2,7 +2,7 @@
 
 // Undo checks that every kind that a real kube-apiserver stores is decoded, and that one revert from
 // the backup brings a deleted namespace back. It needs drystone, kube-apiserver and
-// kube-controller-manager in PATH, and uses ports 31200 to 31202. After a failure the logs are kept.
+// kube-controller-manager in PATH, and uses port 31202. After a failure the logs are kept.
 package main
 
 import (
@@ -11,13 +11,11 @@ import (
 	"os"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
+	"drystone/load/internal/harness"
 	"drystone/load/internal/kube"
+	"drystone/load/internal/must"
 	"drystone/load/internal/process"
 )
-
-const endpoint = "http://127.0.0.1:31200"
 
 var (
 	deployments = flag.Int("deployments", 1, "Deployments in the namespace, with six keys each")
@@ -25,6 +23,8 @@ var (
 	only        = flag.String("only", "", "run one check: kinds or revert")
 	stop        = flag.Bool("stop-controllers", false, "stop the controllers during the revert; then no object may be replaced")
 
+	// endpoint is the client URL of the store.
+	endpoint    string
 	controllers *process.Process
 	api         = kube.Server{Port: 31202}
 )
@@ -32,24 +32,20 @@ var (
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", 5*time.Minute, "limit for each wait and command")
 	flag.Parse()
-	expect(*only == "" || *only == "kinds" || *only == "revert", "-only takes kinds or revert")
-	expect(*deployments > 0, "-deployments must be at least 1")
-	dir := must(os.MkdirTemp("", "drystone-undo-"))
-	check(os.Chdir(dir))
+	must.Hold(*only == "" || *only == "kinds" || *only == "revert", "-only takes kinds or revert")
+	must.Hold(*deployments > 0, "-deployments must be at least 1")
+	dir := must.Get(os.MkdirTemp("", "drystone-undo-"))
+	must.Do(os.Chdir(dir))
 	log.Print("logs are in ", dir)
 	run("file://" + dir + "/backup")
-	check(os.RemoveAll(dir))
+	must.Do(os.RemoveAll(dir))
 	log.Print("passed")
 }
 
 func run(backup string) {
-	defer func() {
-		for _, p := range process.All {
-			p.Kill()
-		}
-	}()
-	startControlPlane(backup)
-	store := must(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}}))
+	defer process.KillAll()
+	cluster := startControlPlane(backup)
+	store := cluster.Connect()
 	defer store.Close()
 	if *only != "revert" {
 		checkKinds(store)
@@ -59,18 +55,19 @@ func run(backup string) {
 	}
 }
 
-func startControlPlane(backup string) {
-	check(os.Mkdir("backup", 0o700))
-	process.Start("drystone", "drystone", "--data-dir=data", "--listen-client-urls="+endpoint,
-		"--advertise-client-urls="+endpoint, "--listen-peer-urls=http://127.0.0.1:31201",
-		"--backup-url="+backup, "--backup-interval=1s")
-	process.Start("kube-apiserver", "kube-apiserver", append(must(api.Prepare()),
+func startControlPlane(backup string) *harness.Cluster {
+	must.Do(os.Mkdir("backup", 0o700))
+	flags := []string{"--backup-url=" + backup, "--backup-interval=1s"}
+	cluster := harness.Found("drystone", 1, harness.Options{Dir: ".", Flags: flags})
+	endpoint = cluster.Members[0].ClientURL
+	process.Start("kube-apiserver", "kube-apiserver", append(must.Get(api.Prepare()),
 		"--etcd-servers="+endpoint, "--etcd-compaction-interval=0", "--advertise-address=127.0.0.1",
 		"--runtime-config=resource.k8s.io/v1beta2=true,storage.k8s.io/v1beta1=true", // 1.34 stores these
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
 	process.Await(func() error { return api.Call("GET", "/readyz", "", nil) })
 	startControllers("controllers")
 	awaitNamespace("default")
+	return cluster
 }
 
 func startControllers(name string) {
@@ -88,18 +85,5 @@ func awaitNamespace(name string) {
 }
 
 func ctl(args ...string) []byte {
-	return must(process.Output("drystone", append(append([]string{"ctl"}, args...), "--endpoints", endpoint)...))
-}
-
-func expect(holds bool, message ...any) {
-	if !holds {
-		log.Panic(message...)
-	}
-}
-
-func check(err error) { expect(err == nil, err) }
-
-func must[T any](value T, err error) T {
-	check(err)
-	return value
+	return must.Get(process.Output("drystone", append(append([]string{"ctl"}, args...), "--endpoints", endpoint)...))
 }
