@@ -24,7 +24,7 @@ jobs:
           # A fixed version, because a new one brings new lints.
           - name: tests
             rust: "1.95"
-            # Two tests mount small file systems, and none may be skipped.
+            # Some tests need mounts and network namespaces, and none may be skipped.
             run: sudo -E env "PATH=$PATH" "HOME=$HOME" .ci/run && sudo chown -R "$USER" ~/.cache ~/go
           - { name: semver, rust: "1.95", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }

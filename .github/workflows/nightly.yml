@@ -91,7 +91,7 @@ jobs:
           released=ebe9da66411208a6cad91efa85d8c32681b26483
           git fetch --depth=1 origin $released
           git archive $released deploy | tar -x -C "$RUNNER_TEMP"
-          sudo env "PATH=$PWD/target/debug:$PATH" target/chart \
+          sudo env "CI=$CI" "PATH=$PWD/target/debug:$PATH" target/chart \
             -previous "$RUNNER_TEMP/deploy/helm/drystone" deploy/helm/drystone \
             "$certificates"/*_certificates.yaml "$monitoring"/*_{servicemonitors,prometheusrules}.yaml
       - if: failure()

@@ -17,6 +17,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $value }} member(s) are down or cannot be reached.'
           description: 'Look at the processes that do not answer, and at the network between the members.'
+          runbook_url: docs/operate/runbook.md#etcdmembersdown
       - alert: etcdInsufficientMembers
         expr: |
           sum by (job) (up{job=~".*(etcd|drystone).*"} == bool 1) < floor(count by (job) (up{job=~".*(etcd|drystone).*"}) / 2) + 1
@@ -26,6 +27,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: only {{ $value }} member(s) are up, fewer than a majority.'
           description: 'Nothing can be written until a majority is up again. Start what is down before anything else.'
+          runbook_url: docs/operate/runbook.md#etcdinsufficientmembers
       - alert: etcdNoLeader
         expr: |
           etcd_server_has_leader{job=~".*(etcd|drystone).*"} == 0
@@ -35,6 +37,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} has no leader.'
           description: 'The member cannot reach a majority, or no majority is up.'
+          runbook_url: docs/operate/runbook.md#etcdnoleader
       - alert: etcdHighNumberOfLeaderChanges
         expr: |
           max by (job) (increase(etcd_server_leader_changes_seen_total{job=~".*(etcd|drystone).*"}[15m])) >= 4
@@ -44,6 +47,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $value | humanize }} leader changes in 15 minutes.'
           description: 'Slow disks, a slow network or overloaded CPUs cause elections. Compare fsync and round trips.'
+          runbook_url: docs/operate/runbook.md#etcdhighnumberofleaderchanges
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
           100 * sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{job=~".*(etcd|drystone).*",grpc_code=~"Unknown|DeadlineExceeded|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss"}[5m]))
@@ -54,6 +58,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $value | humanize }} % of {{ $labels.grpc_method }} fail on {{ $labels.instance }}.'
           description: 'The code in grpc_server_handled_total says why.'
+          runbook_url: docs/operate/runbook.md#etcdhighnumberoffailedgrpcrequests
       - alert: etcdHighNumberOfFailedGRPCRequests
         expr: |
           100 * sum by (job, instance, grpc_service, grpc_method) (rate(grpc_server_handled_total{job=~".*(etcd|drystone).*",grpc_code=~"Unknown|DeadlineExceeded|FailedPrecondition|ResourceExhausted|Internal|Unavailable|DataLoss"}[5m]))
@@ -64,6 +69,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $value | humanize }} % of {{ $labels.grpc_method }} fail on {{ $labels.instance }}.'
           description: 'The code in grpc_server_handled_total says why.'
+          runbook_url: docs/operate/runbook.md#etcdhighnumberoffailedgrpcrequests
       - alert: etcdGRPCRequestsSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, grpc_service, grpc_method, le) (rate(grpc_server_handling_seconds_bucket{job=~".*(etcd|drystone).*",grpc_type="unary",grpc_method!="Defragment"}[5m]))) > 0.15
@@ -73,6 +79,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the 99th percentile of {{ $labels.grpc_method }} is {{ $value | humanizeDuration }} on {{ $labels.instance }}.'
           description: 'Needs --metrics=extensive. Look at fsync, at the apply lag, and at large lists.'
+          runbook_url: docs/operate/runbook.md#etcdgrpcrequestsslow
       - alert: etcdMemberCommunicationSlow
         expr: |
           histogram_quantile(0.99, sum by (job, instance, To, le) (rate(etcd_network_peer_round_trip_time_seconds_bucket{job=~".*(etcd|drystone).*"}[5m]))) > 0.15
@@ -82,6 +89,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the round trip from {{ $labels.instance }} to {{ $labels.To }} takes {{ $value | humanizeDuration }}.'
           description: 'Every write waits for a round trip to a majority.'
+          runbook_url: docs/operate/runbook.md#etcdmembercommunicationslow
       - alert: etcdHighNumberOfFailedProposals
         expr: |
           rate(etcd_server_proposals_failed_total{job=~".*(etcd|drystone).*"}[15m]) > 5
@@ -91,6 +99,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $value | humanize }} proposals a second fail on {{ $labels.instance }}.'
           description: 'There is no leader for a while, or no majority answers in time.'
+          runbook_url: docs/operate/runbook.md#etcdhighnumberoffailedproposals
       - alert: etcdHighFsyncDurations
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*(etcd|drystone).*"}[5m]))) > 0.5
@@ -100,6 +109,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the 99th percentile of a sync is {{ $value | humanizeDuration }} on {{ $labels.instance }}.'
           description: 'The disk of the log is too slow, or shared with something that is busy.'
+          runbook_url: docs/operate/runbook.md#etcdhighfsyncdurations
       - alert: etcdHighFsyncDurations
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{job=~".*(etcd|drystone).*"}[5m]))) > 1
@@ -109,6 +119,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the 99th percentile of a sync is {{ $value | humanizeDuration }} on {{ $labels.instance }}.'
           description: 'The disk of the log is too slow, or shared with something that is busy.'
+          runbook_url: docs/operate/runbook.md#etcdhighfsyncdurations
       - alert: etcdHighCommitDurations
         expr: |
           histogram_quantile(0.99, sum by (job, instance, le) (rate(etcd_disk_backend_commit_duration_seconds_bucket{job=~".*(etcd|drystone).*"}[5m]))) > 0.25
@@ -118,6 +129,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the store takes {{ $value | humanizeDuration }} for a batch on {{ $labels.instance }}.'
           description: 'The store throttles writes: see drystone_store_compaction_backlog_bytes.'
+          runbook_url: docs/operate/runbook.md#etcdhighcommitdurations
       - alert: etcdDatabaseQuotaLowSpace
         expr: |
           100 * last_over_time(etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*(etcd|drystone).*"}[5m])
@@ -128,6 +140,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $value | humanize }} % of the quota is in use on {{ $labels.instance }}.'
           description: 'Compact, delete what is not needed, or raise --quota-backend-bytes. At 100 % writes stop, until there is room again.'
+          runbook_url: docs/operate/runbook.md#etcddatabasequotalowspace
       - alert: etcdExcessiveDatabaseGrowth
         expr: |
           predict_linear(etcd_mvcc_db_total_size_in_bytes{job=~".*(etcd|drystone).*"}[4h], 4 * 3600)
@@ -138,6 +151,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: at this rate {{ $labels.instance }} is at its quota within four hours.'
           description: 'Find out who writes, and whether history is compacted.'
+          runbook_url: docs/operate/runbook.md#etcdexcessivedatabasegrowth
       - alert: etcdDatabaseHighFragmentationRatio
         expr: |
           etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*(etcd|drystone).*"} / etcd_mvcc_db_total_size_in_bytes{job=~".*(etcd|drystone).*"} < 0.5
@@ -149,6 +163,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: only {{ $value | humanizePercentage }} of the store of {{ $labels.instance }} is in use.'
           description: 'The store frees space automatically. If this lasts, its compaction does not keep up.'
+          runbook_url: docs/operate/runbook.md#etcddatabasehighfragmentationratio
   - name: drystone
     rules:
       - alert: drystoneSetAside
@@ -159,6 +174,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the data of {{ $labels.instance }} differs from the majority; the member is quarantined and serves no clients.'
           description: 'If this lasts, its log says why it does not repair itself. Then stop it, remove it from the cluster, and let it join again with an empty data directory.'
+          runbook_url: docs/operate/runbook.md#drystonesetaside
       - alert: drystoneLogDamaged
         expr: |
           drystone_log_damaged{job=~".*(etcd|drystone).*"} == 1
@@ -168,6 +184,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the write-ahead log of {{ $labels.instance }} is damaged; the member could not start again.'
           description: 'Its log says why it does not repair itself. If it is the only member, save a snapshot now.'
+          runbook_url: docs/operate/runbook.md#drystonelogdamaged
       - alert: drystoneDataUnconfirmed
         expr: |
           drystone_digest_unconfirmed_seconds{job=~".*(etcd|drystone).*"} > 900
@@ -177,6 +194,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: for 15 minutes no majority is known to have the data of {{ $labels.instance }}.'
           description: 'Start the members that are down, or finish the upgrade. If all run, compare them with endpoint hashkv.'
+          runbook_url: docs/operate/runbook.md#drystonedataunconfirmed
       - alert: drystoneOtherHistory
         expr: |
           drystone_members_of_other_history{job=~".*(etcd|drystone).*"} > 0
@@ -185,6 +203,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} refuses members, because only some were restored or founded again.'
           description: 'Decide whose data is wanted, and stop the other members. Then replace or restore them.'
+          runbook_url: docs/operate/runbook.md#drystoneotherhistory
       - alert: drystoneRepaired
         expr: |
           time() - (drystone_repair_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400
@@ -193,6 +212,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} has repaired damaged data within the last day.'
           description: 'Check its disk and memory. Its log names the damaged files, which can be removed.'
+          runbook_url: docs/operate/runbook.md#drystonerepaired
       - alert: drystoneMembersDiffer
         expr: |
           drystone_migration_differing_members{job=~".*(etcd|drystone).*"} > 0
@@ -201,6 +221,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the data of {{ $labels.instance }} differs from another member in a cluster that is open to etcd.'
           description: 'Replace no further members, and run drystone ctl migrate status.'
+          runbook_url: docs/operate/runbook.md#drystonemembersdiffer
       - alert: drystoneApplyLag
         expr: |
           drystone_apply_lag_entries{job=~".*(etcd|drystone).*"} > 4000
@@ -210,6 +231,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} has {{ $value | humanize }} committed entries to apply.'
           description: 'From 5,000 on, proposals are refused. Look at the store and at the CPUs.'
+          runbook_url: docs/operate/runbook.md#drystoneapplylag
       - alert: drystoneRequestsRefused
         expr: |
           sum by (job, instance, reason) (rate(drystone_refused_total{job=~".*(etcd|drystone).*"}[5m])) > 1
@@ -219,6 +241,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} refuses {{ $value | humanize }} requests a second ({{ $labels.reason }}).'
           description: 'quota: delete keys and compact, or raise the quota. queues: clients send more than the cluster can process.'
+          runbook_url: docs/operate/runbook.md#drystonerequestsrefused
       - alert: drystoneStoreStopped
         expr: |
           drystone_store_writes_stopped{job=~".*(etcd|drystone).*"} == 1
@@ -228,6 +251,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the store of {{ $labels.instance }} accepts no writes.'
           description: 'Its disk is full, broken or far too slow.'
+          runbook_url: docs/operate/runbook.md#drystonestorestopped
       - alert: drystoneAuditFailing
         expr: |
           drystone_audit_failing{job=~".*(etcd|drystone).*"} == 1
@@ -237,6 +261,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} cannot write its audit trail.'
           description: 'The disk of --audit-log-path is full, broken or far too slow. Changes go on, and will be a gap in this trail.'
+          runbook_url: docs/operate/runbook.md#drystoneauditfailing
       - alert: drystoneAuditGap
         expr: |
           time() - (drystone_audit_gap_seconds{job=~".*(etcd|drystone).*"} > 0) < 86400
@@ -245,6 +270,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the audit trail of {{ $labels.instance }} has got a gap within the last day.'
           description: 'A line with the operation gap names the entries. Take them from the trail of another member, or from the backup.'
+          runbook_url: docs/operate/runbook.md#drystoneauditgap
       - alert: drystoneBackupLag
         expr: |
           drystone_backup_lag_seconds{job=~".*(etcd|drystone).*"} > 300
@@ -254,6 +280,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the continuous backup cannot restore the last {{ $value | humanizeDuration }}.'
           description: 'The log of {{ $labels.instance }} says why. Look at the directory or bucket of --backup-url.'
+          runbook_url: docs/operate/runbook.md#drystonebackuplag
       - alert: drystoneBackupFails
         expr: |
           increase(drystone_backup_failures_total{job=~".*(etcd|drystone).*"}[70m]) > 0
@@ -263,6 +290,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} fails again and again to write, verify or expire the continuous backup.'
           description: 'Its log says why. Look at the permissions and the free space at --backup-url.'
+          runbook_url: docs/operate/runbook.md#drystonebackupfails
       - alert: drystoneBackupImageOverdue
         expr: |
           drystone_backup_base_overdue_seconds{job=~".*(etcd|drystone).*"} > 6 * 3600
@@ -271,6 +299,7 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: the next base image of the continuous backup has been due for {{ $value | humanizeDuration }}.'
           description: 'Restores take ever longer. The log of {{ $labels.instance }} says why.'
+          runbook_url: docs/operate/runbook.md#drystonebackupimageoverdue
       - alert: drystoneRestartsAgainAndAgain
         expr: |
           changes(process_start_time_seconds{job=~".*(etcd|drystone).*"}[15m]) > 3
@@ -279,3 +308,4 @@ groups:
         annotations:
           summary: '{{ $labels.job }}: {{ $labels.instance }} was started {{ $value }} times within 15 minutes.'
           description: 'A member exits when its log or store fails; its last log lines say why. Look at the disk first.'
+          runbook_url: docs/operate/runbook.md#drystonerestartsagainandagain

@@ -1,7 +1,9 @@
 //! The checks of CI, and automatic fixes.
 
 use crate::process::{Step, skip};
-use crate::{codegen, console, etcd, features, layers, prerequisites, public_items, sim, tools};
+use crate::{
+    codegen, console, docs, etcd, features, layers, prerequisites, public_items, sim, tools,
+};
 use std::path::Path;
 
 /// Arguments of `cargo xtask ci`.
@@ -59,6 +61,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     Step::cargo(root).args("fmt --all -- --check").run()?;
     check_go(root)?;
     console::lint(root)?;
+    docs::run(root)?;
     layers::run(root)?;
     codegen::check(root)?;
     // Advisories need the network: the nightly workflow checks them.
@@ -72,7 +75,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     if args.without_tests { Ok(()) } else { test(&TestArgs::default(), root) }
 }
 
-/// Formatting and lints of the Go programs that tests build.
+/// Formatting and lints of the Go programs that tests build, and the tests of their own checker.
 fn check_go(root: &Path) -> anyhow::Result<()> {
     if etcd::folder(root).is_none() {
         return skip("gofmt, go vet and go test need Go");
@@ -80,7 +83,9 @@ fn check_go(root: &Path) -> anyhow::Result<()> {
     let module = root.join("tests/drystone-cluster/go");
     Step::new(&module, "gofmt").args("-d .").run()?;
     // The settings of `go/build`, which has compiled the dependencies already.
-    Step::new(&module, "go").args("vet -trimpath ./...").env("CGO_ENABLED", "0").run()
+    let go = |args| Step::new(&module, "go").args(args).env("CGO_ENABLED", "0").run();
+    go("vet -trimpath ./...")?;
+    go("test -trimpath ./internal/...")
 }
 
 /// Regenerates code, applies clippy's suggestions, formats, and lists new public items.

@@ -5,6 +5,7 @@
 mod checks;
 mod codegen;
 mod console;
+mod docs;
 mod etcd;
 mod features;
 mod fuzz;
@@ -55,6 +56,8 @@ enum Verb {
     Sim(programs::Arguments),
     /// Fuzz the parsers of bytes from disks and networks.
     Fuzz(fuzz::Args),
+    /// Build the manual as a site in target/docs/book, and check its links.
+    Docs,
     /// Test the web console in Chromium; with --screenshot, write docs/console.png.
     Console(console::Args),
     /// Build target/release/drystone as it is packaged, with profile-guided optimisation.
@@ -91,6 +94,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Conform(args) => programs::conform(&args, &root),
         Verb::Sim(args) => sim::run(&args, &root),
         Verb::Fuzz(args) => fuzz::run(&args, &root),
+        Verb::Docs => docs::run(&root),
         Verb::Console(args) => console::run(&args, &root),
         Verb::Optimize => optimize::build(&root).map(drop),
         Verb::Package(args) => package::run(&args, &root),

@@ -60,6 +60,11 @@ const COMPARE: &[Need] = &[
 
 /// Without these, a few tests are skipped, which CI does not allow.
 const IN_CI: &[Need] = &[
+    Need {
+        what: "ip, for the machines of the manual",
+        packages: &["iproute2"],
+        found: || in_path("ip"),
+    },
     Need { what: "strace, to count syncs", packages: &["strace"], found: || in_path("strace") },
     Need {
         what: "systemd-analyze, to check the unit",

@@ -1,4 +1,4 @@
-//! Cargo's subcommands that the checks need. They are installed into the cache, once a machine.
+//! The programs in Rust that the checks need. They are installed into the cache, once a machine.
 
 use crate::process::{Step, is_there};
 use crate::rocksdb;
@@ -10,6 +10,8 @@ pub(crate) type Tool = (&'static str, &'static str);
 pub(crate) const NEXTEST: Tool = ("cargo-nextest", "0.9.132");
 pub(crate) const DENY: Tool = ("cargo-deny", "0.19.0");
 pub(crate) const FUZZ: Tool = ("cargo-fuzz", "0.13.2");
+pub(crate) const MDBOOK: Tool = ("mdbook", "0.5.2");
+pub(crate) const LYCHEE: Tool = ("lychee", "0.23.0");
 
 /// The path or the name with which a tool starts.
 pub(crate) fn ensure(root: &Path, (name, version): Tool) -> anyhow::Result<String> {

@@ -1,6 +1,10 @@
 //! The commands in the documentation work as they stand there.
 
-use drystone_process::{Process, Urls};
+mod pages;
+
+use drystone_process::{Process, Urls, skip};
+use pages::Place;
+use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
@@ -8,13 +12,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 const START_MAX: Duration = Duration::from_secs(60);
-const PAGES_MAX: &str = "240s";
-
-/// The blocks that are marked as `sh`.
-fn commands(page: &str) -> Vec<&str> {
-    let blocks = page.split("\n```sh\n").skip(1);
-    blocks.map(|block| block.split("\n```").next().unwrap()).collect()
-}
 
 fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).unwrap();
@@ -80,64 +77,78 @@ fn the_commands_of_the_page_on_backups_work() {
     archive_has("\"images\":1");
     assert!((2..5).all(put));
     archive_has("\"lastRevision\":5");
-    let blocks = commands(&page);
+    let blocks = pages::blocks(&page);
     assert!(blocks.len() > 8, "the page has commands");
     for block in blocks {
-        let (is_good, text) = run(block);
+        let (is_good, text) = run(block.commands);
         assert!(is_good, "{text}");
     }
 }
 
-/// Runs the commands of these pages in one shell, with free ports in place of the usual ones.
-fn run_pages(pages: &[&str]) {
-    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operate");
-    let mut script = "trap 'kill -KILL $(jobs -p)' EXIT\n".to_owned();
-    for page in pages {
-        let page = fs::read_to_string(docs.join(page)).unwrap();
-        assert!(!commands(&page).is_empty());
-        for block in commands(&page) {
-            // `-e` ignores a failure before `&&`.
-            script += &format!("{block}\n[ $? = 0 ]\n");
-        }
+/// Runs the pages after the one that sets the machines up.
+fn on_three_machines(pages: &[&str]) {
+    if !has_namespaces() {
+        return skip("root and ip, for network namespaces");
     }
-    let usual = ["2379", "2380", "12379", "12380", "22379", "22380", "32379", "32380"];
-    for (usual, free) in usual.into_iter().zip(drystone_cluster::free_ports(usual.len()).unwrap()) {
-        // The mark keeps a new port from being replaced again.
-        script = script.replace(&format!(":{usual}"), &format!(":\0{free}"));
-    }
-    let folder = tempfile::tempdir().unwrap();
-    let bin = Path::new(env!("CARGO_BIN_EXE_drystone")).parent().unwrap();
-    let mut shell = Command::new("timeout");
-    shell.args([PAGES_MAX, "bash", "-ex", "-c", &script.replace('\0', "")]).current_dir(&folder);
-    let output = shell
-        .env("PATH", format!("{}:{}", bin.display(), std::env::var("PATH").unwrap()))
-        .output()
-        .unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    pages::run(Place::Machines, &[&["start/three-machines.md"], pages].concat());
+}
+
+fn has_namespaces() -> bool {
+    let tried = Command::new("unshare").args(["--net", "ip", "link"]).output();
+    tried.is_ok_and(|ran| ran.status.success())
 }
 
 #[test]
-fn the_commands_of_the_guides_for_operators_work() {
-    run_pages(&["quick-start.md", "sizing.md", "monitoring.md", "upgrades.md", "recovery.md"]);
+fn the_commands_of_the_tutorial_work() {
+    if !has_namespaces() {
+        return skip("root and ip, for network namespaces");
+    }
+    pages::run(Place::Machines, &["start/tutorial.md"]);
 }
 
 #[test]
-fn the_commands_of_the_pages_on_inspection_members_and_users_work() {
-    run_pages(&["quick-start.md", "inspect.md", "members.md", "users.md"]);
+fn the_commands_of_the_pages_on_monitoring_members_and_upgrades_work() {
+    on_three_machines(&["operate/monitoring.md", "operate/members.md", "operate/upgrades.md"]);
+}
+
+#[test]
+fn the_commands_of_the_page_on_recovery_work() {
+    on_three_machines(&["operate/recovery.md"]);
+}
+
+#[test]
+fn the_commands_of_the_pages_on_sizing_inspection_and_users_work() {
+    let pages =
+        ["operate/quick-start.md", "operate/inspect.md", "operate/users.md", "operate/sizing.md"];
+    pages::run(Place::Here, &pages);
 }
 
 #[test]
 fn the_commands_of_the_page_on_migration_work() {
     // `cargo xtask test` also puts that folder first in the PATH.
     if std::env::var_os("DRYSTONE_ETCD_BIN").is_none() {
-        return drystone_process::skip("etcd 3.7, which is built with Go");
+        return skip("etcd 3.7, which is built with Go");
     }
-    run_pages(&["../migration.md"]);
+    pages::run(Place::Here, &["migration.md"]);
 }
 
 #[test]
 fn the_commands_of_the_page_on_tls_work() {
-    run_pages(&["tls.md"]);
+    pages::run(Place::Here, &["operate/tls.md"]);
+}
+
+#[test]
+fn each_alert_links_to_its_section_of_the_runbook() {
+    let alerts = fs::read_to_string(pages::path("../deploy/monitoring/alerts.yaml")).unwrap();
+    let runbook = fs::read_to_string(pages::path("operate/runbook.md")).unwrap();
+    let mut names = BTreeSet::new();
+    for rule in alerts.split("- alert: ").skip(1) {
+        let name = rule.lines().next().unwrap();
+        let link = format!("runbook_url: docs/operate/runbook.md#{}\n", name.to_lowercase());
+        assert!(rule.contains(&link), "{name} lacks {link}");
+        names.insert(name);
+    }
+    assert_eq!(names, runbook.lines().filter_map(|line| line.strip_prefix("### ")).collect());
 }
 
 /// People paste a block into a shell without `set -e`.
@@ -147,7 +158,13 @@ fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
         ["mv ", "rm ", "sed -i", "member remove", "utl export", "snapshot restore", "ctl revert"];
     const LINKS: [&str; 4] = ["&&", "\\", "{", "}"];
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-    let pages = ["migration", "operate/members", "operate/kubernetes", "operate/inspect"];
+    let pages = [
+        "migration",
+        "operate/members",
+        "operate/recovery",
+        "operate/kubernetes",
+        "operate/inspect",
+    ];
     for page in pages {
         let text = fs::read_to_string(docs.join(page).with_extension("md")).unwrap();
         let blocks = text.split("```").filter_map(|it| it.split_once('\n'));
@@ -156,9 +173,14 @@ fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
         let mut checked = 0;
         for (_, block) in moving {
             let lines: Vec<&str> = block.trim().lines().map(str::trim).collect();
+            let stops_by_itself = lines.starts_with(&["(", "set -e"]);
             for pair in lines.windows(2) {
                 let is_linked = LINKS.iter().any(|link| pair[0].ends_with(link)) || pair[1] == "}";
-                assert!(is_linked, "{page}.md goes on after a failure of: {}", pair[0]);
+                assert!(
+                    is_linked || stops_by_itself,
+                    "{page}.md goes on after a failure of: {}",
+                    pair[0]
+                );
             }
             checked += 1;
         }
