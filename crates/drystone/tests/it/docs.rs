@@ -173,7 +173,7 @@ fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
         let mut checked = 0;
         for (_, block) in moving {
             let lines: Vec<&str> = block.trim().lines().map(str::trim).collect();
-            let stops_by_itself = lines.starts_with(&["(", "set -e"]);
+            let stops_by_itself = lines[0] == "(" && lines[1].starts_with("set -e");
             for pair in lines.windows(2) {
                 let is_linked = LINKS.iter().any(|link| pair[0].ends_with(link)) || pair[1] == "}";
                 assert!(
