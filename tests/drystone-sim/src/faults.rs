@@ -283,6 +283,12 @@ pub const MUTANTS: &[Mutant] = &[
         "history: the restored member takes the messages of the others",
     ),
     mutant(
+        "member.outvoted_by_one",
+        None,
+        "A member of an open cluster quarantines itself if any voter differs from it.",
+        "quarantine: a sound member is taken out of service",
+    ),
+    mutant(
         "member.persisted_before_sync",
         Some(14370),
         "Entries count as durable on their own member before the log is synced, so that a \
@@ -294,12 +300,6 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A follower passes each proposal on twice, in case the first is lost.",
         "witness: one request is in the log twice",
-    ),
-    mutant(
-        "member.outvoted_by_one",
-        None,
-        "A member of an open cluster quarantines itself if any voter differs from it.",
-        "quarantine: a sound member is taken out of service",
     ),
     mutant(
         "member.proposed_again_after_snapshot",
