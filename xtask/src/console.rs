@@ -41,7 +41,7 @@ fn in_browser(root: &Path, name: &str, binary: &Path) -> anyhow::Result<Step> {
     Ok(script(root, name)?.env("DRYSTONE_BIN", &binary.to_string_lossy()))
 }
 
-/// Installs all that [`lint`] and [`test`] need.
+/// Installs all that the lints and the tests need.
 pub(crate) fn install(root: &Path) -> anyhow::Result<()> {
     prerequisites::browser(root)?;
     install_packages(root)

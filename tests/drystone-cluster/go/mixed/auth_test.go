@@ -145,6 +145,7 @@ func TestAuth(t *testing.T) {
 		refused(d.as("u0", "").txn(put("w", "after"), read("first", 0)), "permission denied")
 		c.holds("w", "before")
 		refused(e.as("u0", "").txn(put("w", "after"), read("first", 0)), "permission denied")
+		catchUp(c.running())
 		same(other.get("w") == "after", minor < 7)
 		same(d.get("w"), other.get("w"))
 	})
