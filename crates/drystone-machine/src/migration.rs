@@ -7,7 +7,8 @@
 //! * **Peers.** Raft messages of a supported etcd are accepted (`server/migration/programs.rs`). Members report the
 //!   cluster's version as their own, so that no leader raises it. Snapshots for and from etcd are converted
 //!   (`server/migration/snapshots.rs`), and a member's directory may be exported for etcd.
-//! * **Rules.** The feature level stays at [`FeatureLevel::ETCD_RULES`]. Entries of etcd carry no settings, such as the
+//! * **Rules.** The feature level stays at [`FeatureLevel::ETCD_RULES`], so a failed leader is replaced as slowly as in
+//!   etcd, and lost proposals are not made again. Entries of etcd carry no settings, such as the
 //!   number of learners, so the settings that are stored with the cluster apply (`machine/rules.rs`).
 //! * **Entries.** An alarm has no mark of who raised it (`machine.rs`). Remaining times of leases are not logged
 //!   (`drystone-member/src/lead.rs`). A permission that is granted twice, and a transaction that fails, leave what
@@ -16,15 +17,19 @@
 //!   (`server/member/etcd_checks.rs`), and allows one learner.
 //! * **Comparison.** etcd has no digests, so members compare hashes, one pair at a time
 //!   (`drystone-member/src/agreement/decision.rs`). This replaces the check at the start and the leader's periodic
-//!   one, and the status never says `unconfirmed`. An etcd that differs is logged; it gets a CORRUPT alarm only with
+//!   one, and the status never says `unconfirmed`. A member compares before it serves, and quarantines itself if it is
+//!   outvoted. An etcd that differs is logged; it gets a CORRUPT alarm only with
 //!   `--corrupt-check-time`. Hashes that etcd asks for are refused.
-//! * **Recovery.** There is no history id, so no member repairs itself. `--auto-join` is refused while a member runs
+//! * **Recovery.** There is no history id, so no member repairs itself. `--auto-join` does not begin while a member runs
 //!   etcd, and otherwise keeps the old store. A member that has joined cannot rebuild a lost store from its log.
-//! * **Backup.** Nothing is archived while etcd leads.
+//! * **Backup.** Nothing is archived while etcd leads. Without a history id, earlier timelines never expire.
 //!
-//! After [`Migration::Finished`] all of this ends, but the log may still have entries that were applied by etcd's
-//! rules. So a new member always begins with a snapshot, and peers need not show that they come from the same
-//! restore (`drystone-member/src/health/history.rs`).
+//! After [`Migration::Finished`] this ends, but the log may still have entries that were applied by etcd's rules. So a
+//! new member always begins with a snapshot, and one that joined the open cluster still cannot rebuild its store. A
+//! peer that names no restore is accepted (`drystone-member/src/health/history.rs`).
+//!
+//! Reopening lowers the feature level, and removes the history id, the marks of alarms and the remaining times of
+//! leases (`machine/rules.rs`).
 
 use crate::corrupt::corrupt;
 use crate::extension::Extension;

@@ -20,7 +20,8 @@
 //! * **Agreement.** They have equal hashes. Otherwise the copy would decide which of them is right.
 //! * **Room.** The leader's store fits beside the files that are moved aside.
 //!
-//! A fact that is missing is never taken as fine: the member keeps its data, and asks again.
+//! A fact that is missing is never taken as fine: the member keeps its data, and asks again. It also keeps its data
+//! without `--auto-repair`, if it cannot know in which terms it has voted, and after three repairs within a day.
 
 mod history;
 mod terms;

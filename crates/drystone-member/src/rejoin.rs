@@ -1,11 +1,13 @@
 //! `--auto-join`: what a member that has lost its log or its store does in a cluster that is running.
 //!
-//! Such a member returns as a learner under a new id, and deletes what is left of its data. That is safe because:
+//! If only the store is lost, and the log still has every entry since an empty store, the member rebuilds it and needs
+//! no rejoin (`start.rs`). Otherwise it returns as a learner under a new id, and deletes what is left of its data. That is
+//! safe because:
 //!
 //! * Nothing is deleted before the leader has replaced the member. The leader does that only if the old id is not
 //!   connected, and the others have a quorum without it (the server's `membership/replace.rs`).
 //! * What is left must name this cluster, and no other member of it. The member's name and peer URLs must be those
-//!   in the member list, and no member may run etcd (the server's `bootstrap/rejoin.rs`).
+//!   in the member list, and no member may run etcd when the rejoin begins (the server's `bootstrap/rejoin.rs`).
 //! * The cluster must not have another history than the data ([`check_same_history`](crate::health::check_same_history)).
 //!   If the histories cannot be compared, the store is moved to `replaced-ID`, where it stays until an operator
 //!   deletes it. The log is deleted in both cases.

@@ -3,7 +3,8 @@
 //! The leader does this after each image, and at intervals. It keeps the newest image that is older than the
 //! retention, and all that follows it; at least two images always stay. It deletes the images and batches before that
 //! image, earlier timelines that ended before it, and old versions of the small objects beside them.
-//! `retention.rs` computes this from the listings. Apart from that, only unfinished uploads and the test object of
+//! `retention.rs` computes this from the listings; a long gap between two images counts only as a usual one, since a
+//! clock may have jumped. Apart from that, only unfinished uploads and the test object of
 //! `utl doctor` are ever deleted.
 //!
 //! A *timeline* is one unbroken run of log entries with its images. Its *head* is a small object that names the
@@ -13,8 +14,8 @@
 //! cluster that it was restored from. So the leader deletes only from the timeline that it writes, and from earlier
 //! ones whose head has its history id. A timeline without an id may be anybody's, and stays. A cluster that runs from
 //! copies of the data directories has the same id. So the leader first sleeps for two periods, in which such a cluster
-//! would rewrite its head. It deletes nothing if another head has changed meanwhile, or if somebody else has written
-//! to its own timeline.
+//! would rewrite its head. It deletes nothing if another head with its history id has changed meanwhile, or if its
+//! own timeline has an object beyond its applied index or its term.
 
 use super::Source;
 use super::jobs::Job;

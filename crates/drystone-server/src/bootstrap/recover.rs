@@ -136,7 +136,9 @@ pub(crate) fn recover(
     // A log without an identity, or a store without a log, is not read. The decision below only needs to
     // know that such files exist.
     let unread = has_log.then(drystone_wal::Recovered::default);
-    let has_unread_store = log.is_none() && layout.has_store(&current.dir);
+    // The file that names the current store may be lost too, so any store counts.
+    let has_unread_store =
+        log.is_none() && (layout.has_store(&current.dir) || layout.has_any_store());
     let on_disk = OnDisk {
         origin: identity.as_ref().map(|identity| identity.origin),
         is_stale: layout.is_stale(),

@@ -213,6 +213,28 @@ fn a_store_without_its_log_is_refused_and_the_log_can_be_put_back() {
     assert_eq!(start(folder.path()).unwrap().applier.machine().applied().index, LogIndex(1));
 }
 
+/// Regression: without the file that names the current store, only the first store was looked for.
+#[test]
+fn a_store_from_a_snapshot_is_kept_whatever_is_lost_with_its_log() {
+    for lost in
+        [&[][..], &["store/CURRENT"], &["identity.json"], &["store/CURRENT", "identity.json"]]
+    {
+        let folder = stopped_member();
+        let layout = Layout::new(folder.path(), None);
+        let received = layout.store_at(LogIndex(7));
+        fs::rename(layout.current_store().unwrap(), &received).unwrap();
+        layout.set_current_store(&received).unwrap();
+        for file in lost {
+            fs::remove_file(folder.path().join("member").join(file)).unwrap();
+        }
+        for entry in fs::read_dir(layout.wal()).unwrap() {
+            fs::remove_file(entry.unwrap().path()).unwrap();
+        }
+        let text = refusal(folder.path());
+        assert!(text.contains("log"), "{lost:?}: {text}");
+    }
+}
+
 #[test]
 fn a_log_that_is_older_than_its_store_is_refused() {
     let folder = stopped_member();
