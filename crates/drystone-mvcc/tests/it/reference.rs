@@ -13,6 +13,9 @@ use proptest::prelude::*;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
+/// As in the store: a compaction of fewer steps never purges.
+const PURGED_STEPS_MIN: usize = 10;
+
 #[derive(Clone, Debug)]
 enum Step {
     Call(Call),
@@ -184,6 +187,8 @@ struct Pair {
     log: Vec<(Call, Answer<Outcome>)>,
     published: usize,
     held: Vec<(Snapshot, Model)>,
+    /// The running compaction had a budget so small that it may have left its records to a purge.
+    may_purge: bool,
 }
 
 fn call_store(store: &mut Store, batch: &mut Batch, call: &Call) -> Answer<Outcome> {
@@ -220,6 +225,7 @@ impl Pair {
             log: Vec::new(),
             published: 0,
             held: Vec::new(),
+            may_purge: false,
         }
     }
 
@@ -338,7 +344,11 @@ impl Pair {
 
     fn publish(&mut self) {
         self.write();
-        assert_eq!(self.store.live_bytes(), self.stored_bytes());
+        // Records stop counting when they are chosen for a purge, which removes them some steps later.
+        match self.may_purge {
+            true => assert!(self.store.live_bytes() <= self.stored_bytes()),
+            false => assert_eq!(self.store.live_bytes(), self.stored_bytes()),
+        }
         let events = self.store.publish();
         // The caller that publishes still sees what the store compacted in this very batch.
         let mut seen = self.working.clone();
@@ -363,10 +373,15 @@ impl Pair {
     /// Sweeps one piece; with calls unpublished it may only touch what is not readable.
     fn sweep(&mut self, budget: usize) {
         let (counted, stored) = (self.store.live_bytes(), self.stored_bytes());
+        let records_max = self.stored().len() + self.batch.changes().len();
+        self.may_purge |= self.store.is_sweeping() && records_max / PURGED_STEPS_MIN >= budget;
         if let Some(batch) = self.store.sweep(budget).unwrap() {
             self.backend.write(&batch).unwrap();
-            assert_eq!(counted - self.store.live_bytes(), stored - self.stored_bytes());
+            if !self.may_purge {
+                assert_eq!(counted - self.store.live_bytes(), stored - self.stored_bytes());
+            }
         }
+        self.may_purge &= self.store.is_sweeping();
     }
 
     fn crash(&mut self, keep: usize) {
@@ -410,6 +425,7 @@ impl Pair {
         while self.store.is_sweeping() {
             self.sweep(3);
         }
+        assert_eq!(self.store.live_bytes(), self.stored_bytes());
         assert_eq!(self.stored(), self.model.stored(self.model.compacted));
         check(&self.snapshot(), &self.model);
         self.backend.flush().unwrap();

@@ -77,7 +77,8 @@ async fn session(world: &World, who: Who, token: Option<&str>, random: &mut StdR
         if cancels && random.random_ratio(1, 6) {
             cancels = false;
             let cancel = Union::CancelRequest(WatchCancelRequest { watch_id: 0 });
-            requests.send(WatchRequest { request_union: Some(cancel) }).await.unwrap();
+            // This fails if the server has ended the stream. The next turn reads its status, and checks that.
+            let _ = requests.send(WatchRequest { request_union: Some(cancel) }).await;
         }
     }
 }
