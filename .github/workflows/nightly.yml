@@ -142,8 +142,10 @@ jobs:
         run: go run -C tests/drystone-cluster/go ./kubernetes -range-stream
       - name: Revert the deletion of a namespace
         run: go run -C tests/drystone-cluster/go ./undo -only revert
+      - name: Fill, restore and move API servers that are tenants
+        run: go run -C tests/drystone-cluster/go ./tenants -compaction-interval 10s
       - if: failure()
-        run: tail -n 50 /tmp/drystone-{kubernetes,undo}-*/*.log
+        run: tail -n 50 /tmp/drystone-{kubernetes,undo,tenants}-*/*.log
 
   advisories:
     runs-on: ubuntu-24.04

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{Auth, Identity, Need};
 use drystone_limits::fair::ClientId;
+use drystone_machine::tenancy::{Tenant, ToTenant, needs_of, tenant_of};
 use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert, needs};
 use drystone_observability::calls::Record;
 use drystone_types::LeaseId;
@@ -21,6 +22,8 @@ static ROOT_NEEDS: [Need; 1] = [Need::Root];
 #[derive(Clone)]
 pub struct Authority {
     who: Option<Identity>,
+    /// If that is a tenant's user.
+    tenant: Option<Arc<Tenant>>,
     /// For a watcher with a token: the hash of its user's password at the time of the check.
     password_hash: Option<Bytes>,
     /// The state of authentication when it was granted.
@@ -61,6 +64,7 @@ impl Authority {
         let who = Some(Identity::server());
         Self {
             who,
+            tenant: None,
             password_hash: None,
             auth_state: AuthState::ThisMember,
             record: None,
@@ -121,6 +125,19 @@ impl Authority {
         self.who.as_ref()
     }
 
+    /// The caller's tenant. Its request has the keys and leases of the store now, and so will the answer.
+    pub fn tenant(&self) -> Option<&Arc<Tenant>> {
+        self.tenant.as_ref()
+    }
+
+    /// Makes an answer one for the caller. Each answer with keys or leases must pass here.
+    ///
+    /// # Errors
+    /// If it has a key that is not the tenant's.
+    pub fn translate(&self, answer: &mut impl ToTenant) -> Result<(), EtcdError> {
+        self.tenant.as_ref().map_or(Ok(()), |tenant| answer.to_tenant(tenant))
+    }
+
     /// The hash of the password that a watcher's login depends on.
     pub fn password_hash(&self) -> Option<&Bytes> {
         self.password_hash.as_ref()
@@ -135,19 +152,28 @@ impl Authority {
         let holds = match &self.auth_state {
             AuthState::ThisMember => true,
             AuthState::AuthOff => !auth.is_enabled(),
-            AuthState::Revision(revision, needs) => {
+            AuthState::Revision(revision, _) => {
                 !auth.is_enabled()
                     || auth.revision() == *revision
-                    || self.is_granted_again(auth, *revision, needs)
+                    || self.identity_in(auth).is_some()
             }
         };
         if holds { Ok(()) } else { Err(EtcdError::AuthOldRevision) }
     }
 
-    fn is_granted_again(&self, auth: &Auth, granted_at: u64, needs: &[Need]) -> bool {
-        let Some(Identity { user, .. }) = &self.who else { return false };
+    /// The caller's identity at the auth revision of `auth`, if it would be granted the same there.
+    pub fn identity_in(&self, auth: &Auth) -> Option<Identity> {
+        let (AuthState::Revision(granted_at, needs), Some(Identity { user, .. })) =
+            (&self.auth_state, &self.who)
+        else {
+            return None;
+        };
         let now = Identity { user: user.clone(), revision: auth.revision() };
-        !has_ended(auth, user, granted_at) && auth.decide(Some(&now), needs).is_ok()
+        let id = |tenant: &Arc<Tenant>| tenant.id;
+        let is_granted = !has_ended(auth, user, *granted_at)
+            && auth.tenant(user).map(id) == self.tenant.as_ref().map(id)
+            && auth.decide(Some(&now), needs).is_ok();
+        is_granted.then_some(now)
     }
 }
 
@@ -161,6 +187,11 @@ pub struct Authorized<T> {
 impl<T> Authorized<T> {
     pub fn new(request: T, authority: Authority) -> Self {
         Self { request, authority }
+    }
+
+    /// See [`Authority::tenant`].
+    pub fn tenant(&self) -> Option<&Arc<Tenant>> {
+        self.authority.tenant()
     }
 
     /// The request and the permission.
@@ -193,7 +224,8 @@ pub fn decide(
     if auth.is_open_to(who) {
         return Ok(());
     }
-    auth.decide(who, &needs(call, attachments)).map_err(convert::denial)
+    let tenant = tenant_of(auth, who).map(|tenant| &**tenant);
+    auth.decide(who, &needs_of(tenant, call, attachments)?).map_err(convert::denial)
 }
 
 /// Refuses a JWT from before its user's password was changed, or before the user was added again,
@@ -237,7 +269,10 @@ fn identify(
         if !owner.is_signed && has_ended(auth, &owner.user, owner.revision) {
             return Err(EtcdError::InvalidAuthToken);
         }
-        let revision = if owner.is_signed { owner.revision } else { auth_revision };
+        // As in etcd, any change of users outdates a signed token. A tenant must not notice the others.
+        let lasts = !owner.is_signed
+            || auth.tenant(&owner.user).is_some() && !has_ended(auth, &owner.user, owner.revision);
+        let revision = if lasts { auth_revision } else { owner.revision };
         return Ok(Some(Identity { user: owner.user, revision }));
     }
     let Some(name) = caller.common_name.as_deref() else { return Ok(None) };
@@ -251,10 +286,11 @@ fn identify(
 }
 
 /// Authenticates the caller, and checks its permissions for `request`. `read` finds the owner of a token.
+/// If it is granted to a tenant, `request` becomes what the tenant means in the store.
 pub fn check(
     auth: &Auth,
     caller: &Caller,
-    request: &impl ClientRequest,
+    request: &mut impl ClientRequest,
     read: impl FnOnce(&str) -> Option<TokenOwner>,
 ) -> Result<Authority, EtcdError> {
     let who = identify(auth, caller, read)?;
@@ -263,12 +299,19 @@ pub fn check(
     {
         record.authenticated(&who.user);
     }
+    let tenant = tenant_of(auth, who.as_ref());
+    let mut in_store = None;
     let auth_state = if !auth.is_enabled() {
         AuthState::AuthOff
     } else if auth.is_open_to(who.as_ref()) {
         AuthState::Revision(auth.revision(), Cow::Borrowed(&ROOT_NEEDS))
     } else {
-        let needs = needs(&request.call(), &NoAttachments);
+        if let Some(tenant) = tenant {
+            caller.record.iter().for_each(|record| record.confined_to(&tenant.prefix));
+            in_store = request.in_store(tenant)?;
+        }
+        let call = in_store.as_ref().unwrap_or(request).call();
+        let needs = needs_of(tenant.map(|tenant| &**tenant), &call, &NoAttachments)?;
         auth.decide(who.as_ref(), &needs).map_err(convert::denial)?;
         AuthState::Revision(auth.revision(), needs.into())
     };
@@ -282,8 +325,12 @@ pub fn check(
             password_hash = user.map(|user| Bytes::copy_from_slice(user.password_hash()));
         }
     }
+    if let Some(in_store) = in_store {
+        *request = in_store;
+    }
     Ok(Authority {
         who,
+        tenant: tenant.cloned(),
         password_hash,
         auth_state,
         record: caller.record.clone(),
@@ -292,17 +339,14 @@ pub fn check(
     })
 }
 
-/// Why a watcher is refused, as Go's gRPC formats errors: clients search for these texts. All other
-/// errors count as a denied permission, as in etcd.
+/// Why a watcher is refused, as Go's gRPC formats errors: clients search for these texts. Errors
+/// that are not named here count as a denied permission, as in etcd.
 pub fn cancel_reason(error: EtcdError) -> String {
-    let error = match error {
-        EtcdError::UserEmpty | EtcdError::InvalidAuthToken | EtcdError::AuthOldRevision => error,
-        _ => EtcdError::PermissionDenied,
-    };
-    let code = match error {
-        EtcdError::UserEmpty | EtcdError::AuthOldRevision => "InvalidArgument",
-        EtcdError::InvalidAuthToken => "Unauthenticated",
-        _ => "PermissionDenied",
+    let (code, error) = match error {
+        EtcdError::UserEmpty | EtcdError::AuthOldRevision => ("InvalidArgument", error),
+        EtcdError::InvalidAuthToken => ("Unauthenticated", error),
+        EtcdError::TenantWatchLimit => ("ResourceExhausted", error),
+        _ => ("PermissionDenied", EtcdError::PermissionDenied),
     };
     format!("rpc error: code = {code} desc = {}", error.message())
 }

@@ -6,6 +6,8 @@
 //!
 //! The check here keeps requests out of the log that would be refused anyway, and protects reads,
 //! which never enter it. A proposal is checked again by the state machine when it is applied.
+//!
+//! The check also puts a tenant's prefix before the keys of its request, so no service can leave that out.
 
 #![doc(hidden)]
 

@@ -1,12 +1,47 @@
 //! The messages of clients, as the permission check takes them.
 
+use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_machine::Call;
+use drystone_machine::tenancy::{Tenant, ToStore as _};
 
 /// A request whose required permissions follow from its message.
-pub trait ClientRequest {
+pub trait ClientRequest: Sized {
     /// The request as the permission check takes it.
     fn call(&self) -> Call<'_>;
+
+    /// What a tenant means by it in the store. `None` if it names no key and no lease.
+    fn in_store(&self, _: &Tenant) -> Result<Option<Self>, EtcdError> {
+        Ok(None)
+    }
+}
+
+macro_rules! with_keys_or_leases {
+    ($($message:ident as $call:ident),* $(,)?) => {
+        $(impl ClientRequest for pb::$message {
+            fn call(&self) -> Call<'_> {
+                Call::$call(self)
+            }
+
+            fn in_store(&self, tenant: &Tenant) -> Result<Option<Self>, EtcdError> {
+                let mut request = Clone::clone(self);
+                request.to_store(tenant)?;
+                Ok(Some(request))
+            }
+        })*
+    };
+}
+
+with_keys_or_leases! {
+    RangeRequest as Range,
+    PutRequest as Put,
+    DeleteRangeRequest as DeleteRange,
+    TxnRequest as Txn,
+    WatchCreateRequest as WatchCreate,
+    LeaseGrantRequest as LeaseGrant,
+    LeaseRevokeRequest as LeaseRevoke,
+    LeaseKeepAliveRequest as LeaseKeepAlive,
+    LeaseTimeToLiveRequest as LeaseTimeToLive,
 }
 
 macro_rules! client_requests {
@@ -20,16 +55,7 @@ macro_rules! client_requests {
 }
 
 client_requests! {
-    RangeRequest as Range,
-    PutRequest as Put,
-    DeleteRangeRequest as DeleteRange,
-    TxnRequest as Txn,
     CompactionRequest as Compact,
-    WatchCreateRequest as WatchCreate,
-    LeaseGrantRequest as LeaseGrant,
-    LeaseRevokeRequest as LeaseRevoke,
-    LeaseKeepAliveRequest as LeaseKeepAlive,
-    LeaseTimeToLiveRequest as LeaseTimeToLive,
     LeaseLeasesRequest as LeaseLeases,
     MemberAddRequest as MemberAdd,
     MemberRemoveRequest as MemberRemove,

@@ -449,6 +449,24 @@ errors! {
     /// Only in `WatchResponse.cancel_reason`: the id is in use on the stream.
     WatchIdDuplicate: Unknown,
         "mvcc: duplicate watch ID provided on the WatchStream";
+    /// A write of a tenant that an operator has frozen. This and the next ones are Drystone's own.
+    TenantFrozen: FailedPrecondition,
+        "the tenant is frozen and takes no writes";
+    /// A call for the keys of a tenant while they are replaced.
+    TenantImporting: Unavailable,
+        "the tenant's keys are being imported or restored";
+    /// A grant for a tenant at its limit of leases.
+    TenantLeaseLimit: ResourceExhausted,
+        "the tenant has as many leases as it may";
+    /// Only in `WatchResponse.cancel_reason`: a tenant at its limit of watchers on this member.
+    TenantWatchLimit: ResourceExhausted,
+        "the tenant has as many watchers as it may";
+    /// A tenant's comparison whether a lease is above or below another one.
+    TenantLeaseOrder: InvalidArgument,
+        "a tenant can compare a lease with > or < only to 0";
+    /// A change of quotas or tenants was possible when it was proposed, and not when it was applied.
+    TenancyChanged: Aborted,
+        "quotas or tenants have changed meanwhile: try again";
 }
 
 impl fmt::Display for EtcdError {

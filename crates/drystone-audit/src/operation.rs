@@ -2,9 +2,12 @@
 
 use drystone_api::activitypb::Authorship;
 use drystone_api::authpb::permission::Type;
+use drystone_api::drystonepb::{TenantSettings, tenancy_change};
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_api::etcdserverpb::{AlarmRequest, AlarmResponse, AlarmType};
-use drystone_machine::{Answer, AppliedEntry, Author, AuthorKind, Call, Change, decode_request};
+use drystone_machine::{
+    Answer, AppliedEntry, Author, AuthorKind, Call, Change, decode_request, tenancy,
+};
 use drystone_types::EntryKind;
 use drystone_types::text::escape;
 use serde_json::{Value, json};
@@ -29,6 +32,12 @@ impl Operation {
     /// `None` if the entry has changed nothing, or only what members tell each other.
     pub(crate) fn of(applied: &AppliedEntry<'_>, author: &Author<'_>) -> Option<Self> {
         let data = &applied.entry.data;
+        if matches!(applied.answer, Some(Answer::Empty | Answer::Compaction(_)))
+            && applied.entry.kind == EntryKind::Normal
+            && let Ok(Some(change)) = tenancy::change_in(data)
+        {
+            return of_tenancy(change);
+        }
         match (applied.answer, applied.has_changed_keys) {
             (Some(Answer::Put(_)), true) => plain("put"),
             (Some(Answer::DeleteRange(_)), true) => plain("delete"),
@@ -115,6 +124,39 @@ fn of_call(call: Call<'_>, answer: &Answer, author: &Author<'_>) -> Option<Opera
         }
         (Call::DowngradeInfoSet(_), _) => plain("downgrade_end"),
         (call, _) => of_auth(call),
+    }
+}
+
+fn of_tenancy(change: tenancy_change::Change) -> Option<Operation> {
+    use tenancy_change::Change;
+    let of_tenant = |name, tenant: &str| with(name, json!({"tenant": text(tenant)}));
+    let with_settings = |name, settings: TenantSettings| {
+        let tenant = settings.tenant?;
+        with(
+            name,
+            json!({"tenant": text(&tenant.name), "prefix": text(&tenant.prefix), "quota_bytes": settings.quota_bytes, "max_leases": tenant.max_leases, "max_watches": tenant.max_watches}),
+        )
+    };
+    match change {
+        Change::SetQuota(quota) => with(
+            "quota_set",
+            json!({"prefix": escape(&quota.prefix), "quota_bytes": quota.bytes, "per_folder": quota.per_folder}),
+        ),
+        Change::RemoveQuota(prefix) => with("quota_remove", json!({"prefix": escape(&prefix)})),
+        Change::AddTenant(settings) => with_settings("tenant_add", settings),
+        Change::UpdateTenant(settings) => with_settings("tenant_update", settings),
+        Change::FreezeTenant(tenant) => of_tenant("tenant_freeze", &tenant.name),
+        Change::RemoveTenant(tenant) => of_tenant("tenant_remove", &tenant.name),
+        Change::ResumeTenant(tenant) => of_tenant("tenant_resume", &tenant.name),
+        Change::BeginPurge(purge) => of_tenant("tenant_purge_begin", &purge.name),
+        Change::PurgeTenant(tenant) => of_tenant("tenant_purge", &tenant.name),
+        Change::BeginImport(import) => of_tenant("tenant_import_begin", &import.name),
+        Change::ImportKeys(import) => of_tenant("tenant_import", &import.name),
+        Change::FinishImport(import) => of_tenant("tenant_import_finish", &import.name),
+        Change::ClearTenant(_) => plain("delete"),
+        Change::CompactTenant(compaction) => {
+            with("tenant_compact", json!({"compact_revision": compaction.revision}))
+        }
     }
 }
 

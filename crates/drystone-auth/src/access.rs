@@ -125,6 +125,9 @@ impl Auth {
         if user.has_role(ROOT) {
             return Ok(());
         }
+        if self.tenant(&caller.user).is_some_and(|tenant| !tenant.is_online()) {
+            return Err(Denied::PermissionDenied);
+        }
         let roles = || user.roles().iter().filter_map(|role| self.role(role)).map(kind);
         if spans::cover(roles, range) { Ok(()) } else { Err(Denied::PermissionDenied) }
     }

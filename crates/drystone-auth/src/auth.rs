@@ -7,6 +7,7 @@ mod tests;
 
 use crate::Error;
 use crate::record::{Permission, Role, User};
+use crate::tenant::Tenant;
 use crate::{name, order};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
@@ -33,6 +34,8 @@ pub struct Auth {
     revision: u64,
     users: RedBlackTreeMapSync<String, Arc<User>>,
     roles: RedBlackTreeMapSync<String, Arc<Role>>,
+    /// They are here, so that readers see them change together with their users.
+    tenants: RedBlackTreeMapSync<String, Arc<Tenant>>,
     /// The revisions at which users got their passwords. The store has no place for them, so members
     /// differ in what they know: see [`Auth::password_revision`].
     password_revisions: RedBlackTreeMapSync<String, u64>,
@@ -44,6 +47,7 @@ impl PartialEq for Auth {
         (self.enabled, self.revision) == (other.enabled, other.revision)
             && self.users == other.users
             && self.roles == other.roles
+            && self.tenants == other.tenants
     }
 }
 
@@ -55,6 +59,7 @@ impl fmt::Debug for Auth {
             .field("revision", &self.revision)
             .field("users", &self.users)
             .field("roles", &self.roles)
+            .field("tenants", &self.tenants)
             .finish()
     }
 }
@@ -67,6 +72,7 @@ impl Default for Auth {
             revision: FIRST_REVISION,
             users: RedBlackTreeMapSync::new_sync(),
             roles: RedBlackTreeMapSync::new_sync(),
+            tenants: RedBlackTreeMapSync::new_sync(),
             password_revisions: RedBlackTreeMapSync::new_sync(),
         }
     }
@@ -97,6 +103,9 @@ impl Auth {
         }
         for (name, role) in load(store, Table::AuthRoles, Role::decode)? {
             auth.roles.insert_mut(name, Arc::new(role));
+        }
+        for tenant in Tenant::load_all(store)? {
+            auth.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
         }
         Ok(auth)
     }
@@ -268,9 +277,12 @@ impl Auth {
     /// is no change.
     ///
     /// # Errors
-    /// [`Error::UserNotFound`], [`Error::RoleNotFound`].
+    /// [`Error::UserNotFound`], [`Error::RoleNotFound`], [`Error::InvalidManagement`] for `root` to a tenant's user.
     pub fn grant_role(&mut self, out: &mut Batch, name: &str, role: &str) -> Result<(), Error> {
         let mut user = self.user(name).ok_or(Error::UserNotFound)?.clone();
+        if role == ROOT && self.tenants.contains_key(name) {
+            return Err(Error::InvalidManagement);
+        }
         if role != ROOT && !self.roles.contains_key(role) {
             return Err(Error::RoleNotFound);
         }
@@ -449,6 +461,51 @@ impl Auth {
     }
 }
 
+#[doc(hidden)]
+impl Auth {
+    /// The tenant whose user has this name.
+    #[must_use]
+    pub fn tenant(&self, name: &str) -> Option<&Arc<Tenant>> {
+        self.tenants.get(name)
+    }
+
+    /// All tenants, by ascending name.
+    pub fn tenants(&self) -> impl Iterator<Item = &Arc<Tenant>> {
+        self.tenants.values()
+    }
+
+    /// Whether there is any tenant.
+    #[must_use]
+    pub fn has_tenants(&self) -> bool {
+        !self.tenants.is_empty()
+    }
+
+    /// Whether a user has the same password, permissions and tenant here as in `other`.
+    #[must_use]
+    pub fn treats_alike(&self, other: &Self, name: &str) -> bool {
+        let roles = self.user(name).map_or(&[][..], User::roles);
+        self.enabled == other.enabled
+            && self.users.get(name) == other.users.get(name)
+            && self.tenant(name) == other.tenant(name)
+            && roles.iter().all(|role| self.roles.get(role) == other.roles.get(role))
+    }
+
+    /// Adds or replaces a tenant.
+    pub fn set_tenant(&mut self, out: &mut Batch, tenant: Tenant) {
+        tenant.store(out);
+        self.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
+        self.changed(out);
+    }
+
+    /// Removes a tenant. Its user is an ordinary one afterwards.
+    pub fn delete_tenant(&mut self, out: &mut Batch, name: &str) {
+        let Some(tenant) = self.tenants.get(name) else { return };
+        tenant.delete(out);
+        self.tenants.remove_mut(name);
+        self.changed(out);
+    }
+}
+
 /// The hash to be stored.
 fn chosen(password: Option<Bytes>, no_password: bool) -> Result<Bytes, Error> {
     if no_password { Ok(Bytes::new()) } else { password.ok_or(Error::NoPasswordUser) }
@@ -481,7 +538,7 @@ fn load<T>(
     }
 }
 
-fn corrupt(table: Table, key: &[u8], reason: &str) -> BackendError {
+pub(crate) fn corrupt(table: Table, key: &[u8], reason: &str) -> BackendError {
     let key = String::from_utf8_lossy(key);
     BackendError::corrupt(format_args!("table {}, key {key}", table.name()), reason)
 }

@@ -67,6 +67,7 @@ mod password;
 mod record;
 mod simple;
 mod spans;
+mod tenant;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 
@@ -83,6 +84,8 @@ pub use password::{
 };
 pub use record::{Permission, PermissionKind, Role, User};
 pub use simple::{SIMPLE_TOKENS_MAX, SimpleTokens, WORD_LETTERS, random_word, token_index};
+#[doc(hidden)]
+pub use tenant::{Tenant, lease_owners, store_lease_owner};
 
 // The crates whose types are in the signatures.
 pub use bytes;

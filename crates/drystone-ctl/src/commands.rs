@@ -12,9 +12,11 @@ mod member;
 mod migrate;
 mod mirror;
 mod queue;
+mod quota;
 mod range;
 mod role;
 mod snapshot;
+mod tenant;
 mod txn;
 mod user;
 mod watch;
@@ -70,6 +72,19 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
         Action::History => inspect::history(context).await,
         Action::Diff => inspect::diff(context).await,
         Action::Revert => inspect::revert(context).await,
+        Action::QuotaSet => quota::set(context).await,
+        Action::QuotaList => quota::list(context).await,
+        Action::QuotaRemove => quota::remove(context).await,
+        Action::TenantAdd => tenant::add(context).await,
+        Action::TenantList => tenant::list(context).await,
+        Action::TenantUpdate => tenant::update(context).await,
+        Action::TenantFreeze => tenant::freeze(context).await,
+        Action::TenantResume => tenant::resume(context).await,
+        Action::TenantExport => tenant::export(context).await,
+        Action::TenantImport => tenant::import(context).await,
+        Action::TenantRestore => tenant::restore(context).await,
+        Action::TenantRemove => tenant::remove(context).await,
+        Action::TenantPurge => tenant::purge(context).await,
         #[cfg(feature = "console")]
         Action::Ui => inspect::ui(context).await,
         #[cfg(not(feature = "console"))]

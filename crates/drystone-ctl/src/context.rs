@@ -80,6 +80,39 @@ impl Context<'_> {
         let _ = self.io.stderr.flush();
     }
 
+    /// Fails unless `--yes` is given, or the answer is yes.
+    pub(crate) async fn confirm(&mut self, question: &str) -> Result<(), Failure> {
+        self.ask(&format!("{question} [y/N]"), &["yes", "y"]).await
+    }
+
+    /// Fails unless `--yes` is given, or the answer is `word`.
+    pub(crate) async fn confirm_by_typing(
+        &mut self,
+        question: &str,
+        word: &str,
+    ) -> Result<(), Failure> {
+        self.ask(question, &[word]).await
+    }
+
+    async fn ask(&mut self, question: &str, accepted: &[&str]) -> Result<(), Failure> {
+        if self.flags.bool("yes") {
+            return Ok(());
+        }
+        write!(self.io.stderr, "{question} ")?;
+        self.io.stderr.flush()?;
+        // On another thread, so that a signal ends the wait.
+        let mut input = std::mem::replace(&mut self.io.stdin, Box::new(std::io::empty()));
+        let read = tokio::task::spawn_blocking(move || (read_password(&mut input), input));
+        let answer;
+        (answer, self.io.stdin) = read.await.map_err(std::io::Error::from)?;
+        let answer = answer?;
+        if accepted.iter().any(|word| word.eq_ignore_ascii_case(&answer)) {
+            return Ok(());
+        }
+        let text = format!("nothing was changed: answer {}, or give --yes", accepted[0]);
+        Err(Failure::new(Exit::ERROR, text))
+    }
+
     /// Prints a response.
     pub(crate) fn show(&mut self, session: &Session, answer: Answer<'_>) -> Result<(), Failure> {
         self.out(session.printer.render(answer))

@@ -1,6 +1,7 @@
 //! etcdctl's commands and their flags.
 
 mod inspect;
+mod tenancy;
 
 pub(crate) use inspect::{BACKUP, SELECTION, UI};
 
@@ -204,6 +205,8 @@ const COMMANDS: &[Command] = &[
     inspect::HISTORY,
     inspect::DIFF,
     inspect::REVERT,
+    group("quota", "Limit the size of prefixes", &[], tenancy::QUOTA),
+    group("tenant", "Manage users who are confined to a prefix", &[], tenancy::TENANT),
     group("auth", "Enable or disable auth", &[], AUTH),
     group("user", "Manage users", &[], USER),
     group("role", "Manage roles and their permissions", &[], ROLE),
@@ -315,11 +318,17 @@ const MIGRATE: &[Command] = &[
         "reopen",
         "",
         "Open the cluster to etcd",
-        &[Flag::text(
-            "to",
-            "",
-            "minor version of that etcd, such as 3.6; by default the cluster's, which is 3.7 once it is closed",
-        )],
+        &[
+            Flag::text(
+                "to",
+                "",
+                "minor version of that etcd, such as 3.6; by default the cluster's, which is 3.7 once it is closed",
+            ),
+            Flag::bool(
+                "discard-tenants",
+                "open it even if it has quotas or tenants, which are lost",
+            ),
+        ],
         Action::MigrateReopen,
     ),
 ];

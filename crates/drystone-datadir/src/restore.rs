@@ -59,7 +59,11 @@ fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
     let config = drystone_mvcc::Config::default().with_value_cache_bytes(0);
     let keys = drystone_mvcc::Store::open(store.clone(), config)?.reader().snapshot().hash_kv(0)?;
     let others = drystone_machine::checksum_of_tables(&*store)?;
-    let others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
+    let mut others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
+    // So a member that an earlier release has restored, without quotas and tenants, is refused.
+    for (key, value) in drystone_mvcc::meta_records(&*store, b"drystoneTenancy/")? {
+        others = crc32c::crc32c_append(crc32c::crc32c_append(others, &key), &value);
+    }
     let mut batch = Batch::new();
     batch.put(Table::Meta, ClusterOrigin::RESTORED_STATE, format!("{:08x}{others:08x}", keys.hash));
     store.write(&batch)?;

@@ -24,7 +24,7 @@ pub(crate) struct StoreFile {
     pub(crate) revision: i64,
     /// False for a snapshot file, and for a state that is known to be of another history than the cluster's.
     pub(crate) is_of_backup: bool,
-    records: SnapshotFile,
+    pub(crate) records: SnapshotFile,
 }
 
 impl StoreFile {

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use drystone_client::{Client, Dial as _, SystemDialer};
 use http::Request;
-use http::header::HOST;
+use http::header::{AUTHORIZATION, HOST};
 use http_body_util::{BodyExt as _, Empty, Limited};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
@@ -22,10 +22,17 @@ pub async fn http_get(
 ) -> Result<Bytes, Box<dyn std::error::Error + Send + Sync>> {
     let config = client.config();
     let endpoint = config.endpoints.first().ok_or("no endpoint")?;
-    let request = Request::get(path).header(HOST, endpoint.authority().as_str());
+    let get = || {
+        // A cluster with tenants shows its metrics only to other users.
+        client
+            .token()
+            .iter()
+            .fold(Request::get(path), |get, token| get.header(AUTHORIZATION, token))
+    };
+    let request = get().header(HOST, endpoint.authority().as_str());
     // With TLS, servers answer this on their HTTP/2 connections too; without it, etcd does not.
     let response = if endpoint.is_secure(config.tls.is_some()) {
-        client.transport().call(Request::get(path).body(Default::default())?).await?
+        client.transport().call(get().body(Default::default())?).await?
     } else {
         let stream = SystemDialer.dial(endpoint).await?;
         let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;

@@ -29,6 +29,8 @@ mod progress;
 mod recent;
 pub mod revert;
 mod temp_table;
+#[doc(hidden)]
+pub mod tenancy;
 pub mod text;
 mod time;
 mod times;

@@ -68,6 +68,27 @@ impl Page {
     }
 }
 
+/// Reads all pairs of a range, a page at a time.
+pub(crate) struct Pages<'a> {
+    view: &'a View,
+    rest: Option<KeyRange>,
+    limit: usize,
+}
+
+impl<'a> Pages<'a> {
+    pub(crate) fn new(view: &'a View, range: KeyRange) -> Self {
+        Self { view, rest: Some(range), limit: FIRST_PAGE_KEYS }
+    }
+
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<KeyValue>>> {
+        let Some(range) = self.rest.take() else { return Ok(None) };
+        let page = self.view.page(range.clone(), self.limit, false).await?;
+        self.limit = page.next_limit();
+        self.rest = page.next.map(|start| KeyRange { start, ..range });
+        Ok(Some(page.pairs))
+    }
+}
+
 impl View {
     pub(crate) fn new(source: Source, revision: i64, progress: &Progress) -> Self {
         Self {

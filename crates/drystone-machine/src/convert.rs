@@ -184,6 +184,7 @@ pub fn refusal(error: OpError) -> Result<EtcdError, drystone_mvcc::Error> {
         OpError::LeaseNotFound(_) => Ok(EtcdError::LeaseNotFound),
         OpError::Compacted { .. } => Ok(EtcdError::Compacted),
         OpError::FutureRevision { .. } => Ok(EtcdError::FutureRev),
+        OpError::PrefixFull => Ok(EtcdError::NoSpace),
         OpError::Store(error) => Err(error),
         // All other errors are prevented by the checks before a proposal. A log written by another
         // program may still contain such an entry, and then every member refuses it alike.

@@ -27,4 +27,7 @@ pub(crate) struct Extension {
     /// With `is_open`: the proposer's limit of learners.
     #[prost(uint64, tag = "60007")]
     pub(crate) learners_max: u64,
+    /// With `is_open`: the cluster is opened even if it has quotas or tenants.
+    #[prost(bool, tag = "60009")]
+    pub(crate) discards_tenancy: bool,
 }

@@ -29,8 +29,10 @@ impl FeatureLevel {
     /// Leaders are replaced at once, proposals are bound to their term, and members repair themselves.
     /// Entries do what they did before.
     pub const FAST_FAILOVER: Self = Self(4);
+    /// Entries can set quotas on prefixes, and add tenants.
+    pub const TENANTS: Self = Self(5);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::FAST_FAILOVER;
+    pub const SUPPORTED: Self = Self::TENANTS;
 
     /// The level of a store.
     ///

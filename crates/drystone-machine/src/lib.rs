@@ -76,6 +76,8 @@ mod origin;
 mod outcome;
 pub mod quota;
 mod settings;
+#[doc(hidden)]
+pub mod tenancy;
 
 pub use alarm::{Alarm, Alarms, RaisedBy};
 #[doc(hidden)]

@@ -3,6 +3,7 @@
 mod auth;
 mod etcd_txn;
 mod rules;
+mod tenancy;
 
 use crate::alarm::{Alarm, Alarms, RaisedBy};
 use crate::audit::{AppliedEntry, Auditor};
@@ -16,6 +17,7 @@ use crate::membership::{Change, ChangeError, Membership};
 use crate::outcome::{Answer, Outcome, Output};
 use crate::quota;
 use crate::settings::EntrySettings;
+use crate::tenancy::{LeaseOwners, OwnLeases, change_in, tenant_of};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
@@ -27,7 +29,7 @@ use drystone_api::raw;
 use drystone_auth::{Auth, Identity};
 use drystone_backend::{Backend, BackendError, Batch, Table};
 use drystone_lease::{Lessor, Renewed, TimeToLive};
-use drystone_mvcc::{LeaseChange, Leases, OpError, Reader, Store};
+use drystone_mvcc::{LeaseChange, OpError, Reader, Store};
 use drystone_probe::{mark, mutant};
 use drystone_types::{Applied, Entry, EntryKind, LeaseId, LogIndex, MemberId};
 use prost::Message;
@@ -120,15 +122,6 @@ impl MachineError {
 #[error("not a primary lessor")]
 pub struct NotPrimary;
 
-/// The lease look-up of the store.
-struct LeaseLookup<'a>(&'a Lessor);
-
-impl Leases for LeaseLookup<'_> {
-    fn exists(&self, id: LeaseId) -> bool {
-        self.0.exists(id)
-    }
-}
-
 /// The replicated state machine of one member.
 #[derive(Debug)]
 pub struct Machine {
@@ -137,6 +130,7 @@ pub struct Machine {
     backend: Arc<dyn Backend>,
     store: Store,
     lessor: Lessor,
+    lease_owners: LeaseOwners,
     membership: Membership,
     alarms: Alarms,
     auth: Auth,
@@ -187,6 +181,7 @@ impl Machine {
         Ok(Self {
             membership,
             alarms: Alarms::load(backend.as_ref())?,
+            lease_owners: LeaseOwners::load(backend.as_ref())?,
             auth_reader: AuthReader::new(auth.clone()),
             auth,
             applied: backend.applied(),
@@ -245,10 +240,12 @@ impl Machine {
 
     /// The bytes that count towards the quota: those of all key-value records
     /// ([`Store::live_bytes`]), and etcd's fixed size for each lease. It falls as soon as compacted
-    /// records are removed, independent of when the engine frees the space.
+    /// records are removed, independent of when the engine frees the space. The leases of tenants have a
+    /// limit of their own, and do not count.
     #[must_use]
     pub fn live_bytes(&self) -> u64 {
-        self.store.live_bytes() + self.lessor.len() as u64 * QUOTA_LEASE_BYTES
+        let leases = self.lessor.len().saturating_sub(self.lease_owners.len());
+        self.store.counted_bytes() + leases as u64 * QUOTA_LEASE_BYTES
     }
 
     /// Users, roles and permissions. A clone is cheap and does not change.
@@ -461,7 +458,7 @@ impl Machine {
         }
         if request.cluster_member_attr_set.is_some() {
             self.membership.note_first_request(&entry.data, &mut self.batch);
-            self.change_rules(&extension(entry)?)?;
+            self.change_rules(&extension(entry)?, output)?;
         }
         let id = request_id(request);
         output.cluster_changed |= request.alarm.is_some()
@@ -474,7 +471,7 @@ impl Machine {
         let before = self.changes();
         let mut answer = match self.refused_by_clock(request, now) {
             Some(refused) => Err(refused),
-            None => self.apply_permitted(entry.index, request, now, output)?,
+            None => self.apply_permitted(entry, request, now, output)?,
         };
         assert!(
             answer.is_ok() || may_stop_midway || self.changes() == before,
@@ -503,15 +500,21 @@ impl Machine {
     /// Checks permissions first, then alarms, then applies.
     fn apply_permitted(
         &mut self,
-        index: LogIndex,
+        entry: &Entry,
         request: &mut InternalRaftRequest,
         now: Duration,
         output: &mut Output,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
+        let index = entry.index;
         let call = Call::of(request).ok_or_else(|| {
             unknown(index, "it contains a request that this version does not support")
         })?;
         let caller = identity(request.header.as_ref());
+        if request.auth_status.is_some()
+            && let Some(change) = change_in(&entry.data).map_err(|why| unknown(index, &why))?
+        {
+            return self.change_tenancy(caller.as_ref(), change, now, output);
+        }
         if let Err(denied) = self.permit_entry(caller.as_ref(), &call) {
             mark!("machine.permission_denied");
             return Ok(Err(denied));
@@ -522,22 +525,30 @@ impl Machine {
         if let Some(answer) = self.apply_auth(&call, output) {
             return Ok(answer);
         }
-        self.apply_request(index, request, now)
+        let tenant = tenant_of(&self.auth, caller.as_ref());
+        if request.lease_grant.is_some()
+            && tenant.is_some_and(|it| self.lease_owners.count_of(it.id) >= it.leases_max as usize)
+        {
+            return Ok(Err(EtcdError::TenantLeaseLimit));
+        }
+        self.apply_request(index, request, tenant.map(|tenant| tenant.id), now)
     }
 
+    /// `tenant` is the id of the caller's tenant.
     fn apply_request(
         &mut self,
         index: LogIndex,
         request: &mut InternalRaftRequest,
+        tenant: Option<i64>,
         now: Duration,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
         // etcd neither records who raised an alarm nor asks who clears it.
         let is_own = request_id(request) == 0 && !self.membership.is_open_to_etcd();
         let by = if is_own { RaisedBy::Itself } else { RaisedBy::Operator };
         if let Some(put) = request.put.take() {
-            self.put(put)
+            self.put(put, tenant)
         } else if let Some(txn) = request.txn.take() {
-            self.txn(txn)
+            self.txn(txn, tenant)
         } else if let Some(delete) = request.delete_range.take() {
             self.delete_range(delete)
         } else if let Some(range) = request.range.take() {
@@ -551,9 +562,9 @@ impl Machine {
                 Answer::Compaction(CompactionResponse { header: convert::header(revision) })
             })
         } else if let Some(grant) = request.lease_grant.take() {
-            Ok(self.grant(&grant, now))
+            Ok(self.grant(&grant, tenant, now))
         } else if let Some(revoke) = request.lease_revoke.take() {
-            self.revoke(LeaseId(revoke.id))
+            self.revoke(LeaseId(revoke.id), tenant)
         } else if let Some(checkpoint) = request.lease_checkpoint.take() {
             Ok(self.checkpoint(&checkpoint, identity(request.header.as_ref())))
         } else if let Some(alarm) = request.alarm.take() {
@@ -616,9 +627,11 @@ impl Machine {
     fn put(
         &mut self,
         request: etcdserverpb::PutRequest,
+        tenant: Option<i64>,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
         let put = convert::put(request);
-        let outcome = self.store.put(&mut self.batch, &put, &LeaseLookup(&self.lessor));
+        let leases = OwnLeases { lessor: &self.lessor, owners: &self.lease_owners, tenant };
+        let outcome = self.store.put(&mut self.batch, &put, &leases);
         answer(outcome, |outcome| {
             update_attachments(&mut self.lessor, &outcome.lease_changes);
             Answer::Put(raw::PutResponse {
@@ -647,10 +660,12 @@ impl Machine {
     fn txn(
         &mut self,
         request: etcdserverpb::TxnRequest,
+        tenant: Option<i64>,
     ) -> Result<Result<Answer, EtcdError>, MachineError> {
         let txn = convert::txn(request);
         let run = if self.has_etcd_rules() { Store::txn_as_etcd } else { Store::txn };
-        let outcome = run(&mut self.store, &mut self.batch, &txn, &LeaseLookup(&self.lessor));
+        let leases = OwnLeases { lessor: &self.lessor, owners: &self.lease_owners, tenant };
+        let outcome = run(&mut self.store, &mut self.batch, &txn, &leases);
         answer(outcome, |outcome| {
             update_attachments(&mut self.lessor, &outcome.lease_changes);
             Answer::Txn(convert::txn_response(outcome))
@@ -660,6 +675,7 @@ impl Machine {
     fn grant(
         &mut self,
         request: &etcdserverpb::LeaseGrantRequest,
+        tenant: Option<i64>,
         now: Duration,
     ) -> Result<Answer, EtcdError> {
         let id = LeaseId(request.id);
@@ -667,6 +683,9 @@ impl Machine {
             .lessor
             .grant(&mut self.batch, id, request.ttl, now)
             .map_err(|e| lease_refusal(&e))?;
+        if let Some(tenant) = tenant {
+            self.lease_owners.add(&mut self.batch, id, tenant);
+        }
         Ok(Answer::LeaseGrant(LeaseGrantResponse {
             header: convert::header(self.store.revision()),
             id: granted.id.0,
@@ -675,11 +694,19 @@ impl Machine {
         }))
     }
 
-    fn revoke(&mut self, id: LeaseId) -> Result<Result<Answer, EtcdError>, MachineError> {
+    fn revoke(
+        &mut self,
+        id: LeaseId,
+        tenant: Option<i64>,
+    ) -> Result<Result<Answer, EtcdError>, MachineError> {
+        if tenant.is_some_and(|tenant| !self.lease_owners.owns(tenant, id)) {
+            return Ok(Err(EtcdError::LeaseNotFound));
+        }
         let keys = match self.lessor.revoke(&mut self.batch, id) {
             Ok(keys) => keys,
             Err(error) => return Ok(Err(lease_refusal(&error))),
         };
+        self.lease_owners.remove(&mut self.batch, id);
         if mutant!("machine.revoke_in_many_revisions") {
             for key in keys.iter().skip(1) {
                 self.store.delete_keys(&mut self.batch, std::slice::from_ref(key));

@@ -28,8 +28,8 @@
 //! new member always begins with a snapshot, and one that joined the open cluster still cannot rebuild its store. A
 //! peer that names no restore is accepted (`drystone-member/src/health/history.rs`).
 //!
-//! Reopening lowers the feature level, and removes the history id, the marks of alarms and the remaining times of
-//! leases (`machine/rules.rs`).
+//! Reopening lowers the feature level, and removes the history id, the marks of alarms, the remaining times of
+//! leases, quotas and tenants (`machine/rules.rs`).
 
 use crate::corrupt::corrupt;
 use crate::extension::Extension;
@@ -94,6 +94,13 @@ impl Migration {
             ..Extension::default()
         };
         extension.encode_to_vec()
+    }
+
+    /// The bytes that let [`Migration::reopen`] open a cluster with quotas or tenants, and discard those.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn discard_tenancy() -> Vec<u8> {
+        Extension { discards_tenancy: true, ..Extension::default() }.encode_to_vec()
     }
 
     pub(crate) fn store(self, out: &mut Batch) {

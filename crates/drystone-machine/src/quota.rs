@@ -134,6 +134,21 @@ pub fn cost(request: &InternalRaftRequest) -> u64 {
     }
 }
 
+/// Whether a request is a put or a transaction, and `is_wanted` holds for all keys that it may put.
+#[doc(hidden)]
+#[must_use]
+pub fn puts_only(request: &InternalRaftRequest, is_wanted: &dyn Fn(&[u8]) -> bool) -> bool {
+    fn in_txn(txn: &TxnRequest, is_wanted: &dyn Fn(&[u8]) -> bool) -> bool {
+        txn.success.iter().chain(&txn.failure).all(|op| match &op.request {
+            Some(Request::RequestPut(put)) => is_wanted(&put.key),
+            Some(Request::RequestTxn(txn)) => in_txn(txn, is_wanted),
+            _ => true,
+        })
+    }
+    request.put.as_ref().is_some_and(|put| is_wanted(&put.key))
+        || request.txn.as_ref().is_some_and(|txn| in_txn(txn, is_wanted))
+}
+
 fn put_cost(put: &PutRequest) -> u64 {
     QUOTA_PUT_OVERHEAD_BYTES + put.key.len() as u64 + put.value.len() as u64
 }

@@ -147,7 +147,7 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
         bytes_max: usize,
     ) -> Result<Changes, HistoryError> {
         self.snapshot()
-            .changes(from, to, revisions_max, bytes_max)
+            .kept_changes_of(&KeyRange::all(), true, from, to, revisions_max, bytes_max)
             .map(|changes| Changes { batches: changes.revisions, next: changes.next })
             .map_err(history_error)
     }
@@ -161,7 +161,7 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
         revisions_max: usize,
         bytes_max: usize,
     ) -> Option<Result<Changes, HistoryError>> {
-        let read = self.snapshot().changes_of(range, puts, from, to, revisions_max, bytes_max);
+        let read = self.snapshot().kept_changes_of(range, puts, from, to, revisions_max, bytes_max);
         Some(read.map(|it| Changes { batches: it.revisions, next: it.next }).map_err(history_error))
     }
 
@@ -179,6 +179,10 @@ impl<F: Fn() -> Snapshot> History for LazyHistory<F> {
 
     fn compacted(&self) -> i64 {
         self.snapshot().compacted()
+    }
+
+    fn compacted_in(&self, range: &KeyRange) -> i64 {
+        self.snapshot().compacted_in(range)
     }
 }
 

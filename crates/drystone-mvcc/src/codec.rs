@@ -154,7 +154,12 @@ pub(crate) fn shared_key(pair: &Bytes, key: &[u8]) -> Bytes {
 }
 
 pub(crate) fn chunk_length(chunk: &[u8]) -> usize {
-    match chunk.len() {
+    field_length(chunk.len())
+}
+
+/// The encoded length of a key or a value of so many bytes.
+pub(crate) fn field_length(bytes: usize) -> usize {
+    match bytes {
         0 => 0,
         length => 1 + varint::length(length as u64) + length,
     }

@@ -39,6 +39,9 @@ pub enum OpError {
     /// Transactions are nested deeper than [`TXN_DEPTH_MAX`](crate::validate::TXN_DEPTH_MAX).
     #[error("transactions are nested too deeply")]
     TooDeep,
+    /// A put would take a prefix above its quota.
+    #[error("the prefix of a key is at its quota")]
+    PrefixFull,
     /// The backend failed, or its data is damaged.
     #[error(transparent)]
     Store(#[from] Error),

@@ -10,7 +10,7 @@ mod entry;
 mod keys;
 mod tree;
 
-pub(crate) use entry::{Entry, Pruned, Version};
+pub(crate) use entry::{Entry, LENGTH_MAX, Pruned, Version};
 pub(crate) use keys::Key;
 #[cfg(test)]
 pub(crate) use tree::visits;

@@ -25,6 +25,9 @@
 //! A compaction takes effect at once: older revisions cannot be read any more. Their records are
 //! removed in the background, in pieces, by [`Store::sweep`].
 //!
+//! For a server's tenants, a prefix can have a quota (`src/quota.rs`), and be compacted further than the other keys
+//! (`src/prefixes.rs`).
+//!
 //! # Example
 //! ```
 //! use drystone_backend::{Backend, Batch, MemBackend};
@@ -68,6 +71,8 @@ mod hash;
 mod index;
 mod intervals;
 mod outcome;
+mod prefixes;
+mod quota;
 mod request;
 mod snapshot;
 mod state;
@@ -86,6 +91,10 @@ pub use outcome::{
     Changes, DeleteOutcome, Estimate, HashKv, LeaseChange, OpOutcome, Page, PutOutcome,
     RangeResult, TxnOutcome,
 };
+#[doc(hidden)]
+pub use prefixes::meta_records;
+#[doc(hidden)]
+pub use quota::{PrefixQuota, PrefixUse, QuotaError, put_cost};
 pub use request::{
     Compare, CompareResult, CompareTarget, DeleteRange, Op, Put, RangeQuery, SortOrder, SortTarget,
     Txn,

@@ -17,6 +17,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 mod changes;
+mod quotas;
 mod verify;
 mod versions;
 
@@ -134,6 +135,26 @@ impl Snapshot {
     #[must_use]
     pub fn compacted(&self) -> i64 {
         self.state.compacted
+    }
+
+    /// The oldest revision at which all keys of a range can be read, or -1. It is above [`Snapshot::compacted`] if a
+    /// prefix was compacted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn compacted_in(&self, range: &KeyRange) -> i64 {
+        self.view().compacted_in(range)
+    }
+
+    /// [`Snapshot::compacted_in`] all keys. Hashes take the whole store for compacted there, so that they do not
+    /// depend on what was swept, and are those of an etcd that gets a snapshot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn newest_compacted(&self) -> i64 {
+        self.compacted().max(self.state.prefixes.newest())
+    }
+
+    fn compacted_for(&self, key: &[u8]) -> i64 {
+        self.compacted().max(self.state.prefixes.of_key(key))
     }
 
     /// How many keys are live.
@@ -295,10 +316,10 @@ impl Snapshot {
         }
         if revision < 0 {
             // No record is so old: the hash covers none, as in etcd.
-            return Ok(Some(KvHasher::new(self.compacted(), revision).finish()));
+            return Ok(Some(KvHasher::new(self.newest_compacted(), revision).finish()));
         }
-        let at = self.view().resolve(revision)?;
-        let compacted = self.compacted();
+        let at = self.view().resolve(&KeyRange::all(), revision)?;
+        let compacted = self.newest_compacted();
         let keep = self.counting(at);
         let mut hasher = KvHasher::new(compacted, at);
         let mut is_whole = true;
@@ -323,7 +344,7 @@ impl Snapshot {
     /// so all records that a sweep keeps count. Tombstones never do, so that it does not matter
     /// whether the one at the compacted revision is still there.
     fn counting(&self, at: i64) -> Vec<Revision> {
-        let compacted = self.compacted();
+        let compacted = self.newest_compacted();
         let mut keep = Vec::new();
         let mut left = Vec::new();
         let mut any = false;
@@ -346,8 +367,8 @@ impl Snapshot {
     }
 
     fn view(&self) -> View<'_> {
-        let State { tree, revision, compacted, .. } = &*self.state;
-        let mut view = self.shared.view(tree, *revision, *compacted, &[], &[]);
+        let State { tree, revision, compacted, prefixes, .. } = &*self.state;
+        let mut view = self.shared.view(tree, *revision, (*compacted, prefixes), &[], &[]);
         view.values.backend = self.reads();
         view
     }
@@ -376,6 +397,28 @@ impl Snapshot {
     /// # Errors
     /// Those of [`Snapshot::changes`].
     pub fn changes_of(
+        &self,
+        range: &KeyRange,
+        puts: bool,
+        from: i64,
+        to: i64,
+        revisions_max: usize,
+        bytes_max: usize,
+    ) -> Result<Changes, OpError> {
+        let compacted = self.compacted_in(range);
+        if from < compacted {
+            return Err(OpError::Compacted { compacted });
+        }
+        self.kept_changes_of(range, puts, from, to, revisions_max, bytes_max)
+    }
+
+    /// [`Snapshot::changes_of`] without the changes that a compaction of a prefix has removed. The caller must compare
+    /// each reader's position with [`Snapshot::compacted_in`].
+    ///
+    /// # Errors
+    /// [`OpError::Compacted`] when `from` is below [`Snapshot::compacted`].
+    #[doc(hidden)]
+    pub fn kept_changes_of(
         &self,
         range: &KeyRange,
         puts: bool,

@@ -6,6 +6,8 @@ use crate::deltas::{Delta, DeltaLog};
 use crate::digest::DigestHistory;
 use crate::hash::HashRing;
 use crate::index::Tree;
+use crate::prefixes::CompactedPrefixes;
+use crate::quota::Quotas;
 use crate::view::{Values, View};
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -20,6 +22,7 @@ pub(crate) struct State {
     pub(crate) tree: Tree,
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
+    pub(crate) prefixes: CompactedPrefixes,
     /// Shared by every state between two compactions. As long as one from before a compaction
     /// exists, the records which that compaction makes obsolete stay in the store.
     #[expect(dead_code, reason = "holding it is what it is for")]
@@ -40,6 +43,8 @@ pub(crate) struct Shared {
     pub(crate) damage: OnceLock<String>,
     pub(crate) hashes: Mutex<HashRing>,
     pub(crate) digest_history: DigestHistory,
+    /// Only the writer changes them, and nobody visits the index with this lock.
+    pub(crate) quotas: Mutex<Quotas>,
 }
 
 impl Shared {
@@ -47,6 +52,7 @@ impl Shared {
         backend: Arc<dyn Backend>,
         state: State,
         cache: Cache,
+        quotas: Quotas,
         config: Config,
     ) -> Self {
         Self {
@@ -57,6 +63,7 @@ impl Shared {
             cache,
             damage: OnceLock::new(),
             hashes: Mutex::default(),
+            quotas: Mutex::new(quotas),
         }
     }
 
@@ -65,11 +72,11 @@ impl Shared {
         &'a self,
         tree: &'a Tree,
         revision: i64,
-        compacted: i64,
+        (compacted, prefixes): (i64, &'a CompactedPrefixes),
         staged: &'a [(Revision, Bytes)],
         staged_deltas: &'a [Delta],
     ) -> View<'a> {
         let values = Values { staged, cache: &self.cache, backend: &*self.backend };
-        View { tree, revision, compacted, values, deltas: &self.deltas, staged_deltas }
+        View { tree, revision, compacted, prefixes, values, deltas: &self.deltas, staged_deltas }
     }
 }

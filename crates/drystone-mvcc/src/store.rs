@@ -7,13 +7,14 @@ use crate::digest::DigestMark;
 use crate::error::{Error, OpError};
 use crate::index::Tree;
 use crate::outcome::{DeleteOutcome, PutOutcome};
+use crate::prefixes::CompactedPrefixes;
 use crate::request::{DeleteRange, Put};
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
 use crate::summary::{BlockBuilder, Blocks};
 use crate::view::View;
 use bytes::{Bytes, BytesMut};
-use drystone_backend::{Backend, Batch, Table};
+use drystone_backend::{Backend, Batch};
 use drystone_probe::{mark, mutant};
 use drystone_types::{EventKind, LeaseId, Revision, RevisionEvents};
 use std::ops::ControlFlow;
@@ -21,6 +22,7 @@ use std::sync::Arc;
 use write::Change;
 
 mod open;
+mod prefixes;
 pub(crate) mod sweep;
 mod txn;
 mod write;
@@ -61,6 +63,9 @@ pub struct Store {
     pub(crate) tree: Tree,
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
+    pub(crate) prefixes: CompactedPrefixes,
+    /// Whether any prefix has a quota. Writes to other stores take no lock.
+    pub(crate) has_quotas: bool,
     pub(crate) pin: Arc<Pin>,
     pub(crate) staged: Staged,
     pub(crate) sweeper: Sweeper,
@@ -137,7 +142,7 @@ impl Store {
     ///
     /// # Errors
     /// [`OpError::LeaseNotFound`]; [`OpError::KeyNotFound`] when the present value or lease is
-    /// to be kept and there is none.
+    /// to be kept and there is none; [`OpError::PrefixFull`].
     pub fn put(
         &mut self,
         out: &mut Batch,
@@ -150,9 +155,13 @@ impl Store {
         if (put.ignore_value || put.ignore_lease) && !self.view().exists(&put.key) {
             return Err(OpError::KeyNotFound);
         }
+        let room = if self.has_quotas { Some(self.find_room(&[put])?) } else { None };
         let mut change = Change::new(self, out);
         let prev = change.put(put)?;
         let (revision, lease_changes) = change.finish();
+        if let Some(room) = room {
+            self.make_room(out, room);
+        }
         Ok(PutOutcome { revision, prev, lease_changes })
     }
 
@@ -203,17 +212,24 @@ impl Store {
             return Err(OpError::FutureRevision { requested: revision, current });
         }
         if !mutant!("mvcc.compaction_mark_lost") {
-            let mark = Revision::first(revision).to_key(false);
-            out.put(Table::Meta, crate::SCHEDULED_COMPACT, mark);
+            self.prefixes.store_compacted(out, revision);
         }
+        self.blocks.set_marks((revision, self.swept()), out);
+        self.schedule_sweep(out, revision);
+        if self.has_quotas {
+            self.sweeper.count_again();
+        }
+        Ok(())
+    }
+
+    /// Moves the compacted revision to `revision`, or leaves it there, and queues the removal of all that is compacted.
+    fn schedule_sweep(&mut self, out: &mut Batch, revision: i64) {
         // The sweep works on blocks.
         self.blocks.seal(&mut self.newest_block, out);
-        self.blocks.set_marks((revision, self.swept()), out);
         let pin = std::mem::replace(&mut self.pin, Arc::new(Pin));
         self.sweeper.schedule(revision, self.compacted, &pin);
         self.compacted = revision;
         self.staged.any = true;
-        Ok(())
     }
 
     /// Makes all changes since the last call visible to readers, and returns their events, in
@@ -294,6 +310,7 @@ impl Store {
             tree: self.tree.clone(),
             revision: self.revision,
             compacted: self.compacted,
+            prefixes: self.prefixes.clone(),
             pin: self.pin.clone(),
         };
         self.shared.published.store(Arc::new(state));
@@ -310,7 +327,7 @@ impl Store {
         let swept = self.swept();
         let by_sweep = mutant!("mvcc.txn_judged_by_sweep");
         let compacted = if by_sweep { swept } else { self.compacted };
-        self.shared.view(&self.tree, revision, compacted, pairs, deltas)
+        self.shared.view(&self.tree, revision, (compacted, &self.prefixes), pairs, deltas)
     }
 }
 

@@ -6,6 +6,7 @@ use crate::deltas::{self, Delta, DeltaLog};
 use crate::error::{Error, OpError};
 use crate::index::{Entry, EntryRef, Key, Span, Tree};
 use crate::outcome::RangeResult;
+use crate::prefixes::CompactedPrefixes;
 use crate::request::{Compare, CompareResult, CompareTarget, RangeQuery, SortOrder, SortTarget};
 use bytes::Bytes;
 use drystone_backend::{Read, Table};
@@ -126,6 +127,7 @@ pub(crate) struct View<'a> {
     /// The current revision; newer versions in the tree are of keys that are live at it.
     pub(crate) revision: i64,
     pub(crate) compacted: i64,
+    pub(crate) prefixes: &'a CompactedPrefixes,
     pub(crate) values: Values<'a>,
     pub(crate) deltas: &'a DeltaLog,
     /// Creations and deletions that are not in the log yet.
@@ -171,18 +173,26 @@ fn numbers(revision: Revision, pair: &[u8]) -> Result<Numbers, Error> {
 }
 
 impl<'a> View<'a> {
-    /// The revision at which a read of `requested` is answered.
-    pub(crate) fn resolve(&self, requested: i64) -> Result<i64, OpError> {
+    /// The oldest revision at which all keys of a range can be read, or -1.
+    pub(crate) fn compacted_in(&self, range: &KeyRange) -> i64 {
+        self.compacted.max(self.prefixes.of_range(range))
+    }
+
+    /// The revision at which a read of a range at `requested` is answered.
+    pub(crate) fn resolve(&self, range: &KeyRange, requested: i64) -> Result<i64, OpError> {
         if requested > self.revision {
             mark!("mvcc.read_of_future_revision");
             return Err(OpError::FutureRevision { requested, current: self.revision });
         }
-        let at = if requested <= 0 { self.revision } else { requested };
-        if at < self.compacted {
-            mark!("mvcc.read_of_compacted_revision");
-            return Err(OpError::Compacted { compacted: self.compacted });
+        if requested <= 0 {
+            return Ok(self.revision);
         }
-        Ok(at)
+        let compacted = self.compacted_in(range);
+        if requested < compacted {
+            mark!("mvcc.read_of_compacted_revision");
+            return Err(OpError::Compacted { compacted });
+        }
+        Ok(requested)
     }
 
     pub(crate) fn exists(&self, key: &[u8]) -> bool {
@@ -191,7 +201,7 @@ impl<'a> View<'a> {
 
     /// Answers a read.
     pub(crate) fn range(&self, query: &RangeQuery) -> Result<RangeResult, OpError> {
-        let at = self.resolve(query.revision)?;
+        let at = self.resolve(&query.range, query.revision)?;
         let mut result = RangeResult { revision: self.revision, ..RangeResult::default() };
         if query.count_only {
             result.count = answer_count(self.count(&query.range, at));

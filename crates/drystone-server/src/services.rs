@@ -20,6 +20,7 @@ pub(crate) mod recipe;
 pub(crate) mod shutdown;
 pub(crate) mod snapshot;
 pub(crate) mod stack;
+pub(crate) mod tenancy;
 pub(crate) mod unary;
 pub(crate) mod watch;
 

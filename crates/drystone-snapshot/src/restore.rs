@@ -4,7 +4,7 @@ use crate::Error;
 use crate::export::{STORAGE_VERSION, without_checkpoint};
 use bytes::Bytes;
 use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
-use drystone_types::{Applied, Revision};
+use drystone_types::{Applied, KeyRange, Revision};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
@@ -14,6 +14,10 @@ const BATCH_BYTES: usize = 4 << 20;
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 /// The mark of the last completed compaction.
 const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
+/// What the records of quotas and tenants begin with, and those among them that name the tenant of a lease.
+const TENANCY: &[u8] = b"drystoneTenancy/";
+const TENANT_OF_LEASE: &[u8] = b"drystoneTenancy/lease/";
+
 /// The tables that a restored store takes over. The members are those of the new cluster.
 const TABLES: [Table; 8] = [
     Table::Alarm,
@@ -45,7 +49,7 @@ pub struct Progress {
 }
 
 /// Copies everything but the members into `store`, which is new, makes it durable, and compares
-/// both. Users, roles, leases, alarms and the cluster's version are kept, as etcdutl does it. Each
+/// both. Users, roles, leases, alarms and the cluster's version are kept, as etcdutl does it, and so are quotas and tenants. Each
 /// lease begins again with its whole TTL: its holder could not renew it while the cluster was down.
 ///
 /// `store` may also be that of an interrupted call with the same arguments. What it has is not written
@@ -87,7 +91,9 @@ pub fn restore(
 
     // A store has marks of its own.
     let is_restored = |table, key: &[u8]| {
-        table != Table::Meta || [FINISHED_COMPACT, SCHEDULED_COMPACT].contains(&key)
+        table != Table::Meta
+            || [FINISHED_COMPACT, SCHEDULED_COMPACT].contains(&key)
+            || key.starts_with(TENANCY)
     };
     target.compare(&TABLES, is_restored, |bytes| {
         done.compared_bytes += bytes;
@@ -137,9 +143,23 @@ fn bump(revision: i64, by: u64) -> Result<Revision, Error> {
     Ok(Revision { main, sub: 0 })
 }
 
-/// The marks of compactions. The other entries of `meta` are about the old cluster's log.
+/// The marks of compactions, quotas and tenants. The other entries of `meta` are about the old cluster's log.
+///
+/// Without the marks of single prefixes, all keys are compacted as far as any was.
 fn marks(snapshot: &dyn Read, bumped: Option<Revision>) -> Result<BTreeMap<Bytes, Bytes>, Error> {
+    let mut tenancy = Vec::new();
+    snapshot.scan(Table::Meta, KeyRange::prefix(TENANCY).bounds(), &mut |key, value| {
+        tenancy.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        ControlFlow::Continue(())
+    })?;
     let mut marks = BTreeMap::new();
+    for (key, value) in tenancy {
+        // An etcd that has run on this data has kept the records of leases that it has revoked.
+        let lease = key.strip_prefix(TENANT_OF_LEASE).map(|id| snapshot.get(Table::Lease, id));
+        if lease.transpose()?.is_none_or(|lease| lease.is_some()) {
+            marks.insert(key, value);
+        }
+    }
     for key in [FINISHED_COMPACT, SCHEDULED_COMPACT] {
         if let Some(value) = snapshot.get(Table::Meta, key)? {
             marks.insert(Bytes::from_static(key), value);

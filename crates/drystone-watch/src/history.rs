@@ -58,6 +58,13 @@ pub trait History {
 
     /// The compacted revision of the view; -1 when it never was compacted.
     fn compacted(&self) -> i64;
+
+    /// The revision up to which some keys of a range were compacted apart from the others. Their earlier changes
+    /// are left out without an error, so the hub cancels the watchers that need them.
+    #[doc(hidden)]
+    fn compacted_in(&self, _range: &KeyRange) -> i64 {
+        -1
+    }
 }
 
 /// A piece of history.

@@ -132,6 +132,13 @@ impl Hub {
         }
     }
 
+    /// How many watchers a stream has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watchers_of(&self, stream: StreamId) -> usize {
+        self.stream_slots.get(&stream).map_or(0, |slot| self.streams[*slot].watchers.len())
+    }
+
     /// Opens a stream. The interval of its progress notifications starts at `now`.
     pub fn open_stream(&mut self, now: Duration) -> StreamId {
         let id = StreamId(self.next_stream);
@@ -290,7 +297,7 @@ impl Hub {
                 continue;
             }
             mark!("watch.compaction_passed_a_watcher");
-            self.end_by_compaction(slot);
+            self.end_by_compaction(slot, revision);
         }
     }
 
@@ -379,7 +386,7 @@ impl Hub {
     fn set_unsynced(&mut self, slot: Slot, next: i64) {
         if next < self.compacted {
             mark!("watch.start_was_compacted");
-            self.end_by_compaction(slot);
+            self.end_by_compaction(slot, self.compacted);
             return;
         }
         self.leave_position(slot);
@@ -406,7 +413,7 @@ impl Hub {
         self.answer_progress(stream);
     }
 
-    fn end_by_compaction(&mut self, slot: Slot) {
+    fn end_by_compaction(&mut self, slot: Slot, compact_revision: i64) {
         self.leave_position(slot);
         let watcher = &mut self.watchers[slot];
         watcher.state = State::Compacted;
@@ -415,7 +422,7 @@ impl Hub {
         self.index.remove(&watcher.wants.range, slot);
         self.streams[stream].compacted += 1;
         self.streams[stream].notified.remove(&slot);
-        let kind = ResponseKind::Canceled { compact_revision: self.compacted };
+        let kind = ResponseKind::Canceled { compact_revision };
         self.push_control(stream, Response::control(id, 0, kind));
     }
 

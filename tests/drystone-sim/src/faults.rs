@@ -165,6 +165,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: leases of an open cluster do not have their whole TTL",
     ),
     mutant(
+        "machine.frozen_tenant_writes",
+        None,
+        "A frozen tenant can still write.",
+        "tenants: its write is not refused",
+    ),
+    mutant(
         "machine.index_after_data",
         None,
         "The applied index is written after the data, in a write of its own: a crash between \
@@ -186,6 +192,12 @@ pub const MUTANTS: &[Mutant] = &[
         "store: the answer and the pairs are not the model's; hashes: members differ",
     ),
     mutant(
+        "machine.lease_of_another_tenant",
+        None,
+        "A tenant can use and revoke the lease of another one.",
+        "tenants: an answer is not that of the private store",
+    ),
+    mutant(
         "machine.leases_missing_after_reopening",
         None,
         "A restart or an installed snapshot begins without leases.",
@@ -202,6 +214,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "Of a transaction only the branch that is taken when it succeeds is asked about.",
         "store: what is applied is not the model's",
+    ),
+    mutant(
+        "machine.range_end_without_prefix",
+        None,
+        "The end of a tenant's range does not get its prefix.",
+        "tenants: an answer is not that of the private store",
     ),
     mutant(
         "machine.removed_forgotten_after_reopening",
@@ -226,6 +244,18 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "A restart or an installed snapshot begins without users, roles and permissions.",
         "store: users, roles and permissions after a restart are not the model's",
+    ),
+    mutant(
+        "machine.tenant_keeps_old_history",
+        None,
+        "The history from before an import or a purge stays readable.",
+        "tenants: a read of an old revision succeeds",
+    ),
+    mutant(
+        "machine.tenants_share_a_prefix",
+        None,
+        "A tenant can be added with the prefix of another one.",
+        "tenants: it is not refused",
     ),
     mutant(
         "member.campaigns_in_quarantine",
@@ -468,6 +498,12 @@ pub const MUTANTS: &[Mutant] = &[
         "watch: an event is missing",
     ),
     mutant(
+        "mvcc.history_with_gaps_hashed",
+        None,
+        "A compaction hashes history from which prefixes were swept.",
+        "tenants: members have different hashes of a compaction",
+    ),
+    mutant(
         "mvcc.ignore_lease_drops_lease",
         None,
         "A put that is to keep the key's lease takes it away.",
@@ -486,10 +522,22 @@ pub const MUTANTS: &[Mutant] = &[
         "store and witness: the answer is not the model's",
     ),
     mutant(
+        "mvcc.prefix_compaction_takes_all_keys",
+        None,
+        "The compaction of a prefix compacts all keys.",
+        "tenants: another tenant is compacted",
+    ),
+    mutant(
         "mvcc.prev_kv_too_old",
         None,
         "The pair before an event is that of one revision too early.",
         "watch: prev_kv is not the pair in the log",
+    ),
+    mutant(
+        "mvcc.quota_judged_by_old_count",
+        None,
+        "A write is judged by a count from before the last compaction of the store.",
+        "tenants: members answer differently",
     ),
     mutant(
         "mvcc.revision_falls_at_restart",
@@ -616,6 +664,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "With a torn record the last whole entry before it is cut off.",
         "raft: what was durable is gone after a crash; life: the store is ahead of the log",
+    ),
+    mutant(
+        "watch.compacted_prefix_skipped",
+        None,
+        "A watcher skips the changes that a compaction of its prefix has removed.",
+        "tenants: an answer is not that of the private store",
     ),
     mutant(
         "watch.compaction_skips_history",

@@ -21,6 +21,8 @@ pub mod rights;
 mod saved_plan;
 mod shrink;
 mod tally;
+#[cfg(feature = "full")]
+mod tenants;
 mod trace;
 mod world;
 

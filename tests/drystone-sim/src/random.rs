@@ -27,6 +27,7 @@ pub(crate) enum Purpose {
     Bucket,
     Load,
     Audit,
+    Tenants,
 }
 
 /// The stream of one purpose.

@@ -258,6 +258,12 @@ impl World {
         {
             self.checkers.add_violation("backup", rule, text);
         }
+        #[cfg(feature = "full")]
+        if let Err((rule, text)) =
+            crate::tenants::run(self.seed, |line| self.trace.record(self.now, line))
+        {
+            self.checkers.add_violation("tenants", rule, text);
+        }
         self.report()
     }
 

@@ -201,7 +201,7 @@ fn a_read_goes_on_unless_a_change_takes_its_permission_or_ends_its_login() {
         auth.grant_role(out, "alice", "reader").unwrap();
         let read = pb::RangeRequest { key: "a".into(), ..Default::default() };
         let granted = [by_certificate(&[]), by_certificate(&[("token", "t")])]
-            .map(|caller| check(&auth, &caller, &read, bob).unwrap());
+            .map(|caller| check(&auth, &caller, &mut read.clone(), bob).unwrap());
         change(&mut auth, out);
         assert_eq!(granted.map(|it| it.holds(&auth).is_ok()), expected, "change {number}");
     }

@@ -1222,3 +1222,704 @@ pub mod migration_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenancyListRequest {}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenancyListResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub quotas: ::prost::alloc::vec::Vec<Quota>,
+    /// Each prefix with a quota, and each folder that uses any of its quota.
+    #[prost(message, repeated, tag = "2")]
+    pub uses: ::prost::alloc::vec::Vec<QuotaUse>,
+    #[prost(message, repeated, tag = "3")]
+    pub tenants: ::prost::alloc::vec::Vec<Tenant>,
+    /// The --quota-backend-bytes of this member; 0 for no limit.
+    #[prost(uint64, tag = "4")]
+    pub cluster_quota_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Quota {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub prefix: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    /// Each folder below the prefix has this limit. A folder ends with the next slash.
+    #[prost(bool, tag = "3")]
+    pub per_folder: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QuotaUse {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub prefix: ::prost::bytes::Bytes,
+    #[prost(uint64, tag = "2")]
+    pub quota_bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub live_bytes: u64,
+    /// Live data and history.
+    #[prost(uint64, tag = "4")]
+    pub used_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Tenant {
+    /// Also that of its user and its role.
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(string, tag = "2")]
+    pub prefix: ::prost::alloc::string::String,
+    /// The server chooses it. The id of a lease in the store is that which the tenant sees, XOR this.
+    #[prost(fixed64, tag = "3")]
+    pub id: u64,
+    #[prost(uint32, tag = "4")]
+    pub max_leases: u32,
+    /// On each member.
+    #[prost(uint32, tag = "5")]
+    pub max_watches: u32,
+    /// The rest is ignored in a request.
+    #[prost(bool, tag = "6")]
+    pub frozen: bool,
+    #[prost(bool, tag = "7")]
+    pub removed: bool,
+    #[prost(bool, tag = "8")]
+    pub importing: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantName {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantLeasesResponse {
+    /// The id that the tenant sees, and the granted TTL in seconds.
+    #[prost(btree_map = "int64, int64", tag = "1")]
+    pub ttls: ::prost::alloc::collections::BTreeMap<i64, i64>,
+}
+/// It is also the entry of the log (docs/internals/formats/tenants.md).
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenancyChange {
+    #[prost(
+        oneof = "tenancy_change::Change",
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
+    pub change: ::core::option::Option<tenancy_change::Change>,
+}
+/// Nested message and enum types in `TenancyChange`.
+pub mod tenancy_change {
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
+    pub enum Change {
+        #[prost(message, tag = "1")]
+        SetQuota(super::Quota),
+        /// The prefix.
+        #[prost(bytes, tag = "2")]
+        RemoveQuota(::prost::bytes::Bytes),
+        /// Makes the quota, the role and the user too. The user has no password yet.
+        #[prost(message, tag = "3")]
+        AddTenant(super::TenantSettings),
+        /// Settings that are 0 stay as they are.
+        #[prost(message, tag = "4")]
+        UpdateTenant(super::TenantSettings),
+        /// Refuses the writes of the tenant.
+        #[prost(message, tag = "5")]
+        FreezeTenant(super::TenantName),
+        /// Refuses all calls of the tenant, and keeps its data.
+        #[prost(message, tag = "6")]
+        RemoveTenant(super::TenantName),
+        /// Ends both.
+        #[prost(message, tag = "7")]
+        ResumeTenant(super::TenantName),
+        /// Deletes some keys, for the import or purge with this id.
+        #[prost(message, tag = "8")]
+        ClearTenant(super::TenantImport),
+        /// Deletes the history, leases, quota, role and user of a removed tenant that has no keys.
+        #[prost(message, tag = "9")]
+        PurgeTenant(super::TenantName),
+        /// Takes the tenant offline, and ends any earlier import.
+        #[prost(message, tag = "10")]
+        BeginImport(super::TenantImport),
+        #[prost(message, tag = "11")]
+        ImportKeys(super::TenantImport),
+        /// Compacts the tenant, so that its clients list again, and makes it active.
+        #[prost(message, tag = "12")]
+        FinishImport(super::TenantImport),
+        /// Only members propose it, for a tenant's KV.Compact.
+        #[prost(message, tag = "13")]
+        CompactTenant(super::TenantCompaction),
+        /// Marks a removed tenant as incomplete, so that it cannot come back with a part of its keys.
+        #[prost(message, tag = "14")]
+        BeginPurge(super::TenantImport),
+    }
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantSettings {
+    #[prost(message, optional, tag = "1")]
+    pub tenant: ::core::option::Option<Tenant>,
+    #[prost(uint64, tag = "2")]
+    pub quota_bytes: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TenantImport {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// The importer chooses it at random.
+    #[prost(fixed64, tag = "2")]
+    pub import_id: u64,
+    /// To begin: the cluster's revision is raised to at least this.
+    #[prost(int64, tag = "3")]
+    pub min_revision: i64,
+    /// To import. They get one revision.
+    #[prost(message, repeated, tag = "4")]
+    pub keys: ::prost::alloc::vec::Vec<ImportedKey>,
+}
+/// As the tenant sees it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ImportedKey {
+    /// Empty for a lease without keys.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: ::prost::bytes::Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub value: ::prost::bytes::Bytes,
+    #[prost(int64, tag = "3")]
+    pub lease: i64,
+    /// The lease is granted with this TTL, unless it exists.
+    #[prost(int64, tag = "4")]
+    pub lease_ttl: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenantCompaction {
+    #[prost(fixed64, tag = "1")]
+    pub tenant_id: u64,
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TenancyChangeResponse {
+    /// The number of keys that clear_tenant has deleted. Repeat it until that is 0.
+    #[prost(int64, tag = "1")]
+    pub deleted: i64,
+}
+/// Generated client implementations.
+#[cfg(feature = "grpc")]
+pub mod tenancy_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// etcd answers these calls with UNIMPLEMENTED. With auth they need the role root.
+    #[derive(Debug, Clone)]
+    pub struct TenancyClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl TenancyClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> TenancyClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> TenancyClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            TenancyClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// The quotas and the tenants. The read is linearizable.
+        pub async fn list(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TenancyListRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenancyListResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static("/drystonepb.Tenancy/List");
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("drystonepb.Tenancy", "List"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// The leases of one tenant.
+        pub async fn leases(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TenantName>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantLeasesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/drystonepb.Tenancy/Leases",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("drystonepb.Tenancy", "Leases"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// A change that is not possible fails with FAILED_PRECONDITION and the reason, and changes nothing.
+        pub async fn change(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TenancyChange>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenancyChangeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/drystonepb.Tenancy/Change",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut().insert(GrpcMethod::new("drystonepb.Tenancy", "Change"));
+            self.inner.unary(req, path, codec).await
+        }
+        /// Migration.Reopen for a cluster with quotas or tenants. It discards them, and keeps their keys, users and roles.
+        pub async fn discard_and_reopen(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReopenRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::MigrationStatus>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/drystonepb.Tenancy/DiscardAndReopen",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("drystonepb.Tenancy", "DiscardAndReopen"));
+            self.inner.unary(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+#[cfg(feature = "grpc")]
+pub mod tenancy_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with TenancyServer.
+    #[async_trait]
+    pub trait Tenancy: std::marker::Send + std::marker::Sync + 'static {
+        /// The quotas and the tenants. The read is linearizable.
+        async fn list(
+            &self,
+            request: tonic::Request<super::TenancyListRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenancyListResponse>,
+            tonic::Status,
+        >;
+        /// The leases of one tenant.
+        async fn leases(
+            &self,
+            request: tonic::Request<super::TenantName>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenantLeasesResponse>,
+            tonic::Status,
+        >;
+        /// A change that is not possible fails with FAILED_PRECONDITION and the reason, and changes nothing.
+        async fn change(
+            &self,
+            request: tonic::Request<super::TenancyChange>,
+        ) -> std::result::Result<
+            tonic::Response<super::TenancyChangeResponse>,
+            tonic::Status,
+        >;
+        /// Migration.Reopen for a cluster with quotas or tenants. It discards them, and keeps their keys, users and roles.
+        async fn discard_and_reopen(
+            &self,
+            request: tonic::Request<super::ReopenRequest>,
+        ) -> std::result::Result<tonic::Response<super::MigrationStatus>, tonic::Status>;
+    }
+    /// etcd answers these calls with UNIMPLEMENTED. With auth they need the role root.
+    #[derive(Debug)]
+    pub struct TenancyServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> TenancyServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for TenancyServer<T>
+    where
+        T: Tenancy,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            match req.uri().path() {
+                "/drystonepb.Tenancy/List" => {
+                    #[allow(non_camel_case_types)]
+                    struct ListSvc<T: Tenancy>(pub Arc<T>);
+                    impl<
+                        T: Tenancy,
+                    > tonic::server::UnaryService<super::TenancyListRequest>
+                    for ListSvc<T> {
+                        type Response = super::TenancyListResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TenancyListRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tenancy>::list(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ListSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/drystonepb.Tenancy/Leases" => {
+                    #[allow(non_camel_case_types)]
+                    struct LeasesSvc<T: Tenancy>(pub Arc<T>);
+                    impl<T: Tenancy> tonic::server::UnaryService<super::TenantName>
+                    for LeasesSvc<T> {
+                        type Response = super::TenantLeasesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TenantName>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tenancy>::leases(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = LeasesSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/drystonepb.Tenancy/Change" => {
+                    #[allow(non_camel_case_types)]
+                    struct ChangeSvc<T: Tenancy>(pub Arc<T>);
+                    impl<T: Tenancy> tonic::server::UnaryService<super::TenancyChange>
+                    for ChangeSvc<T> {
+                        type Response = super::TenancyChangeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::TenancyChange>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tenancy>::change(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ChangeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/drystonepb.Tenancy/DiscardAndReopen" => {
+                    #[allow(non_camel_case_types)]
+                    struct DiscardAndReopenSvc<T: Tenancy>(pub Arc<T>);
+                    impl<T: Tenancy> tonic::server::UnaryService<super::ReopenRequest>
+                    for DiscardAndReopenSvc<T> {
+                        type Response = super::MigrationStatus;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReopenRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Tenancy>::discard_and_reopen(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = DiscardAndReopenSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for TenancyServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "drystonepb.Tenancy";
+    impl<T> tonic::server::NamedService for TenancyServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}

@@ -2,14 +2,18 @@
 
 use crate::parts::{count, crumbs, facts, key, staleness, table};
 use crate::visit::{Visit, key_link, prefix_link};
+use drystone_api::drystonepb::QuotaUse;
 use drystone_go::format_bytes;
+use drystone_inspect::tenancy::{Tenancy, state};
 use drystone_inspect::text::escape;
 use drystone_inspect::{Result, Space, Usage};
 use maud::{Markup, html};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 
 const TILES_MAX: usize = 40;
 const KEYS_MAX: usize = 10;
+const QUOTAS_MAX: usize = 20;
 /// The usual width of the treemap over its height.
 const ASPECT: f64 = 2.5;
 
@@ -22,6 +26,8 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let usage = view.usage(selection).await?;
     let total = &usage.total;
     let parts = parts(&usage);
+    // Only root of a Drystone can read them.
+    let tenancy = async { view.cluster()?.tenancy().await.ok() }.await.unwrap_or_default();
     let keys = |list: &[Space]| {
         html! {
             @for space in list.iter().take(KEYS_MAX) {
@@ -44,6 +50,7 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
             ("History, which a compaction frees", format_bytes(total.history_bytes)),
             ("Versions", count(total.versions)),
         ]))
+        (quotas(&tenancy, &total.name))
         @if total.versions > 0 { (treemap(total, &parts)) }
         (table("Largest parts", &["Name", "#Keys", "#Live", "#History", "#Versions"], "No key has this prefix.", rows))
         .columns {
@@ -51,6 +58,37 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
             (table("Most rewritten keys", &titles, "No key has several versions.", keys(&usage.most_rewritten_keys)))
         }
     })
+}
+
+/// The fullest quotas of the keys with a prefix.
+fn quotas(tenancy: &Tenancy, prefix: &[u8]) -> Markup {
+    let tenants =
+        BTreeMap::from_iter(tenancy.0.tenants.iter().map(|it| (it.prefix.as_bytes(), it)));
+    let overlaps = |it: &&QuotaUse| it.prefix.starts_with(prefix) || prefix.starts_with(&it.prefix);
+    let percent =
+        |it: &QuotaUse| u128::from(it.live_bytes) * 100 / u128::from(it.quota_bytes.max(1));
+    let mut uses = Vec::from_iter(tenancy.0.uses.iter().filter(overlaps));
+    uses.sort_by_key(|it| Reverse(percent(it)));
+    let rows = html! {
+        @for used in uses.iter().take(QUOTAS_MAX) {
+            @let tenant = tenants.get(&used.prefix[..]);
+            tr {
+                td.wide { (key("space", &used.prefix, 0)) }
+                td { (tenant.map_or("", |it| &it.name)) }
+                td { (tenant.map_or("", |it| state(it))) }
+                @for bytes in [used.live_bytes, used.used_bytes.saturating_sub(used.live_bytes), used.quota_bytes] {
+                    td.number { (format_bytes(bytes)) }
+                }
+                td.number { (percent(used)) " %" }
+            }
+        }
+    };
+    let title = match uses.len() {
+        ..=QUOTAS_MAX => "Quotas and tenants".to_owned(),
+        all => format!("The {QUOTAS_MAX} fullest of {all} quotas and tenants"),
+    };
+    let titles = ["Prefix", "Tenant", "State", "#Live", "#History", "#Quota", "#Live of quota"];
+    html! { @if !uses.is_empty() { (table(&title, &titles, "", rows)) } }
 }
 
 fn sizes(space: &Space) -> Markup {

@@ -12,10 +12,12 @@ mod waiter;
 
 pub(crate) use changes::{diff, history};
 pub(crate) use du::du;
+pub(super) use records::{Field, Records};
 pub(crate) use revert::revert;
 pub(crate) use top::top;
 #[cfg(feature = "console")]
 pub(crate) use ui::ui;
+pub(super) use waiter::Waiter;
 
 use std::time::Duration;
 
@@ -25,13 +27,13 @@ use drystone_inspect::{Backup, Inspector, KeySelection, Point, Progress, View};
 use crate::context::{Context, Limit};
 use crate::exit::Failure;
 use crate::print::Format;
-use records::Records;
-use waiter::Waiter;
 
 const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Format::Table];
 
 /// Opens `--snapshot`, or else the cluster.
-async fn open(context: &mut Context<'_>) -> Result<(Inspector, Waiter, Records), Failure> {
+pub(super) async fn open(
+    context: &mut Context<'_>,
+) -> Result<(Inspector, Waiter, Records), Failure> {
     let snapshot = point(context, "snapshot")?;
     let backup = backup(context)?;
     let names_history =
@@ -84,7 +86,7 @@ fn point(context: &Context<'_>, flag: &str) -> Result<Option<Point>, Failure> {
     point.map_err(|error| Failure::arguments(format!("--{flag}: {error}")))
 }
 
-fn required_point(context: &Context<'_>, flag: &str) -> Result<Point, Failure> {
+pub(super) fn required_point(context: &Context<'_>, flag: &str) -> Result<Point, Failure> {
     let message = format!("give --{flag} with a revision, a time such as 10m, or a snapshot file");
     point(context, flag)?.ok_or_else(|| Failure::arguments(message))
 }
@@ -120,13 +122,13 @@ fn repeated(context: &Context<'_>, flag: &str) -> Result<Vec<Bytes>, Failure> {
 }
 
 /// Says why a view may not be the state that was meant.
-fn warn_of(context: &mut Context<'_>, view: &View) {
+pub(super) fn warn_of(context: &mut Context<'_>, view: &View) {
     if let Some(warning) = view.warning() {
         context.err(format!("Warning: {warning}"));
     }
 }
 
-fn keys(count: u64) -> String {
+pub(super) fn keys(count: u64) -> String {
     format!("{count} key{}", if count == 1 { "" } else { "s" })
 }
 

@@ -7,6 +7,7 @@ mod survey;
 use std::time::Duration;
 
 use drystone_api::drystonepb::migration_client::MigrationClient;
+use drystone_api::drystonepb::tenancy_client::TenancyClient;
 use drystone_api::drystonepb::{FinishRequest, MigrationStatus, ReopenRequest};
 use serde_json::json;
 
@@ -136,7 +137,13 @@ async fn switch(
         return Err(Failure::new(Exit::ERROR, text));
     };
     let status = if let Some(request) = reopen {
-        let attempt = |to, request| async { MigrationClient::new(to).reopen(request).await };
+        let discards = context.flags.bool("discard-tenants");
+        let attempt = |to, request| async move {
+            match discards {
+                true => TenancyClient::new(to).discard_and_reopen(request).await,
+                false => MigrationClient::new(to).reopen(request).await,
+            }
+        };
         asked.client.write_with("reopen", request, attempt).await?
     } else {
         let attempt = |to, request| async { MigrationClient::new(to).finish(request).await };

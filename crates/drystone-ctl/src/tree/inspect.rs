@@ -29,7 +29,7 @@ const RECORD_DIR: Flag = Flag::text(
     "directory for the records of reverts; by default ~/.local/state/drystone/reverts",
 );
 const SECRETS: Flag = Flag::bool("show-secrets", "do not hide passwords, private keys and Secrets");
-const SNAPSHOT: Flag =
+pub(super) const SNAPSHOT: Flag =
     Flag::text("snapshot", "", "read this file or backup:POINT instead of a cluster");
 
 pub(crate) const BACKUP: [Flag; 4] = [
@@ -44,7 +44,7 @@ pub(crate) const BACKUP: [Flag; 4] = [
     Flag::text("backup-timeline", "", "look only at this timeline of the backup"),
 ];
 
-const fn with_backup(command: Command) -> Command {
+pub(super) const fn with_backup(command: Command) -> Command {
     Command { shared: &BACKUP, ..command }
 }
 

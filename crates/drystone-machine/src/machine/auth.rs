@@ -1,9 +1,10 @@
 //! Permission checks of entries, and entries that change users and roles.
 
 use super::Machine;
-use crate::call::{Attachments as _, Call, needs};
+use crate::call::{Attachments as _, Call};
 use crate::convert;
 use crate::outcome::{Answer, AuthReply, Output, TokenChange};
+use crate::tenancy::{OwnLeases, needs_of, tenant_of};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{Error, Identity, ROOT, decode_hash};
@@ -21,7 +22,13 @@ impl Machine {
         if self.auth.is_open_to(caller) {
             return Ok(());
         }
-        self.auth.decide(caller, &needs(call, &self.lessor)).map_err(convert::denial)
+        let tenant = tenant_of(&self.auth, caller).map(|tenant| &**tenant);
+        let leases = OwnLeases {
+            lessor: &self.lessor,
+            owners: &self.lease_owners,
+            tenant: tenant.map(|tenant| tenant.id),
+        };
+        self.auth.decide(caller, &needs_of(tenant, call, &leases)?).map_err(convert::denial)
     }
 
     /// [`Machine::permit`] for an entry. etcd checks less there than before it proposes, and its own
@@ -36,6 +43,7 @@ impl Machine {
         }
         let user = caller.map(|caller| self.auth.user(&caller.user));
         match (call, self.has_etcd_rules()) {
+            _ if tenant_of(&self.auth, caller).is_some() => self.permit(caller, call),
             (Call::LeaseGrant(_) | Call::LeaseRevoke(_), false) if user == Some(None) => {
                 Err(EtcdError::PermissionDenied)
             }
@@ -82,6 +90,8 @@ impl Machine {
         let out = &mut self.batch;
         let changed = match call {
             Call::AuthEnable(_) => auth.enable(out),
+            // All tenants would then share the keys that each takes for its own.
+            Call::AuthDisable(_) if auth.has_tenants() => Err(Error::InvalidManagement),
             Call::AuthDisable(_) => {
                 if auth.disable(out) {
                     output.tokens.push(TokenChange::AllDropped);

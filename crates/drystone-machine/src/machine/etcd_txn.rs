@@ -60,8 +60,7 @@ impl Machine {
             branch.retain(|op| !matches!(op.request, Some(Request::RequestRange(_))));
         }
         let before = self.store.revision();
-        let answer =
-            self.apply_permitted(entry.index, &mut request, now, &mut Output::default())?;
+        let answer = self.apply_permitted(entry, &mut request, now, &mut Output::default())?;
         Ok(answer.is_ok() && self.store.revision() > before)
     }
 }

@@ -6,6 +6,7 @@ use crate::extension::Extension;
 use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::migration::Migration;
+use crate::outcome::Output;
 use crate::settings::EntrySettings;
 use drystone_probe::{mark, mutant};
 
@@ -16,13 +17,23 @@ impl Machine {
     }
 
     /// Applies Drystone's own fields of a `cluster_member_attr_set`.
-    pub(super) fn change_rules(&mut self, extension: &Extension) -> Result<(), MachineError> {
+    pub(super) fn change_rules(
+        &mut self,
+        extension: &Extension,
+        output: &mut Output,
+    ) -> Result<(), MachineError> {
         // A member may have been added since the proposer asked.
         let is_supported =
             self.membership.members().all(|member| extension.supported_by.contains(&member.id));
+        // Each tenant has a quota.
+        let may_reopen =
+            self.has_etcd_rules() && (extension.discards_tenancy || !self.store.has_quotas());
         match (self.membership.is_open_to_etcd(), extension.is_open) {
             (true, Some(false)) if is_supported => self.close(),
-            (false, Some(true)) if self.has_etcd_rules() => self.reopen(extension)?,
+            (false, Some(true)) if may_reopen => {
+                self.discard_tenancy(output);
+                self.reopen(extension)?;
+            }
             _ => {}
         }
         // etcd's snapshots would not carry a level or a history id.

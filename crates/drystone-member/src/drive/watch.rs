@@ -53,6 +53,8 @@ struct Stream<O> {
     user: Option<String>,
     /// The hash of the password that the user logged in with; `None` for a certificate.
     password_hash: Option<PasswordHash>,
+    /// For a tenant's stream: the tenant's id, and the watchers that count towards its limit.
+    counted: Option<(i64, usize)>,
 }
 
 struct PasswordHash(Bytes);
@@ -67,7 +69,13 @@ impl fmt::Debug for PasswordHash {
 impl<O> Stream<O> {
     /// Whether its user has another password now. Hashes are salted, so this is also true for a user
     /// that was deleted and added again, and it is known after a snapshot was installed.
+    ///
+    /// An import ends the logins of its tenant too. The clients resume afterwards, and learn that they must list again.
     fn login_has_ended(&self, auth: &Auth) -> bool {
+        let tenant = self.user.as_deref().and_then(|name| auth.tenant(name));
+        if tenant.is_some_and(|tenant| tenant.import.is_some() && !tenant.is_removed) {
+            return true;
+        }
         let user = self.user.as_deref().and_then(|name| auth.user(name));
         let hashes = user.zip(self.password_hash.as_ref());
         auth.is_enabled() && hashes.is_some_and(|(user, hash)| user.password_hash() != hash.0)
@@ -82,6 +90,8 @@ impl<O> Stream<O> {
 pub struct WatchLoop<O> {
     hub: Hub,
     streams: BTreeMap<StreamId, Stream<O>>,
+    /// By the id of the tenant.
+    watchers_of_tenants: BTreeMap<i64, usize>,
     /// The permissions that all watchers were checked against.
     auth: Arc<Auth>,
     /// Revisions of history that one round reads, so that new events do not wait for long.
@@ -92,7 +102,13 @@ impl<O> WatchLoop<O> {
     /// A loop over a hub without streams.
     #[must_use]
     pub fn new(hub: Hub, auth: Arc<Auth>, catch_up_revisions: usize) -> Self {
-        Self { hub, streams: BTreeMap::new(), auth, catch_up_revisions }
+        Self {
+            hub,
+            streams: BTreeMap::new(),
+            watchers_of_tenants: BTreeMap::new(),
+            auth,
+            catch_up_revisions,
+        }
     }
 
     /// The hub, for looking at.
@@ -122,14 +138,30 @@ impl<O> WatchLoop<O> {
     /// Opens a stream.
     pub fn open(&mut self, outlet: O, now: Duration) -> StreamId {
         let stream = self.hub.open_stream(now);
-        self.streams.insert(stream, Stream { outlet, user: None, password_hash: None });
+        self.streams
+            .insert(stream, Stream { outlet, user: None, password_hash: None, counted: None });
         stream
     }
 
     /// Closes a stream and all its watchers.
     pub fn close(&mut self, stream: StreamId) {
         self.hub.close_stream(stream);
+        self.count(stream);
         self.streams.remove(&stream);
+    }
+
+    /// Brings the number of a tenant's watchers up to date with one stream.
+    fn count(&mut self, stream: StreamId) {
+        let Some(entry) = self.streams.get_mut(&stream) else { return };
+        if let Some((tenant, watchers)) = entry.counted.take() {
+            let sum = self.watchers_of_tenants.remove(&tenant).unwrap_or(0) - watchers;
+            self.watchers_of_tenants.extend((sum > 0).then_some((tenant, sum)));
+        }
+        let tenant = entry.user.as_deref().and_then(|user| self.auth.tenant(user));
+        if let (Some(tenant), watchers @ 1..) = (tenant, self.hub.watchers_of(stream)) {
+            *self.watchers_of_tenants.entry(tenant.id).or_default() += watchers;
+            entry.counted = Some((tenant.id, watchers));
+        }
     }
 
     /// Makes a stream end as soon as its user's password has another hash than this one. Call it
@@ -156,9 +188,17 @@ impl<O> WatchLoop<O> {
             return self.end_login(driver, stream);
         }
         let create = watch_create(request);
+        let tenant = entry.user.as_deref().and_then(|user| self.auth.tenant(user));
+        let is_at_limit = tenant.is_some_and(|tenant| {
+            self.watchers_of_tenants.get(&tenant.id) >= Some(&(tenant.watchers_max as usize))
+        });
         match may_watch(&self.auth, entry.user.as_deref(), &create.range) {
+            Ok(()) if is_at_limit => {
+                self.hub.refuse(stream, driver.cancel_reason(EtcdError::TenantWatchLimit));
+            }
             Ok(()) => {
                 self.hub.create(stream, create);
+                self.count(stream);
             }
             Err(error) => self.hub.refuse(stream, driver.cancel_reason(error)),
         }
@@ -184,6 +224,7 @@ impl<O> WatchLoop<O> {
     ) {
         self.publish(driver);
         self.hub.cancel(stream, watch);
+        self.count(stream);
     }
 
     /// Answers with the stream's progress, when its watchers have caught up.
@@ -235,19 +276,29 @@ impl<O> WatchLoop<O> {
         if Arc::ptr_eq(&latest, &self.auth) {
             return;
         }
-        self.auth = latest;
-        let ended = self.streams.iter().filter(|(_, stream)| stream.login_has_ended(&self.auth));
-        for id in ended.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.end_login(driver, id);
-        }
-        for (id, stream) in &self.streams {
+        let before = std::mem::replace(&mut self.auth, latest);
+        // A change is usually about one user, and there may be thousands with many streams each.
+        let mut unchanged = BTreeMap::new();
+        let mut is_unchanged =
+            |user| *unchanged.entry(user).or_insert_with(|| self.auth.treats_alike(&before, user));
+        let changed = self
+            .streams
+            .iter()
+            .filter(|(_, it)| !it.user.as_deref().is_some_and(&mut is_unchanged));
+        for id in Vec::from_iter(changed.map(|(id, _)| *id)) {
+            let stream = &self.streams[&id];
+            if stream.login_has_ended(&self.auth) {
+                self.end_login(driver, id);
+                continue;
+            }
             let user = stream.user.as_deref();
             let error = match user {
                 Some(_) => EtcdError::PermissionDenied,
                 None => EtcdError::UserEmpty,
             };
             let is_lost = |range: &KeyRange| may_watch(&self.auth, user, range).is_err();
-            self.hub.revoke(*id, &driver.cancel_reason(error), is_lost);
+            self.hub.revoke(id, &driver.cancel_reason(error), is_lost);
+            self.count(id);
         }
     }
 

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 58] = of(
+pub(super) const FAMILIES: [Family; 61] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -31,6 +31,21 @@ pub(super) const FAMILIES: [Family; 58] = of(
         ),
         gauge("drystone_request_bytes_max", NONE, "Limit of drystone_request_bytes."),
         gauge("drystone_lists_reading", NONE, "Large ranges that are being read."),
+        gauge(
+            "drystone_prefix_quota_bytes",
+            &["prefix", "tenant"],
+            "The quota of a prefix, a folder or a tenant. On a client port only root gets this and the next two.",
+        ),
+        gauge(
+            "drystone_prefix_used_bytes",
+            &["prefix", "tenant"],
+            "What counts towards that quota: live data and history.",
+        ),
+        gauge(
+            "drystone_prefix_live_bytes",
+            &["prefix", "tenant"],
+            "The live data of that prefix. Above nine tenths of the quota, its writes may be refused.",
+        ),
         gauge("drystone_lists_waiting", NONE, "Large ranges that wait for a thread to read them."),
         gauge(
             "drystone_live_bytes",

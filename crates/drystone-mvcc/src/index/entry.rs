@@ -9,7 +9,7 @@ use std::sync::Arc;
 mod tests;
 
 /// Stands for this length and every greater one.
-const LENGTH_MAX: usize = 0xff_ffff;
+pub(crate) const LENGTH_MAX: usize = 0xff_ffff;
 
 /// How many older versions one piece of a [`History`] holds.
 const PIECE_VERSIONS: usize = 64;

@@ -26,7 +26,7 @@ impl<'a> Key<'a> {
         self.prefix.iter().chain(self.rest)
     }
 
-    fn len(self) -> usize {
+    pub(crate) fn len(self) -> usize {
         self.prefix.len() + self.rest.len()
     }
 

@@ -200,10 +200,14 @@ fn in_summaries(
 }
 
 fn is_event(snapshot: &Snapshot, version: Version, key: &[u8]) -> bool {
+    let compacted = snapshot.compacted_for(key);
+    if version.main < compacted {
+        return false;
+    }
     // A sweep removes those changes of the compacted revision that a later change in the same
     // revision replaced. Skip them here too, so that the answer does not depend on the sweep.
     let visible = || snapshot.state.tree.get(key)?.live_at(version.main);
-    if version.main == snapshot.compacted() && !version.tombstone && visible() != Some(version) {
+    if version.main == compacted && !version.tombstone && visible() != Some(version) {
         mark!("mvcc.history_hides_what_a_sweep_removes");
         return false;
     }
@@ -223,7 +227,7 @@ fn event(
     let kind = if pair.is_some() { EventKind::Put } else { EventKind::Delete };
     let kv = pair.unwrap_or_else(|| codec::encode_deleted(key, main));
     let fields = fields(revision, &kv)?;
-    let has_prev = fields.create_revision != main && main > snapshot.compacted();
+    let has_prev = fields.create_revision != main && main > snapshot.compacted_for(key);
     let prev = has_prev.then(|| snapshot.state.tree.get(key)?.live_at(before_change(main)));
     Ok(Event {
         kind,

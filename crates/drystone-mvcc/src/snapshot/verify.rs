@@ -39,8 +39,9 @@ impl Snapshot {
             }
             bytes += record.checksum.bytes;
             // A sweep may be removing the others.
-            let visible = || self.state.tree.get(record.key)?.live_at(self.compacted());
-            if record.version.main > self.compacted() || visible() == Some(record.version) {
+            let compacted = self.compacted_for(record.key);
+            let visible = || self.state.tree.get(record.key)?.live_at(compacted);
+            if record.version.main > compacted || visible() == Some(record.version) {
                 keys.push(Bytes::from(record.version.stored_key()));
                 expected.push(record.checksum);
             }

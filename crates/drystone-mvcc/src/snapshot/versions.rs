@@ -33,13 +33,15 @@ impl Snapshot {
     /// # Errors
     /// Those of [`Snapshot::range`].
     pub fn versions(&self, key: &[u8], revision: i64, limit: usize) -> Result<Vec<i64>, OpError> {
-        let mut at = self.view().resolve(revision)?;
+        let range = KeyRange::key(Bytes::copy_from_slice(key));
+        let mut at = self.view().resolve(&range, revision)?;
+        let compacted = self.compacted_in(&range);
         let mut revisions = Vec::new();
         let Some(entry) = self.state.tree.get(key) else { return Ok(revisions) };
         while revisions.len() < limit
-            && at >= self.compacted()
+            && at >= compacted
             && let Some(version) = entry.at(at)
-            && (!version.tombstone || version.main > self.compacted())
+            && (!version.tombstone || version.main > compacted)
         {
             revisions.push(version.main);
             at = version.main - 1;
@@ -58,8 +60,8 @@ impl Snapshot {
         from: i64,
         to: i64,
     ) -> Result<Option<Bytes>, OpError> {
-        let from = self.view().resolve(from)?;
-        let to = self.view().resolve(to)?;
+        let from = self.view().resolve(range, from)?;
+        let to = self.view().resolve(range, to)?;
         let mut found = None;
         let _ = self.state.tree.visit(Span::of(range), false, &mut |key, entry| {
             if entry.live_at(from) == entry.live_at(to) {

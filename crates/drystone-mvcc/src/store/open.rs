@@ -5,6 +5,8 @@ use crate::cache::Cache;
 use crate::config::Config;
 use crate::error::Error;
 use crate::index::{Entry, Tree};
+use crate::prefixes::CompactedPrefixes;
+use crate::quota::Quotas;
 use crate::state::{Pin, Shared, State};
 use crate::store::sweep::Sweeper;
 use crate::summary::{self, BlockBuilder, Blocks, Summary};
@@ -21,7 +23,11 @@ const BATCHES_PER_FLUSH: usize = 64;
 
 pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, Error> {
     let finished = compact_mark(&*backend, crate::FINISHED_COMPACT)?.unwrap_or(-1);
-    let scheduled = compact_mark(&*backend, crate::SCHEDULED_COMPACT)?.unwrap_or(-1);
+    let (prefixes, scheduled) = match CompactedPrefixes::load(&*backend)? {
+        (prefixes, Some(scheduled)) => (prefixes, scheduled),
+        (none, None) => (none, compact_mark(&*backend, crate::SCHEDULED_COMPACT)?.unwrap_or(-1)),
+    };
+    let quotas = Quotas::load(&*backend)?;
     let compacted = finished.max(scheduled);
     let mut rebuild = Rebuild::default();
     let mut blocks =
@@ -32,14 +38,22 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
     let Rebuild { tree, revision, live_bytes, first_replacing, .. } = rebuild;
     let cache = Cache::new(config.value_cache_bytes);
     // Compaction may have removed the newest record, so the revision is at least the compacted one.
-    let revision = revision.max(compacted).max(1);
+    let revision = revision.max(compacted).max(prefixes.newest()).max(1);
     let pin = Arc::new(Pin);
-    let state = State { tree: tree.clone(), revision, compacted, pin: pin.clone() };
-    Ok(Store {
-        shared: Arc::new(Shared::new(backend, state, cache, config)),
+    let state = State {
+        tree: tree.clone(),
+        revision,
+        compacted,
+        prefixes: prefixes.clone(),
+        pin: pin.clone(),
+    };
+    let mut store = Store {
+        shared: Arc::new(Shared::new(backend, state, cache, quotas, config)),
         tree,
         revision,
         compacted,
+        prefixes,
+        has_quotas: false,
         pin,
         staged: Staged::default(),
         sweeper: Sweeper::resume(finished, scheduled, first_replacing.unwrap_or(revision)),
@@ -49,7 +63,9 @@ pub(super) fn open(backend: Arc<dyn Backend>, config: Config) -> Result<Store, E
         digest: 0,
         records_written: 0,
         config,
-    })
+    };
+    store.resume_prefixes();
+    Ok(store)
 }
 
 /// The main revision of a mark, if it was ever set.

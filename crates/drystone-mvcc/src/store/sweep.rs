@@ -5,6 +5,9 @@
 //! and summaries are removed, in order, and the hash that members compare is computed. Either part may
 //! stop after any number of keys or records, and a restart begins again with the first part: records
 //! that were removed before are simply not there.
+//!
+//! Compactions of prefixes are collected, and then swept together in the same way. They share the queue with
+//! those of the store, so that no tombstone is removed before the puts that an earlier compaction has found.
 
 mod dead;
 mod records;
@@ -14,12 +17,13 @@ use crate::hash::KvHasher;
 use crate::index::{Pruned, Span, Tree};
 use crate::state::Pin;
 use crate::store::Store;
+use bytes::Bytes;
 use dead::Dead;
 use drystone_backend::{Batch, Table};
-use drystone_probe::mark;
-use drystone_types::Revision;
+use drystone_probe::{mark, mutant};
+use drystone_types::{Revision, prefix_end};
 use records::{Records, is_worth_purging};
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::{Arc, Weak};
 
@@ -27,6 +31,9 @@ use std::sync::{Arc, Weak};
 /// last two are merged into one, which has no hash, as in etcd when a compaction starts before the
 /// last has ended.
 const WAITING_MAX: usize = 10;
+/// Prefixes are swept when their compacted records are this share of the store. The records of a prefix lie
+/// between all others, so a sweep may rewrite the summaries of the whole store.
+const PREFIXES_DUE_SHARE: u64 = 16;
 
 /// The compactions whose removal is not complete.
 #[derive(Debug)]
@@ -37,12 +44,32 @@ pub(crate) struct Sweeper {
     changed_from: i64,
     running: Option<Running>,
     waiting: VecDeque<Compaction>,
+    /// Compacted prefixes that the next compaction in the queue takes along.
+    unqueued: Prefixes,
+    /// The sum of all [`Prefixes::freed_bytes`].
+    freed_bytes: u64,
+    /// The newest revision at which a prefix was compacted. The history below it has gaps.
+    gaps_below: i64,
+    /// After a compaction of the store: the last prefix whose quota was counted again.
+    counted: Option<Bytes>,
+}
+
+#[derive(Debug, Default)]
+struct Prefixes {
+    /// The prefixes whose keys are still to be pruned, and at which revision. The empty one stands for all keys.
+    revisions: BTreeMap<Bytes, i64>,
+    /// Bytes that have left their quotas, and that are removed by the end of the compaction.
+    freed_bytes: u64,
 }
 
 #[derive(Debug)]
 struct Compaction {
+    /// The compacted revision of the store, after and before it. They are equal if it has only prefixes.
     revision: i64,
     previous: i64,
+    prefixes: Prefixes,
+    /// The newest revision of the store and of those prefixes.
+    newest: i64,
     /// Whether the hash is valid: the previous compaction was complete when this one was requested.
     hashes: bool,
     /// Shared by the states between the previous compaction and this one. Older states belong to
@@ -72,12 +99,26 @@ impl Sweeper {
     /// The remaining work after a restart: there is an interrupted compaction when `scheduled` is
     /// above `finished`.
     pub(crate) fn resume(finished: i64, scheduled: i64, changed_from: i64) -> Self {
-        let mut sweeper = Self { finished, changed_from, running: None, waiting: VecDeque::new() };
+        let mut sweeper = Self {
+            finished,
+            changed_from,
+            running: None,
+            waiting: VecDeque::new(),
+            unqueued: Prefixes::default(),
+            freed_bytes: 0,
+            gaps_below: -1,
+            counted: None,
+        };
         if scheduled > finished {
             mark!("mvcc.sweep_resumed_after_restart");
             sweeper.waiting.push_back(Compaction {
                 revision: scheduled,
                 previous: finished,
+                prefixes: Prefixes {
+                    revisions: [(Bytes::new(), scheduled)].into(),
+                    freed_bytes: 0,
+                },
+                newest: scheduled,
                 hashes: false,
                 before: Vec::new(),
             });
@@ -87,10 +128,16 @@ impl Sweeper {
 
     /// Queues a compaction; `before` is shared by the states that precede it.
     pub(crate) fn schedule(&mut self, revision: i64, previous: i64, before: &Arc<Pin>) {
+        let mut prefixes = std::mem::take(&mut self.unqueued);
+        if revision > previous {
+            prefixes.revisions.insert(Bytes::new(), revision);
+        }
         let mut compaction = Compaction {
             revision,
             previous,
-            hashes: self.finished == previous,
+            newest: prefixes.revisions.values().fold(revision, |newest, it| newest.max(*it)),
+            prefixes,
+            hashes: self.finished == previous && revision > previous,
             before: vec![Arc::downgrade(before)],
         };
         if self.waiting.len() == WAITING_MAX
@@ -98,10 +145,46 @@ impl Sweeper {
         {
             mark!("mvcc.compactions_joined");
             compaction.previous = last.previous;
+            compaction.newest = compaction.newest.max(last.newest);
+            compaction.prefixes.freed_bytes += last.prefixes.freed_bytes;
+            for (prefix, revision) in last.prefixes.revisions {
+                compaction.prefixes.revisions.entry(prefix).or_insert(revision);
+            }
             compaction.before.extend(last.before);
             compaction.before.retain(|pin| pin.strong_count() > 0);
         }
         self.waiting.push_back(compaction);
+    }
+
+    /// Notes the compaction of a prefix, which has taken `freed_bytes` out of its quota.
+    pub(crate) fn prefix_compacted(&mut self, prefix: Bytes, revision: i64, freed_bytes: u64) {
+        self.unqueued.revisions.insert(prefix, revision);
+        self.unqueued.freed_bytes += freed_bytes;
+        self.freed_bytes += freed_bytes;
+        self.gaps_below = self.gaps_below.max(revision);
+    }
+
+    /// Notes bytes that a compaction of the store has taken out of a quota.
+    pub(crate) fn freed_by_store(&mut self, bytes: u64) {
+        let running = self.running.as_mut().map(|running| &mut running.compaction);
+        if let Some(last) = self.waiting.back_mut().or(running) {
+            last.prefixes.freed_bytes += bytes;
+            self.freed_bytes += bytes;
+        }
+    }
+
+    /// Bytes that have left their quotas and may still be in the store.
+    pub(crate) fn freed_bytes(&self) -> u64 {
+        self.freed_bytes
+    }
+
+    pub(crate) fn are_prefixes_due(&self, store_bytes: u64) -> bool {
+        self.unqueued.freed_bytes > store_bytes / PREFIXES_DUE_SHARE
+    }
+
+    /// Makes the next steps count the quotas again.
+    pub(crate) fn count_again(&mut self) {
+        self.counted.get_or_insert_default();
     }
 
     fn is_idle(&self) -> bool {
@@ -174,6 +257,10 @@ impl Store {
     /// When the backend fails or holds an invalid record.
     pub fn sweep(&mut self, budget_revisions: usize) -> Result<Option<Batch>, Error> {
         let budget = budget_revisions.max(1);
+        if let Some(last) = self.sweeper.counted.take() {
+            self.sweeper.counted = self.count_again(last, budget);
+            return Ok(Some(Batch::new()));
+        }
         let Some(Running { mut compaction, part }) = self.sweeper.take() else {
             return Ok(None);
         };
@@ -184,14 +271,14 @@ impl Store {
                 // A key was put at 2, 5 and 9. After a compaction at 7, a read at 7 still sees 5:
                 // so 2 goes, 5 stays, and 9 is not touched. Had 5 been a delete, it would
                 // go too. Records are ordered by revision, so only the index knows this.
-                let Compaction { previous, revision, .. } = compaction;
+                let Compaction { previous, revision, newest, .. } = compaction;
                 let changed_from = self.sweeper.changed_from;
-                let next =
-                    prune(&mut self.tree, changed_from, revision, &next, budget, |removed| {
-                        assert!(removed.main <= revision, "a compaction removes nothing above it");
-                        dead.insert(removed);
-                        new_dead += usize::from(removed.main > previous);
-                    });
+                let prefixes = &mut compaction.prefixes.revisions;
+                let next = prune(&mut self.tree, changed_from, prefixes, next, budget, |removed| {
+                    assert!(removed.main <= newest, "a compaction removes nothing above it");
+                    dead.insert(removed);
+                    new_dead += usize::from(removed.main > previous);
+                });
                 // Publish the pruned index now, unless there are unpublished changes: they publish
                 // it later.
                 if !self.staged.any {
@@ -201,9 +288,9 @@ impl Store {
                     Some(next) => Part::Index { next, dead, new_dead },
                     None => {
                         self.sweeper.changed_from = changed_from.max(revision);
-                        let new = self.blocks.records_in(previous + 1..=revision);
+                        let new = self.blocks.records_in(previous + 1..=newest);
                         let purges = is_worth_purging(new, new_dead, budget);
-                        Part::Records(Records::new(previous, revision, dead, purges))
+                        Part::Records(Records::new(previous, newest, dead, purges))
                     }
                 }
             }
@@ -239,11 +326,16 @@ impl Store {
         assert_eq!(compaction.previous, self.sweeper.finished, "compactions are swept in order");
         // Written no earlier than the last deletes: after a crash, a missing mark only repeats the
         // sweep, while an early one would leave records behind.
-        let mark = Revision::first(compaction.revision).to_key(false);
-        batch.put(Table::Meta, crate::FINISHED_COMPACT, mark);
-        self.blocks.set_marks((self.compacted, compaction.revision), batch);
+        if compaction.revision > compaction.previous {
+            let mark = Revision::first(compaction.revision).to_key(false);
+            batch.put(Table::Meta, crate::FINISHED_COMPACT, mark);
+            self.blocks.set_marks((self.compacted, compaction.revision), batch);
+        }
         self.sweeper.finished = compaction.revision;
-        if compaction.hashes {
+        self.sweeper.freed_bytes -= compaction.prefixes.freed_bytes;
+        // Members have swept different parts of the compacted prefixes.
+        let has_gaps = self.sweeper.gaps_below > compaction.previous;
+        if compaction.hashes && (!has_gaps || mutant!("mvcc.history_with_gaps_hashed")) {
             self.shared.hashes.lock().push(hasher.finish());
         }
         if let Some(reclaimer) = self.shared.backend.reclaimer() {
@@ -252,38 +344,47 @@ impl Store {
     }
 }
 
-/// Prunes the entries of up to `budget` keys from `next` on; returns the key to continue with.
+/// Prunes the entries of up to `budget` keys of `prefixes`, in the first one from `next` on. Removes the prefixes
+/// that are done, and returns the key to continue with.
 fn prune(
     tree: &mut Tree,
     changed_from: i64,
-    revision: i64,
-    next: &[u8],
-    budget: usize,
+    prefixes: &mut BTreeMap<Bytes, i64>,
+    mut next: Vec<u8>,
+    mut budget: usize,
     mut removed: impl FnMut(Revision),
 ) -> Option<Vec<u8>> {
-    let mut seen = 0;
-    let mut rest = None;
-    let mut less = Vec::new();
-    tree.visit_changed(Span { start: next, end: None }, changed_from, &mut |key, entry| {
-        if seen == budget {
-            mark!("mvcc.sweep_paused_in_index");
-            rest = Some(key.to_vec());
-            return ControlFlow::Break(());
+    while let Some((prefix, &revision)) = prefixes.first_key_value() {
+        let end = prefix_end(prefix);
+        let span = Span { start: next.as_slice().max(prefix), end: end.as_deref() };
+        let mut rest = None;
+        let mut less = Vec::new();
+        tree.visit_changed(span, changed_from, &mut |key, entry| {
+            if budget == 0 {
+                mark!("mvcc.sweep_paused_in_index");
+                rest = Some(key.to_vec());
+                return ControlFlow::Break(());
+            }
+            budget -= 1;
+            match entry.prune(revision, &mut removed) {
+                Pruned::Same => {}
+                Pruned::Less(entry) => less.push((key.to_vec(), Some(entry))),
+                Pruned::Gone => less.push((key.to_vec(), None)),
+            }
+            ControlFlow::Continue(())
+        });
+        // The tree cannot be changed while it is visited.
+        for (key, entry) in less {
+            match entry {
+                Some(entry) => tree.set(&key, |_| entry),
+                None => drop(tree.remove(&key)),
+            }
         }
-        seen += 1;
-        match entry.prune(revision, &mut removed) {
-            Pruned::Same => {}
-            Pruned::Less(entry) => less.push((key.to_vec(), Some(entry))),
-            Pruned::Gone => less.push((key.to_vec(), None)),
+        if rest.is_some() {
+            return rest;
         }
-        ControlFlow::Continue(())
-    });
-    // The tree cannot be changed while it is visited.
-    for (key, entry) in less {
-        match entry {
-            Some(entry) => tree.set(&key, |_| entry),
-            None => drop(tree.remove(&key)),
-        }
+        prefixes.pop_first();
+        next.clear();
     }
-    rest
+    None
 }

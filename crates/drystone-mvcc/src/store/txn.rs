@@ -5,7 +5,7 @@ use super::{Leases, Store};
 use crate::error::OpError;
 use crate::intervals::Intervals;
 use crate::outcome::{OpOutcome, TxnOutcome};
-use crate::request::{Op, Put, Txn};
+use crate::request::{Op, Put, RangeQuery, Txn};
 use crate::state::State;
 use crate::validate;
 use crate::view::View;
@@ -27,7 +27,7 @@ impl Store {
     /// # Errors
     /// For the first operation of the branches taken that cannot be executed:
     /// [`OpError::FutureRevision`] and [`OpError::Compacted`] for a read, where a negative revision
-    /// counts as compacted; [`OpError::KeyNotFound`] and [`OpError::LeaseNotFound`] for a put.
+    /// counts as compacted; [`OpError::KeyNotFound`], [`OpError::LeaseNotFound`] and [`OpError::PrefixFull`] for a put.
     /// Nothing has changed then. [`OpError::TooDeep`] when it is nested deeper than
     /// [`TXN_DEPTH_MAX`](validate::TXN_DEPTH_MAX).
     pub fn txn(
@@ -62,15 +62,19 @@ impl Store {
         revision_min: i64,
     ) -> Result<TxnOutcome, OpError> {
         let path = if mutant!("mvcc.txn_decided_on_published_state") {
-            let State { tree, revision, compacted, .. } = &**self.shared.published.load();
+            let State { tree, revision, compacted, prefixes, .. } = &**self.shared.published.load();
             decide(
-                &self.shared.view(tree, *revision, *compacted, &[], &[]),
+                &self.shared.view(tree, *revision, (*compacted, prefixes), &[], &[]),
                 txn,
                 Some(leases),
                 revision_min,
             )?
         } else {
             decide(&self.view(), txn, Some(leases), revision_min)?
+        };
+        let room = match self.has_quotas {
+            true => Some(self.find_room(&path.puts(txn))?),
+            false => None,
         };
         let mut change = Change::new(self, out);
         let responses =
@@ -81,6 +85,9 @@ impl Store {
                 );
             })?;
         let (revision, lease_changes) = change.finish();
+        if let Some(room) = room {
+            self.make_room(out, room);
+        }
         Ok(TxnOutcome { revision, succeeded: path.succeeded, responses, lease_changes })
     }
 }
@@ -95,6 +102,17 @@ struct Path {
 impl Path {
     fn branch<'t>(&self, txn: &'t Txn) -> &'t [Op] {
         if self.succeeded { &txn.success } else { &txn.failure }
+    }
+
+    /// The puts that a transaction makes on this path.
+    fn puts<'t>(&self, txn: &'t Txn) -> Vec<&'t Put> {
+        let mut nested = self.nested.iter();
+        let of_op = |op: &'t Op| match op {
+            Op::Put(put) => vec![put],
+            Op::Txn(txn) => nested.next().expect("one path for each nested transaction").puts(txn),
+            Op::Range(_) | Op::DeleteRange(_) | Op::Empty => Vec::new(),
+        };
+        self.branch(txn).iter().flat_map(of_op).collect()
     }
 }
 
@@ -213,7 +231,7 @@ impl<'a> Check<'a> {
         for op in ops {
             match op {
                 Op::Range(_) if mutant!("mvcc.txn_half_applied") => {}
-                Op::Range(query) => self.read_revision(query.revision)?,
+                Op::Range(query) => self.read(query)?,
                 Op::Put(put) => self.put(put)?,
                 Op::DeleteRange(delete) => {
                     if self.leases.is_none() {
@@ -240,12 +258,14 @@ impl<'a> Check<'a> {
     }
 
     /// The transaction's own revision cannot be read by its number: it does not exist yet.
-    fn read_revision(&self, revision: i64) -> Result<(), OpError> {
-        if revision < 0 && revision < self.revision_min.max(self.view.compacted) {
+    fn read(&self, query: &RangeQuery) -> Result<(), OpError> {
+        let RangeQuery { range, revision, .. } = query;
+        let compacted = || self.view.compacted_in(range);
+        if *revision < 0 && *revision < self.revision_min.max(compacted()) {
             mark!("mvcc.txn_read_of_negative_revision");
-            return Err(OpError::Compacted { compacted: self.view.compacted });
+            return Err(OpError::Compacted { compacted: compacted() });
         }
-        self.view.resolve(revision).map(drop)
+        self.view.resolve(range, *revision).map(drop)
     }
 
     fn put(&mut self, put: &'a Put) -> Result<(), OpError> {

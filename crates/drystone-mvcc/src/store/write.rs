@@ -6,7 +6,7 @@ use crate::codec::{self, Numbers};
 use crate::deltas::Delta;
 use crate::digest::{DigestMark, RecordsDigest};
 use crate::error::Error;
-use crate::index::{Entry, Version};
+use crate::index::{Entry, LENGTH_MAX, Version};
 use crate::outcome::{LeaseChange, RangeResult};
 use crate::request::{DeleteRange, Put, RangeQuery};
 use crate::summary::Summary;
@@ -154,7 +154,21 @@ impl<'s> Change<'s> {
             Some(_) => self.store.tree.add_version(&put.key, next.main, change),
             None => self.store.tree.set(&put.key, change),
         }
+        if self.store.has_quotas {
+            let before = before.map(|((_, length), _)| length);
+            let after = Some(length.min(LENGTH_MAX));
+            self.store.shared.quotas.lock().count_change(&put.key, before, after);
+        }
         Ok(if put.prev_kv { old.map(|(_, pair)| pair) } else { None })
+    }
+
+    /// Writes a record without a key and a value, which only takes up a revision.
+    pub(crate) fn put_nothing(&mut self) {
+        let next = self.next();
+        let numbers = Numbers { mod_revision: next.main, ..Numbers::default() };
+        self.count += 1;
+        self.record(next, b"", numbers, Bytes::new());
+        self.store.tree.set(b"", |before| Entry::put(before, next, numbers, 0));
     }
 
     /// Deletes the keys of a range; returns how many, and the pairs if requested.
@@ -213,6 +227,9 @@ impl<'s> Change<'s> {
         staged.replaced.push(newest);
         staged.deltas.push(delta(next.main, false, key));
         self.store.tree.set(key, |before| Entry::delete(before, next.main, next.sub));
+        if self.store.has_quotas {
+            self.store.shared.quotas.lock().count_change(key, Some(newest.1), None);
+        }
         self.store.staged.delete_bytes += COPIES_PER_DELETE * key.len() + BYTES_PER_DELETE;
         self.store.staged.delete_event_bytes += 2 * key.len() + BYTES_PER_EVENT;
         if self.store.staged.delete_bytes > self.store.config.delete_bytes_max {
@@ -300,7 +317,10 @@ fn delta(main: i64, born: bool, key: &[u8]) -> Delta {
 
 impl View<'_> {
     /// The first live keys of `range` with their newest revisions, and the key to continue with.
-    fn first_live_keys(&self, range: &KeyRange) -> (Vec<(Vec<u8>, Revision)>, Option<Bytes>) {
+    pub(super) fn first_live_keys(
+        &self,
+        range: &KeyRange,
+    ) -> (Vec<(Vec<u8>, Revision)>, Option<Bytes>) {
         let mut keys = Vec::new();
         let mut bytes = 0;
         let mut next = None;

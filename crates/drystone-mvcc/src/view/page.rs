@@ -19,7 +19,7 @@ impl View<'_> {
         pairs_max: usize,
         bytes_max: usize,
     ) -> Result<Page, OpError> {
-        let at = self.resolve(query.revision)?;
+        let at = self.resolve(&query.range, query.revision)?;
         let pairs_max = pairs_max.max(1);
         let mut rows = Vec::new();
         let mut beyond = None;
@@ -68,7 +68,7 @@ impl View<'_> {
         bytes_max: usize,
         visit: &mut dyn FnMut(&[u8]),
     ) -> Result<Option<Bytes>, OpError> {
-        let at = self.resolve(query.revision)?;
+        let at = self.resolve(&query.range, query.revision)?;
         let mut keys = Vec::new();
         let mut revisions = Vec::new();
         let mut bytes = 0;
@@ -110,7 +110,7 @@ impl View<'_> {
         pairs_max: usize,
         cost: fn(usize) -> usize,
     ) -> Result<usize, OpError> {
-        let at = self.resolve(query.revision)?;
+        let at = self.resolve(&query.range, query.revision)?;
         let mut total = 0_usize;
         let mut pairs = 0;
         let mut unknown = Vec::with_capacity(GROUP_PAIRS);

@@ -47,7 +47,7 @@ impl AccessLog {
         fields.text("method", &format!("/{}/{}", method.service, method.name));
         let key = |message: &[u8]| {
             let key = first_key(method.service, method.name, message)?;
-            Some(String::from_utf8_lossy(prefix(key)).into_owned())
+            Some(String::from_utf8_lossy(prefix(&record.key_in_store(key))).into_owned())
         };
         if let Some(prefix) = record.with_message(key) {
             fields.text("key-prefix", &prefix);
@@ -79,7 +79,7 @@ impl AccessLog {
 
 /// What a delete or a transaction has done. A response has the newest revision also if the call wrote nothing.
 fn add_effect(fields: &mut Fields, record: &Record, summary: &ResponseSummary, is_answered: bool) {
-    let text = |key: &[u8]| String::from_utf8_lossy(prefix(key)).into_owned();
+    let text = |key: &[u8]| String::from_utf8_lossy(prefix(&record.key_in_store(key))).into_owned();
     let result = summary.second_field().unwrap_or_default();
     match record.series.method.name {
         "DeleteRange" => {

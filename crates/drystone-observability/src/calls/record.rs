@@ -31,6 +31,8 @@ pub struct Record {
     /// Whether the user is needed.
     needs_user: bool,
     user: OnceLock<Box<str>>,
+    /// What the store has before the keys of a tenant's call.
+    key_prefix: OnceLock<Box<str>>,
     /// When the leadership was confirmed for a read.
     confirmed: OnceLock<Instant>,
     /// When a change was proposed, and when its answer came.
@@ -50,6 +52,7 @@ impl Record {
             count: AtomicI64::new(0),
             needs_user,
             user: OnceLock::new(),
+            key_prefix: OnceLock::new(),
             confirmed: OnceLock::new(),
             proposed: OnceLock::new(),
         }
@@ -102,6 +105,18 @@ impl Record {
         if self.needs_user {
             let _ = self.user.set(user.into());
         }
+    }
+
+    /// Records that the caller is a tenant with this prefix.
+    pub fn confined_to(&self, prefix: &str) {
+        if self.needs_user {
+            self.key_prefix.get_or_init(|| prefix.into());
+        }
+    }
+
+    /// A key of the call's messages as the store has it.
+    pub(super) fn key_in_store<'a>(&self, key: &'a [u8]) -> Cow<'a, [u8]> {
+        self.key_prefix.get().map_or(key.into(), |prefix| [prefix.as_bytes(), key].concat().into())
     }
 
     /// The user, if known and needed.

@@ -78,6 +78,7 @@ impl Sampler {
     fn take(&self, record: &Record, seen: Seen, took: Duration, sent: &[u8], weight: f64) {
         let method = record.series.method;
         let event_key = first_event_key(sent);
+        let short_key = |key: &[u8]| short_key(&record.key_in_store(key));
         let key = match (method.service, method.name) {
             ("drystonepb.Inspection", "Load") => return,
             // The pieces of a long response count for the stream's first watcher.

@@ -19,12 +19,17 @@ const TEXT: HeaderValue =
     HeaderValue::from_static("text/plain; version=0.0.4; charset=utf-8; escaping=underscores");
 
 /// Responds to a scrape, compressed if the client accepts that. Samples and renders on a blocking
-/// thread.
-pub(crate) async fn respond(services: Arc<Services>, headers: &HeaderMap) -> Response<Body> {
+/// thread. `with_prefixes` adds the quotas of prefixes, which have the names of tenants.
+pub(crate) async fn respond(
+    services: Arc<Services>,
+    headers: &HeaderMap,
+    with_prefixes: bool,
+) -> Response<Body> {
     let compressed = accepts_gzip(headers);
     let scrapes = services.cluster.metrics.clone();
     scrapes.scrapes.in_flight.increment(1.0);
-    let rendered = tokio::task::spawn_blocking(move || render(&services, compressed)).await;
+    let rendered =
+        tokio::task::spawn_blocking(move || render(&services, compressed, with_prefixes)).await;
     scrapes.scrapes.in_flight.decrement(1.0);
     let Ok(body) = rendered else {
         scrapes.scrapes.failed.increment(1);
@@ -42,10 +47,13 @@ pub(crate) async fn respond(services: Arc<Services>, headers: &HeaderMap) -> Res
     answer
 }
 
-fn render(services: &Services, compressed: bool) -> Vec<u8> {
+fn render(services: &Services, compressed: bool, with_prefixes: bool) -> Vec<u8> {
     let began = Instant::now();
     sample(services);
-    let text = services.cluster.metrics.registry.render();
+    let mut text = services.cluster.metrics.registry.render();
+    if with_prefixes {
+        text += &sample::prefixes(&services.cluster).render();
+    }
     let body = if compressed { gzip(&text) } else { text.into_bytes() };
     services.cluster.metrics.scrapes.seconds.increment(began.elapsed().as_secs_f64());
     body

@@ -1,6 +1,6 @@
 //! Dispatches HTTP requests by path.
 
-use super::answers::{self, method_not_allowed, not_found};
+use super::answers::{self, PLAIN_TEXT, method_not_allowed, not_found};
 use super::gateway::{JsonGateway, PREFIX};
 use super::paths::redirect;
 use super::probes::{LIVEZ, READYZ, health};
@@ -9,18 +9,56 @@ use super::socket;
 use super::vars::vars;
 use crate::member::cluster::Cluster;
 use crate::services::Services;
+use drystone_access::Caller;
+use drystone_api::etcdserverpb::{SnapshotRequest, StatusRequest};
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use std::sync::Arc;
 use tonic::body::Body;
+use tonic::metadata::MetadataMap;
 use tower::ServiceExt as _;
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
+const NOT_FOR_TENANTS: &str = "this page is about all tenants: log in as another user, by certificate \
+                               or token, or read the metrics at --listen-metrics-urls\n";
+
+/// Who asks for a page about the whole member.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Visitor {
+    /// May see all keys, and so the names and sizes of prefixes.
+    Operator,
+    /// A tenant, or an anonymous client of a cluster with tenants.
+    PossibleTenant,
+    Other,
+}
+
+impl Visitor {
+    async fn of(services: &Services, head: &Parts) -> Self {
+        let caller = Caller::of(&MetadataMap::from_headers(head.headers.clone()), &head.extensions);
+        let authorizer = &services.authorizer;
+        if authorizer.authorize(&caller, SnapshotRequest {}).await.is_ok() {
+            return Self::Operator;
+        }
+        match authorizer.authorize(&caller, StatusRequest {}).await {
+            Ok(user) if user.tenant().is_none() => Self::Other,
+            _ if services.cluster.auth().has_tenants() => Self::PossibleTenant,
+            _ => Self::Other,
+        }
+    }
+}
+
 /// Paths that are served on every HTTP port.
-async fn shared_paths(services: &Arc<Services>, head: &Parts) -> Option<Response<Body>> {
+async fn shared_paths(
+    services: &Arc<Services>,
+    head: &Parts,
+    visitor: Visitor,
+) -> Option<Response<Body>> {
     match head.uri.path() {
-        "/metrics" => Some(super::metrics::respond(services.clone(), &head.headers).await),
+        "/metrics" => {
+            let with_prefixes = visitor == Visitor::Operator;
+            Some(super::metrics::respond(services.clone(), &head.headers, with_prefixes).await)
+        }
         "/health" => Some(health(&services.reader, head).await),
         path if path.starts_with("/livez") => LIVEZ.answer(&services.reader, head).await,
         path if path.starts_with("/readyz") => READYZ.answer(&services.reader, head).await,
@@ -35,7 +73,7 @@ pub(crate) async fn for_probes(services: Arc<Services>, request: Request<Body>) 
     if let Some(answer) = redirect(&head.method, &head.uri, &[]) {
         return answer;
     }
-    shared_paths(&services, &head).await.unwrap_or_else(not_found)
+    shared_paths(&services, &head, Visitor::Operator).await.unwrap_or_else(not_found)
 }
 
 /// Serves a request on a port for clients.
@@ -61,7 +99,12 @@ pub(crate) async fn for_clients(
         return answer;
     }
     let (head, _) = request.into_parts();
-    if let Some(answer) = shared_paths(&services, &head).await {
+    let is_about_all = head.uri.path() == "/metrics" || head.uri.path().starts_with("/debug/");
+    let visitor = if is_about_all { Visitor::of(&services, &head).await } else { Visitor::Other };
+    if visitor == Visitor::PossibleTenant {
+        return answers::of_type(StatusCode::FORBIDDEN, PLAIN_TEXT, NOT_FOR_TENANTS);
+    }
+    if let Some(answer) = shared_paths(&services, &head, visitor).await {
         return answer;
     }
     if profiled && head.uri.path().starts_with(profiles::PREFIX) {

@@ -176,6 +176,6 @@ async fn compare(reader: &Reader) -> anyhow::Result<(StartVerdict, i64)> {
     // After this, everything is applied here that the others had applied when they responded.
     reader.confirm_read().await.context("cannot catch up with the cluster")?;
     let now = frozen(&reader.cluster);
-    let now = (now.revision(), now.compacted());
+    let now = (now.revision(), now.newest_compacted());
     Ok((StartVerdict::after_catching_up(own, now, &answers, &compacted_by), own.revision))
 }

@@ -1,9 +1,9 @@
 //! Messages to the member's thread and to the apply thread.
 
 use drystone_api::errors::EtcdError;
-use drystone_machine::{Answer, Identity, Renewed};
+use drystone_machine::{Answer, Identity, Machine, Renewed};
 use drystone_member::drive::{self, Replies};
-use std::fmt::Debug;
+use std::fmt::{self, Debug};
 use tokio::sync::oneshot;
 
 /// Requests of this server wait at a channel for their one reply.
@@ -31,4 +31,15 @@ pub(crate) enum LeaseBatch {
     Renew(Vec<i64>, oneshot::Sender<Result<Vec<Option<Renewed>>, EtcdError>>),
     /// Finds the position of the first lease that this user may not renew, and why.
     MayRenew(Vec<i64>, Identity, oneshot::Sender<Option<(usize, EtcdError)>>),
+    /// Reads whose they are.
+    Inspect(Inspect),
+}
+
+/// A short read of the state machine, which sends its own reply.
+pub(crate) struct Inspect(pub(crate) Box<dyn FnOnce(&Machine) + Send>);
+
+impl Debug for Inspect {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Inspect")
+    }
 }

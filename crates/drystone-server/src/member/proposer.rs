@@ -5,7 +5,7 @@ use crate::member::authors::PendingAuthors;
 use crate::member::cluster::Cluster;
 use crate::member::ids::Ids;
 use crate::member::inbox::{self, Class};
-use crate::member::inputs::{ApplyInput, Input, LeaseBatch, Reply};
+use crate::member::inputs::{ApplyInput, Input, Inspect, LeaseBatch, Reply};
 use crate::member::reader::Reader;
 use crate::member::settings::settings;
 use crate::member::threads::Consensus;
@@ -18,8 +18,8 @@ use dashmap::DashMap;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
-use drystone_limits::fair::{ClientId, Permit};
-use drystone_machine::{Alarm, Answer, Author, Change, header, quota};
+use drystone_limits::fair::Permit;
+use drystone_machine::{Alarm, Answer, Author, Change, Machine, decode_request, header, quota};
 use drystone_member::Authors as _;
 use drystone_observability::metrics::{Kind, kind_of};
 use parking_lot::Mutex;
@@ -94,35 +94,34 @@ impl Proposer {
     ///
     /// # Errors
     /// etcd's errors; after a timeout the command may still be applied.
-    pub(crate) fn propose(
-        &self,
-        authority: &Authority,
+    pub(crate) fn propose<'a>(
+        &'a self,
+        authority: &'a Authority,
         request: InternalRaftRequest,
-    ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + '_ {
+    ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + 'a {
         self.propose_extended(authority, request, Vec::new())
     }
 
     /// [`Self::propose`] with encoded fields of Drystone's own behind the command.
-    pub(crate) fn propose_extended(
-        &self,
-        authority: &Authority,
+    pub(crate) fn propose_extended<'a>(
+        &'a self,
+        authority: &'a Authority,
         mut request: InternalRaftRequest,
         extension: Vec<u8>,
-    ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + '_ {
+    ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + 'a {
         // The command is encoded before the future is made: the future is moved several times on
         // its way to a worker, and so stays small.
         let id = self.ids.next();
         request.header = Some(header(id, authority.who()));
-        let class = Class::of(&request);
+        // A tenant's revokes take turns with the writes of other tenants.
+        let class = if authority.tenant().is_some() { Class::Client } else { Class::of(&request) };
         let admitted = self.admit(&request).map(|()| self.encode(authority, &request, &extension));
         let kind = admitted.as_ref().map_or(Kind::UNKNOWN, |command| kind_of(&command.data));
-        let client = authority.client();
         let began = std::time::Instant::now();
-        let record = authority.record().cloned();
         async move {
-            let answer = self.propose_encoded(id, class, client, admitted).await;
+            let answer = self.propose_encoded(id, class, authority, admitted, &extension).await;
             self.cluster.metrics.requests.proposed(kind, &answer, began);
-            if let Some(record) = record {
+            if let Some(record) = authority.record() {
                 record.proposed(began, std::time::Instant::now());
             }
             answer
@@ -157,10 +156,11 @@ impl Proposer {
     /// Proposes an encoded command that was admitted, and waits for its result.
     async fn propose_encoded(
         &self,
-        id: u64,
+        mut id: u64,
         class: Class,
-        client: ClientId,
+        authority: &Authority,
         admitted: Result<Command, EtcdError>,
+        extension: &[u8],
     ) -> Result<Answer, EtcdError> {
         let Command { data, is_too_large } = match admitted {
             Err(EtcdError::NoSpace) => {
@@ -175,13 +175,13 @@ impl Proposer {
         let timeout = self.cluster.config.request_timeout();
         let mut permit = match class {
             Class::Lease => None,
-            Class::Client => {
-                Some(self.writes.admit(client, data.len(), Instant::now() + timeout).await?)
-            }
+            Class::Client => Some(
+                self.writes.admit(authority.client(), data.len(), Instant::now() + timeout).await?,
+            ),
         };
         // The timeout begins again. Otherwise a write that had waited long would be proposed, and then
         // fail with an unknown outcome.
-        let data = Bytes::from(data);
+        let mut data = Bytes::from(data);
         let began = Instant::now();
         let deadline = began + timeout;
         let rounds = self.cluster.raft.rounds_with_leader();
@@ -190,9 +190,32 @@ impl Proposer {
                 Err(EtcdError::Timeout) => return Err(timeout_error(&self.cluster, began, rounds)),
                 // It did not enter the log, so it can be proposed again.
                 Err(EtcdError::RequestTooManyRequests) => inbox::wait_for_room(deadline).await?,
+                // Users or roles changed while it was on its way, and it was refused without effect.
+                Err(EtcdError::AuthOldRevision) if Instant::now() < deadline => {
+                    (id, data) = self.renewed(authority, &data, extension)?;
+                }
                 answer => return answer,
             }
         }
+    }
+
+    /// A command at the present auth revision, with a new id. So a write does not fail because another user was added.
+    ///
+    /// # Errors
+    /// [`EtcdError::AuthOldRevision`] if the change has taken the caller's permission or ended its login.
+    #[cold]
+    fn renewed(
+        &self,
+        authority: &Authority,
+        data: &Bytes,
+        extension: &[u8],
+    ) -> Result<(u64, Bytes), EtcdError> {
+        let who = authority.identity_in(&self.cluster.auth());
+        let (who, mut request) =
+            who.zip(decode_request(data).ok()).ok_or(EtcdError::AuthOldRevision)?;
+        let id = self.ids.next();
+        request.header = Some(header(id, Some(&who)));
+        Ok((id, self.encode(authority, &request, extension).data.into()))
     }
 
     /// One try of a proposal. [`EtcdError::RequestTooManyRequests`] means that
@@ -272,6 +295,31 @@ impl Proposer {
         }
     }
 
+    /// [`Self::ask`] for work that the apply thread does together with that of other callers.
+    pub(crate) async fn ask_in_batch<T>(
+        &self,
+        authority: &Authority,
+        batch: impl FnOnce(oneshot::Sender<T>) -> LeaseBatch,
+    ) -> Result<T, EtcdError> {
+        let wake = |reply| {
+            self.lease_batches.lock().push(batch(reply));
+            ApplyInput::Work(Vec::new())
+        };
+        self.ask(authority, wake).await
+    }
+
+    /// Reads the state machine on the apply thread. `read` must be short.
+    pub(crate) async fn inspect<T: Send + 'static>(
+        &self,
+        authority: &Authority,
+        read: impl FnOnce(&Machine) -> T + Send + 'static,
+    ) -> Result<T, EtcdError> {
+        let inspect = |reply: oneshot::Sender<T>| {
+            LeaseBatch::Inspect(Inspect(Box::new(|machine| drop(reply.send(read(machine))))))
+        };
+        self.ask_in_batch(authority, inspect).await
+    }
+
     /// Sends a client's input to the member's thread.
     pub(crate) fn send(&self, input: Input) -> Result<(), EtcdError> {
         self.consensus.offer(input, Class::Client.waiting_max())
@@ -292,7 +340,17 @@ impl Proposer {
     /// Whether the quota allows what a command adds.
     pub(crate) fn has_room(&self, request: &InternalRaftRequest) -> bool {
         let live = self.cluster.applied.live_bytes();
-        self.cluster.config.quota().admits(live, quota::cost(request))
+        let quota = self.cluster.config.quota();
+        // The quota of a prefix may refuse it, and the cluster must not be stopped for that.
+        quota.admits(live, quota::cost(request))
+            || quota.admits(live, 1) && self.is_limited(request)
+    }
+
+    /// Whether all keys that a command puts are under quotas of prefixes.
+    #[cold]
+    fn is_limited(&self, request: &InternalRaftRequest) -> bool {
+        let store = self.cluster.view().reader(&Authority::of_this_member()).clone();
+        quota::puts_only(request, &|key| store.prefix_use(key).is_some())
     }
 
     /// Raises the alarm that stops writes on every member, and waits until it is applied here: a

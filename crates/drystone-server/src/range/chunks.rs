@@ -14,6 +14,7 @@ use bytes::Bytes;
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::raw::{RangeResponse, RangeStreamResponse};
+use drystone_machine::tenancy::ToTenant as _;
 use drystone_mvcc::{RangeQuery, Snapshot, SortOrder, SortTarget};
 use std::sync::Arc;
 use tokio_stream::Stream;
@@ -119,7 +120,16 @@ impl ChunkedRange {
     }
 
     /// Reads a chunk. Returns no rest with the last one.
-    fn next(mut self) -> Result<(Option<Self>, RangeResponse), Status> {
+    fn next(self) -> Result<(Option<Self>, RangeResponse), Status> {
+        let tenant = self.authority.tenant().cloned();
+        let (rest, mut chunk) = self.read()?;
+        if let Some(tenant) = tenant {
+            chunk.to_tenant(&tenant)?;
+        }
+        Ok((rest, chunk))
+    }
+
+    fn read(mut self) -> Result<(Option<Self>, RangeResponse), Status> {
         if self.query.count_only {
             return Ok((None, self.end));
         }

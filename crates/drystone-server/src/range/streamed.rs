@@ -10,7 +10,8 @@ use drystone_access::Authority;
 use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::raw::RangeResponse;
 use drystone_machine::convert;
-use drystone_mvcc::{OpError, RangeQuery, Snapshot, SortOrder, SortTarget};
+use drystone_machine::tenancy::pairs_to_tenant;
+use drystone_mvcc::{Page, RangeQuery, Snapshot, SortOrder, SortTarget};
 use parking_lot::Mutex;
 use prost::encoding::encoded_len_varint;
 use std::sync::Arc;
@@ -103,23 +104,63 @@ pub(crate) fn begin(read: Admitted<'_>, query: RangeQuery) -> Result<RangeReply,
     if read.cost.is_small() || !is_pageable(&query) {
         return whole(read, query).map(RangeReply::Whole);
     }
-    first_page(read, query).map_err(read_error)
+    first_page(read, query)
 }
 
 /// Reads a whole range into memory.
 pub(crate) fn whole(read: Admitted<'_>, query: RangeQuery) -> Result<RangeResponse, Status> {
     let result = read.snapshot.range(&query).map_err(read_error)?;
     let header = read.reader.cluster.header(result.revision);
-    Ok(RangeResponse { header, ..convert::range_response(result) })
+    let mut response = RangeResponse { header, ..convert::range_response(result) };
+    read.authority.translate(&mut response)?;
+    Ok(response)
 }
 
-fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, OpError> {
+/// A page as its caller gets it. [`Page::next`] is a key of the store.
+fn page_for(
+    authority: &Authority,
+    snapshot: &Snapshot,
+    query: &RangeQuery,
+    pairs_max: usize,
+    bytes_max: usize,
+) -> Result<Page, Status> {
+    let mut page =
+        snapshot.page(query, pairs_max.min(PAGE_PAIRS_MAX), bytes_max).map_err(read_error)?;
+    if let Some(tenant) = authority.tenant() {
+        pairs_to_tenant(&mut page.kvs, tenant)?;
+    }
+    Ok(page)
+}
+
+/// The size of the first `pairs` pairs of a range in the message.
+fn measure(
+    authority: &Authority,
+    snapshot: &Snapshot,
+    query: &RangeQuery,
+    mut pairs: usize,
+) -> Result<usize, Status> {
+    if authority.tenant().is_none() {
+        return snapshot.measure(query, pairs, framed_bytes).map_err(read_error);
+    }
+    // The index has the lengths of the stored pairs, not of those that a tenant gets.
+    let mut rest = query.clone();
+    let mut bytes = 0;
+    loop {
+        let page = page_for(authority, snapshot, &rest, pairs, PAGE_BYTES)?;
+        bytes += page.kvs.iter().map(|pair| framed_bytes(pair.len())).sum::<usize>();
+        pairs -= page.kvs.len();
+        let (Some(next), 1..) = (page.next, pairs) else { return Ok(bytes) };
+        rest.range.start = next;
+    }
+}
+
+fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, Status> {
     let Admitted { reader, authority, snapshot, cost } = read;
     let limit = usize::try_from(query.limit).ok().filter(|limit| *limit > 0);
     let limit = limit.unwrap_or(usize::MAX);
-    let pairs_max = limit.min(PAGE_PAIRS_MAX);
-    let page = snapshot.page(&query, pairs_max, cost.bytes)?;
-    let whole = snapshot.range(&RangeQuery { count_only: true, ..query.clone() })?;
+    let page = page_for(&authority, &snapshot, &query, limit, cost.bytes)?;
+    let whole =
+        snapshot.range(&RangeQuery { count_only: true, ..query.clone() }).map_err(read_error)?;
     let count = usize::try_from(whole.count).unwrap_or(usize::MAX);
     let more = count > limit;
     let header = reader.cluster.header(whole.revision);
@@ -133,9 +174,9 @@ fn first_page(read: Admitted<'_>, mut query: RangeQuery) -> Result<RangeReply, O
         query.revision = whole.revision;
     }
     let first: usize = page.kvs.iter().map(|pair| framed_bytes(pair.len())).sum();
-    let pairs_bytes = first.saturating_add(snapshot.measure(&query, left, framed_bytes)?);
+    let pairs_bytes = first.saturating_add(measure(&authority, &snapshot, &query, left)?);
     let rest = RemainingPages {
-        held: ExpiringSnapshot::new(snapshot.detach()?),
+        held: ExpiringSnapshot::new(snapshot.detach().map_err(read_error)?),
         reader: reader.clone(),
         authority,
         query,
@@ -161,8 +202,7 @@ impl RemainingPages {
     pub(crate) async fn next(self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
         let reader = self.reader.clone();
         let client = self.authority.client();
-        let page = reader.range_pool.run(client, PAGE_BYTES, move || self.read()).await?;
-        page.map_err(read_error)
+        reader.range_pool.run(client, PAGE_BYTES, move || self.read()).await?
     }
 
     /// Calls `copy` for the next pairs, as far as they are cached and have at most `bytes_max`. Does
@@ -175,6 +215,10 @@ impl RemainingPages {
         bytes_max: usize,
         mut copy: impl FnMut(&[u8]),
     ) -> Result<Option<Self>, Status> {
+        // A tenant does not get the pairs as they are stored.
+        if self.authority.tenant().is_some() {
+            return Ok(Some(self));
+        }
         let snapshot = self.snapshot();
         let pairs_max = self.left.min(COPY_PAIRS_MAX);
         let next = snapshot.visit_cached(&self.query, pairs_max, bytes_max, &mut |pair| {
@@ -198,8 +242,8 @@ impl RemainingPages {
         Some(self)
     }
 
-    fn read(mut self) -> Result<(Option<Self>, Vec<Bytes>), OpError> {
-        let page = self.snapshot().page(&self.query, self.left.min(PAGE_PAIRS_MAX), PAGE_BYTES)?;
+    fn read(mut self) -> Result<(Option<Self>, Vec<Bytes>), Status> {
+        let page = page_for(&self.authority, &self.snapshot(), &self.query, self.left, PAGE_BYTES)?;
         self.left -= page.kvs.len();
         Ok((self.continue_at(page.next), page.kvs))
     }

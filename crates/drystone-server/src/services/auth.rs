@@ -90,7 +90,13 @@ impl AuthService {
                 return Err(self.refuse(caller, name, EtcdError::AuthFailed).await);
             }
             let token = self.token(caller, name, auth.revision()).await?;
-            if self.cluster.auth().revision() == auth.revision() {
+            let now = self.cluster.auth();
+            // Other changes outdate only a signed token, and not that of a tenant.
+            let lasts =
+                matches!(*self.authorizer.tokens, Tokens::Simple(_)) || auth.tenant(name).is_some();
+            let is_unchanged = now.treats_alike(&auth, name)
+                && now.password_revision(name) == auth.password_revision(name);
+            if now.revision() == auth.revision() || lasts && is_unchanged {
                 return Ok(token);
             }
         }
@@ -179,7 +185,14 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthDisableRequest>,
     ) -> Result<Response<AuthDisableResponse>, Status> {
-        change!(self, request, auth_disable, AuthDisableResponse)
+        let disabled: Result<_, Status> =
+            async { change!(self, request, auth_disable, AuthDisableResponse) }.await;
+        disabled.map_err(|status| match status.message() == EtcdError::InvalidAuthMgmt.message() {
+            true => Status::failed_precondition(
+                "without authentication all tenants would share one store: remove and purge them first",
+            ),
+            false => status,
+        })
     }
 
     async fn auth_status(

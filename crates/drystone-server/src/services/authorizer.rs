@@ -40,13 +40,13 @@ impl Authorizer {
     pub(crate) async fn authorize<T: ClientRequest>(
         &self,
         caller: &Caller,
-        request: T,
+        mut request: T,
     ) -> Result<Authorized<T>, EtcdError> {
-        let authority = match self.check(caller, &request) {
+        let authority = match self.check(caller, &mut request) {
             Ok(authority) => authority,
             Err(error) => {
                 Box::pin(self.await_token(caller, error)).await?;
-                self.check(caller, &request)?
+                self.check(caller, &mut request)?
             }
         };
         Ok(Authorized::new(request, authority))
@@ -61,9 +61,9 @@ impl Authorizer {
     pub(crate) async fn authorize_change<T: ClientRequest + Message>(
         &self,
         caller: &Caller,
-        request: T,
+        mut request: T,
     ) -> Result<Authorized<T>, EtcdError> {
-        let authority = match self.check(caller, &request) {
+        let authority = match self.check(caller, &mut request) {
             Ok(authority) => authority,
             // etcd checks permissions when it applies a request. So the errors for a large request
             // and for a missing leader come before the permission error.
@@ -79,13 +79,17 @@ impl Authorizer {
                     }
                     error => error,
                 })?;
-                self.check(caller, &request)?
+                self.check(caller, &mut request)?
             }
         };
         Ok(Authorized::new(request, authority))
     }
 
-    fn check(&self, caller: &Caller, request: &impl ClientRequest) -> Result<Authority, EtcdError> {
+    fn check(
+        &self,
+        caller: &Caller,
+        request: &mut impl ClientRequest,
+    ) -> Result<Authority, EtcdError> {
         check(&self.cluster.auth(), caller, request, |token| {
             self.tokens.read(token, self.cluster.now())
         })

@@ -96,7 +96,8 @@ fn versions(
 ) -> Result<pb::VersionsResponse, Status> {
     let limit = request.limit.min(VERSIONS_MAX) as usize;
     let revisions = snapshot.versions(&request.key, request.revision, limit).map_err(read_error)?;
-    Ok(pb::VersionsResponse { revisions, compact_revision: snapshot.compacted() })
+    let compact_revision = snapshot.compacted_in(&KeyRange::key(request.key));
+    Ok(pb::VersionsResponse { revisions, compact_revision })
 }
 
 fn next_change(

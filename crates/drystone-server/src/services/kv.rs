@@ -15,6 +15,7 @@ use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};
 use drystone_access::{Authority, Caller, split};
+use drystone_api::drystonepb::{TenantCompaction, tenancy_change::Change};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, InternalRaftRequest, PutRequest,
@@ -22,6 +23,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
+use drystone_machine::tenancy::request_for;
 use drystone_machine::{Answer, convert};
 use drystone_mvcc::{RangeQuery, Txn, validate};
 use drystone_observability::metrics::Kind;
@@ -77,8 +79,8 @@ impl KvService {
         if !serializable {
             self.confirm_read(caller).await?;
         }
-        let (_, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
-        Ok((query, authority))
+        let (request, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
+        Ok((if authority.tenant().is_some() { convert::range(request) } else { query }, authority))
     }
 
     /// Serves `Range` without holding a large response in memory.
@@ -135,6 +137,7 @@ impl KvService {
         match self.proposer.propose(&authority, proposal).await? {
             Answer::Put(mut response) => {
                 self.cluster.complete(&mut response.header);
+                authority.translate(&mut response)?;
                 Ok(response)
             }
             other => Err(unexpected(&other)),
@@ -153,6 +156,7 @@ impl KvService {
         match self.proposer.propose(&authority, proposal).await? {
             Answer::DeleteRange(mut response) => {
                 self.cluster.complete(&mut response.header);
+                authority.translate(&mut response)?;
                 Ok(response)
             }
             other => Err(unexpected(&other)),
@@ -192,6 +196,7 @@ impl KvService {
         match self.proposer.propose(&authority, proposal).await? {
             Answer::Txn(mut response) => {
                 self.cluster.complete(&mut response.header);
+                authority.translate(&mut response)?;
                 Ok(response)
             }
             other => Err(unexpected(&other)),
@@ -207,10 +212,16 @@ impl KvService {
         if !convert::is_serializable(&request) {
             self.confirm_read(caller).await?;
         }
-        let (_, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
-        let read = |read: Admitted<'_>, txn| read.snapshot.txn_read_only(&txn).map_err(read_error);
-        let outcome = admit::run(&self.reader, caller, authority, txn, Cost::of_txn, read).await?;
-        let mut response = convert::txn_response(outcome);
+        let (request, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
+        let txn = if authority.tenant().is_some() { convert::txn(request) } else { txn };
+        let read = |read: Admitted<'_>, txn| {
+            let outcome = read.snapshot.txn_read_only(&txn).map_err(read_error)?;
+            let mut response = convert::txn_response(outcome);
+            read.authority.translate(&mut response)?;
+            Ok(response)
+        };
+        let mut response =
+            admit::run(&self.reader, caller, authority, txn, Cost::of_txn, read).await?;
         self.cluster.complete(&mut response.header);
         Ok(response)
     }
@@ -257,7 +268,8 @@ impl Kv for KvService {
         if !serializable {
             self.confirm_read(&caller).await?;
         }
-        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (request, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let query = convert::range(request);
         let chunks =
             crate::range::chunks::stream(self.reader.clone(), &caller, authority, query).await?;
         Ok(Response::new(Box::pin(until_leaderless(self.cluster.clone(), needs_leader, chunks))))
@@ -295,9 +307,19 @@ impl Kv for KvService {
         let authorized = self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
         check_compaction(&self.reader, &authority, request.revision).await?;
-        let physical = request.physical;
-        let proposal = InternalRaftRequest { compaction: Some(request), ..Default::default() };
-        let answer = self.proposer.propose(&authority, proposal).await;
+        // A tenant's quota falls at once, and its records are removed together with those of others.
+        let physical = request.physical && authority.tenant().is_none();
+        let (proposal, extension) = match authority.tenant() {
+            Some(tenant) => request_for(Change::CompactTenant(TenantCompaction {
+                tenant_id: tenant.id.cast_unsigned(),
+                revision: request.revision,
+            })),
+            None => (
+                InternalRaftRequest { compaction: Some(request), ..Default::default() },
+                Vec::new(),
+            ),
+        };
+        let answer = self.proposer.propose_extended(&authority, proposal, extension).await;
         // As in etcd this also waits if the revision is compacted already: scripts that retry after
         // an error then return when the first compaction is done.
         if physical && matches!(answer, Ok(_) | Err(EtcdError::Compacted)) {

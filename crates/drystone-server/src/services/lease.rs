@@ -37,7 +37,7 @@ const FORWARD_PAUSE: Duration = Duration::from_millis(50);
 pub(crate) struct LeaseService {
     cluster: Arc<Cluster>,
     reader: Arc<Reader>,
-    pub(super) proposer: Arc<Proposer>,
+    proposer: Arc<Proposer>,
     authorizer: Arc<Authorizer>,
 }
 
@@ -49,6 +49,19 @@ impl LeaseService {
             proposer: services.proposer.clone(),
             authorizer: services.authorizer.clone(),
         }
+    }
+
+    /// Renews a lease that this member has granted for the caller, even if its token has expired since.
+    pub(super) async fn renew_for(&self, lease: Request<i64>) -> Result<Option<i64>, EtcdError> {
+        let (caller, id) = split(lease);
+        let authorized = self.authorizer.authorize(&caller, LeaseKeepAliveRequest { id }).await;
+        let id = match authorized {
+            Ok(authorized) => authorized.into_parts().0.id,
+            // Only the caller tells which lease a tenant means.
+            Err(error) if self.cluster.auth().has_tenants() => return Err(error),
+            Err(_) => id,
+        };
+        renew(&self.proposer, LeaseId(id)).await
     }
 }
 
@@ -152,12 +165,15 @@ impl Lease for LeaseService {
         let picked = request.id == 0;
         loop {
             if picked {
-                request.id = self.proposer.ids.next_lease();
+                // A tenant gets an id of the usual form, which tells nothing about the ids of others.
+                let id = self.proposer.ids.next_lease();
+                request.id = authority.tenant().map_or(id, |tenant| tenant.translate_lease(id));
             }
             let proposal = InternalRaftRequest { lease_grant: Some(request), ..Default::default() };
             match self.proposer.propose(&authority, proposal).await {
                 Ok(Answer::LeaseGrant(mut response)) => {
                     self.cluster.complete(&mut response.header);
+                    authority.translate(&mut response)?;
                     return Ok(Response::new(response));
                 }
                 // The server chose the id, so it retries with another one.
@@ -216,12 +232,21 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let (caller, request) = split(request);
         let (request, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        let response = time_to_live(&self.proposer, &request).await?;
+        let mut response = time_to_live(&self.proposer, &request).await?;
+        if let Some(tenant) = authority.tenant().cloned() {
+            // This member then knows whose the lease is, unless that has ended meanwhile.
+            self.reader.confirm_read().await?;
+            let id = LeaseId(request.id);
+            if !self.proposer.inspect(&authority, move |it| it.is_lease_of(&tenant, id)).await? {
+                response = convert::time_to_live_response(response.header, request.id, None);
+            }
+        }
         if request.keys && authority.who().is_some() {
             // The keys are the leader's. So catch up with it before checking permissions for them.
             self.reader.confirm_read().await?;
             self.authorizer.allow_keys(&authority, &request, &response.keys)?;
         }
+        authority.translate(&mut response)?;
         Ok(Response::new(response))
     }
 
@@ -231,9 +256,13 @@ impl Lease for LeaseService {
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let (caller, request) = split(request);
         let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
-        let who = authority.who().cloned();
-        let leases =
-            self.proposer.ask(&authority, |reply| ApplyInput::Leases(who, reply)).await??;
+        let leases = if let Some(tenant) = authority.tenant().cloned() {
+            let ttls = self.proposer.inspect(&authority, move |it| it.leases_of(&tenant)).await?;
+            ttls.into_keys().map(LeaseId).collect()
+        } else {
+            let who = authority.who().cloned();
+            self.proposer.ask(&authority, |reply| ApplyInput::Leases(who, reply)).await??
+        };
         Ok(Response::new(LeaseLeasesResponse {
             header: self.cluster.header(self.cluster.revision()),
             leases: leases.into_iter().map(|id| LeaseStatus { id: id.0 }).collect(),

@@ -56,6 +56,17 @@ impl MaintenanceService {
         }
     }
 
+    /// The bytes that the store takes, those in use, and its quota. For a tenant they are its own.
+    fn sizes(&self, authority: &Authority) -> (u64, u64, i64) {
+        let Some(tenant) = authority.tenant() else {
+            let (allocated_bytes, in_use_bytes) = self.cluster.db_bytes();
+            return (allocated_bytes, in_use_bytes, self.cluster.config.quota_backend_bytes);
+        };
+        let own = self.cluster.view().reader(authority).prefix_use(tenant.prefix.as_bytes());
+        let own = own.unwrap_or_default();
+        (own.used_bytes, own.used_bytes, i64::try_from(own.quota_bytes).unwrap_or(i64::MAX))
+    }
+
     fn errors(&self) -> Vec<String> {
         let mut errors = Vec::new();
         if self.cluster.raft.leader().is_none() {
@@ -140,10 +151,10 @@ impl Maintenance for MaintenanceService {
     ) -> Result<Response<StatusResponse>, Status> {
         let (caller, request) = split(request);
         let cluster = &self.cluster;
-        self.authorizer.authorize(&caller, request).await?;
+        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
         let membership = cluster.membership();
         let is_learner = membership.member(cluster.member).is_some_and(|member| member.is_learner);
-        let (allocated_bytes, in_use_bytes) = cluster.db_bytes();
+        let (allocated_bytes, in_use_bytes, quota_bytes) = self.sizes(&authority);
         Ok(Response::new(StatusResponse {
             header: cluster.header(cluster.revision()),
             version: crate::ETCD_VERSION.to_owned(),
@@ -156,7 +167,7 @@ impl Maintenance for MaintenanceService {
             db_size_in_use: i64::try_from(in_use_bytes).unwrap_or(i64::MAX),
             is_learner,
             storage_version: drystone_datadir::version::storage(&membership).unwrap_or_default(),
-            db_size_quota: cluster.config.quota_backend_bytes,
+            db_size_quota: quota_bytes,
             downgrade_info: Some(DowngradeInfo {
                 enabled: membership.downgrade().enabled,
                 target_version: membership.downgrade().target.clone(),

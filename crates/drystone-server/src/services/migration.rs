@@ -120,36 +120,9 @@ impl MigrationService {
         tracing::info!("{} the cluster to etcd", if to_open { "opened" } else { "closed" });
         Ok(())
     }
-}
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Status> {
-    Err(Status::failed_precondition(reason))
-}
-
-#[tonic::async_trait]
-impl migration_server::Migration for MigrationService {
-    async fn status(&self, request: Request<MigrationStatusRequest>) -> Answer {
-        self.authorize(request).await?;
-        self.answer()
-    }
-
-    async fn finish(&self, request: Request<FinishRequest>) -> Answer {
-        self.proposer.reader.confirm_read().await?;
-        let (_, authority) = self.authorize(request).await?;
-        let membership = self.cluster.membership();
-        if membership.is_open_to_etcd() {
-            if let Some((id, version)) = self.etcds(&membership).await?.first() {
-                return refuse(format!("member {id} runs etcd {version}: replace or remove it"));
-            }
-            self.all_have_caught_up(&membership).await?;
-            let mut extension = Migration::finish(membership.members().map(Member::member_id));
-            extension.extend(HistoryId(rand::random()).set_first());
-            self.switch(&authority, extension, false).await?;
-        }
-        self.answer()
-    }
-
-    async fn reopen(&self, request: Request<ReopenRequest>) -> Answer {
+    /// Opens the cluster to etcd. One with quotas or tenants only if it may `discard` them.
+    pub(super) async fn open(&self, request: Request<ReopenRequest>, discard: bool) -> Answer {
         self.proposer.reader.confirm_read().await?;
         let (request, authority) = self.authorize(request).await?;
         let membership = self.cluster.membership();
@@ -182,7 +155,13 @@ impl migration_server::Migration for MigrationService {
         }
         if !membership.is_open_to_etcd() {
             let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);
-            self.switch(&authority, Migration::reopen(fallback), true).await?;
+            let mut extension = Migration::reopen(fallback);
+            if discard {
+                extension.extend(Migration::discard_tenancy());
+            } else if let Some(loss) = self.loss_of_tenancy(&authority) {
+                return refuse(loss);
+            }
+            self.switch(&authority, extension, true).await?;
         }
         self.proposer.propose(&authority, set_version(to)).await?;
         // Each member now runs that version of etcd, or holds it: the downgrade is complete.
@@ -190,5 +169,53 @@ impl migration_server::Migration for MigrationService {
             self.proposer.propose(&authority, set_downgrade(None)).await?;
         }
         self.answer()
+    }
+
+    /// What the cluster would lose by being opened.
+    fn loss_of_tenancy(&self, authority: &Authority) -> Option<String> {
+        let quotas = self.cluster.view().reader(authority).quotas().len();
+        let tenants = self.cluster.auth().tenants().count();
+        (quotas > 0).then(|| {
+            format!(
+                "etcd has no quotas on prefixes and no tenants, and this cluster has {quotas} and \
+                 {tenants}. Their keys, users and roles would stay. But no prefix would have a limit, \
+                 each tenant's clients would have to put its prefix before their keys and would lose \
+                 their leases, frozen and removed tenants could write again, and all history would be \
+                 compacted as far as that of any prefix. Move tenants out with `drystone ctl tenant \
+                 export`, or accept this with `drystone ctl migrate reopen --discard-tenants`"
+            )
+        })
+    }
+}
+
+fn refuse<T>(reason: impl Into<String>) -> Result<T, Status> {
+    Err(Status::failed_precondition(reason))
+}
+
+#[tonic::async_trait]
+impl migration_server::Migration for MigrationService {
+    async fn status(&self, request: Request<MigrationStatusRequest>) -> Answer {
+        self.authorize(request).await?;
+        self.answer()
+    }
+
+    async fn finish(&self, request: Request<FinishRequest>) -> Answer {
+        self.proposer.reader.confirm_read().await?;
+        let (_, authority) = self.authorize(request).await?;
+        let membership = self.cluster.membership();
+        if membership.is_open_to_etcd() {
+            if let Some((id, version)) = self.etcds(&membership).await?.first() {
+                return refuse(format!("member {id} runs etcd {version}: replace or remove it"));
+            }
+            self.all_have_caught_up(&membership).await?;
+            let mut extension = Migration::finish(membership.members().map(Member::member_id));
+            extension.extend(HistoryId(rand::random()).set_first());
+            self.switch(&authority, extension, false).await?;
+        }
+        self.answer()
+    }
+
+    async fn reopen(&self, request: Request<ReopenRequest>) -> Answer {
+        self.open(request, false).await
     }
 }

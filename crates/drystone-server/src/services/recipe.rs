@@ -6,7 +6,7 @@
 
 use crate::services::Services;
 use crate::services::kv::KvService;
-use crate::services::lease::{LeaseService, renew};
+use crate::services::lease::LeaseService;
 use crate::services::watch::WatchService;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
@@ -22,7 +22,6 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
 use drystone_api::raw::{self, kv_server::Kv as _};
-use drystone_types::LeaseId;
 use prost::Message as _;
 use std::future::Future;
 use std::time::Duration;
@@ -321,7 +320,7 @@ impl Recipe {
         }
         loop {
             tokio::time::sleep(SESSION_RENEWAL).await;
-            match renew(&self.services.lease.proposer, LeaseId(session.lease)).await {
+            match self.services.lease.renew_for(self.asks(session.lease)).await {
                 Ok(None) => return EtcdError::SessionExpired,
                 Ok(Some(_)) => {}
                 Err(error) => {

@@ -19,10 +19,12 @@ use crate::services::lock::LockService;
 use crate::services::maintenance::MaintenanceService;
 use crate::services::migration::MigrationService;
 use crate::services::shutdown::ShutdownService;
+use crate::services::tenancy::TenancyService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
 use drystone_api::activitypb::activity_server::ActivityServer;
 use drystone_api::drystonepb::inspection_server::InspectionServer;
 use drystone_api::drystonepb::migration_server::MigrationServer;
+use drystone_api::drystonepb::tenancy_server::TenancyServer;
 use drystone_api::etcdserverpb::auth_server::AuthServer;
 use drystone_api::etcdserverpb::cluster_server::ClusterServer;
 use drystone_api::etcdserverpb::lease_server::LeaseServer;
@@ -72,6 +74,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(AuthServer::new(AuthService::new(services))))
         .add_service(sized!(MigrationServer::new(MigrationService::new(services))))
         .add_service(sized!(InspectionServer::new(InspectionService::new(services))))
+        .add_service(sized!(TenancyServer::new(TenancyService::new(services))))
         .add_service(sized!(ActivityServer::new(ActivityService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();

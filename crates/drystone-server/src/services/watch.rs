@@ -13,6 +13,7 @@ use drystone_access::{Caller, cancel_reason};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{WatchRequest, watch_request::RequestUnion};
 use drystone_api::raw::WatchResponse;
+use drystone_machine::tenancy::{Tenant, ToTenant as _};
 use drystone_member::watch_response;
 use drystone_observability::metrics::Sent;
 use drystone_watch::{StreamId, WatchId};
@@ -91,16 +92,14 @@ fn serve(
     // This polls the layers of the request's body only when they were woken, not for each response.
     let mut requests = futures::stream::select_all([requests]);
     async_stream::stream! {
-        let WatchService { cluster, authorizer, hub } = open.service.clone();
+        let WatchService { cluster, hub, .. } = &open.service;
         let mut reading = true;
+        let mut tenant = None::<Arc<Tenant>>;
         loop {
             tokio::select! {
                 piece = responses.recv() => {
                     let Some(piece) = piece else {
-                        yield Err(match responses.login_ended() {
-                            true => Status::unavailable(LOGIN_ENDED),
-                            false => EtcdError::Stopped.into(),
-                        });
+                        yield Err(end_of_stream(cluster, tenant.as_deref(), responses.login_ended()));
                         return;
                     };
                     // The hub sends no more without this message, so it must not be dropped.
@@ -117,7 +116,9 @@ fn serve(
                     let began = Instant::now();
                     for response in responses {
                         let header = cluster.header(response.header_revision);
-                        yield Ok(watch_response(response, header));
+                        let mut response = watch_response(response, header);
+                        let translated = tenant.as_ref().map_or(Ok(()), |it| response.to_tenant(it));
+                        yield translated.map(|()| response).map_err(Status::from);
                     }
                     // The stream continues here when the transport requests the next response.
                     cluster.metrics.watches.sent(sent, began);
@@ -125,10 +126,10 @@ fn serve(
                 }
                 request = requests.next(), if reading => match request {
                     Some(Ok(request)) => {
-                        if let Some(command) = command(&authorizer, &caller, open.id, request).await
-                            && !hub.send(command).await
-                        {
-                            yield Err(EtcdError::Stopped.into());
+                        // Boxed, since most streams are idle for most of their lives.
+                        let passed = Box::pin(pass_on(&open, &caller, request, &mut tenant)).await;
+                        if let Err(error) = passed {
+                            yield Err(error.into());
                             return;
                         }
                     }
@@ -147,27 +148,51 @@ fn serve(
     }
 }
 
-/// The hub's command for a request; `None` for an empty request.
-async fn command(
-    authorizer: &Authorizer,
-    caller: &Caller,
-    stream: StreamId,
-    request: WatchRequest,
-) -> Option<Command> {
-    match request.request_union? {
-        // As in etcd this is checked before permissions.
-        RequestUnion::CreateRequest(request) if request.start_revision < 0 => {
-            Some(Command::Refuse(stream, EtcdError::Compacted.message().to_owned()))
+/// Why the hub has closed a stream.
+fn end_of_stream(cluster: &Cluster, tenant: Option<&Tenant>, has_login_ended: bool) -> Status {
+    let now = tenant.and_then(|tenant| cluster.auth().tenant(&tenant.name).cloned());
+    match has_login_ended {
+        true if now.is_some_and(|tenant| tenant.import.is_some()) => {
+            EtcdError::TenantImporting.into()
         }
-        RequestUnion::CreateRequest(request) => {
-            Some(match authorizer.authorize(caller, request).await {
-                Ok(create) => Command::Create(stream, Box::new(create)),
-                Err(error) => Command::Refuse(stream, cancel_reason(error)),
-            })
-        }
-        RequestUnion::CancelRequest(request) => {
-            Some(Command::Cancel(stream, WatchId(request.watch_id)))
-        }
-        RequestUnion::ProgressRequest(_) => Some(Command::Progress(stream)),
+        true => Status::unavailable(LOGIN_ENDED),
+        false => EtcdError::Stopped.into(),
     }
+}
+
+/// Passes a request on to the hub. Sets `tenant` to that of a new watcher.
+///
+/// # Errors
+/// Why the stream ends.
+async fn pass_on(
+    open: &OpenStream,
+    caller: &Caller,
+    request: WatchRequest,
+    tenant: &mut Option<Arc<Tenant>>,
+) -> Result<(), EtcdError> {
+    let WatchService { authorizer, hub, .. } = &open.service;
+    let stream = open.id;
+    let command = match request.request_union {
+        // As in etcd this is checked before permissions.
+        Some(RequestUnion::CreateRequest(request)) if request.start_revision < 0 => {
+            Command::Refuse(stream, EtcdError::Compacted.message().to_owned())
+        }
+        Some(RequestUnion::CreateRequest(request)) => {
+            match authorizer.authorize(caller, request).await {
+                Ok(create) => {
+                    *tenant = create.tenant().cloned();
+                    Command::Create(stream, Box::new(create))
+                }
+                // Clients try again after the end of a stream, but not after a refusal.
+                Err(error @ EtcdError::TenantImporting) => return Err(error),
+                Err(error) => Command::Refuse(stream, cancel_reason(error)),
+            }
+        }
+        Some(RequestUnion::CancelRequest(request)) => {
+            Command::Cancel(stream, WatchId(request.watch_id))
+        }
+        Some(RequestUnion::ProgressRequest(_)) => Command::Progress(stream),
+        None => return Ok(()),
+    };
+    if hub.send(command).await { Ok(()) } else { Err(EtcdError::Stopped) }
 }

@@ -59,9 +59,17 @@ impl Hub {
             if self.sweep_next {
                 self.sweep_at = (from, first + 1);
             }
-            let inside = alike.into_iter().filter(|(position, _)| *position < next);
-            let watchers =
-                self.deliver_piece(&piece, inside.map(|(_, slot)| slot).collect(), next, history)?;
+            let mut inside = Vec::new();
+            for (position, slot) in alike.into_iter().filter(|(position, _)| *position < next) {
+                let compacted = history.compacted_in(&self.watchers[slot].wants.range);
+                if position < compacted && !mutant!("watch.compacted_prefix_skipped") {
+                    mark!("watch.prefix_was_compacted");
+                    self.end_by_compaction(slot, compacted);
+                } else {
+                    inside.push(slot);
+                }
+            }
+            let watchers = self.deliver_piece(&piece, inside, next, history)?;
             deliveries_left = deliveries_left.saturating_sub(watchers * piece.batches.len());
         }
         if !self.wants_catch_up() {

@@ -38,7 +38,7 @@ async fn start(members: usize) -> Cluster {
         Launch { flags: vec!["--damage-scan-interval=300ms".into()], ..Launch::of(members) };
     let cluster = Cluster::start(&program, &launch).await.unwrap();
     until("level 4", || {
-        cluster.members().iter().all(|it| has_metric(it, "drystone_feature_level 4"))
+        cluster.members().iter().all(|it| has_metric(it, "drystone_feature_level 5"))
     })
     .await;
     cluster.client().kv().put("key", "value").await.unwrap();

@@ -12,10 +12,10 @@ use crate::print::{Format, Printer};
 const ROWS_MAX: usize = 1_000;
 
 /// A field's name, its value for programs, and its text in a table if it has a column.
-pub(super) struct Field(&'static str, Value, Option<String>);
+pub(crate) struct Field(&'static str, Value, Option<String>);
 
 impl Field {
-    pub(super) fn new(name: &'static str, value: impl Into<Value>) -> Self {
+    pub(crate) fn new(name: &'static str, value: impl Into<Value>) -> Self {
         let value = value.into();
         let text = match &value {
             Value::Null => String::new(),
@@ -25,20 +25,20 @@ impl Field {
         Self(name, value, Some(text))
     }
 
-    pub(super) fn shown_as(name: &'static str, value: impl Into<Value>, text: String) -> Self {
+    pub(crate) fn shown_as(name: &'static str, value: impl Into<Value>, text: String) -> Self {
         Self(name, value.into(), Some(text))
     }
 
-    pub(super) fn bytes(name: &'static str, bytes: u64) -> Self {
+    pub(crate) fn bytes(name: &'static str, bytes: u64) -> Self {
         Self::shown_as(name, bytes, drystone_go::format_bytes(bytes))
     }
 
-    pub(super) fn without_column(name: &'static str, value: impl Into<Value>) -> Self {
+    pub(crate) fn without_column(name: &'static str, value: impl Into<Value>) -> Self {
         Self(name, value.into(), None)
     }
 }
 
-pub(super) struct Records {
+pub(crate) struct Records {
     printer: Printer,
     progress: ProgressBar,
     titles: Vec<String>,
@@ -46,20 +46,20 @@ pub(super) struct Records {
 }
 
 impl Records {
-    pub(super) fn new(printer: Printer, progress: ProgressBar) -> Self {
+    pub(crate) fn new(printer: Printer, progress: ProgressBar) -> Self {
         Self { printer, progress, titles: Vec::new(), rows: Vec::new() }
     }
 
-    pub(super) fn is_for_people(&self) -> bool {
+    pub(crate) fn is_for_people(&self) -> bool {
         matches!(self.printer.format, Format::Simple | Format::Table)
     }
 
-    pub(super) fn key(&self, key: &[u8]) -> String {
+    pub(crate) fn key(&self, key: &[u8]) -> String {
         if self.printer.hex { hex(key) } else { escape(key) }
     }
 
     /// Prints a record, or keeps it for [`Records::end_table`].
-    pub(super) fn row(
+    pub(crate) fn row(
         &mut self,
         context: &mut Context<'_>,
         kind: &str,
@@ -88,7 +88,7 @@ impl Records {
     }
 
     /// [`Records::row`], but the simple format has `text` instead.
-    pub(super) fn entry(
+    pub(crate) fn entry(
         &mut self,
         context: &mut Context<'_>,
         kind: &str,
@@ -102,7 +102,7 @@ impl Records {
     }
 
     /// The same, but `text` is also printed between tables.
-    pub(super) fn summary(
+    pub(crate) fn summary(
         &mut self,
         context: &mut Context<'_>,
         kind: &str,
@@ -114,7 +114,7 @@ impl Records {
     }
 
     /// Prints the rows that were kept, and clears the line of progress.
-    pub(super) fn end_table(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
+    pub(crate) fn end_table(&mut self, context: &mut Context<'_>) -> Result<(), Failure> {
         let rows = std::mem::take(&mut self.rows);
         let text = match self.printer.format {
             _ if rows.is_empty() => String::new(),

@@ -1,7 +1,5 @@
 //! `revert`.
 
-use std::io;
-
 use drystone_inspect::revert::{
     Action, Options, Outcome, Plan, RecordWriter, Recorded, Report, Step,
 };
@@ -14,7 +12,6 @@ use super::{keys, open, point, recording, required_point, selection, warn_of};
 use crate::cli::{Flag, Kind};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
-use crate::io::read_password;
 use crate::tree::{BACKUP, GLOBAL, SELECTION};
 
 /// The switches that a command must repeat to continue a revert.
@@ -58,9 +55,7 @@ pub(crate) async fn revert(context: &mut Context<'_>) -> Result<Exit, Failure> {
         }
         Err(error) => return Err(error.into()),
     };
-    if !context.flags.bool("yes") {
-        waiter.wait(confirm(context, &plan)).await?;
-    }
+    waiter.wait(confirm(context, &plan)).await?;
     let commands = Commands::new(context, &plan, record.is_some());
     let or_undo = if options.undo { "" } else { " (or add --undo to take it back)" };
     // A process that is killed cannot say it later.
@@ -212,23 +207,13 @@ async fn confirm(context: &mut Context<'_>, plan: &Plan) -> Result<(), Failure> 
     let question =
         format!("Revert {} in the cluster {:x}?", keys(plan.writes()), plan.header.cluster().id);
     match plan.many_deletions() {
-        Some(count) => write!(
-            context.io.stderr,
-            "{question} This DELETES {count} keys. Type that number to go on: "
-        )?,
-        None => write!(context.io.stderr, "{question} [y/N] ")?,
+        Some(count) => {
+            let question =
+                format!("{question} This DELETES {count} keys. Type that number to go on:");
+            context.confirm_by_typing(&question, &count.to_string()).await
+        }
+        None => context.confirm(&question).await,
     }
-    context.io.stderr.flush()?;
-    let mut input = std::mem::replace(&mut context.io.stdin, Box::new(io::empty()));
-    let read = tokio::task::spawn_blocking(move || (read_password(&mut input), input));
-    let answer;
-    (answer, context.io.stdin) = read.await.map_err(io::Error::from)?;
-    let expected = match (plan.many_deletions(), answer?.to_lowercase()) {
-        (Some(count), answer) if answer != count.to_string() => count.to_string(),
-        (None, answer) if answer != "y" && answer != "yes" => "yes".to_owned(),
-        _ => return Ok(()),
-    };
-    Err(Failure::new(Exit::ERROR, format!("nothing was changed: answer {expected}, or give --yes")))
 }
 
 async fn apply(

@@ -11,23 +11,23 @@ use crate::signals::Signals;
 
 const REDRAW: Duration = Duration::from_millis(250);
 
-pub(super) struct Waiter {
+pub(crate) struct Waiter {
     /// The line of progress.
-    pub(super) line: ProgressBar,
+    pub(crate) line: ProgressBar,
     progress: Progress,
     redraw_at: Instant,
-    pub(super) signals: Signals,
+    pub(crate) signals: Signals,
 }
 
 impl Waiter {
-    pub(super) fn new(progress: Progress, is_shown: bool) -> Result<Self, Failure> {
+    pub(crate) fn new(progress: Progress, is_shown: bool) -> Result<Self, Failure> {
         let line = if is_shown { ProgressBar::new_spinner() } else { ProgressBar::hidden() };
         line.set_style(ProgressStyle::with_template("{msg}").expect("the template is valid"));
         Ok(Self { line, progress, redraw_at: Instant::now() + REDRAW, signals: Signals::new()? })
     }
 
     /// A signal drops `work`, which removes its temporary files.
-    pub(super) async fn wait<T, E: Into<Failure>>(
+    pub(crate) async fn wait<T, E: Into<Failure>>(
         &mut self,
         work: impl Future<Output = Result<T, E>>,
     ) -> Result<T, Failure> {

@@ -7,7 +7,7 @@ use drystone_access::Authority;
 use drystone_member::health::Health;
 use drystone_metrics::{Registry, metric};
 use drystone_observability::metrics::{peers, process};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Updates all sampled metrics. May take milliseconds, and reads small files.
 pub(super) fn sample(services: &Services) {
@@ -27,6 +27,27 @@ pub(super) fn sample(services: &Services) {
     }
     certificates(services, registry);
     process::sample(registry);
+}
+
+/// The metrics of quotas on prefixes. They have a registry for each scrape, so that a removed quota leaves no series.
+pub(super) fn prefixes(cluster: &Cluster) -> Registry {
+    let registry = Registry::new();
+    let auth = cluster.auth();
+    let tenants = BTreeMap::from_iter(auth.tenants().map(|it| (it.prefix.as_bytes(), &*it.name)));
+    let store = cluster.view().reader(&Authority::of_this_member()).clone();
+    for used in store.prefix_uses() {
+        let prefix = drystone_types::text::escape(&used.prefix);
+        let labels = [&*prefix, tenants.get(&used.prefix[..]).copied().unwrap_or_default()];
+        for (name, bytes) in [
+            (metric!("drystone_prefix_quota_bytes"), used.quota_bytes),
+            (metric!("drystone_prefix_used_bytes"), used.used_bytes),
+            (metric!("drystone_prefix_live_bytes"), used.live_bytes),
+        ] {
+            #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
+            registry.gauge(name, &labels).set(bytes as f64);
+        }
+    }
+    registry
 }
 
 fn level(registry: &Registry, name: &'static str, value: f64) {

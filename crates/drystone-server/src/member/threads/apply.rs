@@ -179,6 +179,7 @@ impl ApplyThread {
                     };
                     send(reply, ids.into_iter().enumerate().find_map(denial));
                 }
+                LeaseBatch::Inspect(inspect) => inspect.0(self.apply.machine()),
             }
         }
     }

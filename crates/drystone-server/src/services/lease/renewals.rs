@@ -3,7 +3,7 @@
 
 use super::{LeaseService, ask_leader, may_pass, pause};
 use crate::member::inbox::Class;
-use crate::member::inputs::{ApplyInput, LeaseBatch};
+use crate::member::inputs::LeaseBatch;
 use crate::member::proposer::Proposer;
 use crate::services::authorizer::Authorizer;
 use drystone_access::{Authority, Caller};
@@ -12,12 +12,11 @@ use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest,
     LeaseKeepAliveResponse,
 };
-use drystone_machine::Renewed;
+use drystone_machine::{Machine, Renewed};
 use drystone_peer::RENEWALS_MAX;
 use drystone_types::LeaseId;
 use futures::stream::{Stream, StreamExt as _};
 use std::future::ready;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tonic::{Code, Status, Streaming};
 
@@ -39,15 +38,16 @@ pub(super) fn serve(
         }
         ready(request.ok().map(|request| request.id))
     });
-    let answer = move |mut ids: Vec<i64>| {
+    let answer = move |ids: Vec<i64>| {
         let proposer = proposer.clone();
         let authorizer = authorizer.clone();
         let caller = caller.clone();
         async move {
             // The header has the revision of the contacted member before the renewal, as in etcd.
             let header = proposer.cluster.header(proposer.cluster.revision());
-            let denied = keep_permitted(&authorizer, &proposer, &caller, &mut ids).await.err();
-            let (ttls, error) = match renew_all(&proposer, &ids).await {
+            let permitted = permitted(&authorizer, &proposer, &caller, &ids).await;
+            let (in_store, denied) = permitted.unwrap_or_else(|error| (Vec::new(), Some(error)));
+            let (ttls, error) = match renew_all(&proposer, &in_store).await {
                 Ok(ttls) => (ttls, denied),
                 Err(error) => (Vec::new(), Some(error)),
             };
@@ -69,26 +69,31 @@ pub(super) fn serve(
     }
 }
 
-/// Cuts `ids` off at the first lease that the caller may not renew, and says why. It must be allowed
-/// to write all keys that are attached to a lease.
-async fn keep_permitted(
+/// The ids that leases have in the store, up to the first that the caller may not renew, and why not. It must be
+/// allowed to write all keys that are attached to a lease. For a tenant, the lease of another is 0, which no lease is.
+async fn permitted(
     authorizer: &Authorizer,
     proposer: &Proposer,
     caller: &Caller,
-    ids: &mut Vec<i64>,
-) -> Result<(), EtcdError> {
-    let denial = async {
-        // This check does not depend on the lease.
-        let authorized = authorizer.authorize(caller, LeaseKeepAliveRequest::default()).await?;
-        let (_, authority) = authorized.into_parts();
-        let Some(who) = authority.who().cloned() else { return Ok(None) };
-        ask(proposer, &authority, |reply| LeaseBatch::MayRenew(ids.clone(), who, reply)).await
-    };
-    let Some((at, error)) = denial.await.unwrap_or_else(|error| Some((0, error))) else {
-        return Ok(());
-    };
-    ids.truncate(at);
-    Err(error)
+    ids: &[i64],
+) -> Result<(Vec<i64>, Option<EtcdError>), EtcdError> {
+    // This check does not depend on the lease.
+    let authorized = authorizer.authorize(caller, LeaseKeepAliveRequest::default()).await?;
+    let (_, authority) = authorized.into_parts();
+    let mut ids = ids.to_vec();
+    if let Some(tenant) = authority.tenant().cloned() {
+        let in_store = move |machine: &Machine| {
+            let ids = ids.iter().map(|id| tenant.translate_lease(*id));
+            ids.map(|id| if machine.is_lease_of_another(&tenant, LeaseId(id)) { 0 } else { id })
+                .collect()
+        };
+        return Ok((proposer.inspect(&authority, in_store).await?, None));
+    }
+    let Some(who) = authority.who().cloned() else { return Ok((ids, None)) };
+    let may_renew = |reply| LeaseBatch::MayRenew(ids.clone(), who, reply);
+    let denial = proposer.ask_in_batch(&authority, may_renew).await?;
+    ids.truncate(denial.map_or(usize::MAX, |(at, _)| at));
+    Ok((ids, denial.map(|(_, error)| error)))
 }
 
 /// Renews a lease on the leader, which may be another member. `None` for an unknown lease.
@@ -124,8 +129,9 @@ pub(crate) async fn renew_here(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i
     let own = &Authority::of_this_member();
     // Confirm leadership after the requests arrived: a deposed leader must not renew leases.
     proposer.reader.confirm_read_as(Class::Lease).await?;
-    let reset_clocks =
-        || async { ask(proposer, own, |reply| LeaseBatch::Renew(ids.to_vec(), reply)).await? };
+    let reset_clocks = || async {
+        proposer.ask_in_batch(own, |reply| LeaseBatch::Renew(ids.to_vec(), reply)).await?
+    };
     let log = |mut checkpoints: Vec<LeaseCheckpoint>| async move {
         // The next round finds the others again.
         checkpoints.truncate((proposer.cluster.config.max_request_bytes / CHECKPOINT_BYTES).max(1));
@@ -169,19 +175,6 @@ where
             Err(error) => return Err(error),
         }
     }
-}
-
-/// Passes a batch to the apply thread and waits for its reply.
-async fn ask<T>(
-    proposer: &Proposer,
-    authority: &Authority,
-    batch: impl FnOnce(oneshot::Sender<T>) -> LeaseBatch,
-) -> Result<T, EtcdError> {
-    let wake = |reply| {
-        proposer.lease_batches.lock().push(batch(reply));
-        ApplyInput::Work(Vec::new())
-    };
-    proposer.ask(authority, wake).await
 }
 
 #[cfg(test)]

@@ -1,0 +1,113 @@
+//! Tenants: users for whom one prefix is the whole store (`docs/internals/formats/tenants.md`).
+
+use drystone_backend::{BackendError, Batch, Read, Table};
+use drystone_types::{KeyRange, LeaseId};
+use serde::{Deserialize, Serialize};
+use std::ops::ControlFlow;
+
+/// In [`Table::Meta`], with the name behind it.
+const RECORD: &str = "drystoneTenancy/tenant/";
+/// In [`Table::Meta`], with the eight bytes of a lease behind it: the id of the tenant that has granted it.
+const LEASE_RECORD: &[u8] = b"drystoneTenancy/lease/";
+
+/// A tenant. Its user has the same name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tenant {
+    /// Also that of its user and its role.
+    pub name: String,
+    /// Of its keys in the store. It ends with a slash.
+    pub prefix: String,
+    /// Random and positive. A later tenant of the same name has another one.
+    pub id: i64,
+    /// The most leases.
+    pub leases_max: u32,
+    /// The most watchers on one member.
+    pub watchers_max: u32,
+    /// Its writes are refused.
+    pub is_frozen: bool,
+    /// All its calls are refused.
+    pub is_removed: bool,
+    /// The id of the import or purge that has begun to replace its keys, and has not finished.
+    pub import: Option<u64>,
+}
+
+impl Tenant {
+    /// The id of a lease in the store for the one that the tenant sees, and the other way round. So two tenants can
+    /// choose the same id. It keeps 0, which is no lease, and the sign.
+    #[must_use]
+    pub fn translate_lease(&self, id: i64) -> i64 {
+        if id == 0 || id == self.id { id } else { id ^ self.id }
+    }
+
+    /// Its keys in the store.
+    #[must_use]
+    pub fn range(&self) -> KeyRange {
+        KeyRange::prefix(self.prefix.as_bytes())
+    }
+
+    /// Whether its user may use its keys at all.
+    #[must_use]
+    pub fn is_online(&self) -> bool {
+        !self.is_removed && self.import.is_none()
+    }
+
+    /// All tenants of a store.
+    ///
+    /// # Errors
+    /// When the store cannot be read, or a record is damaged.
+    pub fn load_all(store: &dyn Read) -> Result<Vec<Self>, BackendError> {
+        let mut records = Vec::new();
+        store.scan(
+            Table::Meta,
+            KeyRange::prefix(RECORD.as_bytes()).bounds(),
+            &mut |key, value| {
+                let tenant = serde_json::from_slice::<Self>(value).ok();
+                let tenant =
+                    tenant.filter(|it| key == it.key().as_bytes() && it.prefix.ends_with('/'));
+                records.push(
+                    tenant.ok_or_else(|| crate::auth::corrupt(Table::Meta, key, "no tenant")),
+                );
+                ControlFlow::Continue(())
+            },
+        )?;
+        records.into_iter().collect()
+    }
+
+    pub(crate) fn store(&self, out: &mut Batch) {
+        out.put(Table::Meta, self.key(), serde_json::to_vec(self).expect("its fields are JSON"));
+    }
+
+    pub(crate) fn delete(&self, out: &mut Batch) {
+        out.delete(Table::Meta, self.key());
+    }
+
+    fn key(&self) -> String {
+        format!("{RECORD}{}", self.name)
+    }
+}
+
+/// The leases of all tenants in a store, each with the id of its tenant.
+///
+/// # Errors
+/// When the store cannot be read, or a record is damaged.
+pub fn lease_owners(store: &dyn Read) -> Result<Vec<(LeaseId, i64)>, BackendError> {
+    let mut records = Vec::new();
+    store.scan(Table::Meta, KeyRange::prefix(LEASE_RECORD).bounds(), &mut |key, value| {
+        let [lease, tenant] = [&key[LEASE_RECORD.len()..], value]
+            .map(|id| id.try_into().map(i64::from_be_bytes).ok());
+        let record = lease.map(LeaseId).zip(tenant);
+        records.push(record.ok_or_else(|| crate::auth::corrupt(Table::Meta, key, "no two ids")));
+        ControlFlow::Continue(())
+    })?;
+    records.into_iter().collect()
+}
+
+/// Stores which tenant has a lease, or that none has.
+pub fn store_lease_owner(out: &mut Batch, lease: LeaseId, tenant: Option<i64>) {
+    let key = [LEASE_RECORD, &lease.0.to_be_bytes()].concat();
+    match tenant {
+        Some(tenant) => out.put(Table::Meta, key, tenant.to_be_bytes().to_vec()),
+        None => out.delete(Table::Meta, key),
+    }
+}

@@ -1,0 +1,167 @@
+//! `tenant add`, `list`, `update`, `freeze`, `resume`, `remove` and `purge`.
+
+mod transfer;
+
+pub(crate) use transfer::{export, import, restore};
+
+use drystone_api::drystonepb::{Tenant, TenantName, TenantSettings, tenancy_change::Change};
+use drystone_go::format_bytes;
+use drystone_inspect::tenancy::state;
+
+use super::exact_args;
+use super::inspect::{Field, Records, open};
+use super::quota::{size, use_fields, warn_if_overcommitted};
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+
+fn name(context: &Context<'_>) -> Result<String, Failure> {
+    exact_args(context, "give the name of one tenant").map(|[name]| name)
+}
+
+/// The limits in the flags. Those that are not given are 0.
+fn settings(context: &Context<'_>, tenant: Tenant) -> Result<TenantSettings, Failure> {
+    let given = |flag| context.flags.changed(flag).then(|| context.flags.text(flag));
+    let limit = |flag| match given(flag).map(str::parse) {
+        None => Ok(0),
+        Some(Ok(limit @ 1..)) => Ok(limit),
+        Some(_) => Err(Failure::arguments(format!("--{flag} must be from 1 to {}", u32::MAX))),
+    };
+    let tenant =
+        Tenant { max_leases: limit("max-leases")?, max_watches: limit("max-watches")?, ..tenant };
+    Ok(TenantSettings { tenant: Some(tenant), quota_bytes: given("quota").map_or(Ok(0), size)? })
+}
+
+/// Prints what a command has done to a tenant.
+fn report(
+    context: &mut Context<'_>,
+    records: &mut Records,
+    kind: &str,
+    name: &str,
+    text: &str,
+) -> Result<Exit, Failure> {
+    let fields = vec![Field::new("tenant", name)];
+    records.summary(context, kind, fields, &format!("{text}\n")).map(|()| Exit::SUCCESS)
+}
+
+pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let prefix = match context.flags.changed("prefix") {
+        true => context.flags.text("prefix").to_owned(),
+        false => format!("/tenants/{name}/"),
+    };
+    let tenant = Tenant { name: name.clone(), prefix: prefix.clone(), ..Tenant::default() };
+    let settings = settings(context, tenant)?;
+    if settings.quota_bytes == 0 {
+        return Err(Failure::arguments("give --quota with a size such as 200MiB"));
+    }
+    let quota = format_bytes(settings.quota_bytes);
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    waiter.wait(inspector.cluster()?.change_tenancy(Change::AddTenant(settings))).await?;
+    let text = format!(
+        "The tenant {name} has the prefix {} and a quota of {quota}.\nIt logs in with a certificate \
+         whose common name is {name}, or after `drystone ctl user passwd {name}`.",
+        records.key(prefix.as_bytes())
+    );
+    let exit = report(context, &mut records, "added", &name, &text)?;
+    warn_if_overcommitted(context, inspector.cluster()?).await;
+    Ok(exit)
+}
+
+pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    if !["quota", "max-leases", "max-watches"].iter().any(|flag| context.flags.changed(flag)) {
+        return Err(Failure::arguments("give --quota, --max-leases or --max-watches"));
+    }
+    let settings = settings(context, Tenant { name: name.clone(), ..Tenant::default() })?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    waiter.wait(inspector.cluster()?.change_tenancy(Change::UpdateTenant(settings))).await?;
+    let exit =
+        report(context, &mut records, "updated", &name, &format!("The tenant {name} is updated."))?;
+    warn_if_overcommitted(context, inspector.cluster()?).await;
+    Ok(exit)
+}
+
+pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let [] = exact_args(context, "tenant list takes no arguments")?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let tenancy = waiter.wait(inspector.cluster()?.tenancy()).await?;
+    if tenancy.0.tenants.is_empty() {
+        context.err("The cluster has no tenants.");
+    }
+    for tenant in &tenancy.0.tenants {
+        let mut fields =
+            vec![Field::new("tenant", &*tenant.name), Field::new("state", state(tenant))];
+        fields.extend(use_fields(&tenancy.use_of(tenant.prefix.as_bytes())));
+        fields.extend([
+            Field::without_column("max_leases", tenant.max_leases),
+            Field::without_column("max_watches", tenant.max_watches),
+            Field::new("prefix", records.key(tenant.prefix.as_bytes())),
+        ]);
+        records.row(context, "tenant", fields)?;
+    }
+    records.end_table(context).map(|()| Exit::SUCCESS)
+}
+
+pub(crate) async fn freeze(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let change = Change::FreezeTenant(TenantName { name: name.clone() });
+    waiter.wait(inspector.cluster()?.change_tenancy(change)).await?;
+    let text =
+        format!("The tenant {name} takes no writes until `drystone ctl tenant resume {name}`.");
+    report(context, &mut records, "frozen", &name, &text)
+}
+
+pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let cluster = inspector.cluster()?;
+    waiter
+        .wait(cluster.change_tenancy(Change::ResumeTenant(TenantName { name: name.clone() })))
+        .await?;
+    let text = match waiter.wait(cluster.tenancy()).await?.tenant(&name)?.importing {
+        true => format!(
+            "The tenant {name} has only a part of its keys: run its import or restore again."
+        ),
+        false => format!("The tenant {name} is active."),
+    };
+    report(context, &mut records, "resumed", &name, &text)
+}
+
+pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let cluster = inspector.cluster()?;
+    let tenancy = waiter.wait(cluster.tenancy()).await?;
+    let live = format_bytes(tenancy.use_of(tenancy.tenant(&name)?.prefix.as_bytes()).live_bytes);
+    let question = format!("Refuse all calls of the tenant {name}, which has {live} of live data?");
+    waiter.wait(context.confirm(&question)).await?;
+    waiter
+        .wait(cluster.change_tenancy(Change::RemoveTenant(TenantName { name: name.clone() })))
+        .await?;
+    let text = format!(
+        "The tenant {name} is removed, and its data is kept.\nTake this back with `drystone ctl tenant \
+         resume {name}`, or delete the data with `drystone ctl tenant purge {name}`."
+    );
+    report(context, &mut records, "removed", &name, &text)
+}
+
+pub(crate) async fn purge(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let cluster = inspector.cluster()?;
+    let tenancy = waiter.wait(cluster.tenancy()).await?;
+    let tenant = tenancy.tenant(&name)?;
+    if !tenant.removed {
+        let text = format!(
+            "the tenant {name} is not removed: run `drystone ctl tenant remove {name}` first"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+    let live = format_bytes(tenancy.use_of(tenant.prefix.as_bytes()).live_bytes);
+    let question =
+        format!("This DELETES the tenant {name} with {live} of live data. Type its name to go on:");
+    waiter.wait(context.confirm_by_typing(&question, &name)).await?;
+    waiter.wait(cluster.purge_tenant(&name, inspector.progress())).await?;
+    report(context, &mut records, "purged", &name, &format!("The tenant {name} is deleted."))
+}

@@ -1,0 +1,222 @@
+//! Writes a tenant as the snapshot of an etcd that has only its keys and leases, and no history.
+
+use crate::error::{Error, Result};
+use crate::file::{StoreFile, unreadable};
+use crate::temp_table::{TableWriter, TempTable, blocking};
+use crate::view::{Pages, Source, View};
+use bytes::Bytes;
+use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
+use drystone_api::leasepb::Lease;
+use drystone_api::mvccpb::KeyValue;
+use drystone_auth::Tenant;
+use drystone_backend::{
+    Backend as _, BackendError, Batch, KeyBounds, MemBackend, Read, Table, Visit,
+};
+use drystone_snapshot::Export;
+use drystone_types::text::{escape, with_sources};
+use drystone_types::{KeyRange, Revision};
+use prost::Message as _;
+use redb::ReadableTable as _;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::fs::File;
+use std::path::Path;
+
+/// etcd 3.5 does not read it, and later ones upgrade from it.
+const STORAGE_VERSION: &str = "3.6.0";
+
+/// What an export has written.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Exported {
+    /// The number of keys.
+    pub keys: u64,
+    /// The number of leases.
+    pub leases: usize,
+    /// The number of keys that are left out, because their leases have ended since.
+    pub expired_keys: u64,
+}
+
+/// Writes the tenant `name`, as `view` has it, to a new file. The file gets its name when it is complete.
+///
+/// # Errors
+/// If the view has no such tenant or only a part of it, or the file exists or cannot be written.
+pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
+    let file = new_file(path)?;
+    let (tenant, mut ttls) = tenant_in(view, name).await?;
+    if tenant.import.is_some() {
+        return Err(Error::Invalid(format!(
+            "an import or restore of the tenant {name} had not finished at {view}, so it has only a \
+             part of its keys there"
+        )));
+    }
+
+    let records = TableWriter::new()?;
+    let mut exported = Exported::default();
+    let mut newest = 0;
+    // The prefix alone is no key of the tenant.
+    let start = format!("{}\0", tenant.prefix).into();
+    let mut pages = Pages::new(view, KeyRange { start, ..tenant.range() });
+    while let Some(pairs) = pages.next().await? {
+        let mut rows = Vec::new();
+        for pair in pairs {
+            let lease = tenant.translate_lease(pair.lease);
+            // An operator may have attached the key to a lease that is not the tenant's.
+            if let (true, Entry::Vacant(unknown)) = (lease != 0, ttls.entry(lease)) {
+                unknown.insert(ttl_in(view, pair.lease).await?.unwrap_or(0));
+            }
+            if lease != 0 && ttls[&lease] == 0 {
+                exported.expired_keys += 1;
+                continue;
+            }
+            newest = newest.max(pair.mod_revision);
+            // Sub revisions only have to differ.
+            let revision = Revision { main: pair.mod_revision, sub: exported.keys.cast_signed() };
+            let pair = KeyValue { key: pair.key.slice(tenant.prefix.len()..), lease, ..pair };
+            rows.push((revision.to_key(false), pair.encode_to_vec()));
+            exported.keys += 1;
+        }
+        records.insert(rows.iter().map(|(key, value)| (&key[..], &value[..])))?;
+        view.progress.set("keys read", exported.keys);
+    }
+    let revision = Revision::first(view.revision).to_key(false);
+    if newest < view.revision {
+        // `etcdutl snapshot restore --bump-revision` adds to the revision of the last record.
+        records.insert([(&revision[..], &[][..])])?;
+    }
+
+    ttls.retain(|_, ttl| *ttl > 0);
+    exported.leases = ttls.len();
+    let mut batch = Batch::new();
+    for (id, ttl) in ttls {
+        let lease = Lease { id, ttl, remaining_ttl: 0 };
+        batch.put(Table::Lease, id.to_be_bytes().to_vec(), lease.encode_to_vec());
+    }
+    for mark in [drystone_mvcc::SCHEDULED_COMPACT, drystone_mvcc::FINISHED_COMPACT] {
+        batch.put(Table::Meta, mark, revision.clone());
+    }
+    let small = MemBackend::new();
+    small.write(&batch).map_err(Error::temporary)?;
+
+    view.progress.set("writing the snapshot", 0);
+    let (store, path) = (Staged { records: records.finish()?, small }, path.to_owned());
+    blocking(move || save(&store, file, &path).map_err(|cause| unwritable(&path, &*cause))).await?;
+    Ok(exported)
+}
+
+/// A tenant, and the TTLs of its leases by the ids that it sees. A cluster has both only as they are now.
+async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64>)> {
+    let file = match &view.source {
+        Source::File(file) => file,
+        Source::Cluster(cluster) => {
+            let listed = cluster.tenancy().await?.tenant(name)?.clone();
+            if listed.importing {
+                // A revision of its history may lie in the middle of the import.
+                return Err(Error::Invalid(format!(
+                    "the tenant {name} has only a part of its keys: import the file that was saved \
+                     when its import or restore began, or give a point of the backup"
+                )));
+            }
+            let tenant =
+                Tenant { prefix: listed.prefix, id: listed.id.cast_signed(), ..Tenant::default() };
+            return Ok((tenant, cluster.leases_of(name).await?));
+        }
+    };
+    let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
+    let tenants = Tenant::load_all(&file.records).map_err(|error| failed(&error))?;
+    let tenant = tenants.into_iter().find(|tenant| tenant.name == name).ok_or_else(|| {
+        Error::Invalid(format!("there is no tenant {} at {view}", escape(name.as_bytes())))
+    })?;
+    let mut ttls = BTreeMap::new();
+    for (id, owner) in drystone_auth::lease_owners(&file.records).map_err(|error| failed(&error))? {
+        if owner == tenant.id {
+            ttls.extend(file.ttl(id.0)?.map(|ttl| (tenant.translate_lease(id.0), ttl)));
+        }
+    }
+    Ok((tenant, ttls))
+}
+
+async fn ttl_in(view: &View, id: i64) -> Result<Option<i64>> {
+    match &view.source {
+        Source::File(file) => file.ttl(id),
+        Source::Cluster(cluster) => {
+            let request = LeaseTimeToLiveRequest { id, keys: false };
+            let lease = cluster.client.lease_time_to_live(request).await?;
+            Ok((lease.ttl >= 0).then_some(lease.granted_ttl))
+        }
+    }
+}
+
+impl StoreFile {
+    /// The granted TTL of a lease.
+    fn ttl(&self, id: i64) -> Result<Option<i64>> {
+        let record = self.records.get(Table::Lease, &id.to_be_bytes());
+        let record = record.map_err(|error| unreadable(&self.name, &with_sources(&error)))?;
+        let lease = record.map(Lease::decode).transpose();
+        Ok(lease.map_err(|_| unreadable(&self.name, "a lease is damaged"))?.map(|it| it.ttl))
+    }
+}
+
+/// A file beside `path` that only its owner can read, and that is removed unless it is kept.
+fn new_file(path: &Path) -> Result<tempfile::NamedTempFile> {
+    if path.symlink_metadata().is_ok() {
+        return Err(Error::Invalid(format!("{} exists: choose another name", path.display())));
+    }
+    let file = tempfile::Builder::new().prefix(".export").suffix(".part").tempfile_in(folder(path));
+    file.map_err(|error| unwritable(path, &error))
+}
+
+fn folder(path: &Path) -> &Path {
+    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
+
+fn save(
+    store: &Staged,
+    file: tempfile::NamedTempFile,
+    path: &Path,
+) -> std::result::Result<(), Box<dyn std::error::Error>> {
+    Export::plan(store, Some(STORAGE_VERSION))?.write(store, file.as_file())?;
+    file.as_file().sync_all()?;
+    let file = file.persist_noclobber(path)?;
+    // A folder that may not be read cannot be synced.
+    Ok(File::open(folder(path)).unwrap_or(file).sync_all()?)
+}
+
+fn unwritable(path: &Path, cause: &dyn std::error::Error) -> Error {
+    Error::Unreadable(format!("cannot write {}: {}", path.display(), with_sources(cause)))
+}
+
+/// The tables of the snapshot. The keys are in a temporary file, which sorts them by revision.
+#[derive(Debug)]
+struct Staged {
+    records: TempTable<&'static [u8], &'static [u8]>,
+    small: MemBackend,
+}
+
+type Stored<T> = std::result::Result<T, BackendError>;
+
+impl Read for Staged {
+    fn get(&self, table: Table, key: &[u8]) -> Stored<Option<Bytes>> {
+        if table != Table::Key {
+            return self.small.get(table, key);
+        }
+        let record = self.records.rows.get(key).map_err(temporary)?;
+        Ok(record.map(|record| Bytes::copy_from_slice(record.value())))
+    }
+
+    fn scan(&self, table: Table, bounds: KeyBounds<'_>, visit: &mut Visit<'_>) -> Stored<()> {
+        if table != Table::Key {
+            return self.small.scan(table, bounds, visit);
+        }
+        for row in self.records.rows.range(bounds).map_err(temporary)? {
+            let (key, value) = row.map_err(temporary)?;
+            if visit(key.value(), value.value()).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn temporary(cause: redb::StorageError) -> BackendError {
+    BackendError::io("read a temporary file", Error::temporary(cause))
+}

@@ -1,0 +1,230 @@
+//! Replaces the keys of a tenant by those of a snapshot.
+//!
+//! The tenant is offline from the first change until all keys were read back and compared. An import that is
+//! interrupted leaves it so, and is run again from its start.
+
+use crate::backup::open_snapshot;
+use crate::cluster::Cluster;
+use crate::error::{Error, Result};
+use crate::file::unreadable;
+use crate::progress::Progress;
+use crate::view::{Pages, Source, View};
+use bytes::Bytes;
+use drystone_api::drystonepb::{self as pb, ImportedKey, TenantImport, tenancy_change::Change};
+use drystone_api::leasepb::Lease;
+use drystone_api::mvccpb::KeyValue;
+use drystone_auth::Tenant;
+use drystone_backend::{Read as _, Table};
+use drystone_go::format_bytes;
+use drystone_mvcc::put_cost;
+use drystone_types::KeyRange;
+use drystone_types::text::{escape, with_sources};
+use prost::Message as _;
+use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::ops::{Bound, ControlFlow};
+use std::path::Path;
+use std::sync::Arc;
+
+/// Limits of one entry. The writes of all other tenants wait for it.
+const BATCH_KEYS_MAX: usize = 256;
+const BATCH_BYTES_MAX: usize = 256 << 10;
+
+/// An import that was found possible, and has changed nothing yet.
+#[derive(Debug)]
+pub struct Import {
+    cluster: Cluster,
+    tenant: Tenant,
+    snapshot: View,
+    /// The granted TTLs of the snapshot's leases.
+    ttls: BTreeMap<i64, i64>,
+    /// The number of keys in the snapshot.
+    pub keys: u64,
+}
+
+impl Import {
+    /// Reads the whole snapshot, and checks that it fits into the quota of the tenant.
+    ///
+    /// # Errors
+    /// Why the import would fail.
+    pub async fn plan(
+        cluster: &Cluster,
+        tenant: &pb::Tenant,
+        quota_bytes: u64,
+        path: &Path,
+        progress: &Progress,
+    ) -> Result<Self> {
+        let file = Arc::new(open_snapshot(path, progress).await?);
+        let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
+        if !Tenant::load_all(&file.records).map_err(|error| failed(&error))?.is_empty() {
+            return Err(Error::Invalid(format!(
+                "{0} has a whole cluster with tenants: take one out with `drystone ctl tenant export \
+                 NAME FILE --snapshot {0}`",
+                file.name
+            )));
+        }
+        let mut leases = Vec::new();
+        let scanned =
+            file.records.scan(Table::Lease, (Bound::Unbounded, Bound::Unbounded), &mut |_, it| {
+                leases.push(Lease::decode(it).map(|lease| (lease.id, lease.ttl.max(1))));
+                ControlFlow::Continue(())
+            });
+        scanned.map_err(|error| failed(&error))?;
+        let ttls = leases
+            .into_iter()
+            .collect::<std::result::Result<_, _>>()
+            .map_err(|error| failed(&error))?;
+
+        let snapshot = View::new(Source::File(file.clone()), file.revision, progress);
+        let (mut keys, mut bytes) = (0, 0);
+        let mut pages = Pages::new(&snapshot, KeyRange::all());
+        while let Some(pairs) = pages.next().await? {
+            let cost = |it: &KeyValue| put_cost(tenant.prefix.len() + it.key.len(), it.value.len());
+            bytes += pairs.iter().map(cost).sum::<u64>();
+            keys += pairs.len() as u64;
+            progress.set("keys measured", keys);
+        }
+        // Closer to the quota, the history of the old keys would not make room.
+        let needed = bytes + bytes.div_ceil(9);
+        if needed > quota_bytes {
+            return Err(Error::Invalid(format!(
+                "the keys need a quota of {}, and the tenant has {}: raise it with `drystone ctl \
+                 tenant update {} --quota`",
+                format_bytes(needed),
+                format_bytes(quota_bytes),
+                tenant.name
+            )));
+        }
+        let pb::Tenant { name, prefix, id, .. } = tenant.clone();
+        let tenant = Tenant { name, prefix, id: id.cast_signed(), ..Tenant::default() };
+        Ok(Self { cluster: cluster.clone(), tenant, snapshot, ttls, keys })
+    }
+
+    /// The revision of the snapshot.
+    #[must_use]
+    pub fn revision(&self) -> i64 {
+        self.snapshot.revision
+    }
+
+    /// Replaces the tenant's keys, after it has raised the revision of the cluster to `min_revision`.
+    ///
+    /// # Errors
+    /// Those of the cluster and the snapshot. The tenant may be offline then.
+    pub async fn run(&self, min_revision: i64) -> Result<()> {
+        let import_id = new_id();
+        let name = self.tenant.name.clone();
+        let import = TenantImport { name, import_id, min_revision, keys: Vec::new() };
+        self.cluster.change_tenancy(Change::BeginImport(import.clone())).await?;
+        self.cluster.clear_tenant(&import.name, import_id, &self.snapshot.progress).await?;
+        self.write(&import).await?;
+        self.compare().await?;
+        self.cluster.change_tenancy(Change::FinishImport(import)).await.map(drop)
+    }
+
+    /// etcd keeps a key whose lease it does not have for ever, so it is imported without one.
+    fn imported(&self, pair: KeyValue) -> ImportedKey {
+        let (lease, lease_ttl) =
+            self.ttls.get(&pair.lease).map_or((0, 0), |ttl| (pair.lease, *ttl));
+        ImportedKey { key: pair.key, value: pair.value, lease, lease_ttl }
+    }
+
+    async fn write(&self, import: &TenantImport) -> Result<()> {
+        let mut batch = Batch { cluster: &self.cluster, import: import.clone(), bytes: 0 };
+        let mut queued = Vec::new();
+        let mut written = 0;
+        let mut pages = Pages::new(&self.snapshot, KeyRange::all());
+        while let Some(pairs) = pages.next().await? {
+            written += pairs.len() as u64;
+            for pair in pairs {
+                match is_in_a_queue(&pair) {
+                    true => queued.push((pair.create_revision, pair.key)),
+                    false => batch.add(self.imported(pair)).await?,
+                }
+            }
+            self.snapshot.progress.set("keys written", written);
+        }
+        // The create revisions of these keys decide who holds a lock, so each gets its own, in the old order.
+        queued.sort_unstable();
+        for (_, key) in queued {
+            batch.send().await?;
+            if let Some(pair) = self.snapshot.get(&key).await? {
+                batch.add(self.imported(pair)).await?;
+            }
+        }
+        for (&lease, &lease_ttl) in &self.ttls {
+            batch.add(ImportedKey { lease, lease_ttl, ..ImportedKey::default() }).await?;
+        }
+        batch.send().await
+    }
+
+    /// Only keys whose leases have expired meanwhile may be missing.
+    async fn compare(&self) -> Result<()> {
+        let prefix = self.tenant.prefix.as_bytes();
+        let revision = self.cluster.header(prefix, false).await?.revision;
+        let now =
+            View::new(Source::Cluster(self.cluster.clone()), revision, &self.snapshot.progress);
+        let differs = |what: String| {
+            Error::Invalid(format!(
+                "{what} after the import: stop whatever else writes to that prefix"
+            ))
+        };
+        let mut found = 0;
+        let mut pages = Pages::new(&self.snapshot, KeyRange::all());
+        while let Some(pairs) = pages.next().await? {
+            let keys =
+                Vec::from_iter(pairs.iter().map(|it| Bytes::from([prefix, &it.key].concat())));
+            for (pair, stored) in pairs.into_iter().zip(now.get_all(&keys).await?) {
+                let ImportedKey { key, value, lease, .. } = self.imported(pair);
+                found += i64::from(stored.is_some());
+                let stored = stored.map(|it| (it.value, self.tenant.translate_lease(it.lease)));
+                if stored.map_or(lease == 0, |stored| stored != (value, lease)) {
+                    return Err(differs(format!("the key {} differs", escape(&key))));
+                }
+            }
+            self.snapshot.progress.set("keys compared", found.cast_unsigned());
+        }
+        if now.count(self.tenant.range()).await? != found {
+            return Err(differs("the tenant has other keys too".to_owned()));
+        }
+        Ok(())
+    }
+}
+
+/// A random number.
+pub(super) fn new_id() -> u64 {
+    RandomState::new().hash_one(0)
+}
+
+/// The key of a lock or an election ends with its lease.
+fn is_in_a_queue(pair: &KeyValue) -> bool {
+    pair.lease != 0 && pair.key.ends_with(format!("{:x}", pair.lease.unsigned_abs()).as_bytes())
+}
+
+/// Keys that are not sent yet.
+struct Batch<'a> {
+    cluster: &'a Cluster,
+    import: TenantImport,
+    bytes: usize,
+}
+
+impl Batch<'_> {
+    async fn add(&mut self, key: ImportedKey) -> Result<()> {
+        let bytes = key.encoded_len();
+        if self.import.keys.len() == BATCH_KEYS_MAX || self.bytes + bytes > BATCH_BYTES_MAX {
+            self.send().await?;
+        }
+        self.bytes += bytes;
+        self.import.keys.push(key);
+        Ok(())
+    }
+
+    async fn send(&mut self) -> Result<()> {
+        let keys = std::mem::take(&mut self.import.keys);
+        self.bytes = 0;
+        if !keys.is_empty() {
+            let change = Change::ImportKeys(TenantImport { keys, ..self.import.clone() });
+            self.cluster.change_tenancy(change).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,295 @@
+//! Entries that change quotas and tenants (`crate::tenancy`).
+
+use super::{Machine, MachineError, answer, update_attachments};
+use crate::alarm::Alarm;
+use crate::call::Call;
+use crate::convert;
+use crate::outcome::{Answer, Output, TokenChange};
+use crate::tenancy::{Tenant, ToStore as _, check, tenant_of};
+use bytes::Bytes;
+use drystone_api::drystonepb::{
+    ImportedKey, Quota, TenantCompaction, TenantSettings, tenancy_change::Change,
+};
+use drystone_api::errors::EtcdError;
+use drystone_api::etcdserverpb::{CompactionRequest, CompactionResponse, PutRequest};
+use drystone_api::raw::DeleteRangeResponse;
+use drystone_auth::{Identity, Need, Permission, PermissionKind};
+use drystone_mvcc::{Leases, Op, PrefixQuota, Txn};
+use drystone_probe::{mark, mutant};
+use drystone_types::{LeaseId, prefix_end};
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// For a tenant that is added without limits. An API server of Kubernetes needs a few hundred of each.
+const LEASES_MAX: u32 = 10_000;
+const WATCHERS_MAX: u32 = 10_000;
+
+type Applied = Result<Result<Answer, EtcdError>, MachineError>;
+
+/// For puts whose leases are granted in the same entry.
+struct AnyLease;
+
+impl Leases for AnyLease {
+    fn exists(&self, _: LeaseId) -> bool {
+        true
+    }
+}
+
+#[doc(hidden)]
+impl Machine {
+    /// The leases of a tenant by the ids that it sees, with their granted TTLs.
+    #[must_use]
+    pub fn leases_of(&self, tenant: &Tenant) -> BTreeMap<i64, i64> {
+        let with_ttl = |id: LeaseId| {
+            let lease = self.lessor.time_to_live(id, Duration::ZERO, false)?;
+            Some((tenant.translate_lease(id.0), lease.granted_seconds))
+        };
+        self.lease_owners.of(tenant.id).filter_map(with_ttl).collect()
+    }
+
+    /// Whether a lease exists for this tenant.
+    #[must_use]
+    pub fn is_lease_of(&self, tenant: &Tenant, id: LeaseId) -> bool {
+        self.lease_owners.owns(tenant.id, id)
+    }
+
+    /// Whether a lease exists, but not for this tenant.
+    #[must_use]
+    pub fn is_lease_of_another(&self, tenant: &Tenant, id: LeaseId) -> bool {
+        self.lessor.exists(id) && !self.lease_owners.owns(tenant.id, id)
+    }
+}
+
+impl Machine {
+    pub(super) fn change_tenancy(
+        &mut self,
+        caller: Option<&Identity>,
+        change: Change,
+        now: Duration,
+        output: &mut Output,
+    ) -> Applied {
+        if let Err(refused) = self.admit(caller, &change) {
+            return Ok(Err(refused));
+        }
+        mark!("machine.tenancy_changed");
+        let revision = self.auth.revision();
+        let tenant = |name: &str| Tenant::clone(self.auth.tenant(name).expect("it was checked"));
+        match change {
+            Change::SetQuota(Quota { prefix, bytes, per_folder }) => {
+                self.set_quota(&prefix, bytes, per_folder);
+            }
+            Change::RemoveQuota(prefix) => self.store.remove_quota(&mut self.batch, &prefix),
+            Change::AddTenant(settings) => self.add_tenant(settings),
+            Change::UpdateTenant(settings) => {
+                let name = settings.tenant.as_ref().map_or("", |given| &given.name);
+                self.update_tenant(tenant(name), settings);
+            }
+            Change::FreezeTenant(named) => {
+                self.set_tenant(Tenant { is_frozen: true, ..tenant(&named.name) });
+            }
+            Change::RemoveTenant(named) => {
+                self.set_tenant(Tenant { is_removed: true, ..tenant(&named.name) });
+            }
+            Change::ResumeTenant(named) => {
+                self.set_tenant(Tenant {
+                    is_frozen: false,
+                    is_removed: false,
+                    ..tenant(&named.name)
+                });
+            }
+            Change::PurgeTenant(named) => self.purge_tenant(&tenant(&named.name), output),
+            Change::BeginPurge(import) => {
+                self.set_tenant(Tenant { import: Some(import.import_id), ..tenant(&import.name) });
+            }
+            Change::BeginImport(import) => {
+                self.set_tenant(Tenant { import: Some(import.import_id), ..tenant(&import.name) });
+                let raised = import.min_revision.max(self.store.revision() + 1);
+                self.store.raise_revision(&mut self.batch, raised);
+            }
+            Change::FinishImport(import) => {
+                let tenant = Tenant { import: None, is_frozen: false, ..tenant(&import.name) };
+                // This is two revisions or more after the last one that a client has seen. So a watcher
+                // that resumes gets the error for a compacted revision.
+                self.drop_history(&tenant);
+                self.set_tenant(tenant);
+            }
+            Change::ClearTenant(import) => return Ok(Ok(self.clear_tenant(&tenant(&import.name)))),
+            Change::ImportKeys(import) => {
+                return self.import_keys(&tenant(&import.name), import.keys, now);
+            }
+            Change::CompactTenant(compaction) => return self.compact_tenant(caller, compaction),
+        }
+        output.auth_changed |= self.auth.revision() != revision;
+        Ok(Ok(Answer::Empty))
+    }
+
+    /// Checks permissions first, then alarms, then the change.
+    fn admit(&self, caller: Option<&Identity>, change: &Change) -> Result<(), EtcdError> {
+        match change {
+            Change::CompactTenant(compaction) => {
+                let tenant = tenant_of(&self.auth, caller);
+                if tenant.is_none_or(|tenant| tenant.id != compaction.tenant_id.cast_signed()) {
+                    return Err(EtcdError::PermissionDenied);
+                }
+                self.permit(caller, &Call::Compact(&CompactionRequest::default()))?;
+            }
+            _ => self.auth.decide(caller, &[Need::Root]).map_err(convert::denial)?,
+        }
+        if self.alarms.is_set(Alarm::Corrupt) {
+            return Err(EtcdError::Corrupt);
+        }
+        let imports = matches!(change, Change::BeginImport(_) | Change::ImportKeys(_));
+        if imports && self.alarms.is_set(Alarm::NoSpace) {
+            return Err(EtcdError::NoSpace);
+        }
+        let checked = check(change, &self.membership, &self.auth, &self.store);
+        checked.map_err(|_| EtcdError::TenancyChanged)
+    }
+
+    fn set_quota(&mut self, prefix: &[u8], bytes: u64, is_per_folder: bool) {
+        let quota = PrefixQuota { prefix: Bytes::copy_from_slice(prefix), bytes, is_per_folder };
+        self.store.set_quota(&mut self.batch, quota);
+    }
+
+    fn set_tenant(&mut self, tenant: Tenant) {
+        self.auth.set_tenant(&mut self.batch, tenant);
+    }
+
+    fn add_tenant(&mut self, settings: TenantSettings) {
+        let given = settings.tenant.as_ref().expect("it was checked");
+        let tenant = Tenant {
+            name: given.name.clone(),
+            prefix: given.prefix.clone(),
+            id: given.id.cast_signed(),
+            leases_max: LEASES_MAX,
+            watchers_max: WATCHERS_MAX,
+            ..Tenant::default()
+        };
+        if self.store.has_history(tenant.prefix.as_bytes()) {
+            self.drop_history(&tenant);
+        }
+        let (auth, out, name) = (&mut self.auth, &mut self.batch, &tenant.name);
+        let end = prefix_end(tenant.prefix.as_bytes()).expect("a prefix ends with a slash");
+        let permission = Permission::new(PermissionKind::ReadWrite, tenant.prefix.clone(), end);
+        // No password matches the empty hash, but `user passwd` can set one.
+        let added = auth
+            .add_user(out, name, Some(Bytes::new()), false)
+            .and_then(|()| auth.add_role(out, name))
+            .and_then(|()| auth.grant_permission(out, name, permission))
+            .and_then(|()| auth.grant_role(out, name, name));
+        added.expect("the name is free");
+        self.update_tenant(tenant, settings);
+    }
+
+    fn update_tenant(&mut self, mut tenant: Tenant, settings: TenantSettings) {
+        if settings.quota_bytes > 0 {
+            self.set_quota(tenant.prefix.as_bytes(), settings.quota_bytes, false);
+        }
+        let given = settings.tenant.unwrap_or_default();
+        for (limit, new) in [
+            (&mut tenant.leases_max, given.max_leases),
+            (&mut tenant.watchers_max, given.max_watches),
+        ] {
+            *limit = if new > 0 { new } else { *limit };
+        }
+        self.set_tenant(tenant);
+    }
+
+    /// Compacts a tenant at a new revision. At the present one, deletions would stay readable.
+    fn drop_history(&mut self, tenant: &Tenant) {
+        if mutant!("machine.tenant_keeps_old_history") {
+            return;
+        }
+        let revision = self.store.revision() + 1;
+        self.store.raise_revision(&mut self.batch, revision);
+        let compacted =
+            self.store.compact_prefix(&mut self.batch, tenant.prefix.as_bytes(), revision);
+        compacted.expect("the revision is new");
+    }
+
+    fn clear_tenant(&mut self, tenant: &Tenant) -> Answer {
+        let keys = self.store.first_keys(&tenant.range());
+        let outcome = self.store.delete_keys(&mut self.batch, &keys);
+        update_attachments(&mut self.lessor, &outcome.lease_changes);
+        Answer::DeleteRange(DeleteRangeResponse {
+            header: convert::header(outcome.revision),
+            deleted: outcome.deleted,
+            prev_kvs: Vec::new(),
+        })
+    }
+
+    fn purge_tenant(&mut self, tenant: &Tenant, output: &mut Output) {
+        mark!("machine.tenant_purged");
+        for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
+            // An operator may have attached other keys. They stay until it expires.
+            if self.lessor.key_count(id) == Some(0) {
+                self.lessor.revoke(&mut self.batch, id).expect("the lease exists");
+            }
+        }
+        self.drop_history(tenant);
+        self.store.sweep_prefixes(&mut self.batch);
+        self.store.remove_quota(&mut self.batch, tenant.prefix.as_bytes());
+        self.forget_tenant(tenant);
+        // An operator may have deleted them before.
+        let _ = self.auth.delete_user(&mut self.batch, &tenant.name);
+        let _ = self.auth.delete_role(&mut self.batch, &tenant.name);
+        output.tokens.push(TokenChange::UserDropped(tenant.name.clone()));
+    }
+
+    fn forget_tenant(&mut self, tenant: &Tenant) {
+        for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
+            self.lease_owners.remove(&mut self.batch, id);
+        }
+        self.auth.delete_tenant(&mut self.batch, &tenant.name);
+    }
+
+    fn import_keys(&mut self, tenant: &Tenant, keys: Vec<ImportedKey>, now: Duration) -> Applied {
+        let mut ttls = BTreeMap::new();
+        let mut txn = Txn::default();
+        for ImportedKey { key, value, lease, lease_ttl } in keys {
+            if lease != 0 {
+                ttls.insert(LeaseId(tenant.translate_lease(lease)), lease_ttl);
+            }
+            if !key.is_empty() {
+                let mut put = PutRequest { key, value, lease, ..PutRequest::default() };
+                put.to_store(tenant).expect("each put has a meaning in the store");
+                txn.success.push(Op::Put(convert::put(put)));
+            }
+        }
+        if ttls.keys().any(|id| self.is_lease_of_another(tenant, *id)) {
+            return Ok(Err(EtcdError::LeaseExist));
+        }
+        answer(self.store.txn(&mut self.batch, &txn, &AnyLease), |outcome| {
+            for (id, ttl) in ttls {
+                if !self.lessor.exists(id) {
+                    self.lessor.grant(&mut self.batch, id, ttl, now).expect("it was checked");
+                    self.lease_owners.add(&mut self.batch, id, tenant.id);
+                }
+            }
+            update_attachments(&mut self.lessor, &outcome.lease_changes);
+            Answer::Empty
+        })
+    }
+
+    fn compact_tenant(&mut self, caller: Option<&Identity>, wanted: TenantCompaction) -> Applied {
+        let prefix = tenant_of(&self.auth, caller).expect("it was checked").prefix.as_bytes();
+        let compacted = self.store.compact_prefix(&mut self.batch, prefix, wanted.revision);
+        let header = convert::header(self.store.revision());
+        answer(compacted, |()| Answer::Compaction(CompactionResponse { header }))
+    }
+
+    /// Removes all that etcd would not apply alike. Keys, users and roles stay.
+    pub(super) fn discard_tenancy(&mut self, output: &mut Output) {
+        for tenant in Vec::from_iter(self.auth.tenants().cloned()) {
+            self.forget_tenant(&tenant);
+            output.auth_changed = true;
+        }
+        for quota in self.store.reader().quotas() {
+            self.store.remove_quota(&mut self.batch, &quota.prefix);
+        }
+        let newest = self.store.newest_compacted();
+        if newest > self.store.compacted() {
+            self.store.compact(&mut self.batch, newest).expect("a prefix is compacted there");
+        }
+    }
+}

@@ -1,0 +1,217 @@
+//! Whether a change of quotas or tenants is possible. A member asks before it proposes one, and so can tell the
+//! reason. The state machine asks again.
+
+use crate::level::FeatureLevel;
+use crate::membership::Membership;
+use bytes::Bytes;
+use drystone_api::drystonepb::{self as pb, TenantImport, TenantSettings, tenancy_change::Change};
+use drystone_auth::{Auth, Tenant};
+use drystone_lease::TTL_SECONDS_MAX;
+use drystone_mvcc::{PrefixQuota, QuotaError, RangeQuery, Snapshot, Store};
+use drystone_probe::mutant;
+use drystone_types::KeyRange;
+use drystone_types::text::escape;
+
+/// As long as the common name of a certificate may be.
+const NAME_BYTES_MAX: usize = 64;
+/// An import raises the revision no further, so that it stays exact in JSON and in metrics.
+const REVISION_MAX: i64 = 1 << 53;
+
+/// Why a change is not possible.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages say it")]
+pub enum Refusal {
+    #[error("the cluster is open to etcd: run `drystone ctl migrate finish` first")]
+    Open,
+    #[error("not all members are known to support quotas and tenants: upgrade or start them all")]
+    Level,
+    #[error("tenants need authentication: run `drystone ctl auth enable` first")]
+    AuthOff,
+    #[error(
+        "a tenant's name must have 1 to {NAME_BYTES_MAX} letters, digits, dots, dashes and \
+         underscores, and begin with a letter or a digit"
+    )]
+    Name,
+    #[error("a tenant's prefix must end with a slash")]
+    Prefix,
+    #[error("a quota must be more than 0 bytes")]
+    Zero,
+    #[error(transparent)]
+    Quota(#[from] QuotaError),
+    #[error("the prefix {} has no quota: see `drystone ctl quota list`", escape(.0))]
+    NoQuota(Bytes),
+    #[error("that is the prefix of the tenant {0}: use `drystone ctl tenant update` or `remove`")]
+    OfTenant(String),
+    #[error("there is a {0} {1} already: choose another name")]
+    Exists(&'static str, String),
+    #[error("there are keys with the prefix {0}: delete them, or choose another prefix")]
+    HasKeys(String),
+    #[error("there is no tenant {}: see `drystone ctl tenant list`", escape(.0.as_bytes()))]
+    NoTenant(String),
+    #[error("the tenant {0} is removed: run `drystone ctl tenant resume {0}` first")]
+    Removed(String),
+    #[error("the tenant {0} is not removed: run `drystone ctl tenant remove {0}` first")]
+    NotRemoved(String),
+    #[error("the tenant {0} has only a part of its keys: run its import or restore again")]
+    Importing(String),
+    #[error("another import, restore or purge of the tenant {0} has begun meanwhile")]
+    OtherImport(String),
+    #[error("the revision of the cluster can be raised to {REVISION_MAX} at most")]
+    Revision,
+    #[error("the request is invalid: {0}")]
+    Invalid(&'static str),
+}
+
+/// What a change depends on besides users and tenants.
+pub trait Keys {
+    /// Whether a key with this prefix exists.
+    fn has_keys(&self, prefix: &[u8]) -> bool;
+    /// Whether exactly this prefix has a quota.
+    fn has_quota(&self, prefix: &[u8]) -> bool;
+    /// Whether a quota can be set.
+    ///
+    /// # Errors
+    /// Why not.
+    fn check_quota(&self, quota: &PrefixQuota) -> Result<(), QuotaError>;
+}
+
+impl Keys for Snapshot {
+    fn has_keys(&self, prefix: &[u8]) -> bool {
+        let count = RangeQuery { count_only: true, ..RangeQuery::new(KeyRange::prefix(prefix)) };
+        self.range(&count).map_or(true, |found| found.count > 0)
+    }
+
+    fn has_quota(&self, prefix: &[u8]) -> bool {
+        Self::has_quota(self, prefix)
+    }
+
+    fn check_quota(&self, quota: &PrefixQuota) -> Result<(), QuotaError> {
+        Self::check_quota(self, quota)
+    }
+}
+
+impl Keys for Store {
+    fn has_keys(&self, prefix: &[u8]) -> bool {
+        Self::has_keys(self, prefix)
+    }
+
+    fn has_quota(&self, prefix: &[u8]) -> bool {
+        self.reader().snapshot().has_quota(prefix)
+    }
+
+    fn check_quota(&self, quota: &PrefixQuota) -> Result<(), QuotaError> {
+        Self::check_quota(self, quota)
+    }
+}
+
+/// Checks a change against the state of a cluster.
+///
+/// # Errors
+/// Why it is not possible.
+pub fn check(
+    change: &Change,
+    membership: &Membership,
+    auth: &Auth,
+    keys: &dyn Keys,
+) -> Result<(), Refusal> {
+    // A restored cluster has its tenants before it has the level, and they must go on working.
+    if matches!(change, Change::SetQuota(_) | Change::AddTenant(_)) {
+        ensure(!membership.is_open_to_etcd(), || Refusal::Open)?;
+        ensure(membership.feature_level() >= FeatureLevel::TENANTS, || Refusal::Level)?;
+    }
+    let tenant = |name: &str| auth.tenant(name).ok_or_else(|| Refusal::NoTenant(name.to_owned()));
+    match change {
+        Change::SetQuota(pb::Quota { prefix, bytes, per_folder }) => {
+            if *per_folder {
+                refuse_prefix_of_tenant(auth, prefix)?;
+            }
+            check_quota(keys, prefix, *bytes, *per_folder)
+        }
+        Change::RemoveQuota(prefix) => {
+            refuse_prefix_of_tenant(auth, prefix)?;
+            ensure(keys.has_quota(prefix), || Refusal::NoQuota(prefix.clone()))
+        }
+        Change::AddTenant(settings) => check_new(settings, auth, keys),
+        Change::UpdateTenant(TenantSettings { tenant: given, quota_bytes }) => {
+            let tenant = tenant(given.as_ref().map_or("", |given| &given.name))?;
+            match quota_bytes {
+                0 => Ok(()),
+                bytes => check_quota(keys, tenant.prefix.as_bytes(), *bytes, false),
+            }
+        }
+        Change::FreezeTenant(named) | Change::RemoveTenant(named) => tenant(&named.name).map(drop),
+        Change::ResumeTenant(named) => {
+            let tenant = tenant(&named.name)?;
+            let is_possible = tenant.is_removed || tenant.import.is_none();
+            ensure(is_possible, || Refusal::Importing(tenant.name.clone()))
+        }
+        Change::BeginPurge(TenantImport { name, .. }) => {
+            ensure(tenant(name)?.is_removed, || Refusal::NotRemoved(name.clone()))
+        }
+        Change::PurgeTenant(named) => {
+            let Tenant { name, prefix, is_removed, .. } = &**tenant(&named.name)?;
+            ensure(*is_removed, || Refusal::NotRemoved(name.clone()))?;
+            ensure(!keys.has_keys(prefix.as_bytes()), || Refusal::HasKeys(prefix.clone()))
+        }
+        Change::BeginImport(TenantImport { name, min_revision, .. }) => {
+            ensure(!tenant(name)?.is_removed, || Refusal::Removed(name.clone()))?;
+            ensure(*min_revision <= REVISION_MAX, || Refusal::Revision)
+        }
+        Change::ClearTenant(import) => check_import(tenant(&import.name)?, import),
+        Change::ImportKeys(import) | Change::FinishImport(import) => {
+            ensure(!tenant(&import.name)?.is_removed, || Refusal::Removed(import.name.clone()))?;
+            check_import(tenant(&import.name)?, import)
+        }
+        Change::CompactTenant(_) => Ok(()),
+    }
+}
+
+fn ensure(holds: bool, refusal: impl FnOnce() -> Refusal) -> Result<(), Refusal> {
+    if holds { Ok(()) } else { Err(refusal()) }
+}
+
+fn check_quota(keys: &dyn Keys, prefix: &[u8], bytes: u64, folders: bool) -> Result<(), Refusal> {
+    ensure(bytes > 0, || Refusal::Zero)?;
+    let prefix = Bytes::copy_from_slice(prefix);
+    Ok(keys.check_quota(&PrefixQuota { prefix, bytes, is_per_folder: folders })?)
+}
+
+fn refuse_prefix_of_tenant(auth: &Auth, prefix: &[u8]) -> Result<(), Refusal> {
+    match auth.tenants().find(|tenant| tenant.prefix.as_bytes() == prefix) {
+        Some(tenant) => Err(Refusal::OfTenant(tenant.name.clone())),
+        None => Ok(()),
+    }
+}
+
+fn check_new(settings: &TenantSettings, auth: &Auth, keys: &dyn Keys) -> Result<(), Refusal> {
+    let pb::Tenant { name, prefix, id, .. } = settings.tenant.as_ref().ok_or(Refusal::Name)?;
+    let is_name = name.len() <= NAME_BYTES_MAX
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+    ensure(is_name, || Refusal::Name)?;
+    ensure(prefix.ends_with('/'), || Refusal::Prefix)?;
+    ensure(auth.is_enabled(), || Refusal::AuthOff)?;
+    for (kind, exists) in [
+        ("tenant", auth.tenant(name).is_some()),
+        ("user", auth.user(name).is_some()),
+        ("role", auth.role(name).is_some()),
+    ] {
+        ensure(!exists, || Refusal::Exists(kind, name.clone()))?;
+    }
+    let is_new = id.cast_signed() > 0 && auth.tenants().all(|other| other.id != id.cast_signed());
+    ensure(is_new, || Refusal::Invalid("the id of the tenant is taken or not positive"))?;
+    // Each tenant has a quota, so this also keeps tenants apart.
+    if !mutant!("machine.tenants_share_a_prefix") {
+        let overlap = || QuotaError::Overlaps(prefix.clone().into()).into();
+        ensure(!keys.has_quota(prefix.as_bytes()), overlap)?;
+        ensure(!keys.has_keys(prefix.as_bytes()), || Refusal::HasKeys(prefix.clone()))?;
+    }
+    check_quota(keys, prefix.as_bytes(), settings.quota_bytes, false)
+}
+
+fn check_import(tenant: &Tenant, import: &TenantImport) -> Result<(), Refusal> {
+    ensure(tenant.import == Some(import.import_id), || Refusal::OtherImport(tenant.name.clone()))?;
+    let has_ttl = |key: &pb::ImportedKey| (1..=TTL_SECONDS_MAX).contains(&key.lease_ttl);
+    let has_ttls = import.keys.iter().all(|key| key.lease == 0 || has_ttl(key));
+    ensure(has_ttls, || Refusal::Invalid("the TTL of a lease is out of range"))
+}
