@@ -222,6 +222,18 @@ groups:
           summary: '{{ $labels.job }}: the data of {{ $labels.instance }} differs from another member in a cluster that is open to etcd.'
           description: 'Replace no further members, and run drystone ctl migrate status.'
           runbook_url: docs/operate/runbook.md#drystonemembersdiffer
+      - alert: drystonePrefixNearQuota
+        expr: |
+          max by (job, prefix, tenant) (
+            100 * drystone_prefix_live_bytes{job=~".*(etcd|drystone).*"} / drystone_prefix_quota_bytes{job=~".*(etcd|drystone).*"}
+          ) > 80
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: the live data of {{ $labels.prefix }} takes {{ $value | humanize }} % of its quota.'
+          description: 'From 90 % on, its writes may be refused. Other prefixes are not affected.'
+          runbook_url: docs/operate/runbook.md#drystoneprefixnearquota
       - alert: drystoneApplyLag
         expr: |
           drystone_apply_lag_entries{job=~".*(etcd|drystone).*"} > 4000

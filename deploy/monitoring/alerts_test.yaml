@@ -81,6 +81,10 @@ tests:
         values: '1x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_prefix_live_bytes{job="etcd",instance="a",prefix="/tenants/shop/",tenant="shop"}'
+        values: '85x120'
+      - series: 'drystone_prefix_quota_bytes{job="etcd",instance="a",prefix="/tenants/shop/",tenant="shop"}'
+        values: '100x120'
       - series: 'drystone_apply_lag_entries{job="etcd",instance="a"}'
         values: '4500x120'
       - series: 'drystone_refused_total{job="etcd",instance="a",reason="queues"}'
@@ -138,6 +142,8 @@ tests:
           - labels: '{alertname="drystoneRepaired", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneMembersDiffer", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystonePrefixNearQuota", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneApplyLag", severity="warning"}'
             value: 1

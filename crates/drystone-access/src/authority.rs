@@ -313,6 +313,12 @@ pub fn check(
         let call = in_store.as_ref().unwrap_or(request).call();
         let needs = needs_of(tenant.map(|tenant| &**tenant), &call, &NoAttachments)?;
         auth.decide(who.as_ref(), &needs).map_err(convert::denial)?;
+        // In etcd a certificate needs no user for leases and the status. A purged tenant still has its
+        // certificate, and would have neither limits nor a confined view.
+        let has_no_user = || who.as_ref().is_some_and(|who| auth.user(&who.user).is_none());
+        if auth.has_tenants() && !needs.is_empty() && has_no_user() {
+            return Err(EtcdError::PermissionDenied);
+        }
         AuthState::Revision(auth.revision(), needs.into())
     };
     let mut password_hash = None;

@@ -4,7 +4,9 @@ use crate::batch::{Batch, LoggedEntry, Settings, State};
 use crate::chain::{Chain, Link};
 use crate::plan::Target;
 use crate::{Error, ImageHeader, Invalid};
+use drystone_api::drystonepb::tenancy_change::Change;
 use drystone_backend::{Backend, Read};
+use drystone_machine::tenancy::change_in;
 use drystone_machine::{Auditor, EntrySettings, Machine, MachineConfig};
 use drystone_mvcc::DigestMark;
 use drystone_types::{Entry, EntryKind, LogIndex, Term};
@@ -171,8 +173,9 @@ impl Replay {
                 observer.archived_at(entry.index, time_ms);
             }
             waiting_bytes += entry.data.len();
+            let raises = matches!(self.target, Target::Revision(_)) && writes_for_tenant(&entry);
             waiting.push(entry);
-            if waiting.len() == ENTRIES_MAX || waiting_bytes >= ENTRIES_BYTES_MAX {
+            if raises || waiting.len() == ENTRIES_MAX || waiting_bytes >= ENTRIES_BYTES_MAX {
                 self.write(&mut waiting)?;
                 waiting_bytes = 0;
             }
@@ -211,7 +214,7 @@ impl Replay {
             Target::Time(target_ms) => Ok(time_ms > target_ms),
             Target::Index(target) => Ok(entry.index > target),
             Target::Revision(target) => {
-                // An entry makes at most one revision, so most need no look at the store.
+                // An entry that waits makes at most one revision, so most need no look at the store.
                 let most = self.revision().saturating_add(waiting.len() as i64);
                 if most < target {
                     return Ok(false);
@@ -261,7 +264,23 @@ fn writes(entry: &Entry) -> bool {
             || request.delete_range.is_some()
             || request.lease_revoke.is_some()
             || request.compaction.is_some()
+            || writes_for_tenant(entry)
     })
+}
+
+/// Whether an entry may change the keys or the history of a tenant. It may raise the revision by more than one.
+fn writes_for_tenant(entry: &Entry) -> bool {
+    let Ok(Some(change)) = change_in(&entry.data) else { return false };
+    matches!(
+        change,
+        Change::AddTenant(_)
+            | Change::BeginImport(_)
+            | Change::ClearTenant(_)
+            | Change::ImportKeys(_)
+            | Change::FinishImport(_)
+            | Change::PurgeTenant(_)
+            | Change::CompactTenant(_)
+    )
 }
 
 /// A checksum of everything but the keys, their history, the place in the log, and the remaining times

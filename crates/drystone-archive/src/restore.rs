@@ -80,6 +80,10 @@ impl Archive {
             }
         }
         let reached = reached(&replay);
+        if matches!(target, Target::Revision(revision) if revision < reached.revision) {
+            let cause = "the cluster never had that revision: the import of a tenant raised the revision past it";
+            return Err(refused(cause.to_owned(), reached));
+        }
         if !is_target(reached) {
             return Err(refused("the entries do not lead to that state".to_owned(), reached));
         }

@@ -134,7 +134,7 @@ fn of_tenancy(change: tenancy_change::Change) -> Option<Operation> {
         let tenant = settings.tenant?;
         with(
             name,
-            json!({"tenant": text(&tenant.name), "prefix": text(&tenant.prefix), "quota_bytes": settings.quota_bytes, "max_leases": tenant.max_leases, "max_watches": tenant.max_watches}),
+            json!({"tenant": text(&tenant.name), "prefix": text(&tenant.prefix), "quota_bytes": settings.quota_bytes, "max_leases": tenant.max_leases, "max_watches": tenant.max_watches, "max_write_rate": tenant.max_write_rate, "max_read_rate": tenant.max_read_rate}),
         )
     };
     match change {

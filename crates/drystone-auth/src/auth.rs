@@ -492,6 +492,7 @@ impl Auth {
 
     /// Adds or replaces a tenant.
     pub fn set_tenant(&mut self, out: &mut Batch, tenant: Tenant) {
+        let tenant = Tenant { version: self.revision(), ..tenant };
         tenant.store(out);
         self.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
         self.changed(out);

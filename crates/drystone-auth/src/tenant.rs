@@ -24,12 +24,18 @@ pub struct Tenant {
     pub leases_max: u32,
     /// The most watchers on one member.
     pub watchers_max: u32,
+    /// The most writes a second on one member.
+    pub write_rate_max: u32,
+    /// The most bytes of large reads a second on one member.
+    pub read_rate_max: u32,
     /// Its writes are refused.
     pub is_frozen: bool,
     /// All its calls are refused.
     pub is_removed: bool,
     /// The id of the import or purge that has begun to replace its keys, and has not finished.
     pub import: Option<u64>,
+    /// The auth revision before its last change.
+    pub version: u64,
 }
 
 impl Tenant {

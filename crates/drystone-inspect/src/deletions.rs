@@ -59,7 +59,7 @@ impl Deletions {
             known_until = known_until.max(span.last_revision);
         }
         let now = inspector.now(selection.prefix()).await?;
-        let oldest = cluster.oldest_revision(selection.prefix()).await?;
+        let oldest = cluster.oldest_revision_below(selection.prefix()).await?;
         if oldest > known_until.max(1) {
             unknown_until = oldest;
         }

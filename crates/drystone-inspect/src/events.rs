@@ -45,6 +45,22 @@ impl Cluster {
         Ok(next(&mut self.watch(&key, 1, None).await?).await?.compact_revision.max(1))
     }
 
+    /// The oldest revision at which all keys with a prefix can be read. Those of a tenant or under a quota are
+    /// compacted apart from the others.
+    pub(crate) async fn oldest_revision_below(&self, prefix: &[u8]) -> Result<i64> {
+        let oldest = self.oldest_revision(prefix).await?;
+        let all = KeyRange::prefix(prefix);
+        match self.range(RangeRequest { count_only: true, ..request(&all, oldest) }).await {
+            Err(Error::NotKept(_)) => {
+                let refusal = next(&mut self.watch(&all, oldest, None).await?).await?;
+                Ok(refusal.compact_revision.max(oldest))
+            }
+            // The user may be allowed to read only one key.
+            Err(error) if !error.is_denied() => Err(error),
+            _ => Ok(oldest),
+        }
+    }
+
     /// Passes on the events of some revisions in their order, a few MiB at a time. A deletion is a pair
     /// with version 0.
     ///
@@ -66,7 +82,7 @@ impl Cluster {
         after: i64,
         last: i64,
     ) -> Result<Index> {
-        let oldest = self.oldest_revision(selection.prefix()).await?;
+        let oldest = self.oldest_revision_below(selection.prefix()).await?;
         let mut deletions = IndexWriter::new()?;
         let add = |pairs: Vec<KeyValue>| {
             let mut selected = pairs.iter().filter(|pair| selection.contains(&pair.key));

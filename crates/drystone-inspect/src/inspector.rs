@@ -189,7 +189,7 @@ impl Inspector {
                 "there is no revision {revision}: the newest is {now}. {advice}"
             )));
         }
-        let oldest = now.oldest_revision(key).await?;
+        let oldest = now.oldest_revision_below(key).await?;
         if revision < oldest {
             return Err(Error::NotKept(format!(
                 "revision {revision} is compacted: {oldest} to {} are kept",

@@ -41,7 +41,7 @@ impl View {
 
     /// The store has the keys of its oldest revision, and all events since.
     async fn read_versions(&self, cluster: &Cluster, selection: &KeySelection) -> Result<Index> {
-        let oldest = self.at(cluster.oldest_revision(selection.prefix()).await?);
+        let oldest = self.at(cluster.oldest_revision_below(selection.prefix()).await?);
         let mut index = IndexWriter::new()?;
         let mut add = |pairs: Vec<KeyValue>| {
             for pair in pairs {

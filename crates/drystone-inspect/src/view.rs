@@ -171,6 +171,18 @@ impl View {
         }
     }
 
+    /// [`View::oldest_revision`] for all keys with a prefix.
+    ///
+    /// # Errors
+    /// If the source cannot be read.
+    #[doc(hidden)]
+    pub async fn oldest_revision_below(&self, prefix: &[u8]) -> Result<i64> {
+        match &self.source {
+            Source::Cluster(cluster) => cluster.oldest_revision_below(prefix).await,
+            Source::File(file) => Ok(file.oldest_revision),
+        }
+    }
+
     /// One key.
     pub async fn get(&self, key: &[u8]) -> Result<Option<KeyValue>> {
         Ok(self.page(KeyRange::key(key.to_vec()), 1, false).await?.pairs.pop())

@@ -12,5 +12,6 @@ pub mod memory;
 pub mod metered;
 pub mod pace;
 pub mod pool;
+pub mod rate;
 pub mod read_batch;
 pub mod turn;

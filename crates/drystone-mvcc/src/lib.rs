@@ -111,6 +111,9 @@ pub use bytes;
 pub use drystone_backend as backend;
 pub use drystone_types as types;
 
+/// An import raises the revision no further, so that it stays exact in JSON and in metrics.
+#[doc(hidden)]
+pub const RAISED_REVISION_MAX: i64 = 1 << 53;
 /// The key in [`Table::Meta`](drystone_backend::Table::Meta) of the last requested compaction: the
 /// stored form of its revision, with sub revision 0.
 pub const SCHEDULED_COMPACT: &str = "scheduledCompactRev";

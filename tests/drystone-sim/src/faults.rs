@@ -171,6 +171,12 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: its write is not refused",
     ),
     mutant(
+        "machine.import_after_resume",
+        None,
+        "An import begins although the tenant was resumed after its keys were saved.",
+        "tenants: the import is not refused",
+    ),
+    mutant(
         "machine.index_after_data",
         None,
         "The applied index is written after the data, in a write of its own: a crash between \

@@ -206,3 +206,22 @@ fn a_read_goes_on_unless_a_change_takes_its_permission_or_ends_its_login() {
         assert_eq!(granted.map(|it| it.holds(&auth).is_ok()), expected, "change {number}");
     }
 }
+
+#[test]
+fn a_certificate_without_a_user_can_do_nothing_while_there_are_tenants() {
+    let mut auth = auth(true);
+    let out = &mut drystone_backend::Batch::new();
+    auth.delete_user(out, "alice").unwrap();
+    let outcomes = |auth: &Auth| {
+        let caller = by_certificate(&[]);
+        [
+            check(auth, &caller, &mut pb::LeaseGrantRequest::default(), bob).err(),
+            check(auth, &caller, &mut pb::StatusRequest {}, bob).err(),
+            check(auth, &caller, &mut pb::AuthStatusRequest {}, bob).err(),
+        ]
+    };
+    assert_eq!(outcomes(&auth), [None; 3]);
+    auth.set_tenant(out, Tenant { name: "shop".into(), ..Tenant::default() });
+    let denied = Some(EtcdError::PermissionDenied);
+    assert_eq!(outcomes(&auth), [denied, denied, None]);
+}

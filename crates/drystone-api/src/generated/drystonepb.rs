@@ -1236,6 +1236,12 @@ pub struct TenancyListResponse {
     /// The --quota-backend-bytes of this member; 0 for no limit.
     #[prost(uint64, tag = "4")]
     pub cluster_quota_bytes: u64,
+    /// How much of that is used.
+    #[prost(uint64, tag = "5")]
+    pub cluster_used_bytes: u64,
+    /// The --max-request-bytes of this member.
+    #[prost(uint64, tag = "6")]
+    pub max_request_bytes: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Quota {
@@ -1274,13 +1280,22 @@ pub struct Tenant {
     /// On each member.
     #[prost(uint32, tag = "5")]
     pub max_watches: u32,
+    /// Writes a second, on each member.
+    #[prost(uint32, tag = "6")]
+    pub max_write_rate: u32,
+    /// Bytes of large reads a second, on each member.
+    #[prost(uint32, tag = "7")]
+    pub max_read_rate: u32,
     /// The rest is ignored in a request.
-    #[prost(bool, tag = "6")]
-    pub frozen: bool,
-    #[prost(bool, tag = "7")]
-    pub removed: bool,
     #[prost(bool, tag = "8")]
+    pub frozen: bool,
+    #[prost(bool, tag = "9")]
+    pub removed: bool,
+    #[prost(bool, tag = "10")]
     pub importing: bool,
+    /// It is another one after each change of the fields above.
+    #[prost(uint64, tag = "11")]
+    pub version: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TenantName {
@@ -1368,6 +1383,9 @@ pub struct TenantImport {
     /// To import. They get one revision.
     #[prost(message, repeated, tag = "4")]
     pub keys: ::prost::alloc::vec::Vec<ImportedKey>,
+    /// To begin: the version that the tenant must have. So nobody has resumed it since its keys were saved.
+    #[prost(uint64, tag = "5")]
+    pub tenant_version: u64,
 }
 /// As the tenant sees it.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -40,7 +40,7 @@ pub(crate) async fn rows(visit: &Visit) -> Result<Markup> {
     let mut after = asked.unwrap_or(now.revision - FIRST_REVISIONS).min(now.revision);
     if after < now.revision {
         after = after
-            .max(now.oldest_revision(selection.prefix()).await?)
+            .max(now.oldest_revision_below(selection.prefix()).await?)
             .max(now.revision - REVISIONS_MAX);
     }
     let mut rows = VecDeque::new();

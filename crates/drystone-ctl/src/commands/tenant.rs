@@ -26,8 +26,15 @@ fn settings(context: &Context<'_>, tenant: Tenant) -> Result<TenantSettings, Fai
         Some(Ok(limit @ 1..)) => Ok(limit),
         Some(_) => Err(Failure::arguments(format!("--{flag} must be from 1 to {}", u32::MAX))),
     };
-    let tenant =
-        Tenant { max_leases: limit("max-leases")?, max_watches: limit("max-watches")?, ..tenant };
+    let read_rate = given("max-read-rate").map_or(Ok(0), size)?;
+    let tenant = Tenant {
+        max_leases: limit("max-leases")?,
+        max_watches: limit("max-watches")?,
+        max_write_rate: limit("max-write-rate")?,
+        max_read_rate: u32::try_from(read_rate)
+            .map_err(|_| Failure::arguments("--max-read-rate must be less than 4GiB"))?,
+        ..tenant
+    };
     Ok(TenantSettings { tenant: Some(tenant), quota_bytes: given("quota").map_or(Ok(0), size)? })
 }
 
@@ -69,8 +76,9 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
 
 pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let name = name(context)?;
-    if !["quota", "max-leases", "max-watches"].iter().any(|flag| context.flags.changed(flag)) {
-        return Err(Failure::arguments("give --quota, --max-leases or --max-watches"));
+    let limits = ["quota", "max-leases", "max-watches", "max-write-rate", "max-read-rate"];
+    if !limits.iter().any(|flag| context.flags.changed(flag)) {
+        return Err(Failure::arguments(format!("give one of --{}", limits.join(", --"))));
     }
     let settings = settings(context, Tenant { name: name.clone(), ..Tenant::default() })?;
     let (inspector, mut waiter, mut records) = open(context).await?;
@@ -95,6 +103,8 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
         fields.extend([
             Field::without_column("max_leases", tenant.max_leases),
             Field::without_column("max_watches", tenant.max_watches),
+            Field::without_column("max_write_rate", tenant.max_write_rate),
+            Field::without_column("max_read_rate", tenant.max_read_rate),
             Field::new("prefix", records.key(tenant.prefix.as_bytes())),
         ]);
         records.row(context, "tenant", fields)?;

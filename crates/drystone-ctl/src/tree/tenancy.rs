@@ -20,6 +20,13 @@ const SIZE: Flag = Flag::text("quota", "", "limit of its live data and history, 
 const LEASES: Flag = Flag::text("max-leases", "", "most leases that it may have; at first 10000");
 const WATCHES: Flag =
     Flag::text("max-watches", "", "most watchers that it may have on each member; at first 10000");
+const WRITES: Flag =
+    Flag::text("max-write-rate", "", "most writes a second on each member; at first 2000");
+const READS: Flag = Flag::text(
+    "max-read-rate",
+    "",
+    "most bytes of large reads a second on each member; at first 50MB",
+);
 const YES: Flag = Flag::bool("yes", "do not ask").short('y');
 const SAVE: Flag = Flag::text(
     "save-to",
@@ -37,6 +44,8 @@ pub(super) const TENANT: &[Command] = &[
             Flag::text("prefix", "", "of its keys in the store; by default /tenants/NAME/"),
             LEASES,
             WATCHES,
+            WRITES,
+            READS,
         ],
         Action::TenantAdd,
     ),
@@ -45,7 +54,7 @@ pub(super) const TENANT: &[Command] = &[
         "update",
         "<name>",
         "Change the limits of a tenant",
-        &[SIZE, LEASES, WATCHES],
+        &[SIZE, LEASES, WATCHES, WRITES, READS],
         Action::TenantUpdate,
     ),
     leaf("freeze", "<name>", "Refuse the writes of a tenant", &[], Action::TenantFreeze),

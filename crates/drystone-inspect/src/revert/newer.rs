@@ -41,7 +41,8 @@ impl Newer {
         };
         let now = inspector.confirmed(selection.prefix()).await?;
         let deletions = inspector.cluster()?.deletions(selection, revision, now.revision).await?;
-        let compacted = (revision < now.oldest_revision(selection.prefix()).await?).then_some(view);
+        let compacted =
+            (revision < now.oldest_revision_below(selection.prefix()).await?).then_some(view);
         Ok((Self::Since { revision, deletions, compacted }, now))
     }
 

@@ -62,7 +62,7 @@ impl Plan {
         }
         let is_recorded = |key: &Bytes| matches!(writes.rows.get(&key[..]), Ok(Some(_)));
         builder.note_unknown("--except", excluded.iter().find(|key| !is_recorded(key)));
-        let oldest = cluster.oldest_revision(&revert.prefix).await?;
+        let oldest = cluster.oldest_revision_below(&revert.prefix).await?;
         let mut rows = writes.rows.iter().map_err(Error::temporary)?;
         let mut compared = 0;
         loop {

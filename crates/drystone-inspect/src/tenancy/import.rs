@@ -3,6 +3,7 @@
 //! The tenant is offline from the first change until all keys were read back and compared. An import that is
 //! interrupted leaves it so, and is run again from its start.
 
+use super::Tenancy;
 use crate::backup::open_snapshot;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
@@ -16,7 +17,7 @@ use drystone_api::mvccpb::KeyValue;
 use drystone_auth::Tenant;
 use drystone_backend::{Read as _, Table};
 use drystone_go::format_bytes;
-use drystone_mvcc::put_cost;
+use drystone_mvcc::{RAISED_REVISION_MAX, put_cost};
 use drystone_types::KeyRange;
 use drystone_types::text::{escape, with_sources};
 use prost::Message as _;
@@ -29,6 +30,8 @@ use std::sync::Arc;
 /// Limits of one entry. The writes of all other tenants wait for it.
 const BATCH_KEYS_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 256 << 10;
+/// More than an entry with one key has besides that key and its value.
+const ENTRY_OVERHEAD_BYTES: usize = 256;
 
 /// An import that was found possible, and has changed nothing yet.
 #[derive(Debug)]
@@ -38,20 +41,24 @@ pub struct Import {
     snapshot: View,
     /// The granted TTLs of the snapshot's leases.
     ttls: BTreeMap<i64, i64>,
+    min_revision: i64,
+    batch_bytes_max: usize,
     /// The number of keys in the snapshot.
     pub keys: u64,
 }
 
 impl Import {
-    /// Reads the whole snapshot, and checks that it fits into the quota of the tenant.
+    /// Reads the whole snapshot, and checks that the tenant and the cluster can take it. With `bump`, the import will
+    /// raise the cluster's revision so far above that of the snapshot.
     ///
     /// # Errors
     /// Why the import would fail.
     pub async fn plan(
         cluster: &Cluster,
+        tenancy: &Tenancy,
         tenant: &pb::Tenant,
-        quota_bytes: u64,
         path: &Path,
+        bump: Option<i64>,
         progress: &Progress,
     ) -> Result<Self> {
         let file = Arc::new(open_snapshot(path, progress).await?);
@@ -61,6 +68,12 @@ impl Import {
                 "{0} has a whole cluster with tenants: take one out with `drystone ctl tenant export \
                  NAME FILE --snapshot {0}`",
                 file.name
+            )));
+        }
+        let min_revision = bump.map_or(0, |bump| file.revision.saturating_add(bump));
+        if min_revision > RAISED_REVISION_MAX {
+            return Err(Error::Invalid(format!(
+                "the revision can be raised to {RAISED_REVISION_MAX} at most: give a smaller --bump-revision"
             )));
         }
         let mut leases = Vec::new();
@@ -82,38 +95,39 @@ impl Import {
             let cost = |it: &KeyValue| put_cost(tenant.prefix.len() + it.key.len(), it.value.len());
             bytes += pairs.iter().map(cost).sum::<u64>();
             keys += pairs.len() as u64;
+            pairs.iter().try_for_each(|pair| check_size(tenancy, pair))?;
             progress.set("keys measured", keys);
         }
-        // Closer to the quota, the history of the old keys would not make room.
-        let needed = bytes + bytes.div_ceil(9);
-        if needed > quota_bytes {
-            return Err(Error::Invalid(format!(
-                "the keys need a quota of {}, and the tenant has {}: raise it with `drystone ctl \
-                 tenant update {} --quota`",
-                format_bytes(needed),
-                format_bytes(quota_bytes),
-                tenant.name
-            )));
-        }
+        check_room(tenancy, tenant, bytes)?;
         let pb::Tenant { name, prefix, id, .. } = tenant.clone();
         let tenant = Tenant { name, prefix, id: id.cast_signed(), ..Tenant::default() };
-        Ok(Self { cluster: cluster.clone(), tenant, snapshot, ttls, keys })
+        let request_bytes_max = usize::try_from(tenancy.0.max_request_bytes).unwrap_or(usize::MAX);
+        let batch_bytes_max = BATCH_BYTES_MAX.min(request_bytes_max / 2);
+        Ok(Self {
+            cluster: cluster.clone(),
+            tenant,
+            snapshot,
+            ttls,
+            min_revision,
+            batch_bytes_max,
+            keys,
+        })
     }
 
-    /// The revision of the snapshot.
-    #[must_use]
-    pub fn revision(&self) -> i64 {
-        self.snapshot.revision
-    }
-
-    /// Replaces the tenant's keys, after it has raised the revision of the cluster to `min_revision`.
+    /// Replaces the tenant's keys, unless the tenant has changed since it had this version.
     ///
     /// # Errors
     /// Those of the cluster and the snapshot. The tenant may be offline then.
-    pub async fn run(&self, min_revision: i64) -> Result<()> {
+    pub async fn run(&self, tenant_version: u64) -> Result<()> {
         let import_id = new_id();
         let name = self.tenant.name.clone();
-        let import = TenantImport { name, import_id, min_revision, keys: Vec::new() };
+        let import = TenantImport {
+            name,
+            import_id,
+            min_revision: self.min_revision,
+            keys: Vec::new(),
+            tenant_version,
+        };
         self.cluster.change_tenancy(Change::BeginImport(import.clone())).await?;
         self.cluster.clear_tenant(&import.name, import_id, &self.snapshot.progress).await?;
         self.write(&import).await?;
@@ -129,7 +143,12 @@ impl Import {
     }
 
     async fn write(&self, import: &TenantImport) -> Result<()> {
-        let mut batch = Batch { cluster: &self.cluster, import: import.clone(), bytes: 0 };
+        let mut batch = Batch {
+            cluster: &self.cluster,
+            import: import.clone(),
+            bytes: 0,
+            bytes_max: self.batch_bytes_max,
+        };
         let mut queued = Vec::new();
         let mut written = 0;
         let mut pages = Pages::new(&self.snapshot, KeyRange::all());
@@ -190,6 +209,44 @@ impl Import {
     }
 }
 
+fn check_size(tenancy: &Tenancy, pair: &KeyValue) -> Result<()> {
+    let needed = (pair.key.len() + pair.value.len() + ENTRY_OVERHEAD_BYTES) as u64;
+    if needed > tenancy.0.max_request_bytes {
+        return Err(Error::Invalid(format!(
+            "the key {} is too large for this cluster: raise the members' --max-request-bytes to {needed}",
+            escape(&pair.key)
+        )));
+    }
+    Ok(())
+}
+
+/// Checks that keys of this size fit into the quotas of the tenant and of the cluster.
+fn check_room(tenancy: &Tenancy, tenant: &pb::Tenant, bytes: u64) -> Result<()> {
+    let pb::QuotaUse { quota_bytes, .. } = tenancy.use_of(tenant.prefix.as_bytes());
+    // Closer to the quota, the history of the old keys would not make room.
+    let needed = bytes + bytes.div_ceil(9);
+    if needed > quota_bytes {
+        return Err(Error::Invalid(format!(
+            "the keys need a quota of {}, and the tenant has {}: raise it with `drystone ctl \
+             tenant update {} --quota`",
+            format_bytes(needed),
+            format_bytes(quota_bytes),
+            tenant.name
+        )));
+    }
+    // The old keys stay as history until the import has finished.
+    let pb::TenancyListResponse { cluster_quota_bytes: limit, cluster_used_bytes, .. } = tenancy.0;
+    let free = limit.saturating_sub(cluster_used_bytes);
+    if limit > 0 && needed > free {
+        return Err(Error::Invalid(format!(
+            "the keys need {}, and the cluster has {} free: compact it, or raise --quota-backend-bytes",
+            format_bytes(needed),
+            format_bytes(free)
+        )));
+    }
+    Ok(())
+}
+
 /// A random number.
 pub(super) fn new_id() -> u64 {
     RandomState::new().hash_one(0)
@@ -205,12 +262,13 @@ struct Batch<'a> {
     cluster: &'a Cluster,
     import: TenantImport,
     bytes: usize,
+    bytes_max: usize,
 }
 
 impl Batch<'_> {
     async fn add(&mut self, key: ImportedKey) -> Result<()> {
         let bytes = key.encoded_len();
-        if self.import.keys.len() == BATCH_KEYS_MAX || self.bytes + bytes > BATCH_BYTES_MAX {
+        if self.import.keys.len() == BATCH_KEYS_MAX || self.bytes + bytes > self.bytes_max {
             self.send().await?;
         }
         self.bytes += bytes;

@@ -23,6 +23,9 @@ use std::time::Duration;
 /// For a tenant that is added without limits. An API server of Kubernetes needs a few hundred of each.
 const LEASES_MAX: u32 = 10_000;
 const WATCHERS_MAX: u32 = 10_000;
+/// The same. A Kubernetes of 5,000 nodes renews 500 leases a second.
+const WRITE_RATE_MAX: u32 = 2_000;
+const READ_RATE_MAX: u32 = 50_000_000;
 
 type Applied = Result<Result<Answer, EtcdError>, MachineError>;
 
@@ -163,6 +166,8 @@ impl Machine {
             id: given.id.cast_signed(),
             leases_max: LEASES_MAX,
             watchers_max: WATCHERS_MAX,
+            write_rate_max: WRITE_RATE_MAX,
+            read_rate_max: READ_RATE_MAX,
             ..Tenant::default()
         };
         if self.store.has_history(tenant.prefix.as_bytes()) {
@@ -189,6 +194,8 @@ impl Machine {
         for (limit, new) in [
             (&mut tenant.leases_max, given.max_leases),
             (&mut tenant.watchers_max, given.max_watches),
+            (&mut tenant.write_rate_max, given.max_write_rate),
+            (&mut tenant.read_rate_max, given.max_read_rate),
         ] {
             *limit = if new > 0 { new } else { *limit };
         }

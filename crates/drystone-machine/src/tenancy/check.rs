@@ -7,15 +7,13 @@ use bytes::Bytes;
 use drystone_api::drystonepb::{self as pb, TenantImport, TenantSettings, tenancy_change::Change};
 use drystone_auth::{Auth, Tenant};
 use drystone_lease::TTL_SECONDS_MAX;
-use drystone_mvcc::{PrefixQuota, QuotaError, RangeQuery, Snapshot, Store};
+use drystone_mvcc::{PrefixQuota, QuotaError, RAISED_REVISION_MAX, RangeQuery, Snapshot, Store};
 use drystone_probe::mutant;
 use drystone_types::KeyRange;
 use drystone_types::text::escape;
 
 /// As long as the common name of a certificate may be.
 const NAME_BYTES_MAX: usize = 64;
-/// An import raises the revision no further, so that it stays exact in JSON and in metrics.
-const REVISION_MAX: i64 = 1 << 53;
 
 /// Why a change is not possible.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,7 +54,9 @@ pub enum Refusal {
     Importing(String),
     #[error("another import, restore or purge of the tenant {0} has begun meanwhile")]
     OtherImport(String),
-    #[error("the revision of the cluster can be raised to {REVISION_MAX} at most")]
+    #[error("someone else has changed or resumed the tenant {0} meanwhile: run the command again")]
+    Changed(String),
+    #[error("the revision of the cluster can be raised to {RAISED_REVISION_MAX} at most")]
     Revision,
     #[error("the request is invalid: {0}")]
     Invalid(&'static str),
@@ -153,9 +153,12 @@ pub fn check(
             ensure(*is_removed, || Refusal::NotRemoved(name.clone()))?;
             ensure(!keys.has_keys(prefix.as_bytes()), || Refusal::HasKeys(prefix.clone()))
         }
-        Change::BeginImport(TenantImport { name, min_revision, .. }) => {
+        Change::BeginImport(TenantImport { name, min_revision, tenant_version, .. }) => {
             ensure(!tenant(name)?.is_removed, || Refusal::Removed(name.clone()))?;
-            ensure(*min_revision <= REVISION_MAX, || Refusal::Revision)
+            let is_unchanged =
+                tenant(name)?.version == *tenant_version || mutant!("machine.import_after_resume");
+            ensure(is_unchanged, || Refusal::Changed(name.clone()))?;
+            ensure(*min_revision <= RAISED_REVISION_MAX, || Refusal::Revision)
         }
         Change::ClearTenant(import) => check_import(tenant(&import.name)?, import),
         Change::ImportKeys(import) | Change::FinishImport(import) => {

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 61] = of(
+pub(super) const FAMILIES: [Family; 62] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -45,6 +45,11 @@ pub(super) const FAMILIES: [Family; 61] = of(
             "drystone_prefix_live_bytes",
             &["prefix", "tenant"],
             "The live data of that prefix. Above nine tenths of the quota, its writes may be refused.",
+        ),
+        counter(
+            "drystone_tenant_delayed_calls_total",
+            &["tenant", "limit"],
+            "Calls of a tenant that have waited for its `max-write-rate` or `max-read-rate`. On a client port only root gets it.",
         ),
         gauge("drystone_lists_waiting", NONE, "Large ranges that wait for a thread to read them."),
         gauge(

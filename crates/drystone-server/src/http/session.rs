@@ -42,7 +42,8 @@ pub(crate) async fn serve_connection<C: Connection>(
     let address = connection.address();
     let opening = async {
         sleep_until(begin).await;
-        open(connection).await
+        // Boxed, as HTTP/1 is below, so that an open connection of gRPC does not keep their memory.
+        Box::pin(open(connection)).await
     };
     let opened = tokio::select! {
         opened = opening => opened,
@@ -88,7 +89,7 @@ pub(crate) async fn serve_connection<C: Connection>(
         };
     }
     let io = TokioIo::new(HalfClosable::new(guarded));
-    let mut served = pin!(http1().serve_connection(io, service).with_upgrades());
+    let mut served = Box::pin(http1().serve_connection(io, service).with_upgrades());
     let outcome = tokio::select! {
         outcome = &mut served => outcome,
         () = &mut stopped => {

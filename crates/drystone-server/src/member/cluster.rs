@@ -16,6 +16,7 @@ mod histories;
 mod integrity;
 mod lifecycle;
 mod raft;
+mod rates;
 
 pub(crate) use applied::AppliedStatus;
 pub(crate) use histories::{FORKED, explain};
@@ -23,6 +24,7 @@ pub(crate) use histories::{FORKED, explain};
 use crate::member::quarantine::QuarantineState;
 use crate::member::times::Times;
 use crate::member::view::View;
+use dashmap::DashMap;
 use drystone_access::Authority;
 use drystone_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
@@ -42,6 +44,7 @@ use integrity::Integrity;
 use lifecycle::Lifecycle;
 use parking_lot::{RwLock, RwLockReadGuard};
 use raft::RaftStatus;
+use rates::Rates;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -81,6 +84,8 @@ pub(crate) struct Cluster {
     pub(crate) integrity: Integrity,
     pub(crate) histories: Histories,
     pub(crate) lifecycle: Lifecycle,
+    /// By the names of tenants.
+    tenant_rates: DashMap<String, Arc<Rates>>,
 }
 
 impl Cluster {
@@ -107,6 +112,7 @@ impl Cluster {
             applied: AppliedStatus::of(machine, member),
             durable: DurableStatus::new(machine.applied().index),
             lifecycle: Lifecycle::default(),
+            tenant_rates: DashMap::new(),
             view: Arc::new(RwLock::new(View::of(machine))),
             view_changed: Notify::new(),
             transport: OnceLock::new(),

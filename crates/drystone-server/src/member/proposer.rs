@@ -173,6 +173,10 @@ impl Proposer {
             return Err(EtcdError::RequestTooLarge);
         }
         let timeout = self.cluster.config.request_timeout();
+        if let Some(tenant) = authority.tenant() {
+            let turn = self.cluster.wait_to_write(tenant, data.len());
+            Box::pin(tokio::time::timeout(timeout, turn)).await.map_err(|_| EtcdError::Busy)?;
+        }
         let mut permit = match class {
             Class::Lease => None,
             Class::Client => Some(

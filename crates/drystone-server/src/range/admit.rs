@@ -14,6 +14,8 @@ const SMALL_KEYS_MAX: usize = 1_000;
 const SMALL_BYTES_MAX: usize = 1 << 20;
 /// Examining a key takes about as long as fetching so many bytes.
 const KEY_BYTES: usize = 256;
+/// A smaller read does not count towards a tenant's rate, so that one of a lock does not wait behind lists.
+const UNCOUNTED_WORK_MAX: usize = 32 << 10;
 
 /// What a read costs until its response, or the first part of that, is ready.
 #[derive(Clone, Copy, Debug, Default)]
@@ -22,13 +24,16 @@ pub(crate) struct Cost {
     pub(crate) keys: usize,
     /// Bytes that it fetches and holds.
     pub(crate) bytes: usize,
+    /// The [`Cost::work`] of all its parts.
+    pub(crate) whole_work: usize,
 }
 
 impl Cost {
     /// The cost of a range that is read at once.
     pub(crate) fn of_range(snapshot: &Snapshot, query: &RangeQuery) -> Self {
         let estimate = snapshot.estimate(query);
-        Self { keys: estimate.keys, bytes: estimate.bytes }
+        let cost = Self { keys: estimate.keys, bytes: estimate.bytes, whole_work: 0 };
+        Self { whole_work: cost.work(), ..cost }
     }
 
     /// The cost of a read-only transaction, whichever branch it takes.
@@ -45,6 +50,7 @@ impl Cost {
         compared.chain(read).fold(Self::default(), |sum, cost| Self {
             keys: sum.keys.saturating_add(cost.keys),
             bytes: sum.bytes.saturating_add(cost.bytes),
+            whole_work: sum.whole_work.saturating_add(cost.whole_work),
         })
     }
 
@@ -89,7 +95,9 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
 ) -> Result<T, Status> {
     let snapshot = reader.snapshot(&authority)?;
     let cost = cost(&snapshot, &query);
-    if cost.is_small() && caller.memory().is_none_or(|memory| memory.try_expect(cost.bytes)) {
+    let is_counted = authority.tenant().is_some() && cost.whole_work > UNCOUNTED_WORK_MAX;
+    let has_memory = || caller.memory().is_none_or(|memory| memory.try_expect(cost.bytes));
+    if cost.is_small() && !is_counted && has_memory() {
         turn::examine(cost.keys);
         return Admitted { reader, authority, snapshot, cost }.run(query, read);
     }
@@ -97,6 +105,10 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
     drop(snapshot);
     // Boxed, so that the future of each usual call is small.
     Box::pin(async move {
+        // For all parts at once, so that the read holds no memory while it waits.
+        if let Some(tenant) = authority.tenant().filter(|_| is_counted) {
+            reader.cluster.wait_to_read(tenant, cost.whole_work).await;
+        }
         if let Some(memory) = caller.memory() {
             memory.expect(cost.bytes).await;
         }

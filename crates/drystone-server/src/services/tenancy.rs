@@ -68,9 +68,12 @@ fn tenant_message(tenant: &Tenant) -> pb::Tenant {
         id: tenant.id.cast_unsigned(),
         max_leases: tenant.leases_max,
         max_watches: tenant.watchers_max,
+        max_write_rate: tenant.write_rate_max,
+        max_read_rate: tenant.read_rate_max,
         frozen: tenant.is_frozen,
         removed: tenant.is_removed,
         importing: tenant.import.is_some(),
+        version: tenant.version,
     }
 }
 
@@ -100,6 +103,8 @@ impl Tenancy for TenancyService {
             uses: store.prefix_uses().into_iter().map(used).collect(),
             tenants: self.cluster.auth().tenants().map(|tenant| tenant_message(tenant)).collect(),
             cluster_quota_bytes: self.cluster.config.quota().bytes.unwrap_or(0),
+            cluster_used_bytes: self.cluster.applied.live_bytes(),
+            max_request_bytes: self.cluster.config.max_request_bytes as u64,
         }))
     }
 

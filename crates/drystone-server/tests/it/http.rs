@@ -1,6 +1,6 @@
 //! HTTP/1 endpoints, tested over real sockets.
 
-mod ask;
+pub(crate) mod ask;
 mod etcd;
 mod paths;
 mod ports;

@@ -19,6 +19,7 @@ mod rounds;
 mod secure;
 mod space;
 mod stopping;
+mod tenants;
 mod traces;
 
 use bytes::Bytes;

@@ -2,6 +2,7 @@
 
 mod audit;
 mod revert;
+mod tenants;
 mod top;
 
 use drystone_client::{Keys, Kv};

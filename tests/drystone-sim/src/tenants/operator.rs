@@ -122,12 +122,24 @@ impl World {
     pub(super) fn import(&mut self, name: &str) -> Result<(), Broken> {
         let seen = self.cluster.revision();
         let min_revision = seen + self.random.pick(&[-5, 0, 20]);
-        let first =
-            TenantImport { name: name.to_owned(), import_id: 1, min_revision, keys: Vec::new() };
-        let import = TenantImport { import_id: 2, ..first.clone() };
+        let next_import = |world: &Self, import_id| TenantImport {
+            name: name.to_owned(),
+            import_id,
+            min_revision,
+            keys: Vec::new(),
+            tenant_version: world.cluster.tenant(name).version,
+        };
+        self.must(Change::FreezeTenant(named(name)))?;
+        let first = next_import(self, 1);
         if self.random.percent(50) {
             self.must(Change::BeginImport(first.clone()))?;
+        } else {
+            self.must(Change::ResumeTenant(named(name)))?;
+            let outcome = self.cluster.change("root", Change::BeginImport(first.clone()))?;
+            let rule = "no import begins if the tenant was resumed after its keys were saved";
+            equal(rule, &name, outcome, Err(EtcdError::TenancyChanged))?;
         }
+        let import = next_import(self, 2);
         self.must(Change::BeginImport(import.clone()))?;
         self.check_refusals(name, EtcdError::TenantImporting, false)?;
         for change in [Change::FinishImport(first), Change::ResumeTenant(named(name))] {

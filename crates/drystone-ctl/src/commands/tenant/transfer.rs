@@ -68,7 +68,7 @@ pub(crate) async fn import(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [name, file] = exact_args(context, "give the name of a tenant, and a snapshot")?;
     let bump = context.flags.int("bump-revision");
     let (inspector, waiter, records) = open(context).await?;
-    let mut replacement = Replacement { inspector, waiter, records, name };
+    let mut replacement = Replacement { inspector, waiter, records, name, has_begun: false };
     replacement.run(context, file.as_ref(), &file, Some(bump)).await
 }
 
@@ -81,10 +81,19 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tenant.db");
     let (view, _) = export_at(context, &inspector, &mut waiter, &name, &point, &file).await?;
-    let mut replacement = Replacement { inspector, waiter, records, name };
+    let mut replacement = Replacement { inspector, waiter, records, name, has_begun: false };
     // A snapshot or a backup may be of another cluster, or from before a restore of this one.
     let bump = view.cluster().is_none().then_some(0);
-    replacement.run(context, &file, &view.to_string(), bump).await
+    let restored = replacement.run(context, &file, &view.to_string(), bump).await;
+    if restored.is_err() && replacement.has_begun {
+        let file = folder.keep().join("tenant.db");
+        context.err(format!(
+            "To finish the restore:\n  drystone ctl tenant import {} {} --bump-revision=0",
+            replacement.name,
+            shell_word(file.as_os_str().as_encoded_bytes())
+        ));
+    }
+    restored
 }
 
 /// Replaces the keys of a tenant. Those that it has are saved to a file first.
@@ -93,6 +102,8 @@ struct Replacement {
     waiter: Waiter,
     records: Records,
     name: String,
+    /// The tenant's keys and history may have changed.
+    has_begun: bool,
 }
 
 impl Replacement {
@@ -115,21 +126,21 @@ impl Replacement {
             );
             return Err(Failure::new(Exit::ERROR, text));
         }
-        let quota = tenancy.use_of(tenant.prefix.as_bytes()).quota_bytes;
-        let import =
-            waiter.wait(Import::plan(cluster, tenant, quota, file, inspector.progress())).await?;
+        let import = waiter
+            .wait(Import::plan(cluster, &tenancy, tenant, file, bump, inspector.progress()))
+            .await?;
 
         // What an interrupted import has left is not worth a file.
-        let saved = if tenant.importing {
-            None
+        let (saved, version) = if tenant.importing {
+            (None, tenant.version)
         } else {
             self.save(context, tenant, import.keys, source).await?
         };
-        let min_revision = bump.map_or(0, |bump| import.revision().saturating_add(bump));
-        if let Err(failure) = self.waiter.wait(import.run(min_revision)).await {
+        self.has_begun = true;
+        if let Err(failure) = self.waiter.wait(import.run(version)).await {
             context.err(format!(
-                "The tenant {name} may be offline with a part of its keys, until an import or restore \
-                 succeeds. `drystone ctl tenant list` shows its state."
+                "See `drystone ctl tenant list`. If the tenant {name} is importing, it stays offline until \
+                 an import or restore succeeds. If it is frozen, its keys are unchanged: resume it."
             ));
             return Err(failure);
         }
@@ -144,13 +155,14 @@ impl Replacement {
     }
 
     /// Asks if the tenant has keys. Then freezes it, and exports any keys that it has by then.
+    /// Also returns the version of the frozen tenant.
     async fn save(
         &mut self,
         context: &mut Context<'_>,
         tenant: &Tenant,
         new_keys: u64,
         source: &str,
-    ) -> Result<Option<PathBuf>, Failure> {
+    ) -> Result<(Option<PathBuf>, u64), Failure> {
         let Self { inspector, waiter, name, .. } = self;
         let cluster = inspector.cluster()?;
         let count = async || {
@@ -169,15 +181,23 @@ impl Replacement {
         waiter.wait(cluster.change_tenancy(Change::FreezeTenant(named()))).await?;
         let given = context.flags.changed("save-to").then(|| context.flags.text("save-to").into());
         let saved = waiter.wait(async {
-            let (1.., now) = count().await? else { return Ok(None) };
+            let tenancy = cluster.tenancy().await?;
+            let frozen = tenancy.tenant(name)?;
+            if tenancy::state(frozen) != "frozen" || frozen.id != tenant.id {
+                let text = format!(
+                    "someone else has changed the tenant {name} meanwhile: run the command again"
+                );
+                return Err(Failure::new(Exit::ERROR, text));
+            }
+            let (1.., now) = count().await? else { return Ok((None, frozen.version)) };
             let path: PathBuf =
                 given.unwrap_or_else(|| format!("{name}-before-{}.db", now.revision).into());
             tenancy::export(&now, name, &path).await?;
-            Ok::<_, Failure>(Some(path))
+            Ok((Some(path), frozen.version))
         });
         let saved = saved.await;
         match &saved {
-            Ok(Some(path)) => context.err(format!(
+            Ok((Some(path), _)) => context.err(format!(
                 "Saved the present keys. To go back to them:\n  drystone ctl tenant import {name} {} --bump-revision=0",
                 shell_word(path.as_os_str().as_encoded_bytes())
             )),

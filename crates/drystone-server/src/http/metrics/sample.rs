@@ -47,6 +47,13 @@ pub(super) fn prefixes(cluster: &Cluster) -> Registry {
             registry.gauge(name, &labels).set(bytes as f64);
         }
     }
+    for tenant in auth.tenants() {
+        let rates = cluster.rates_of(tenant);
+        for (limit, rate) in [("max-write-rate", &rates.writes), ("max-read-rate", &rates.reads)] {
+            let name = metric!("drystone_tenant_delayed_calls_total");
+            registry.counter(name, &[&tenant.name, limit]).increment(rate.delayed());
+        }
+    }
     registry
 }
 

@@ -19,11 +19,11 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(60);
 
 /// A response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Answer {
-    pub(super) status: u16,
+pub(crate) struct Answer {
+    pub(crate) status: u16,
     /// By their names in lower case.
     pub(super) headers: BTreeMap<String, String>,
-    pub(super) body: String,
+    pub(crate) body: String,
 }
 
 impl Answer {
@@ -33,7 +33,7 @@ impl Answer {
 }
 
 /// Sends one request on a new connection. `lines` are additional header lines.
-pub(super) async fn ask(to: SocketAddr, method: &str, path: &str, lines: &[&str]) -> Answer {
+pub(crate) async fn ask(to: SocketAddr, method: &str, path: &str, lines: &[&str]) -> Answer {
     try_ask(to, method, path, lines).await.unwrap()
 }
 

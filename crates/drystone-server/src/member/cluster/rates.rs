@@ -1,0 +1,41 @@
+//! The limits on the rates of tenants. Fair queues decide only who goes next. Without these limits, one tenant could
+//! still keep the processors and the disk busy, which delays each step of the others.
+
+use super::Cluster;
+use drystone_auth::Tenant;
+use drystone_limits::rate::RateLimit;
+use std::sync::Arc;
+
+/// A write counts once for each so many bytes.
+const WRITE_BYTES: usize = 16 << 10;
+
+/// The limits of one tenant on this member.
+#[derive(Debug, Default)]
+pub(crate) struct Rates {
+    pub(crate) writes: RateLimit,
+    pub(crate) reads: RateLimit,
+}
+
+impl Cluster {
+    /// Waits until the tenant may propose so many bytes.
+    pub(crate) async fn wait_to_write(&self, tenant: &Tenant, bytes: usize) {
+        self.rates_of(tenant).writes.take(bytes.div_ceil(WRITE_BYTES), tenant.write_rate_max).await;
+    }
+
+    /// Waits until the tenant may read so many bytes.
+    pub(crate) async fn wait_to_read(&self, tenant: &Tenant, bytes: usize) {
+        self.rates_of(tenant).reads.take(bytes, tenant.read_rate_max).await;
+    }
+
+    pub(crate) fn rates_of(&self, tenant: &Tenant) -> Arc<Rates> {
+        if let Some(rates) = self.tenant_rates.get(&tenant.name) {
+            return rates.clone();
+        }
+        // Now and then, the tenants that were purged are forgotten.
+        if self.tenant_rates.len().is_power_of_two() {
+            let auth = self.auth();
+            self.tenant_rates.retain(|name, _| auth.tenant(name).is_some());
+        }
+        self.tenant_rates.entry(tenant.name.clone()).or_default().clone()
+    }
+}

@@ -1,0 +1,154 @@
+//! The life of a tenant, with the commands of an operator.
+
+use super::{Site, drystone, programs};
+use drystone_cluster::Stop;
+
+/// Defines `ada`, which is `ctl` as that tenant. All other commands run as root.
+const USERS: &str = "export ETCDCTL_USER=root:pw; ada() { ETCDCTL_USER=ada:pw ctl \"$@\"; }; ";
+
+async fn with_tenant(flags: &[&str]) -> Site {
+    let site = Site::start(&drystone(), &[&["--bcrypt-cost=4"], flags].concat()).await;
+    site.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
+    // It waits for the feature level.
+    run(&site, "for _ in $(seq 100); do ctl tenant add ada --quota 1MiB && break; sleep 0.1; done");
+    run(&site, "echo pw | ctl user passwd ada --interactive=false");
+    site
+}
+
+fn run(site: &Site, script: &str) -> String {
+    site.run(&format!("{USERS}{script}"))
+}
+
+fn fails(site: &Site, script: &str, text: &str) {
+    let printed = run(site, &format!("! {{ {script}; }} 2>&1"));
+    assert!(printed.contains(text), "{script}: {printed}");
+}
+
+#[tokio::test]
+async fn a_control_plane_moves_in_from_its_own_store_with_its_leases_and_locks() {
+    for program in programs() {
+        let own = Site::start(&program, &[]).await;
+        // The lock's first holder has the last key.
+        let leases = own.run(
+            "a=$(ctl lease grant 600 | cut -d' ' -f2); b=$(ctl lease grant 600 | cut -d' ' -f2)
+             ctl put lock/$(printf %x 0x$b) 1 --lease $b; ctl put lock/$(printf %x 0x$a) 2 --lease $a
+             ctl lease grant 500; ctl put /registry/a old; ctl put /registry/a new; ctl put gone 1; ctl del gone
+             ctl snapshot save own.db; ctl lease list | sort > leases",
+        );
+        assert!(leases.contains("saved"), "{leases}");
+        let site = with_tenant(&[]).await;
+        let file = own.dir.path().join("own.db");
+        run(&site, &format!("ctl tenant import ada {}", file.display()));
+
+        let values = "get '' --prefix --print-value-only --sort-by=CREATE";
+        assert_eq!(run(&site, &format!("ada {values}")), "new\n1\n2\n");
+        assert_eq!(run(&site, "ada lease list | sort"), own.run("cat leases"));
+        assert!(run(&site, "ada get a -w fields").contains("\"Revision\" : 10000000"));
+    }
+}
+
+#[tokio::test]
+async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
+    let site = with_tenant(&[]).await;
+    run(&site, "ada put a 1; ctl tenant export ada one.db; ada put a 2; ctl snapshot save all.db");
+    run(
+        &site,
+        "ctl tenant add big --quota 9MiB; ctl put /tenants/big/a < <(head -c 999999 /dev/zero | tr '\\0' x)",
+    );
+    run(&site, "ctl tenant export big big.db; head -c 5000 one.db > cut.db");
+    for (script, text) in [
+        ("ctl tenant import ada one.db < /dev/null", "nothing was changed"),
+        ("ctl tenant import ada one.db -y --save-to none/x.db", "cannot write none/x.db"),
+        ("ctl tenant import ada one.db -y --save-to all.db", "all.db exists"),
+        ("ctl tenant import ada all.db -y", "a whole cluster with tenants"),
+        ("ctl tenant import ada big.db -y", "the keys need a quota of"),
+        ("ctl tenant import ada cut.db -y", "cannot read cut.db"),
+        ("ctl tenant import ada one.db -y --bump-revision 9223372036854775807", "can be raised to"),
+        ("ctl tenant export ada one.db", "one.db exists"),
+        ("ctl tenant purge ada -y", "is not removed"),
+        ("ctl tenant remove ada < /dev/null", "nothing was changed"),
+    ] {
+        fails(&site, script, text);
+        assert_eq!(run(&site, "ada put b 1; ada get a"), "OK\na\n2\n", "after {script}");
+    }
+    for (flag, text) in [
+        ("--max-request-bytes=900000", "raise the members' --max-request-bytes"),
+        ("--quota-backend-bytes=1000000", "raise --quota-backend-bytes"),
+    ] {
+        let small = with_tenant(&[flag]).await;
+        run(&small, "ada put a 1; ctl tenant update ada --quota 9MiB");
+        let file = site.dir.path().join("big.db");
+        fails(&small, &format!("ctl tenant import ada {} -y", file.display()), text);
+        assert_eq!(run(&small, "ada put b 1; ada get a"), "OK\na\n1\n");
+    }
+    run(&site, "ctl tenant import ada one.db -y --save-to two.db");
+    assert_eq!(run(&site, "ada get '' --prefix"), "a\n1\n");
+    run(&site, "ctl tenant import ada two.db -y");
+    assert_eq!(run(&site, "ada get '' --prefix"), "a\n2\nb\n1\n");
+
+    run(&site, "ctl tenant remove ada -y");
+    fails(&site, "echo y | ctl tenant purge ada", "answer ada");
+    run(&site, "echo ada | ctl tenant purge ada; ctl tenant add ada --quota 1MiB");
+    assert_eq!(run(&site, "ctl get /tenants/ada/ --prefix"), "");
+    fails(&site, "ctl get /tenants/ada/ --prefix --rev 3", "compacted");
+}
+
+#[tokio::test]
+async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
+    let flags = [
+        "--backup-url=file://$PWD/backup",
+        "--backup-interval=100ms",
+        "--audit-log-path=$PWD/audit.log",
+    ];
+    let mut site = with_tenant(&flags).await;
+    let revision = "$(ada get a -w fields | awk '/\"Revision\"/ {print $3}')";
+    let archived = format!(
+        "for _ in $(seq 300); do drystone utl backup list file://$PWD/backup -w json | grep -q '\"lastRevision\":'{revision} && break; sleep 0.1; done"
+    );
+    run(&site, &format!("ada put a 0; {archived}"));
+    run(
+        &site,
+        &format!(
+            "ada put a 1; ada put b 1 --lease $(ada lease grant 600 | cut -d' ' -f2); echo {revision} > then"
+        ),
+    );
+    run(
+        &site,
+        &format!(
+            "ada lease revoke $(ada lease list | tail -1); ada put a 2; ada compaction {revision}; {archived}"
+        ),
+    );
+    fails(&site, "ctl tenant restore ada -y --to $(cat then)", "is compacted");
+    run(&site, "ctl tenant restore ada -y --to $(cat then) --backup file://$PWD/backup");
+    run(
+        &site,
+        &format!("ctl tenant export ada out.db; ctl tenant import ada out.db -y; {archived}"),
+    );
+    run(&site, "drystone utl backup verify file://$PWD/backup");
+    // Entries of an import come right after that revision, and skip a thousand million.
+    let before = "$(drystone utl snapshot status out.db -w json | grep -o '\"revision\":[0-9]*' | cut -d: -f2)";
+    let at = |revision: &str| {
+        format!("ctl tenant export ada at.db --at backup:{revision} --backup file://$PWD/backup")
+    };
+    fails(&site, &at("1000000"), "never had that revision");
+    run(&site, &format!("{}; ctl tenant import ada at.db -y", at(before)));
+    // Only the tenant is compacted.
+    run(&site, "ctl diff --from $(cat then) --backup file://$PWD/backup");
+
+    site.cluster.member_mut(0).restart(Stop::Kill).await.unwrap();
+    assert_eq!(
+        run(&site, "ada get '' --prefix; ada lease list | head -1"),
+        "a\n1\nb\n1\nfound 1 leases\n"
+    );
+    let trail = run(&site, "cat audit.log");
+    for operation in ["tenant_add", "tenant_compact", "tenant_import_begin", "tenant_import_finish"]
+    {
+        assert!(trail.contains(&format!("\"operation\":\"{operation}\"")), "{operation}: {trail}");
+    }
+    assert!(!trail.contains("\"gap\""), "{trail}");
+
+    fails(&site, "ctl migrate reopen", "--discard-tenants");
+    run(&site, "ctl migrate reopen --discard-tenants");
+    assert_eq!(run(&site, "ada get /tenants/ada/a"), "/tenants/ada/a\n1\n");
+    fails(&site, "ctl quota set /a/ 1MiB", "open to etcd");
+}
