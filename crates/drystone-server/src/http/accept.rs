@@ -87,9 +87,9 @@ async fn accept_all<C: Connection>(
             continue;
         };
         let endpoint = endpoint.clone();
-        let stop = for_sessions.clone();
+        let serving = serve_connection(endpoint.clone(), connection, begin, for_sessions.clone());
         sessions.spawn(async move {
-            if let Err(reason) = serve_connection(endpoint.clone(), connection, begin, stop).await {
+            if let Err(reason) = serving.await {
                 endpoint.ended(reason);
             }
             drop(slot);

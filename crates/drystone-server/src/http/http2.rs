@@ -70,31 +70,34 @@ pub(super) enum Error {
 }
 
 /// Serves a connection until the client closes it, or until its calls have ended after `stopped`.
-pub(super) async fn serve(
-    socket: impl AsyncRead + AsyncWrite + Unpin,
+// An `async fn` would keep the memory of its arguments beside that of the driver.
+pub(super) fn serve<S: AsyncRead + AsyncWrite + Unpin, F: Future<Output = ()>>(
+    socket: S,
     router: Router,
     config: &Config,
     memory: Uploads,
-    stopped: impl Future<Output = ()>,
-) -> Result<(), Error> {
+    stopped: F,
+) -> impl Future<Output = Result<(), Error>> + use<S, F> {
     let mut driver = Driver::new(socket, router, config, memory);
-    let mut stopped = pin!(stopped.fuse());
-    let outcome = loop {
-        let turn = poll_fn(|cx| {
-            if stopped.as_mut().poll(cx).is_ready() {
-                driver.protocol.shut_down();
+    let mut stopped = Box::pin(stopped.fuse());
+    async move {
+        let outcome = loop {
+            let turn = poll_fn(|cx| {
+                if stopped.as_mut().poll(cx).is_ready() {
+                    driver.protocol.shut_down();
+                }
+                driver.turn(cx)
+            });
+            // A turn has its own limit. With tokio's, its last calls would be polled without effect.
+            match tokio::task::unconstrained(turn).await {
+                Ok(ControlFlow::Continue(())) => tokio::task::yield_now().await,
+                ended => break ended.map(drop),
             }
-            driver.turn(cx)
-        });
-        // A turn has its own limit. With tokio's, its last calls would be polled without effect.
-        match tokio::task::unconstrained(turn).await {
-            Ok(ControlFlow::Continue(())) => tokio::task::yield_now().await,
-            ended => break ended.map(drop),
-        }
-    };
-    driver.calls.clear();
-    let _ = timeout(CLOSE_MAX, driver.close(&outcome)).await;
-    outcome
+        };
+        driver.calls.clear();
+        let _ = Box::pin(timeout(CLOSE_MAX, driver.close(&outcome))).await;
+        outcome
+    }
 }
 
 struct Driver<S> {

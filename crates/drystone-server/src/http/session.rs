@@ -9,6 +9,8 @@ use drystone_limits::connection::{
     CLOSE_MAX, Connection, ConnectionInfo, FIRST_BYTES_MAX, FirstBytes, Guarded, close,
 };
 use drystone_limits::metered::Metered;
+use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::error::Error;
@@ -29,30 +31,46 @@ const HEAD_MAX: Duration = Duration::from_secs(300);
 /// Maximum number of headers of an HTTP/1 request.
 const HEADER_LINES_MAX: usize = 100;
 
+/// Why the server had to close a connection, as a label for metrics.
+type Ended = Result<(), &'static str>;
+
 /// Serves one connection: waits until it may start, detects the protocol, and handles its requests.
-///
-/// # Errors
-/// Why the server had to close the connection, as a label for metrics.
-pub(crate) async fn serve_connection<C: Connection>(
+pub(crate) fn serve_connection<C: Connection>(
+    endpoint: Endpoint,
+    connection: C,
+    begin: Instant,
+    stop: watch::Receiver<bool>,
+) -> impl Future<Output = Ended> {
+    // Each stage is boxed, so that an idle connection does not keep the memory of its handshake.
+    let starting = Box::pin(start(endpoint, connection, begin, stop));
+    async {
+        match starting.await? {
+            Some(serving) => serving.await,
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns what handles the requests, unless the connection has ended.
+async fn start<C: Connection>(
     endpoint: Endpoint,
     connection: C,
     begin: Instant,
     mut stop: watch::Receiver<bool>,
-) -> Result<(), &'static str> {
+) -> Result<Option<BoxFuture<'static, Ended>>, &'static str> {
     let address = connection.address();
     let opening = async {
         sleep_until(begin).await;
-        // Boxed, as HTTP/1 is below, so that an open connection of gRPC does not keep their memory.
-        Box::pin(open(connection)).await
+        open(connection).await
     };
     let opened = tokio::select! {
         opened = opening => opened,
         // There are no requests on it yet.
-        _ = stop.wait_for(|stop| *stop) => return Ok(()),
+        _ = stop.wait_for(|stop| *stop) => return Ok(None),
     };
     let (stream, first, info) = match opened {
         Ok(opened) => opened,
-        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Ok(None),
         Err(error) => {
             tracing::debug!(?address, %error, "rejected connection on client endpoint");
             let late = error.kind() == io::ErrorKind::TimedOut;
@@ -66,33 +84,42 @@ pub(crate) async fn serve_connection<C: Connection>(
             traffic,
             "rejected connection: protocol not supported by this listener"
         );
-        return Ok(());
+        return Ok(None);
     }
     let guarded = Guarded::new(stream, first, silence_max(&endpoint));
-    let upgraded = Upgraded::default();
-    let service = Calls { endpoint: endpoint.clone(), info, upgraded: upgraded.clone() };
-    let mut stop_later = stop.clone();
-    let stopped = async move {
-        let _ = stop.wait_for(|stop| *stop).await;
-    };
-    let mut stopped = pin!(stopped);
-    if first.is_http2() {
-        let config = &endpoint.services.cluster.config;
-        let uploads = endpoint.services.memory_limit.uploads(&service.info);
-        let unary = UnaryService::new(endpoint.services.clone(), service.info.clone());
-        let socket = Metered::new(guarded, first.count());
-        let router = Router::new(service, unary);
-        return match http2::serve(socket, router, config, uploads, stopped).await {
-            Ok(()) => Ok(()),
-            Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),
-            Err(error) => failed(address, &error, None),
-        };
+    let service = Calls { endpoint: endpoint.clone(), info, upgraded: Upgraded::default() };
+    if !first.is_http2() {
+        return Ok(Some(serve_http1::<C>(guarded, service, address, stop).boxed()));
     }
+    let config = &endpoint.services.cluster.config;
+    let uploads = endpoint.services.memory_limit.uploads(&service.info);
+    let unary = UnaryService::new(endpoint.services.clone(), service.info.clone());
+    let socket = Metered::new(guarded, first.count());
+    let serving = http2::serve(socket, Router::new(service, unary), config, uploads, stopped(stop));
+    let ended = move |outcome| match outcome {
+        Ok(()) => Ok(()),
+        Err(http2::Error::Io(error)) => failed(address, &error, Some(&error)),
+        Err(error) => failed(address, &error, None),
+    };
+    Ok(Some(serving.map(ended).boxed()))
+}
+
+async fn stopped(mut stop: watch::Receiver<bool>) {
+    let _ = stop.wait_for(|stop| *stop).await;
+}
+
+async fn serve_http1<C: Connection>(
+    guarded: Guarded<C::Stream>,
+    service: Calls,
+    address: Option<SocketAddr>,
+    stop: watch::Receiver<bool>,
+) -> Ended {
+    let upgraded = service.upgraded.clone();
     let io = TokioIo::new(HalfClosable::new(guarded));
-    let mut served = Box::pin(http1().serve_connection(io, service).with_upgrades());
+    let mut served = pin!(http1().serve_connection(io, service).with_upgrades());
     let outcome = tokio::select! {
         outcome = &mut served => outcome,
-        () = &mut stopped => {
+        () = stopped(stop.clone()) => {
             served.as_mut().graceful_shutdown();
             served.await
         }
@@ -103,18 +130,14 @@ pub(crate) async fn serve_connection<C: Connection>(
     if let Some(served) = upgraded.take() {
         tokio::select! {
             () = served => {}
-            _ = stop_later.wait_for(|stop| *stop) => {}
+            () = stopped(stop) => {}
         }
     }
     Ok(())
 }
 
 /// Logs the error of a connection. Returns the reason if it was the server that closed it.
-fn failed(
-    address: Option<SocketAddr>,
-    error: &dyn Error,
-    io: Option<&io::Error>,
-) -> Result<(), &'static str> {
+fn failed(address: Option<SocketAddr>, error: &dyn Error, io: Option<&io::Error>) -> Ended {
     tracing::debug!(?address, %error, "a connection failed");
     match io.map(io::Error::kind) {
         None => Err("http"),

@@ -367,7 +367,7 @@ impl WatchDriver for HubDriver {
         let held = self.metrics.watches.held(with_events, bytes);
         // The channel has capacity, since only the hub sends to it. If the task has ended, the
         // responses are not needed.
-        let _ = outlet.pieces.try_send(Piece { responses, held });
+        let _ = outlet.pieces.try_send(Box::new(Piece { responses, held }));
     }
 
     fn login_ended(&mut self, outlet: &Self::Outlet) {
@@ -387,7 +387,8 @@ struct Flags {
 /// The hub's side of the channel to a stream's task.
 #[derive(Debug)]
 pub(crate) struct PieceSender {
-    pieces: mpsc::Sender<Piece>,
+    /// Boxed, because an empty channel has memory for 32 items.
+    pieces: mpsc::Sender<Box<Piece>>,
     /// The call of the stream.
     record: Option<Arc<Record>>,
     flags: Arc<Flags>,
@@ -396,13 +397,13 @@ pub(crate) struct PieceSender {
 /// The task's side.
 #[derive(Debug)]
 pub(crate) struct PieceReceiver {
-    pieces: mpsc::Receiver<Piece>,
+    pieces: mpsc::Receiver<Box<Piece>>,
     flags: Arc<Flags>,
 }
 
 impl PieceReceiver {
     pub(crate) async fn recv(&mut self) -> Option<Piece> {
-        self.pieces.recv().await
+        self.pieces.recv().await.map(|piece| *piece)
     }
 
     /// Whether [`Command::Drained`] must be sent now. Call it after each piece.

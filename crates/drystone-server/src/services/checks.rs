@@ -94,8 +94,9 @@ pub(crate) fn until_leaderless<T: Send>(
     needs_leader: bool,
     answers: impl Stream<Item = Result<T, Status>> + Send,
 ) -> impl Stream<Item = Result<T, Status>> + Send {
+    // Pinned inside the stream, it would take its memory twice.
+    let mut answers = Box::pin(answers);
     async_stream::stream! {
-        tokio::pin!(answers);
         let timeout = cluster.config.election_timeout().max(Duration::from_millis(1));
         let mut check = tokio::time::interval(timeout);
         let mut leaderless = 0;
