@@ -234,6 +234,16 @@ groups:
           summary: '{{ $labels.job }}: the live data of {{ $labels.prefix }} takes {{ $value | humanize }} % of its quota.'
           description: 'From 90 % on, its writes may be refused. Other prefixes are not affected.'
           runbook_url: docs/operate/runbook.md#drystoneprefixnearquota
+      - alert: drystoneQuorumNeedsArbiter
+        expr: |
+          max by (job) (avg_over_time(drystone_quorum_needs_arbiter{job=~".*(etcd|drystone).*"}[5m])) > 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: writes wait for an arbiter.'
+          description: 'Too few other members are up to date. Writes are slow, and one more failure may stop the cluster.'
+          runbook_url: docs/operate/runbook.md#drystonequorumneedsarbiter
       - alert: drystoneApplyLag
         expr: |
           drystone_apply_lag_entries{job=~".*(etcd|drystone).*"} > 4000

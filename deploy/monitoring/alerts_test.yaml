@@ -81,6 +81,8 @@ tests:
         values: '1x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '1x120'
+      - series: 'drystone_quorum_needs_arbiter{job="etcd",instance="a"}'
+        values: '1x120'
       - series: 'drystone_prefix_live_bytes{job="etcd",instance="a",prefix="/tenants/shop/",tenant="shop"}'
         values: '85x120'
       - series: 'drystone_prefix_quota_bytes{job="etcd",instance="a",prefix="/tenants/shop/",tenant="shop"}'
@@ -144,6 +146,8 @@ tests:
           - labels: '{alertname="drystoneMembersDiffer", severity="critical"}'
             value: 1
           - labels: '{alertname="drystonePrefixNearQuota", severity="warning"}'
+            value: 1
+          - labels: '{alertname="drystoneQuorumNeedsArbiter", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneApplyLag", severity="warning"}'
             value: 1

@@ -38,6 +38,15 @@ impl Operation {
         {
             return of_tenancy(change);
         }
+        if matches!(applied.answer, Some(Answer::Empty))
+            && applied.entry.kind == EntryKind::Normal
+            && let Some(set) = drystone_machine::SetPriority::of(data)
+        {
+            return with(
+                "member_priority",
+                json!({"member": hex(set.member), "priority": set.priority}),
+            );
+        }
         match (applied.answer, applied.has_changed_keys) {
             (Some(Answer::Put(_)), true) => plain("put"),
             (Some(Answer::DeleteRange(_)), true) => plain("delete"),

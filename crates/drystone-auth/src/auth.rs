@@ -242,7 +242,7 @@ impl Auth {
     /// [`Error::InvalidManagement`] for `root` while auth is enabled,
     /// [`Error::UserNotFound`].
     pub fn delete_user(&mut self, out: &mut Batch, name: &str) -> Result<(), Error> {
-        if self.enabled && name == ROOT {
+        if self.enabled && name == ROOT || self.tenants.contains_key(name) {
             return Err(Error::InvalidManagement);
         }
         if !self.users.remove_mut(name) {
@@ -337,7 +337,7 @@ impl Auth {
     /// [`Error::InvalidManagement`] for `root` while auth is enabled,
     /// [`Error::RoleNotFound`].
     pub fn delete_role(&mut self, out: &mut Batch, name: &str) -> Result<(), Error> {
-        if self.enabled && name == ROOT {
+        if self.enabled && name == ROOT || self.tenants.contains_key(name) {
             return Err(Error::InvalidManagement);
         }
         if !self.roles.remove_mut(name) {

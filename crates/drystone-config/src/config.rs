@@ -56,6 +56,8 @@ pub struct ProcessConfig {
     pub repair: RepairConfig,
     /// `None` if the audit trail is off.
     pub audit: Option<AuditConfig>,
+    /// The value of `--leader-priority`.
+    pub leader_priority: drystone_types::LeaderPriority,
 }
 
 /// All settings of a server.

@@ -604,6 +604,12 @@ const OWN: &[Flag] = &[
         "a member that lost its data rejoins the cluster as a new member",
     ),
     used(
+        "leader-priority",
+        Kind::Text,
+        "50",
+        "from 0 to 100: the healthy member with the highest one leads; 0 is for an arbiter",
+    ),
+    used(
         "auto-repair",
         Kind::Bool,
         "true",

@@ -118,11 +118,20 @@ pub fn parse_process(
         file_bytes_max: values.uint("audit-log-maxsize").saturating_mul(1 << 20),
         backups_max: values.uint("audit-log-maxbackup"),
     });
-    let process = ProcessConfig { repair, audit };
     match build(&values, &mut notes) {
-        Ok(config) => Ok((Parsed::Run { config: Box::new(config), notes }, process)),
+        Ok(config) => {
+            let process =
+                ProcessConfig { repair, audit, leader_priority: leader_priority(&values)? };
+            Ok((Parsed::Run { config: Box::new(config), notes }, process))
+        }
         Err(error) => Err(error.after(notes)),
     }
+}
+
+fn leader_priority(values: &Values) -> Result<drystone_types::LeaderPriority, UsageError> {
+    let text = values.text("leader-priority");
+    text.parse()
+        .map_err(|error| UsageError::config(format!("invalid --leader-priority {text:?}: {error}")))
 }
 
 /// Reads the command line and, to start a server, gathers the settings: from the configuration file
@@ -171,6 +180,8 @@ pub(super) fn build(values: &Values, notes: &mut Vec<Note>) -> Result<Config, Us
 }
 
 fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> {
+    // It is not part of a `Config`, but `config check` must refuse it too.
+    leader_priority(values)?;
     let name = values.text("name").to_owned();
     let gates = checks::gates(values, notes)?;
     checks::check(values, &gates, notes)?;

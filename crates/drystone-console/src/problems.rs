@@ -250,6 +250,10 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
     if sync_ms > Some(SYNC_MS_MAX) {
         problems.push(warning(it("has a slow disk"), "A sync of its log takes more than 100 ms. Stop other work on that disk, or use a faster one."));
     }
+    if metric("drystone_quorum_needs_arbiter") > 0.0 {
+        let advice = "Too few other members are up to date. Start or repair them.";
+        problems.push(warning("Every write waits for an arbiter", advice));
+    }
     if metric("drystone_log_damaged") > 0.0 {
         problems.push(warning(
             it("has a damaged log"),

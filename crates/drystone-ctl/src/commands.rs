@@ -11,6 +11,7 @@ mod lease;
 mod member;
 mod migrate;
 mod mirror;
+mod priority;
 mod queue;
 mod quota;
 mod range;
@@ -52,6 +53,7 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
         Action::MemberRemove => member::remove(context).await,
         Action::MemberUpdate => member::update(context).await,
         Action::MemberPromote => member::promote(context).await,
+        Action::MemberPriorities => priority::list(context).await,
         Action::MoveLeader => member::move_leader(context).await,
         Action::AlarmList => alarm::list(context).await,
         Action::AlarmDisarm => alarm::disarm(context).await,

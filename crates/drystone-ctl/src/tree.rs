@@ -416,9 +416,29 @@ const MEMBER: &[Command] = &[
         Action::MemberAdd,
     ),
     leaf("remove", "<memberID>", "Remove a member", &[], Action::MemberRemove),
-    leaf("update", "<memberID>", "Change a member's peer URLs", &[PEER_URLS], Action::MemberUpdate),
+    leaf(
+        "update",
+        "<memberID>",
+        "Change a member's peer URLs or leader priority",
+        &[
+            PEER_URLS,
+            Flag::text(
+                "leader-priority",
+                "",
+                "from 0 to 100: the healthy member with the highest one leads; 0 is for an arbiter",
+            ),
+        ],
+        Action::MemberUpdate,
+    ),
     leaf("promote", "<memberID>", "Promote a learner to a voter", &[], Action::MemberPromote),
     leaf("list", "", "List the members", &[CONSISTENCY], Action::MemberList),
+    leaf(
+        "priorities",
+        "",
+        "Show the leader priorities, and whether writes wait for an arbiter",
+        &[],
+        Action::MemberPriorities,
+    ),
 ];
 
 const LEASE: &[Command] = &[

@@ -59,6 +59,7 @@ impl Tenancy {
 #[must_use]
 pub fn state(tenant: &pb::Tenant) -> &'static str {
     match tenant {
+        pb::Tenant { removed: true, importing: true, .. } => "partly deleted",
         pb::Tenant { removed: true, .. } => "removed",
         pb::Tenant { importing: true, .. } => "importing",
         pb::Tenant { frozen: true, .. } => "frozen",

@@ -7,6 +7,9 @@ use tokio::time::{Instant, sleep_until};
 
 /// Size of the burst, as time at the rate.
 const AHEAD_MAX: Duration = Duration::from_secs(1);
+/// Calls that wait go on together, as many as fit into this time. One by one, each write would cost a round of
+/// consensus and a sync of its own.
+const BATCH: Duration = Duration::from_millis(10);
 
 /// A token bucket.
 #[derive(Debug)]
@@ -29,7 +32,7 @@ impl RateLimit {
         let mut due = self.due.lock().await;
         if *due > Instant::now() + AHEAD_MAX {
             self.delayed.fetch_add(1, Ordering::Relaxed);
-            sleep_until(*due - AHEAD_MAX).await;
+            sleep_until(*due - AHEAD_MAX + BATCH).await;
         }
         let work = u32::try_from(work).unwrap_or(u32::MAX);
         *due = (*due).max(Instant::now()) + Duration::from_secs(work.into()) / per_second.max(1);
@@ -54,6 +57,6 @@ mod tests {
         let passed = (0..1_000).filter(|_| limit.take(10, 100).now_or_never().is_some()).count();
         assert_eq!(passed, 11);
         futures::future::join_all((0..20).map(|_| limit.take(10, 100))).await;
-        assert_eq!(begun.elapsed(), Duration::from_secs(2));
+        assert_eq!(begun.elapsed(), Duration::from_secs(2) + BATCH);
     }
 }

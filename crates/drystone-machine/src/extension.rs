@@ -30,4 +30,7 @@ pub(crate) struct Extension {
     /// With `is_open`: the cluster is opened even if it has quotas or tenants.
     #[prost(bool, tag = "60009")]
     pub(crate) discards_tenancy: bool,
+    /// With `cluster_member_attr_set`: the leader priority of any member.
+    #[prost(message, optional, tag = "60011")]
+    pub(crate) priority: Option<crate::priority::SetPriority>,
 }

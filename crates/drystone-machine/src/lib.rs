@@ -74,6 +74,7 @@ mod membership;
 mod migration;
 mod origin;
 mod outcome;
+mod priority;
 pub mod quota;
 mod settings;
 #[doc(hidden)]
@@ -101,4 +102,6 @@ pub use migration::Migration;
 #[doc(hidden)]
 pub use origin::ClusterOrigin;
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
+#[doc(hidden)]
+pub use priority::{Priorities, SetPriority};
 pub use settings::EntrySettings;

@@ -9,6 +9,7 @@ use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::migration::Migration;
 use crate::origin::ClusterOrigin;
+use crate::priority::{Priorities, SetPriority};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
@@ -150,6 +151,7 @@ pub struct Membership {
     history: HistoryId,
     migration: Migration,
     origin: ClusterOrigin,
+    priorities: Priorities,
 }
 
 impl Membership {
@@ -163,6 +165,7 @@ impl Membership {
             history: HistoryId::of(store)?,
             migration: Migration::of(store)?,
             origin: ClusterOrigin::of(store)?,
+            priorities: Priorities::load(store)?,
             ..Self::default()
         };
         let mut broken = None;
@@ -259,6 +262,13 @@ impl Membership {
     #[must_use]
     pub fn origin(&self) -> ClusterOrigin {
         self.origin
+    }
+
+    /// The leader priorities of the members.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn priorities(&self) -> &Priorities {
+        &self.priorities
     }
 
     /// Whether any member has published its client URLs, which each does at its first start.
@@ -367,6 +377,7 @@ impl Membership {
             Change::Remove(id) => {
                 self.members.remove(&id);
                 self.removed.insert(id);
+                self.priorities.remove(id, out);
                 out.delete(Table::Members, id.to_string());
                 out.put(Table::MembersRemoved, id.to_string(), REMOVED);
             }
@@ -399,6 +410,17 @@ impl Membership {
     pub(crate) fn set_feature_level(&mut self, level: FeatureLevel, out: &mut Batch) {
         level.store(out);
         self.feature_level = level;
+    }
+
+    pub(crate) fn set_priority(&mut self, set: SetPriority, out: &mut Batch) {
+        let is_member = self.members.contains_key(&MemberId(set.member));
+        if is_member && self.feature_level >= FeatureLevel::LEADER_PRIORITIES {
+            self.priorities.set(set, out);
+        }
+    }
+
+    pub(crate) fn clear_priorities(&mut self, out: &mut Batch) {
+        self.priorities.clear(out);
     }
 
     pub(crate) fn set_migration(&mut self, migration: Migration, out: &mut Batch) {

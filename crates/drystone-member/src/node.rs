@@ -4,6 +4,8 @@ mod commit;
 mod decisions;
 mod effects;
 mod hand_over;
+mod peers;
+mod priority;
 mod quarantine;
 mod snapshots;
 mod stall;
@@ -24,7 +26,9 @@ use drystone_raft::{
     Replica, Role, Status, StepError,
 };
 use drystone_types::{ConfState, Entry, LogIndex, MemberId};
-use hand_over::{Connected, HandOver};
+use hand_over::HandOver;
+use peers::Connected;
+use priority::Preference;
 use quarantine::QuarantineTicks;
 use snapshots::Transfer;
 use stall::Stall;
@@ -100,6 +104,7 @@ pub struct Node<R> {
     quarantine: Option<QuarantineTicks>,
     connected: Connected,
     hand_over: Option<HandOver>,
+    preference: Preference,
     /// The limit that this member's additions of learners carry.
     learners_max: Option<usize>,
     authors: Option<Arc<dyn Authors>>,
@@ -140,6 +145,7 @@ impl<R> Node<R> {
             quarantine: None,
             connected: Connected::default(),
             hand_over: None,
+            preference: Preference::default(),
             learners_max: None,
             authors: None,
         }
@@ -176,6 +182,7 @@ impl<R> Node<R> {
         self.tick_quarantine();
         self.tick_hand_over();
         self.check_for_stalls();
+        self.tick_priorities();
         self.replica.tick();
         self.age_snapshots();
         if let Some(context) = self.reads.tick() {
@@ -191,12 +198,11 @@ impl<R> Node<R> {
     /// [`StepError::UnknownLeader`] the member must end.
     pub fn receive(&mut self, message: Message) -> Result<(), StepError> {
         use MessageKind::{Append, AppendResponse, Heartbeat, HeartbeatResponse, VoteResponse};
-        let from = message.from;
-        let kind = message.kind;
+        let Message { from, kind, reject, .. } = message;
         self.replica.step(message)?;
         // Raft takes responses only from members, so their number is bounded.
         if matches!(kind, AppendResponse | HeartbeatResponse | VoteResponse) {
-            self.connected.responded(from);
+            self.connected.responded(from, kind, reject);
         }
         // A follower that does not campaign goes on naming its last leader. If that one has restarted, it
         // asks for votes, and that must not count as a sign of a leader.
@@ -512,7 +518,9 @@ impl<R> Node<R> {
             || (mutant!("member.read_before_first_commit") && fresh())
     }
 
-    fn take_ready(&mut self, ready: Ready) {
+    fn take_ready(&mut self, mut ready: Ready) {
+        self.mark_responses(&mut ready.messages);
+        self.mark_responses(&mut ready.messages_after_persist);
         self.track_snapshots(&ready);
         let needs_log = ready.writes() || !ready.messages_after_persist.is_empty();
         for state in ready.read_states {

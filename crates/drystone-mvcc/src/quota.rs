@@ -64,6 +64,9 @@ pub enum QuotaError {
         escape(.0)
     )]
     Overlaps(Bytes),
+    /// The quota would change from one for each folder to one for all together, or the other way round.
+    #[error("the prefix has a quota {} --per-folder: give the same, or remove that quota first", if *.0 { "with" } else { "without" })]
+    OtherKind(bool),
     /// A prefix or folder has more already.
     #[error(
         "{} uses {} bytes, {} of them for history: give at least that much, or delete and compact first",
@@ -176,6 +179,11 @@ impl Quotas {
         }
         if let Some(other) = self.all().find(|other| quota.conflicts_with(other)) {
             return Err(QuotaError::Overlaps(other.prefix.clone()));
+        }
+        if let Some(old) = self.by_prefix.get(&quota.prefix)
+            && old.is_per_folder != quota.is_per_folder
+        {
+            return Err(QuotaError::OtherKind(old.is_per_folder));
         }
         let has_own = |prefix: &Bytes| quota.is_per_folder && self.by_prefix.contains_key(prefix);
         let limited = counts.iter().filter(|(prefix, _)| !has_own(prefix));

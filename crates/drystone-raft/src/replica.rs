@@ -88,6 +88,7 @@ pub struct Replica {
     /// Whether the log lacks entries that were acknowledged.
     acked_entries: AckedEntries,
     has_fast_failover: bool,
+    priorities: drystone_types::LeaderPriorities,
     ranked: Option<RankedElection>,
     /// The term and the index of the last acknowledgement of entries.
     last_ack: (u64, u64),
@@ -134,6 +135,7 @@ impl Replica {
             held_back: false,
             acked_entries: AckedEntries::recovered(hard_state, last),
             has_fast_failover: false,
+            priorities: drystone_types::LeaderPriorities::default(),
             ranked: None,
             last_ack: (0, 0),
         };
@@ -268,9 +270,9 @@ impl Replica {
             let spread = self.config.election_ticks as u64;
             let drawn = usize::try_from(self.rng.next_u64() % spread)
                 .expect("less than election_ticks, a usize");
-            self.timeout_ticks = self.config.election_ticks + drawn;
+            self.timeout_ticks = self.config.election_ticks + self.by_priority(drawn);
         }
-        raft.set_randomized_election_timeout(self.timeout_ticks);
+        self.raw.raft.set_randomized_election_timeout(self.timeout_ticks);
         self.withhold_vote();
         let raft = &self.raw.raft;
         let term = raft.term;

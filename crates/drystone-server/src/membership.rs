@@ -2,6 +2,7 @@
 
 pub(crate) mod convert;
 pub(crate) mod level;
+pub(crate) mod priority;
 pub(crate) mod reconfigure;
 pub(crate) mod replace;
 pub(crate) mod version;

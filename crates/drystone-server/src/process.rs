@@ -5,6 +5,7 @@
 //! it ends with 0. If `NOTIFY_SOCKET` is set, the service manager is notified once clients are
 //! served.
 
+use crate::membership::priority::follow_flag;
 use crate::{Server, bootstrap, repair};
 use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
 use drystone_go::process::{die_by, notify_ready};
@@ -151,6 +152,7 @@ async fn run_until_stopped(
     };
     let ended = tokio::select! {
         never = notify_when_ready(&server) => match never {},
+        never = follow_flag(server.proposer(), process.leader_priority) => match never {},
         signal = signals.next() => {
             let name = if signal == SignalKind::terminate() { "terminated" } else { "interrupt" };
             tracing::info!(signal = name, "received signal; shutting down");

@@ -278,6 +278,10 @@ impl Server {
         }
     }
 
+    pub(crate) fn proposer(&self) -> &crate::member::proposer::Proposer {
+        &self.services.proposer
+    }
+
     fn start_background_tasks(&mut self) {
         let Services { cluster, proposer, authorizer, .. } = &*self.services;
         let stop = || self.stop.subscribe();

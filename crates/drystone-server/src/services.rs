@@ -12,6 +12,7 @@ pub(crate) mod gzip;
 pub(crate) mod health;
 pub(crate) mod inspection;
 pub(crate) mod kv;
+mod leadership;
 pub(crate) mod lease;
 pub(crate) mod lock;
 pub(crate) mod maintenance;

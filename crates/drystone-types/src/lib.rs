@@ -33,6 +33,7 @@ mod ids;
 #[doc(hidden)]
 pub mod kubernetes;
 mod log;
+mod priority;
 mod quota;
 mod range;
 mod resolver;
@@ -47,6 +48,8 @@ pub mod varint;
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};
 pub use log::{Applied, ConfState, Entry, EntryKind, HardState};
+#[doc(hidden)]
+pub use priority::{InvalidPriority, LeaderPriorities, LeaderPriority};
 pub use quota::Quota;
 pub use range::{KeyRange, RangeEnd, prefix_end};
 pub use resolver::Resolver;

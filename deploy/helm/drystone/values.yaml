@@ -121,6 +121,8 @@ affinity: {}
 nodeSelector: {}
 tolerations: []
 topologySpreadConstraints: []
+# A member in this zone leads while it is healthy. Kubernetes must copy the label topology.kubernetes.io/zone to pods.
+preferredZone: ""
 priorityClassName: ""
 # For members and hooks. An injected sidecar must be a native one, or the hooks never end.
 podAnnotations: {}

@@ -264,6 +264,12 @@ pub const MUTANTS: &[Mutant] = &[
         "tenants: it is not refused",
     ),
     mutant(
+        "member.arbiter_never_leads",
+        None,
+        "A member of priority 0 never campaigns.",
+        "liveness: a majority finds no leader",
+    ),
+    mutant(
         "member.campaigns_in_quarantine",
         None,
         "A quarantined member stands for election.",
@@ -293,6 +299,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "Members take entries with equal index and term for equal, also those of old copies.",
         "history: a fork is not found",
+    ),
+    mutant(
+        "member.hands_over_to_any_priority",
+        None,
+        "A leader hands over to members of equal or lower priority too.",
+        "liveness: leadership does not settle",
     ),
     mutant(
         "member.install_before_log",
@@ -330,6 +342,12 @@ pub const MUTANTS: &[Mutant] = &[
         "Entries count as durable on their own member before the log is synced, so that a \
          lone member answers too early.",
         "raft: a majority does not hold what is applied; witness: an answered write is lost",
+    ),
+    mutant(
+        "member.priority_ignored",
+        None,
+        "A leader never hands over to a member of higher priority.",
+        "liveness: leadership does not settle on the best member",
     ),
     mutant(
         "member.proposal_duplicated",

@@ -116,6 +116,8 @@ pub struct Knobs {
     pub incidents: u32,
     /// Whether the run ends with a quiet time, a power failure, and a bare majority.
     pub quiet_end: bool,
+    /// Whether operators set leader priorities.
+    pub priorities: bool,
 }
 
 /// How a cluster begins.
@@ -241,6 +243,7 @@ impl Knobs {
             // Rare, and by the seed's number, so that these runs are easy to pick.
             are_sweeps_held: seed % 50 == 1,
             wal_prepare_bytes: if seed % 50 == 2 { 64 } else { 16 << 10 },
+            priorities: seed % 4 == 3,
         }
     }
 
@@ -334,6 +337,7 @@ impl Default for Knobs {
             auto_join: false,
             incidents: 0,
             quiet_end: false,
+            priorities: false,
         }
     }
 }

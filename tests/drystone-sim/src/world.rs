@@ -13,6 +13,7 @@ mod members;
 mod node;
 mod old_disk;
 mod partial_restore;
+mod priority;
 mod quarantine;
 mod quiet;
 mod rejoin;
@@ -178,6 +179,7 @@ pub(crate) struct World {
     pub(crate) trace: Trace,
     pub(crate) counts: Counts,
     settle: settle::Settle,
+    best_leader: priority::BestLeader,
     finished: bool,
 }
 
@@ -222,6 +224,7 @@ impl World {
             trace: Trace::new(keep_trace),
             counts: Counts::default(),
             settle: settle::Settle::default(),
+            best_leader: priority::BestLeader::default(),
             finished: false,
         };
         world.found();

@@ -35,6 +35,7 @@ fn figures(health: &Health, id: u64, Reached { client, status, .. }: &Reached) -
     html! {
         (facts(&[
             ("Reached at", or_dash(client.config().endpoints.first().map(|it| it.as_str().to_owned()))),
+            ("Leader priority", or_dash(metric("drystone_leader_priority").map(count))),
             ("Term", status.raft_term.to_string()),
             ("Applied index", status.raft_applied_index.to_string()),
             ("Lag in entries", count(health.lag(status))),

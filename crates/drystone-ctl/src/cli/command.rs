@@ -38,6 +38,7 @@ pub(crate) enum Action {
     MemberRemove,
     MemberUpdate,
     MemberPromote,
+    MemberPriorities,
     MoveLeader,
     AlarmList,
     AlarmDisarm,

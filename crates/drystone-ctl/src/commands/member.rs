@@ -2,6 +2,7 @@
 
 use drystone_api::etcdserverpb as pb;
 
+use super::priority;
 use super::range::serializable;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
@@ -62,15 +63,26 @@ pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {
 
 pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let id = member_id(context)?;
-    let peer_ur_ls = peer_urls(context)?;
+    let priority = priority::given(context)?;
+    let keeps_urls = priority.is_some() && !context.flags.changed("peer-urls");
+    let peer_ur_ls = if keeps_urls { Vec::new() } else { peer_urls(context)? };
     for url in &peer_ur_ls {
         check_url(url).map_err(|reason| Failure::new(Exit::ERROR, reason))?;
     }
     let session = context.session(CHANGES, Limit::Command).await?;
-    let request = pb::MemberUpdateRequest { id, peer_ur_ls };
-    let response = session.client.member_update(request).await?;
-    let header = response.header;
-    let members = response.members.as_slice();
+    // First, because a cluster that refuses it must stay unchanged.
+    if let Some(priority) = priority {
+        priority::set(&session.client, id, priority).await?;
+    }
+    let (header, members) = if keeps_urls {
+        let list = session.client.member_list(pb::MemberListRequest::default()).await?;
+        (list.header, list.members)
+    } else {
+        let updated =
+            session.client.member_update(pb::MemberUpdateRequest { id, peer_ur_ls }).await?;
+        (updated.header, updated.members)
+    };
+    let members = members.as_slice();
     let change = MemberChange { header, id, done: "updated in", added: None, members };
     context.finish(&session, Answer::MemberChange(change))
 }

@@ -26,13 +26,16 @@ fn settings(context: &Context<'_>, tenant: Tenant) -> Result<TenantSettings, Fai
         Some(Ok(limit @ 1..)) => Ok(limit),
         Some(_) => Err(Failure::arguments(format!("--{flag} must be from 1 to {}", u32::MAX))),
     };
-    let read_rate = given("max-read-rate").map_or(Ok(0), size)?;
+    let read_rate = |text| {
+        let rate = size(text).ok().and_then(|rate| u32::try_from(rate).ok());
+        rate.filter(|rate| (1_000_000..=4_000_000_000).contains(rate))
+            .ok_or_else(|| Failure::arguments("--max-read-rate must be a size from 1MB to 4GB"))
+    };
     let tenant = Tenant {
         max_leases: limit("max-leases")?,
         max_watches: limit("max-watches")?,
         max_write_rate: limit("max-write-rate")?,
-        max_read_rate: u32::try_from(read_rate)
-            .map_err(|_| Failure::arguments("--max-read-rate must be less than 4GiB"))?,
+        max_read_rate: given("max-read-rate").map_or(Ok(0), read_rate)?,
         ..tenant
     };
     Ok(TenantSettings { tenant: Some(tenant), quota_bytes: given("quota").map_or(Ok(0), size)? })
@@ -129,12 +132,14 @@ pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
     waiter
         .wait(cluster.change_tenancy(Change::ResumeTenant(TenantName { name: name.clone() })))
         .await?;
-    let text = match waiter.wait(cluster.tenancy()).await?.tenant(&name)?.importing {
-        true => format!(
-            "The tenant {name} has only a part of its keys: run its import or restore again."
-        ),
-        false => format!("The tenant {name} is active."),
-    };
+    if waiter.wait(cluster.tenancy()).await?.tenant(&name)?.importing {
+        let text = format!(
+            "the tenant {name} stays offline, since an import or a purge has left only a part of its keys: \
+             import or restore it, or remove and purge it again"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+    let text = format!("The tenant {name} is active.");
     report(context, &mut records, "resumed", &name, &text)
 }
 

@@ -28,6 +28,8 @@ const STORAGE_VERSION: &str = "3.6.0";
 /// What an export has written.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Exported {
+    /// The id of the tenant. Another one of the same name has another id.
+    pub tenant_id: u64,
     /// The number of keys.
     pub keys: u64,
     /// The number of leases.
@@ -51,7 +53,7 @@ pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
     }
 
     let records = TableWriter::new()?;
-    let mut exported = Exported::default();
+    let mut exported = Exported { tenant_id: tenant.id.cast_unsigned(), ..Exported::default() };
     let mut newest = 0;
     // The prefix alone is no key of the tenant.
     let start = format!("{}\0", tenant.prefix).into();

@@ -221,10 +221,8 @@ fn check_size(tenancy: &Tenancy, pair: &KeyValue) -> Result<()> {
 }
 
 /// Checks that keys of this size fit into the quotas of the tenant and of the cluster.
-fn check_room(tenancy: &Tenancy, tenant: &pb::Tenant, bytes: u64) -> Result<()> {
-    let pb::QuotaUse { quota_bytes, .. } = tenancy.use_of(tenant.prefix.as_bytes());
-    // Closer to the quota, the history of the old keys would not make room.
-    let needed = bytes + bytes.div_ceil(9);
+fn check_room(tenancy: &Tenancy, tenant: &pb::Tenant, needed: u64) -> Result<()> {
+    let pb::QuotaUse { quota_bytes, used_bytes, .. } = tenancy.use_of(tenant.prefix.as_bytes());
     if needed > quota_bytes {
         return Err(Error::Invalid(format!(
             "the keys need a quota of {}, and the tenant has {}: raise it with `drystone ctl \
@@ -234,9 +232,8 @@ fn check_room(tenancy: &Tenancy, tenant: &pb::Tenant, bytes: u64) -> Result<()> 
             tenant.name
         )));
     }
-    // The old keys stay as history until the import has finished.
     let pb::TenancyListResponse { cluster_quota_bytes: limit, cluster_used_bytes, .. } = tenancy.0;
-    let free = limit.saturating_sub(cluster_used_bytes);
+    let free = limit.saturating_sub(cluster_used_bytes.saturating_sub(used_bytes));
     if limit > 0 && needed > free {
         return Err(Error::Invalid(format!(
             "the keys need {}, and the cluster has {} free: compact it, or raise --quota-backend-bytes",

@@ -54,6 +54,9 @@ impl Machine {
             mark!("machine.history_id_set");
             self.membership.set_history(history, &mut self.batch);
         }
+        if let Some(set) = extension.priority {
+            self.membership.set_priority(set, &mut self.batch);
+        }
         Ok(())
     }
 
@@ -70,6 +73,7 @@ impl Machine {
         self.membership.set_migration(Migration::Open, out);
         self.membership.set_feature_level(FeatureLevel::ETCD_RULES, out);
         self.membership.set_history(HistoryId::NONE, out);
+        self.membership.clear_priorities(out);
         self.membership.forget_restore_by_etcd(out);
         let learners_max = usize::try_from(extension.learners_max).unwrap_or(usize::MAX);
         self.fallback = EntrySettings::new(learners_max, extension.ttl_seconds_min());

@@ -216,6 +216,10 @@ impl Machine {
 
     fn clear_tenant(&mut self, tenant: &Tenant) -> Answer {
         let keys = self.store.first_keys(&tenant.range());
+        if keys.is_empty() {
+            // The new keys get the whole quota.
+            self.drop_history(tenant);
+        }
         let outcome = self.store.delete_keys(&mut self.batch, &keys);
         update_attachments(&mut self.lessor, &outcome.lease_changes);
         Answer::DeleteRange(DeleteRangeResponse {
@@ -237,9 +241,9 @@ impl Machine {
         self.store.sweep_prefixes(&mut self.batch);
         self.store.remove_quota(&mut self.batch, tenant.prefix.as_bytes());
         self.forget_tenant(tenant);
-        // An operator may have deleted them before.
-        let _ = self.auth.delete_user(&mut self.batch, &tenant.name);
-        let _ = self.auth.delete_role(&mut self.batch, &tenant.name);
+        let (auth, out) = (&mut self.auth, &mut self.batch);
+        let deleted = auth.delete_user(out, &tenant.name).and(auth.delete_role(out, &tenant.name));
+        deleted.expect("a tenant has its user and its role");
         output.tokens.push(TokenChange::UserDropped(tenant.name.clone()));
     }
 

@@ -36,7 +36,7 @@ pub enum Refusal {
     Zero,
     #[error(transparent)]
     Quota(#[from] QuotaError),
-    #[error("the prefix {} has no quota: see `drystone ctl quota list`", escape(.0))]
+    #[error("the prefix {} has no quota of its own: see `drystone ctl quota list`", escape(.0))]
     NoQuota(Bytes),
     #[error("that is the prefix of the tenant {0}: use `drystone ctl tenant update` or `remove`")]
     OfTenant(String),

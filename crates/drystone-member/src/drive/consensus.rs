@@ -68,7 +68,7 @@ pub enum Input<C: Replies> {
     Transfer(MemberId, C::Reply<Result<(), EtcdError>>),
     /// Ask the leader to hand its leadership to this member, then answer.
     TakeOver(C::Reply<()>),
-    /// Hand leadership to the most advanced follower that is connected, then answer.
+    /// Hand leadership to the best follower that is connected, then answer.
     HandOver(C::Reply<()>),
     /// Another loop made progress: look at [`Progress`].
     Wake,
@@ -294,6 +294,12 @@ impl<C: Replies> ConsensusLoop<C> {
     /// to etcd: a log does not show by which rules it begins, and etcd knows only its own.
     pub fn withhold_first_entry(&mut self) {
         self.node.withhold_first_entry();
+    }
+
+    /// See [`Node::set_priorities`]. Call it before each round with a tick.
+    #[doc(hidden)]
+    pub fn set_priorities(&mut self, priorities: drystone_types::LeaderPriorities) {
+        self.node.set_priorities(priorities);
     }
 
     /// See [`Node::campaign`].

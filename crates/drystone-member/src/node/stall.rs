@@ -92,7 +92,9 @@ impl<R> Node<R> {
     /// Tells raft whether this member may campaign.
     pub(super) fn hold_back(&mut self) {
         let stalled = self.stall.reported.is_some() && !mutant!("member.campaigns_while_stalled");
-        self.replica.hold_back(stalled || self.is_held_back_by_quarantine());
+        let is_arbiter = || self.replica.priorities().of(self.replica.id()).get() == 0;
+        let never_leads = mutant!("member.arbiter_never_leads") && is_arbiter();
+        self.replica.hold_back(stalled || never_leads || self.is_held_back_by_quarantine());
     }
 
     /// Counts one tick for both sides. While one is stalled, this member does not campaign, and

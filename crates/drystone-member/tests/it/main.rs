@@ -11,6 +11,7 @@ mod leader;
 mod leases;
 mod log;
 mod old_disk;
+mod priority;
 mod quarantine;
 mod snapshots;
 mod stall;

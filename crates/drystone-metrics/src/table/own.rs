@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 62] = of(
+pub(super) const FAMILIES: [Family; 64] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
@@ -31,6 +31,12 @@ pub(super) const FAMILIES: [Family; 62] = of(
         ),
         gauge("drystone_request_bytes_max", NONE, "Limit of drystone_request_bytes."),
         gauge("drystone_lists_reading", NONE, "Large ranges that are being read."),
+        gauge("drystone_leader_priority", &[], "The leader priority of this member, from 0 to 100."),
+        gauge(
+            "drystone_quorum_needs_arbiter",
+            &[],
+            "1 on a leader whose writes all wait for a member of priority 0, since too few others keep up.",
+        ),
         gauge(
             "drystone_prefix_quota_bytes",
             &["prefix", "tenant"],

@@ -11,12 +11,13 @@
 use super::Replica;
 use crate::message::{Message, MessageKind};
 use drystone_probe::mark;
-use drystone_types::MemberId;
+use drystone_types::{LeaderPriorities, LeaderPriority, MemberId};
 use raft::{INVALID_ID, StateRole};
-use std::cmp::Reverse;
+use std::cmp::{Ordering, Reverse};
 
-/// The term and the index of the last entry, then the id. The greatest is best.
-type Rank = (u64, u64, Reverse<u64>);
+/// The term and the index of the last entry, then the priority, then the id. The greatest is best. A member
+/// with newer entries comes first whatever its priority, since it would not vote for the others.
+type Rank = (u64, u64, LeaderPriority, Reverse<u64>);
 
 /// A pre-vote by ranks. It ends with its term, or when a leader is heard.
 #[derive(Clone, Copy, Debug)]
@@ -34,6 +35,51 @@ impl Replica {
     ///   entries before a committed one of a later term can be proposed again.
     pub fn set_fast_failover(&mut self, is_on: bool) {
         self.has_fast_failover = is_on;
+    }
+
+    /// Lets voters of higher priority go first in elections. Votes do not depend on priorities, so any voter can win.
+    #[doc(hidden)]
+    pub fn set_priorities(&mut self, priorities: LeaderPriorities) {
+        if priorities != self.priorities {
+            self.priorities = priorities;
+            self.timeout_ticks = self.config.election_ticks
+                + self.by_priority(self.timeout_ticks - self.config.election_ticks);
+            self.settle();
+        }
+    }
+
+    /// Those of [`Replica::set_priorities`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn priorities(&self) -> &LeaderPriorities {
+        &self.priorities
+    }
+
+    /// Whether this replica would take over if the leader asked it to.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn could_lead(&self) -> bool {
+        self.may_campaign()
+    }
+
+    /// Moves the random part of an election timeout into the first half of its range for the voters of the highest
+    /// priority, and into the second half for the others. So none waits longer than it might without priorities.
+    pub(super) fn by_priority(&self, drawn: usize) -> usize {
+        let half = self.config.election_ticks / 2;
+        let own = self.priorities.of(self.id());
+        let voters = self.raw.raft.prs().conf().voters().ids();
+        let any =
+            |order| voters.iter().any(|id| self.priorities.of(MemberId(id)).cmp(&own) == order);
+        // Without two values to choose from, candidates would split the votes again and again.
+        if half < 2 {
+            drawn
+        } else if any(Ordering::Greater) {
+            self.config.election_ticks - 1 - drawn % half
+        } else if any(Ordering::Less) {
+            drawn % half
+        } else {
+            drawn
+        }
     }
 
     /// The connections of `peer` have closed, and no new one can be opened. If it leads, an election
@@ -81,8 +127,18 @@ impl Replica {
     /// Looks at a request for a vote or a pre-vote. False if the core must not see it.
     pub(super) fn rank_candidate(&mut self, request: &Message) -> bool {
         let raft = &mut self.raw.raft;
-        let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
-        let rank = (request.log_term.0, request.index.0, Reverse(request.from.0));
+        let own = (
+            raft.raft_log.last_term(),
+            raft.raft_log.last_index(),
+            self.priorities.of(MemberId(raft.id)),
+            Reverse(raft.id),
+        );
+        let rank = (
+            request.log_term.0,
+            request.index.0,
+            self.priorities.of(request.from),
+            Reverse(request.from.0),
+        );
         let term = raft.term;
         if request.kind == MessageKind::Vote {
             // The votes may be split all the same. The better candidate then tries again early.

@@ -39,6 +39,11 @@ pub(crate) async fn raise(proposer: Arc<Proposer>, mut stop: watch::Receiver<boo
     }
 }
 
+/// For a call that needs the newest level: right after a start or an upgrade, the next regular try may be seconds away.
+pub(crate) async fn raise_now(proposer: &Proposer) {
+    try_to_raise(proposer, &proposer.cluster.fetch).await;
+}
+
 /// True when there is nothing left to do.
 pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     let membership = proposer.cluster.membership();

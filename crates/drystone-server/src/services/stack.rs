@@ -14,6 +14,7 @@ use crate::services::gzip::GzipService;
 use crate::services::inspection::InspectionService;
 use crate::services::kv::KvService;
 use crate::services::kv::wire::PiecewiseRange;
+use crate::services::leadership::LeadershipService;
 use crate::services::lease::LeaseService;
 use crate::services::lock::LockService;
 use crate::services::maintenance::MaintenanceService;
@@ -23,6 +24,7 @@ use crate::services::tenancy::TenancyService;
 use crate::services::watch::{WatchService, Wire as WatchWire};
 use drystone_api::activitypb::activity_server::ActivityServer;
 use drystone_api::drystonepb::inspection_server::InspectionServer;
+use drystone_api::drystonepb::leadership_server::LeadershipServer;
 use drystone_api::drystonepb::migration_server::MigrationServer;
 use drystone_api::drystonepb::tenancy_server::TenancyServer;
 use drystone_api::etcdserverpb::auth_server::AuthServer;
@@ -74,6 +76,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(AuthServer::new(AuthService::new(services))))
         .add_service(sized!(MigrationServer::new(MigrationService::new(services))))
         .add_service(sized!(InspectionServer::new(InspectionService::new(services))))
+        .add_service(sized!(LeadershipServer::new(LeadershipService::new(services))))
         .add_service(sized!(TenancyServer::new(TenancyService::new(services))))
         .add_service(sized!(ActivityServer::new(ActivityService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))

@@ -127,6 +127,9 @@ impl Tenancy for TenancyService {
             }
             Some(change) => change,
         };
+        if matches!(change, Change::AddTenant(_) | Change::SetQuota(_)) {
+            crate::membership::level::raise_now(&self.proposer).await;
+        }
         match &mut change {
             Change::AddTenant(settings) => {
                 settings.tenant.get_or_insert_default().id = rand::random_range(1..1 << 63);

@@ -129,6 +129,11 @@ fn the_commands_of_the_page_on_tenants_work() {
 }
 
 #[test]
+fn the_commands_of_the_page_on_zones_work() {
+    pages::run(Place::Here, &["operate/quick-start.md", "operate/zones.md"]);
+}
+
+#[test]
 fn the_commands_of_the_page_on_migration_work() {
     // `cargo xtask test` also puts that folder first in the PATH.
     if std::env::var_os("DRYSTONE_ETCD_BIN").is_none() {

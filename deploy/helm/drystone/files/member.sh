@@ -179,6 +179,11 @@ run() {
         done
         flags=("--initial-cluster=${peers#,}" --initial-cluster-state=existing --auto-join)
     fi
+    if [[ -n ${PREFERRED_ZONE-} && -z ${ZONE-} ]]; then
+        echo "preferredZone has no effect: this pod has no label topology.kubernetes.io/zone" >&2
+    elif [[ -n ${PREFERRED_ZONE-} && $ZONE == "$PREFERRED_ZONE" ]]; then
+        flags+=(--leader-priority=100)
+    fi
     flags+=("--data-dir=$data" "${own_flags[@]}" "--advertise-client-urls=$(client_url "$own")" "$@")
     if [[ $state == new ]] || ! has_root_secret; then
         rm -f "$auth_enabled"

@@ -181,6 +181,11 @@ env:
     valueFrom: {configMapKeyRef: {name: {{ $name }}-replicas, key: volumes, optional: true}}
   - name: STOPPED
     valueFrom: {configMapKeyRef: {name: {{ $name }}-stopped, key: pods, optional: true}}
+  {{- with .Values.preferredZone }}
+  - {name: PREFERRED_ZONE, value: {{ quote . }}}
+  - name: ZONE
+    valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+  {{- end }}
   - {name: ETCDCTL_ENDPOINTS, value: "$(SCHEME)://$(POD).$(CLUSTER)-peers.$(DOMAIN):2379"}
   {{- range .Values.extraEnv }}
   - {{ toJson . }}

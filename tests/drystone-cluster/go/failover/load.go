@@ -11,7 +11,11 @@ import (
 )
 
 func startLoad(members []*harness.Member, writesPerSecond int) *load.Steady {
-	options := load.Options{Prefix: "key/", Timeout: harness.RequestTimeout}
+	return startLoadAt("key/", members, writesPerSecond)
+}
+
+func startLoadAt(prefix string, members []*harness.Member, writesPerSecond int) *load.Steady {
+	options := load.Options{Prefix: prefix, Timeout: harness.RequestTimeout}
 	for _, m := range members {
 		options.Targets = append(options.Targets, load.Target{Name: m.Dir, Client: m.Client()})
 	}

@@ -21,22 +21,22 @@ import (
 
 var (
 	drystone = flag.String("drystone", "drystone", "Drystone's binary")
-	etcd     = flag.String("etcd", "etcd", "table: the binary to compare with")
+	etcd     = flag.String("etcd", "etcd", "table, arbiter: the binary to compare with")
 	rounds   = flag.Int("rounds", 10, "table: runs for each figure")
 	duration = flag.Duration("duration", 10*time.Minute, "flap: how long")
 	flips    = flag.Int("flips", 200, "flip: how many bytes")
 	only     = flag.String("only", "", "flip: only kinds of files whose names contain this")
-	seed     = flag.Uint64("seed", 1, "flap, flip: seed of the faults")
+	seed     = flag.Uint64("seed", 1, "flap, flip, arbiter: seed of the faults")
 )
 
 func main() {
 	flag.DurationVar(&process.Timeout, "timeout", time.Minute, "limit for each wait")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "Usage: failover [flags] table|flap|flip")
+		fmt.Fprintln(os.Stderr, "Usage: failover [flags] table|flap|flip|arbiter")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	run := map[string]func(){"table": printTable, "flap": flapLinks, "flip": flipBytes}[flag.Arg(0)]
+	run := map[string]func(){"table": printTable, "flap": flapLinks, "flip": flipBytes, "arbiter": compareArbiters}[flag.Arg(0)]
 	if run == nil || flag.NArg() != 1 || *rounds < 1 || *flips < 1 {
 		flag.Usage()
 		os.Exit(2)
@@ -50,7 +50,7 @@ func main() {
 
 func inTemporaryFolder(run func()) {
 	*drystone = must.Get(filepath.Abs(must.Get(exec.LookPath(*drystone))))
-	if flag.Arg(0) == "table" {
+	if flag.Arg(0) == "table" || flag.Arg(0) == "arbiter" {
 		*etcd = must.Get(filepath.Abs(must.Get(exec.LookPath(*etcd))))
 	}
 	dir := must.Get(os.MkdirTemp("", "drystone-failover-"))

@@ -154,6 +154,9 @@ impl World {
         process
             .consensus
             .set_fast_failover(level >= FeatureLevel::FAST_FAILOVER, process.answered_term);
+        process
+            .consensus
+            .set_priorities(process.apply.machine().membership().priorities().current());
         let Process { consensus, requests, waiters, announcement, own_change, proofs, .. } =
             process;
         let progress = Progress {
@@ -197,6 +200,7 @@ impl World {
             if self.timing.percent(PERIODIC_PERCENT) {
                 self.raise_feature_level(m);
                 self.open_or_close(m);
+                self.change_priority(m);
                 self.false_alarm(m);
                 self.keep_health(m);
                 self.compare_hashes(m);

@@ -1,6 +1,7 @@
 //! The end of a run: the faults are over, and the cluster must recover.
 
 use super::World;
+use super::priority::SETTLED_TIMEOUTS_MAX;
 use crate::clock::{Micros, SECOND};
 use crate::plan::{Ask, Op, Put, Range};
 use crate::report::Report;
@@ -30,6 +31,8 @@ enum Phase {
     Serving,
     /// Waiting for leases to end.
     Leases,
+    /// Waiting until a member of the highest priority leads, and stays the leader.
+    Leader,
     /// Waiting until all members and watchers have everything.
     Even,
     /// Waiting until all members have applied this much, and nothing more, for a while.
@@ -101,8 +104,23 @@ impl World {
                     self.write_everywhere();
                 }
             }
-            Phase::Leases if waited > LEASES_END => self.enter(Phase::Even),
+            Phase::Leases if waited > LEASES_END => {
+                self.enter(if self.knobs.priorities { Phase::Leader } else { Phase::Even });
+            }
             Phase::Leases => self.disarm(),
+            Phase::Leader => {
+                let waited_max = SETTLED_TIMEOUTS_MAX * self.knobs.election_ms() * 1_000;
+                if self.has_settled_leader()
+                    || !self.can_recover()
+                    || self.are_all_voters_quarantined()
+                {
+                    self.enter(Phase::Even);
+                } else if waited > waited_max {
+                    let text = format!("leader: {:?}", self.leader());
+                    return self
+                        .stuck("leadership settles on a member of the highest priority", text);
+                }
+            }
             // They elect each other in turn, and each writes an entry.
             Phase::Quiet(_) if self.are_all_voters_quarantined() => return self.without_majority(),
             Phase::Quiet(applied) if applied != self.applied_by_all() => {

@@ -76,13 +76,21 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let name = name(context)?;
     let point = required_point(context, "to")?;
     let (inspector, mut waiter, records) = open(context).await?;
-    waiter.wait(inspector.cluster()?.tenancy()).await?.tenant(&name)?;
+    let id = waiter.wait(inspector.cluster()?.tenancy()).await?.tenant(&name)?.id;
     // The restore compacts the history that it would otherwise read from.
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tenant.db");
-    let (view, _) = export_at(context, &inspector, &mut waiter, &name, &point, &file).await?;
+    let (view, exported) =
+        export_at(context, &inspector, &mut waiter, &name, &point, &file).await?;
+    if exported.tenant_id != id {
+        let text = format!(
+            "the tenant {name} at {view} is another one of that name, of another cluster or purged since. To take \
+             its keys all the same, use `drystone ctl tenant export` and `import`"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
     let mut replacement = Replacement { inspector, waiter, records, name, has_begun: false };
-    // A snapshot or a backup may be of another cluster, or from before a restore of this one.
+    // A snapshot or a backup may be from before a restore of the cluster.
     let bump = view.cluster().is_none().then_some(0);
     let restored = replacement.run(context, &file, &view.to_string(), bump).await;
     if restored.is_err() && replacement.has_begun {
@@ -139,8 +147,8 @@ impl Replacement {
         self.has_begun = true;
         if let Err(failure) = self.waiter.wait(import.run(version)).await {
             context.err(format!(
-                "See `drystone ctl tenant list`. If the tenant {name} is importing, it stays offline until \
-                 an import or restore succeeds. If it is frozen, its keys are unchanged: resume it."
+                "The tenant {name} may have only a part of its keys: then `drystone ctl tenant list` shows it as \
+                 importing, and it stays offline until an import succeeds. So run the import again."
             ));
             return Err(failure);
         }
@@ -173,7 +181,9 @@ impl Replacement {
         if let (count @ 1.., _) = waiter.wait(count()).await? {
             let [old, new] = [count, new_keys].map(keys);
             inspector.progress().clear();
-            let question = format!("Replace {old} of the tenant {name} by {new} from {source}?");
+            let question = format!(
+                "Replace {old} of the tenant {name} by {new} from {source}, and delete its history?"
+            );
             waiter.wait(context.confirm(&question)).await?;
         }
 

@@ -78,6 +78,9 @@ fn member(cluster: &Cluster, registry: &Registry) {
     flag(registry, metric!("etcd_server_has_leader"), cluster.raft.leader().is_some());
     flag(registry, metric!("etcd_server_is_leader"), cluster.raft.is_leader());
     flag(registry, metric!("etcd_server_is_learner"), cluster.applied.is_learner());
+    let priority = cluster.applied.priorities().of(cluster.member);
+    number(registry, metric!("drystone_leader_priority"), priority.get().into());
+    flag(registry, metric!("drystone_quorum_needs_arbiter"), cluster.raft.needs_arbiter());
     #[expect(clippy::cast_precision_loss, reason = "Prometheus has only floats")]
     let quota = cluster.config.quota_backend_bytes as f64;
     level(registry, metric!("etcd_server_quota_backend_bytes"), quota);

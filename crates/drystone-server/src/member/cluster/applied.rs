@@ -2,7 +2,7 @@
 
 use drystone_machine::{FeatureLevel, Machine, Membership, Migration};
 use drystone_member::Position;
-use drystone_types::{Applied, MemberId, Term};
+use drystone_types::{Applied, LeaderPriorities, MemberId, Term};
 use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
@@ -17,6 +17,7 @@ pub(crate) struct AppliedStatus {
     is_learner: AtomicBool,
     has_migrated: AtomicBool,
     has_fast_failover: AtomicBool,
+    priorities: Mutex<LeaderPriorities>,
 }
 
 impl AppliedStatus {
@@ -66,6 +67,10 @@ impl AppliedStatus {
         self.has_fast_failover.load(Ordering::Acquire)
     }
 
+    pub(crate) fn priorities(&self) -> LeaderPriorities {
+        self.priorities.lock().clone()
+    }
+
     pub(in crate::member) fn set_applied(&self, applied: Applied, machine: &Machine) {
         *self.position.lock() =
             Position { index: machine.applied().index, revision: machine.reader().revision() };
@@ -89,5 +94,6 @@ impl AppliedStatus {
         self.has_migrated.store(has_migrated, Ordering::Release);
         let has_fast_failover = membership.feature_level() >= FeatureLevel::FAST_FAILOVER;
         self.has_fast_failover.store(has_fast_failover, Ordering::Release);
+        *self.priorities.lock() = membership.priorities().current();
     }
 }

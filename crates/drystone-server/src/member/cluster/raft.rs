@@ -16,6 +16,7 @@ pub(crate) struct RaftStatus {
     leader_changed: Notify,
     committed: AtomicU64,
     has_lost_entries: AtomicBool,
+    needs_arbiter: AtomicBool,
     rounds_with_leader: AtomicU64,
 }
 
@@ -48,6 +49,11 @@ impl RaftStatus {
     /// Whether this member withholds its vote.
     pub(crate) fn has_lost_entries(&self) -> bool {
         self.has_lost_entries.load(Ordering::Acquire)
+    }
+
+    /// Whether this member leads, and each write waits for a member of priority 0.
+    pub(crate) fn needs_arbiter(&self) -> bool {
+        self.needs_arbiter.load(Ordering::Acquire)
     }
 
     /// The number of rounds in which a proposal could leave this member.
@@ -90,6 +96,10 @@ impl RaftStatus {
 
     pub(in crate::member) fn set_lost_entries(&self, has_lost_entries: bool) {
         self.has_lost_entries.store(has_lost_entries, Ordering::Release);
+    }
+
+    pub(in crate::member) fn set_needs_arbiter(&self, needs_arbiter: bool) {
+        self.needs_arbiter.store(needs_arbiter, Ordering::Release);
     }
 
     pub(in crate::member) fn count_round_with_leader(&self) {

@@ -9,9 +9,11 @@ use std::sync::Arc;
 /// A write counts once for each so many bytes.
 const WRITE_BYTES: usize = 16 << 10;
 
-/// The limits of one tenant on this member.
+/// The limits of one tenant on this member. They begin anew after each change of the tenant, so that a higher rate
+/// applies at once.
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
+    tenant_version: u64,
     pub(crate) writes: RateLimit,
     pub(crate) reads: RateLimit,
 }
@@ -28,7 +30,9 @@ impl Cluster {
     }
 
     pub(crate) fn rates_of(&self, tenant: &Tenant) -> Arc<Rates> {
-        if let Some(rates) = self.tenant_rates.get(&tenant.name) {
+        // A call may have the tenant as it was before its last change.
+        let is_current = |rates: &Arc<Rates>| rates.tenant_version >= tenant.version;
+        if let Some(rates) = self.tenant_rates.get(&tenant.name).filter(|it| is_current(it)) {
             return rates.clone();
         }
         // Now and then, the tenants that were purged are forgotten.
@@ -36,6 +40,10 @@ impl Cluster {
             let auth = self.auth();
             self.tenant_rates.retain(|name, _| auth.tenant(name).is_some());
         }
-        self.tenant_rates.entry(tenant.name.clone()).or_default().clone()
+        let mut rates = self.tenant_rates.entry(tenant.name.clone()).or_default();
+        if !is_current(&rates) {
+            *rates = Arc::new(Rates { tenant_version: tenant.version, ..Rates::default() });
+        }
+        rates.clone()
     }
 }

@@ -90,6 +90,10 @@ impl Rounds {
             cluster.raft.count_round_with_leader();
         }
         let now = consensus.now();
+        if now >= self.core.next_tick() {
+            self.core.set_priorities(cluster.applied.priorities());
+            cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
+        }
         let is_waiting = |id| consensus.waiters.contains_key(&id);
         let round = self.core.finish_round(now, progress, is_waiting);
         cluster.raft.set_lost_entries(self.core.node().has_lost_entries());

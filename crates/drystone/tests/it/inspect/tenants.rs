@@ -9,8 +9,7 @@ const USERS: &str = "export ETCDCTL_USER=root:pw; ada() { ETCDCTL_USER=ada:pw ct
 async fn with_tenant(flags: &[&str]) -> Site {
     let site = Site::start(&drystone(), &[&["--bcrypt-cost=4"], flags].concat()).await;
     site.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
-    // It waits for the feature level.
-    run(&site, "for _ in $(seq 100); do ctl tenant add ada --quota 1MiB && break; sleep 0.1; done");
+    run(&site, "ctl tenant add ada --quota 1MiB");
     run(&site, "echo pw | ctl user passwd ada --interactive=false");
     site
 }
@@ -66,6 +65,11 @@ async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
         ("ctl tenant import ada one.db -y --bump-revision 9223372036854775807", "can be raised to"),
         ("ctl tenant export ada one.db", "one.db exists"),
         ("ctl tenant purge ada -y", "is not removed"),
+        ("ctl user delete ada", "invalid auth management"),
+        ("ctl role delete ada", "invalid auth management"),
+        ("ctl tenant update ada --max-read-rate 50", "from 1MB to 4GB"),
+        ("ctl quota set /k/ 1MB --per-folder; ctl quota set /k/ 2MB", "with --per-folder"),
+        ("ctl quota set /l/ 1MB; ctl quota set /l/ 2MB --per-folder", "without --per-folder"),
         ("ctl tenant remove ada < /dev/null", "nothing was changed"),
     ] {
         fails(&site, script, text);
@@ -73,7 +77,7 @@ async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
     }
     for (flag, text) in [
         ("--max-request-bytes=900000", "raise the members' --max-request-bytes"),
-        ("--quota-backend-bytes=1000000", "raise --quota-backend-bytes"),
+        ("--quota-backend-bytes=990000", "raise --quota-backend-bytes"),
     ] {
         let small = with_tenant(&[flag]).await;
         run(&small, "ada put a 1; ctl tenant update ada --quota 9MiB");
@@ -91,6 +95,27 @@ async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
     run(&site, "echo ada | ctl tenant purge ada; ctl tenant add ada --quota 1MiB");
     assert_eq!(run(&site, "ctl get /tenants/ada/ --prefix"), "");
     fails(&site, "ctl get /tenants/ada/ --prefix --rev 3", "compacted");
+    fails(&site, "ctl tenant restore ada --to all.db -y", "another one of that name");
+}
+
+#[tokio::test]
+async fn a_full_tenant_can_be_restored_and_a_higher_rate_applies_at_once() {
+    let site = with_tenant(&[]).await;
+    run(
+        &site,
+        "head -c 100000 /dev/zero | tr '\\0' x > v; for n in $(seq 10); do ada put $n < v; done",
+    );
+    let revision = "$(ada get a -w fields | awk '/\"Revision\"/ {print $3}')";
+    run(&site, &format!("full={revision}; ada del 1; ctl tenant restore ada --to $full -y"));
+    assert_eq!(run(&site, "ada get '' --prefix --keys-only | grep -c ."), "10\n");
+
+    // That write counts for more than a minute.
+    run(
+        &site,
+        "ctl tenant update ada --quota 9MiB --max-write-rate 1; cat v{,,,,,,,,,,,,,} | ada put big",
+    );
+    fails(&site, "ETCDCTL_COMMAND_TIMEOUT=1s ada put a 1", "deadline exceeded");
+    run(&site, "ctl tenant update ada --max-write-rate 2000; ada put a 1");
 }
 
 #[tokio::test]

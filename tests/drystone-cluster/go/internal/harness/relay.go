@@ -21,7 +21,9 @@ type Relay struct {
 	listener net.Listener
 	target   string
 	delay    time.Duration
-	fault    atomic.Pointer[LinkFault]
+	// delays replaces delay for the connections of some dialers, by their ids; 0 is for all.
+	delays sync.Map
+	fault  atomic.Pointer[LinkFault]
 	// open maps each connection to the start of its first request.
 	open sync.Map
 	// Hits counts the connections that were reset and the reads that were held back.
@@ -59,10 +61,28 @@ func (r *Relay) Set(fault *LinkFault) {
 	}
 }
 
+// SetDelay gives later connections of a dialer another delay. 0 is for all dialers.
+func (r *Relay) SetDelay(dialer uint64, delay time.Duration) {
+	r.delays.Store(dialer, delay)
+}
+
+func (r *Relay) delayOf(head []byte) time.Duration {
+	for dialer, delay := range r.delays.Range {
+		if dialer == uint64(0) || isFrom(head, dialer.(uint64)) {
+			return delay.(time.Duration)
+		}
+	}
+	return r.delay
+}
+
 // All members dial from one address, so only the header of raft's requests tells them apart.
+func isFrom(head []byte, dialer uint64) bool {
+	return bytes.Contains(bytes.ToLower(head), fmt.Appendf(nil, "x-server-from: %x", dialer))
+}
+
 func (r *Relay) faultOf(head []byte) LinkFault {
 	fault := r.fault.Load()
-	if fault == nil || !bytes.Contains(bytes.ToLower(head), fmt.Appendf(nil, "x-server-from: %x", fault.Dialer)) {
+	if fault == nil || !isFrom(head, fault.Dialer) {
 		return LinkFault{}
 	}
 	return *fault
@@ -76,7 +96,7 @@ func (r *Relay) reset(conn *net.TCPConn) {
 
 func (r *Relay) serve(conn *net.TCPConn) {
 	defer conn.Close()
-	time.Sleep(2 * r.delay) // the handshake, or its refusal
+	time.Sleep(2 * r.delayOf(nil)) // the handshake, or its refusal
 	server, err := net.Dial("tcp", r.target)
 	if err != nil {
 		r.reset(conn)
@@ -92,15 +112,16 @@ func (r *Relay) serve(conn *net.TCPConn) {
 		r.reset(conn)
 		return
 	}
+	delay := r.delayOf(head)
 	go func() {
-		r.forward(server, io.MultiReader(bytes.NewReader(head), conn), func() bool { return r.faultOf(head).HoldIn })
+		r.forward(server, io.MultiReader(bytes.NewReader(head), conn), delay, func() bool { return r.faultOf(head).HoldIn })
 		server.Close()
 	}()
-	r.forward(conn, server, func() bool { return r.faultOf(head).HoldOut })
+	r.forward(conn, server, delay, func() bool { return r.faultOf(head).HoldOut })
 }
 
 // forward copies one direction. Its end is delayed like the bytes.
-func (r *Relay) forward(to io.Writer, from io.Reader, isHeld func() bool) {
+func (r *Relay) forward(to io.Writer, from io.Reader, delay time.Duration, isHeld func() bool) {
 	type piece struct {
 		data []byte
 		err  error
@@ -115,7 +136,7 @@ func (r *Relay) forward(to io.Writer, from io.Reader, isHeld func() bool) {
 			var length int
 			length, err = from.Read(buffer)
 			select {
-			case pieces <- piece{bytes.Clone(buffer[:length]), err, time.Now().Add(r.delay)}:
+			case pieces <- piece{bytes.Clone(buffer[:length]), err, time.Now().Add(delay)}:
 			case <-ctx.Done():
 				return
 			}

@@ -1,0 +1,83 @@
+//! `member priorities`, and `member update --leader-priority`.
+
+use drystone_api::drystonepb::leadership_client::LeadershipClient;
+use drystone_api::drystonepb::{PrioritiesRequest, SetPriorityRequest};
+use drystone_client::{Client, Code};
+use drystone_inspect::Member;
+use drystone_types::LeaderPriority;
+
+use super::exact_args;
+use super::inspect::{Field, open};
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+
+const NEEDS_ARBITER: &str = "Warning: every write waits for an arbiter, since too few other members are up to date. \
+                             Start or repair them.";
+
+fn explained(error: drystone_client::Error) -> Failure {
+    match error.code() {
+        Code::Unimplemented => Failure::new(
+            Exit::ERROR,
+            "leader priorities have no effect yet: the server is etcd, a proxy or an earlier Drystone",
+        ),
+        _ => error.into(),
+    }
+}
+
+/// The value of `--leader-priority`, if it is given.
+pub(super) fn given(context: &Context<'_>) -> Result<Option<LeaderPriority>, Failure> {
+    let text =
+        context.flags.changed("leader-priority").then(|| context.flags.text("leader-priority"));
+    let invalid = |error| Failure::arguments(format!("invalid --leader-priority: {error}"));
+    text.map(|text| text.parse().map_err(invalid)).transpose()
+}
+
+pub(super) async fn set(
+    client: &Client,
+    member_id: u64,
+    priority: LeaderPriority,
+) -> Result<(), Failure> {
+    let request = SetPriorityRequest { member_id, priority: priority.get().into() };
+    let attempt = |to, request| async { LeadershipClient::new(to).set_priority(request).await };
+    client.write_with("set_priority", request, attempt).await.map(drop).map_err(explained)
+}
+
+pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let [] = exact_args(context, "member priorities takes no arguments")?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let members = waiter.wait(inspector.cluster()?.members()).await?;
+    let leader = members.iter().find(|member| role(member) == "leader");
+    let asked = leader.into_iter().chain(&members).find_map(|it| it.reached.as_ref().ok());
+    let asked = asked.ok_or_else(|| Failure::new(Exit::ERROR, "no member reports its status"))?;
+    let attempt = |to, request| async { LeadershipClient::new(to).priorities(request).await };
+    let answer = asked.client.read_with("priorities", PrioritiesRequest {}, attempt);
+    let answer = waiter.wait(async { answer.await.map_err(explained) }).await?;
+    for member in &members {
+        let fields = vec![
+            Field::new("id", format!("{:x}", member.id)),
+            Field::new("priority", answer.priorities.get(&member.id).copied()),
+            Field::new("role", role(member)),
+            Field::new("name", &*member.name),
+        ];
+        records.row(context, "member", fields)?;
+    }
+    records.end_table(context)?;
+    if !answer.obstacle.is_empty() {
+        context.err(format!("Note: {}.", answer.obstacle));
+    } else if answer.needs_arbiter {
+        context.err(NEEDS_ARBITER);
+    } else if leader.is_none() {
+        context
+            .err("Note: no leader answers, so it is not known whether writes wait for an arbiter.");
+    }
+    Ok(Exit::SUCCESS)
+}
+
+fn role(member: &Member) -> &'static str {
+    match &member.reached {
+        Err(_) => "unreachable",
+        Ok(reached) if reached.status.leader == member.id => "leader",
+        Ok(_) if member.is_learner => "learner",
+        Ok(_) => "follower",
+    }
+}

@@ -1,0 +1,106 @@
+//! Leader priorities: which members should lead (`docs/operate/zones.md`). No other entry depends on them.
+
+use crate::corrupt::corrupt;
+use crate::extension::Extension;
+use bytes::Bytes;
+use drystone_backend::{BackendError, Batch, Read, Table};
+use drystone_types::{KeyRange, LeaderPriorities, LeaderPriority, MemberId};
+use prost::Message as _;
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+/// In [`Table::Meta`], with the eight bytes of a member's id behind it. A restore leaves it out.
+const RECORD: &[u8] = b"drystoneLeaderPriority/";
+
+/// Sets the priority of a member. It rides on a `cluster_member_attr_set`.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct SetPriority {
+    /// The member.
+    #[prost(fixed64, tag = "1")]
+    pub member: u64,
+    /// An entry with one that is out of range has no effect.
+    #[prost(uint32, tag = "2")]
+    pub priority: u32,
+    /// Whether it is the value of the member's flag.
+    #[prost(bool, tag = "3")]
+    pub is_flag: bool,
+}
+
+impl SetPriority {
+    /// The bytes that go behind the encoded request.
+    #[must_use]
+    pub fn extension(self) -> Vec<u8> {
+        Extension { priority: Some(self), ..Extension::default() }.encode_to_vec()
+    }
+
+    /// That of an entry, if it has one.
+    #[must_use]
+    pub fn of(data: &Bytes) -> Option<Self> {
+        Extension::decode(data.clone()).ok()?.priority
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct Setting {
+    priority: LeaderPriority,
+    /// The last value of the member's flag. A restart with the same one leaves alone what an operator has set since.
+    flag: LeaderPriority,
+}
+
+/// The priorities of a cluster's members.
+#[derive(Clone, Debug, Default)]
+pub struct Priorities(BTreeMap<MemberId, Setting>);
+
+impl Priorities {
+    pub(crate) fn load(store: &dyn Read) -> Result<Self, BackendError> {
+        let mut records = Vec::new();
+        store.scan(Table::Meta, KeyRange::prefix(RECORD).bounds(), &mut |key, value| {
+            let record = decode(&key[RECORD.len()..], value);
+            records.push(record.ok_or_else(|| corrupt(Table::Meta, key, "no leader priority")));
+            ControlFlow::Continue(())
+        })?;
+        records.into_iter().collect::<Result<_, _>>().map(Self)
+    }
+
+    /// Those that count in elections.
+    #[must_use]
+    pub fn current(&self) -> LeaderPriorities {
+        self.0.iter().map(|(id, setting)| (*id, setting.priority)).collect()
+    }
+
+    /// The value of a member's flag that was applied last.
+    #[must_use]
+    pub fn flag_of(&self, member: MemberId) -> LeaderPriority {
+        self.0.get(&member).copied().unwrap_or_default().flag
+    }
+
+    pub(crate) fn set(&mut self, set: SetPriority, out: &mut Batch) {
+        let member = MemberId(set.member);
+        let Ok(priority) = LeaderPriority::try_from(u64::from(set.priority)) else { return };
+        let flag = if set.is_flag { priority } else { self.flag_of(member) };
+        out.put(Table::Meta, key(member), vec![priority.get(), flag.get()]);
+        self.0.insert(member, Setting { priority, flag });
+    }
+
+    pub(crate) fn remove(&mut self, member: MemberId, out: &mut Batch) {
+        if self.0.remove(&member).is_some() {
+            out.delete(Table::Meta, key(member));
+        }
+    }
+
+    pub(crate) fn clear(&mut self, out: &mut Batch) {
+        for member in std::mem::take(&mut self.0).into_keys() {
+            out.delete(Table::Meta, key(member));
+        }
+    }
+}
+
+fn key(member: MemberId) -> Vec<u8> {
+    [RECORD, &member.0.to_be_bytes()].concat()
+}
+
+fn decode(id: &[u8], value: &[u8]) -> Option<(MemberId, Setting)> {
+    let id = MemberId(u64::from_be_bytes(id.try_into().ok()?));
+    let [priority, flag] = <[u8; 2]>::try_from(value).ok()?.map(|it| u64::from(it).try_into().ok());
+    Some((id, Setting { priority: priority?, flag: flag? }))
+}

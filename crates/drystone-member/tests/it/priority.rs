@@ -1,0 +1,126 @@
+//! Leader priorities.
+
+use crate::ELECTION_TICKS;
+use crate::bench::ELECTION;
+use crate::cluster::Cluster;
+use drystone_types::{LeaderPriorities, MemberId};
+use drystone_wal::testing::CrashMode;
+
+/// Three members. The first one leads when they get their priorities.
+struct Site {
+    cluster: Cluster,
+    ids: [MemberId; 3],
+    priorities: LeaderPriorities,
+}
+
+impl Site {
+    fn new(seed: u64, priorities: [u64; 3]) -> Self {
+        let mut cluster = Cluster::new(3, seed, 1_000);
+        cluster.ticks(ELECTION_TICKS);
+        let mut ids: [MemberId; 3] = cluster.ids().try_into().unwrap();
+        ids.sort_by_key(|id| Some(*id) != cluster.leader());
+        let priorities = ids.into_iter().zip(priorities.map(|it| it.try_into().unwrap())).collect();
+        let mut site = Self { cluster, ids, priorities };
+        for id in ids {
+            site.cluster.node(id).set_priorities(site.priorities.clone());
+        }
+        site
+    }
+
+    fn start(&mut self, id: MemberId) {
+        self.cluster.start(id);
+        self.cluster.node(id).set_priorities(self.priorities.clone());
+    }
+
+    /// The ticks until a member leads, if it does within so many.
+    fn leads_within(&mut self, id: MemberId, ticks_max: usize) -> Option<usize> {
+        (1..=ticks_max).find(|_| {
+            self.cluster.tick();
+            self.cluster.leader() == Some(id)
+        })
+    }
+}
+
+#[test]
+fn a_leader_waits_ten_timeouts_for_the_best_member_and_an_arbiter_two_ticks() {
+    for (own, ticks) in [(50, 10 * ELECTION + 1), (0, 2)] {
+        let mut site = Site::new(1, [own, 70, 100]);
+        assert_eq!(site.leads_within(site.ids[2], 1_000), Some(ticks));
+        let term = site.cluster.node(site.ids[2]).leadership().term;
+        site.cluster.ticks(30 * ELECTION);
+        assert_eq!(site.cluster.node(site.ids[2]).leadership().term, term);
+    }
+}
+
+#[test]
+fn members_of_higher_priority_go_first_in_an_election_and_in_a_hand_over() {
+    for seed in 0..10 {
+        for (priorities, better) in [([100, 50, 60], 2), ([100, 60, 50], 1)] {
+            let mut site = Site::new(seed, priorities);
+            site.cluster.crash(site.ids[0], CrashMode::Keep);
+            assert!(site.leads_within(site.ids[better], 4 * ELECTION).is_some(), "seed {seed}");
+
+            let mut site = Site::new(seed, priorities);
+            assert_eq!(site.cluster.node(site.ids[0]).hand_over(), Some(site.ids[better]));
+        }
+    }
+}
+
+#[test]
+fn a_member_that_crashes_whenever_it_has_run_for_a_while_soon_leads_no_more() {
+    let mut site = Site::new(1, [50, 0, 100]);
+    let best = site.ids[2];
+    let mut has_led = Vec::new();
+    for _ in 0..6 {
+        site.cluster.ticks(30 * ELECTION);
+        has_led.push(site.cluster.leader() == Some(best));
+        site.cluster.crash(best, CrashMode::Keep);
+        site.cluster.ticks(ELECTION_TICKS);
+        site.start(best);
+    }
+    assert_eq!(has_led, [true, true, false, false, false, false]);
+    assert!(site.leads_within(best, 50 * ELECTION).is_some(), "it has stopped crashing");
+}
+
+#[test]
+fn no_transfer_holds_up_writes_for_a_member_that_could_not_lead() {
+    let mut site = Site::new(1, [50, 50, 100]);
+    let [leader, other, best] = site.ids;
+    site.cluster.node(best).set_quarantined(true);
+    for request in 1..30 * ELECTION as u64 {
+        site.cluster.tick();
+        assert!(site.cluster.put(leader, request, "k"));
+    }
+    site.cluster.settle();
+    assert_eq!(site.cluster.node(leader).hand_over(), Some(other));
+    site.cluster.node(best).set_quarantined(false);
+    assert!(site.leads_within(best, 12 * ELECTION).is_some());
+}
+
+#[test]
+fn an_arbiter_with_the_newest_entries_leads_until_another_member_has_them() {
+    let mut site = Site::new(1, [50, 50, 0]);
+    let [leader, behind, arbiter] = site.ids;
+    site.cluster.tick();
+    assert!(!site.cluster.node(leader).needs_arbiter());
+    site.cluster.crash(behind, CrashMode::Keep);
+    assert!(site.cluster.put(leader, 1, "k"));
+    site.cluster.ticks(ELECTION);
+    assert!(site.cluster.node(leader).needs_arbiter());
+
+    site.cluster.crash(leader, CrashMode::Keep);
+    site.start(behind);
+    assert!(site.leads_within(arbiter, ELECTION_TICKS).is_some());
+    assert!(site.leads_within(behind, 4).is_some());
+    assert_eq!(site.cluster.digest(behind).0, site.cluster.answers[&1]);
+}
+
+#[test]
+fn an_arbiter_does_not_hand_back_to_a_member_that_has_just_given_up() {
+    let mut site = Site::new(1, [50, 50, 0]);
+    let [leader, other, arbiter] = site.ids;
+    site.cluster.crash(other, CrashMode::Keep);
+    site.cluster.ticks(2 * ELECTION);
+    assert_eq!(site.cluster.node(leader).hand_over(), Some(arbiter));
+    assert_eq!(site.leads_within(leader, 1_000), Some(10 * ELECTION + 2));
+}
