@@ -343,6 +343,8 @@ fn text_of(path: &str, flag: &Flag, node: Node) -> Result<Option<String>, UsageE
                 error.with_hint(format!("{path} takes a duration such as 30s, 720h or 30d"))
             })
         }
+        // It is a text only so that any bad value gets the error with the valid range.
+        (_, Node::Number(number)) if flag.name == "leader-priority" => Ok(Some(number)),
         (_, Node::Text(text)) => Ok(Some(text)),
         (_, other) => wrong_type(&other, "string").map_err(|error: UsageError| {
             error.with_hint(format!("{path} takes a string; put it in quotes"))

@@ -315,6 +315,7 @@ impl<R> Node<R> {
     pub fn persisted(&mut self, number: u64) {
         assert!(self.stall.log.was_given(number), "append {number} is durable before it was made");
         self.stall.log.done(number);
+        self.sync_ended(number);
         self.replica.log_persisted(number);
         self.pending.apply.extend(self.held.release(number));
     }
@@ -541,6 +542,9 @@ impl<R> Node<R> {
         // Heartbeats and reads do not wake the log.
         if needs_log || syncs_commit {
             self.stall.log.given(ready.number);
+            if ready.must_sync {
+                self.sync_began(ready.number);
+            }
             self.held.appended(ready.number, ready.hard_state);
             self.pending.append.push(Append {
                 number: ready.number,

@@ -301,12 +301,6 @@ pub const MUTANTS: &[Mutant] = &[
         "history: a fork is not found",
     ),
     mutant(
-        "member.hands_over_to_any_priority",
-        None,
-        "A leader hands over to members of equal or lower priority too.",
-        "liveness: leadership does not settle",
-    ),
-    mutant(
         "member.install_before_log",
         None,
         "A snapshot is installed before the log names it.",

@@ -1,9 +1,9 @@
 //! `member priorities`, and `member update --leader-priority`.
 
 use drystone_api::drystonepb::leadership_client::LeadershipClient;
-use drystone_api::drystonepb::{PrioritiesRequest, SetPriorityRequest};
+use drystone_api::drystonepb::{PrioritiesRequest, PrioritiesResponse, SetPriorityRequest};
 use drystone_client::{Client, Code};
-use drystone_inspect::Member;
+use drystone_inspect::{Member, Reached};
 use drystone_types::LeaderPriority;
 
 use super::exact_args;
@@ -11,8 +11,8 @@ use super::inspect::{Field, open};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 
-const NEEDS_ARBITER: &str = "Warning: every write waits for an arbiter, since too few other members are up to date. \
-                             Start or repair them.";
+const NEEDS_ARBITER: &str = "Warning: every write waits for an arbiter, since too few members with a priority above 0 \
+                             are reachable and up to date.";
 
 fn explained(error: drystone_client::Error) -> Failure {
     match error.code() {
@@ -47,16 +47,16 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let (inspector, mut waiter, mut records) = open(context).await?;
     let members = waiter.wait(inspector.cluster()?.members()).await?;
     let leader = members.iter().find(|member| role(member) == "leader");
-    let asked = leader.into_iter().chain(&members).find_map(|it| it.reached.as_ref().ok());
-    let asked = asked.ok_or_else(|| Failure::new(Exit::ERROR, "no member reports its status"))?;
-    let attempt = |to, request| async { LeadershipClient::new(to).priorities(request).await };
-    let answer = asked.client.read_with("priorities", PrioritiesRequest {}, attempt);
-    let answer = waiter.wait(async { answer.await.map_err(explained) }).await?;
+    let answer = waiter.wait(ask_first(leader.into_iter().chain(&members))).await?;
+    let statuses = || members.iter().filter_map(|it| Some(&it.reached.as_ref().ok()?.status));
+    let newest = statuses().map(|status| status.raft_index).max().unwrap_or_default();
+    let lag = |it: &Reached| newest.saturating_sub(it.status.raft_applied_index);
     for member in &members {
         let fields = vec![
             Field::new("id", format!("{:x}", member.id)),
             Field::new("priority", answer.priorities.get(&member.id).copied()),
             Field::new("role", role(member)),
+            Field::new("lag_entries", member.reached.as_ref().ok().map(lag)),
             Field::new("name", &*member.name),
         ];
         records.row(context, "member", fields)?;
@@ -71,6 +71,19 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
             .err("Note: no leader answers, so it is not known whether writes wait for an arbiter.");
     }
     Ok(Exit::SUCCESS)
+}
+
+/// The answer of the first member that has one. During an upgrade, some do not know the call.
+async fn ask_first(members: impl Iterator<Item = &Member>) -> Result<PrioritiesResponse, Failure> {
+    let mut failure = Failure::new(Exit::ERROR, "no member reports its status");
+    for Reached { client, .. } in members.filter_map(|it| it.reached.as_ref().ok()) {
+        let attempt = |to, request| async { LeadershipClient::new(to).priorities(request).await };
+        match client.read_with("priorities", PrioritiesRequest {}, attempt).await {
+            Ok(answer) => return Ok(answer),
+            Err(error) => failure = explained(error),
+        }
+    }
+    Err(failure)
 }
 
 fn role(member: &Member) -> &'static str {

@@ -62,8 +62,10 @@ impl<R> Node<R> {
 
     /// Whether the current successor may still take over.
     fn has_time(&self, hand_over: &HandOver) -> bool {
+        // The only successor gets longer. If it campaigns after new writes, it loses, and the cluster has no leader.
+        let ticks = if hand_over.is_optional { 2 * ATTEMPT_TICKS } else { ATTEMPT_TICKS };
         hand_over.attempt.is_some_and(|(to, began)| {
-            hand_over.ticks < began + ATTEMPT_TICKS && self.connected.silent_ticks(to).is_some()
+            hand_over.ticks < began + ticks && self.connected.silent_ticks(to).is_some()
         })
     }
 

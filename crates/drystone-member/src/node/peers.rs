@@ -8,7 +8,7 @@ use drystone_types::{LogIndex, MemberId};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A member keeps up if it has what there was so many ticks ago. It needs a round trip and a sync.
-const LAG_TICKS: usize = 3;
+pub(super) const LAG_TICKS: usize = 3;
 
 /// The values of an index at the last ticks, the oldest first.
 #[derive(Debug, Default)]

@@ -4,7 +4,8 @@
 //! loop, or whose disk fails it whenever it leads, gets the leadership ever more rarely.
 
 use super::Node;
-use super::peers::{Recent, other_voters};
+use super::peers::{LAG_TICKS, Recent, other_voters};
+use bytes::Bytes;
 use drystone_probe::{mark, mutant};
 use drystone_types::{LeaderPriorities, LeaderPriority, MemberId};
 use std::collections::BTreeMap;
@@ -26,6 +27,10 @@ pub(super) struct Preference {
     /// Ticks for which it still declines, since it has had a reason to hand over.
     declining_ticks: usize,
     committed: Recent,
+    /// An append that is being synced, and for how many ticks.
+    timed_sync: Option<(u64, usize)>,
+    /// Ticks for which it still declines, unless a sync is faster than the last one.
+    slow_disk_ticks: usize,
     needs_arbiter: bool,
 }
 
@@ -56,22 +61,43 @@ impl<R> Node<R> {
         self.preference.declining_ticks = WAIT_TIMEOUTS * self.replica.election_ticks();
     }
 
+    pub(super) fn sync_began(&mut self, append: u64) {
+        self.preference.timed_sync.get_or_insert((append, 0));
+    }
+
+    pub(super) fn sync_ended(&mut self, append: u64) {
+        let own = &mut self.preference;
+        let ended = own.timed_sync.take_if(|(timed, _)| *timed <= append);
+        if ended.is_some_and(|(_, ticks)| ticks <= LAG_TICKS) {
+            own.slow_disk_ticks = 0;
+        }
+    }
+
     pub(super) fn tick_priorities(&mut self) {
-        let forgotten_after = 2 * WAIT_TIMEOUTS_MAX * self.replica.election_ticks();
+        let wait_max = WAIT_TIMEOUTS_MAX * self.replica.election_ticks();
         let own = &mut self.preference;
         own.attempts.retain(|_, attempts| {
             attempts.ticks_since_last += 1;
-            attempts.ticks_since_last < forgotten_after
+            attempts.ticks_since_last < 2 * wait_max
         });
         own.declining_ticks = own.declining_ticks.saturating_sub(1);
+        own.slow_disk_ticks = own.slow_disk_ticks.saturating_sub(1);
+        if let Some((_, ticks)) = &mut own.timed_sync {
+            *ticks += 1;
+            if *ticks > LAG_TICKS {
+                own.slow_disk_ticks = wait_max;
+            }
+        }
         own.committed.tick(self.committed);
         let has_priorities = !self.replica.priorities().is_default();
         let is_ready = own.declining_ticks == 0
+            && own.slow_disk_ticks == 0
             && own.committed.is_reached_by(self.applied)
             && self.replica.could_lead();
         own.declines = has_priorities && !is_ready;
         if has_priorities && self.leadership.is_leader {
             self.watch_followers();
+            self.test_disks();
             self.hand_over_by_priority();
         } else {
             own.ready_ticks.clear();
@@ -88,12 +114,25 @@ impl<R> Node<R> {
             .collect();
 
         let majority = other_voters(&status).count().div_ceil(2) + 1;
+        let is_arbiter = |id| self.replica.priorities().of(id) == LeaderPriority::ARBITER;
         let keeping_up = other_voters(&status).filter(|peer| self.connected.keeps_up(peer));
-        let (arbiters, others): (Vec<_>, Vec<_>) = keeping_up
-            .map(|peer| peer.id)
-            .chain([status.id])
-            .partition(|id| self.replica.priorities().of(*id) == LeaderPriority::ARBITER);
-        own.needs_arbiter = others.len() < majority && !arbiters.is_empty();
+        let others =
+            keeping_up.map(|peer| peer.id).chain([status.id]).filter(|id| !is_arbiter(*id));
+        let has_arbiter = status.peers.iter().any(|peer| !peer.learner && is_arbiter(peer.id));
+        own.needs_arbiter = has_arbiter && others.count() < majority;
+    }
+
+    /// Without writes, a follower keeps up whatever its disk does. So it gets an empty entry early in its wait.
+    fn test_disks(&mut self) {
+        let priorities = self.replica.priorities();
+        let is_due = |(peer, ticks): (&MemberId, &usize)| {
+            *ticks == self.replica.election_ticks()
+                && priorities.of(*peer) > priorities.of(self.replica.id())
+        };
+        if self.preference.ready_ticks.iter().any(is_due) {
+            // It is refused only while there are other entries to sync, or the leadership is transferred.
+            let _ = self.replica.propose(Bytes::new());
+        }
     }
 
     fn hand_over_by_priority(&mut self) {
@@ -120,8 +159,7 @@ impl<R> Node<R> {
         };
         let attempts = self.preference.attempts.get(&peer).map_or(0, |attempts| attempts.count);
         let wait = first_wait.saturating_mul(2_usize.saturating_pow(attempts));
-        let is_better = other > own || mutant!("member.hands_over_to_any_priority");
-        is_better
+        other > own
             && self.preference.ready_ticks.get(&peer)
                 >= Some(&wait.min(WAIT_TIMEOUTS_MAX * election_ticks))
     }

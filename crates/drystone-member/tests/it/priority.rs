@@ -1,9 +1,10 @@
 //! Leader priorities.
 
 use crate::ELECTION_TICKS;
-use crate::bench::ELECTION;
+use crate::bench::{Bench, ELECTION, ME, TWO, Works};
 use crate::cluster::Cluster;
-use drystone_types::{LeaderPriorities, MemberId};
+use drystone_raft::{Message, MessageKind};
+use drystone_types::{Entry, LeaderPriorities, LogIndex, MemberId, Term};
 use drystone_wal::testing::CrashMode;
 
 /// Three members. The first one leads when they get their priorities.
@@ -123,4 +124,48 @@ fn an_arbiter_does_not_hand_back_to_a_member_that_has_just_given_up() {
     site.cluster.ticks(2 * ELECTION);
     assert_eq!(site.cluster.node(leader).hand_over(), Some(arbiter));
     assert_eq!(site.leads_within(leader, 1_000), Some(10 * ELECTION + 2));
+}
+
+#[test]
+fn an_idle_leader_tests_the_disk_of_a_better_member_with_one_entry() {
+    let mut site = Site::new(1, [50, 50, 100]);
+    let before = site.cluster.node(site.ids[2]).status().last;
+    site.cluster.ticks(9 * ELECTION);
+    assert_eq!(site.cluster.node(site.ids[2]).status().last, before.next());
+}
+
+#[test]
+fn a_follower_declines_from_a_slow_sync_until_a_fast_one() {
+    let mut bench = Bench::follower();
+    bench.node.set_priorities([(ME, 100.try_into().unwrap())].into_iter().collect());
+    let mut declines_after_sync_of = |ticks| {
+        let last = bench.node.status().last;
+        let mut append = Message::new(MessageKind::Append, TWO, ME, Term(1));
+        append.entries = vec![Entry { index: last.next(), term: Term(1), ..Entry::default() }];
+        (append.index, append.commit) = (last, last.next());
+        append.log_term = Term(u64::from(last > LogIndex(0)));
+        bench.works = Works::NoLog;
+        bench.node.receive(append).unwrap();
+        bench.settle();
+        for tick in 0..3 * ELECTION {
+            if tick == ticks {
+                bench.works = Works::All;
+                bench.work();
+            }
+            bench.tick();
+            bench.receive_heartbeat();
+        }
+        bench.sent.last().unwrap().reject
+    };
+    assert_eq!([3, 4, 3].map(&mut declines_after_sync_of), [false, true, false]);
+}
+
+#[test]
+fn a_leader_does_not_hand_over_to_a_member_of_equal_priority() {
+    for priorities in [[50, 50, 0], [0, 0, 0], [100, 100, 50]] {
+        let mut site = Site::new(1, priorities);
+        let before = site.cluster.node(site.ids[0]).leadership();
+        site.cluster.ticks(30 * ELECTION);
+        assert_eq!(site.cluster.node(site.ids[0]).leadership(), before);
+    }
 }

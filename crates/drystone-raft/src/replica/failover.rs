@@ -13,7 +13,8 @@ use crate::message::{Message, MessageKind};
 use drystone_probe::mark;
 use drystone_types::{LeaderPriorities, LeaderPriority, MemberId};
 use raft::{INVALID_ID, StateRole};
-use std::cmp::{Ordering, Reverse};
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 /// The term and the index of the last entry, then the priority, then the id. The greatest is best. A member
 /// with newer entries comes first whatever its priority, since it would not vote for the others.
@@ -62,24 +63,16 @@ impl Replica {
         self.may_campaign()
     }
 
-    /// Moves the random part of an election timeout into the first half of its range for the voters of the highest
-    /// priority, and into the second half for the others. So none waits longer than it might without priorities.
+    /// Divides the range of the random part of an election timeout among the priorities, the highest first. So no
+    /// voter waits longer than it might without priorities.
     pub(super) fn by_priority(&self, drawn: usize) -> usize {
-        let half = self.config.election_ticks / 2;
-        let own = self.priorities.of(self.id());
         let voters = self.raw.raft.prs().conf().voters().ids();
-        let any =
-            |order| voters.iter().any(|id| self.priorities.of(MemberId(id)).cmp(&own) == order);
-        // Without two values to choose from, candidates would split the votes again and again.
-        if half < 2 {
-            drawn
-        } else if any(Ordering::Greater) {
-            self.config.election_ticks - 1 - drawn % half
-        } else if any(Ordering::Less) {
-            drawn % half
-        } else {
-            drawn
-        }
+        let all = BTreeSet::from_iter(voters.iter().map(|id| self.priorities.of(MemberId(id))));
+        let higher = all.iter().filter(|other| **other > self.priorities.of(self.id())).count();
+        let range = self.config.election_ticks;
+        // Without two values to choose from, candidates of equal priority would split the votes again and again.
+        let width = (range / all.len().max(1)).max(2);
+        (higher * width).min(range - width) + drawn % width
     }
 
     /// The connections of `peer` have closed, and no new one can be opened. If it leads, an election

@@ -49,6 +49,7 @@ fn in_a_file(row: &Row) -> Option<(&'static str, String, i32)> {
             let text = format!("unexpected error setting up {}: {reason}", row.name);
             return Some(("x", text, 1));
         }
+        Kind::Text if row.name == "leader-priority" => ("true", "bool", "string"),
         Kind::Text | Kind::Origins | Kind::Choice(_) | Kind::Gates => ("7", "number", "string"),
     };
     let embedded = match path.split('.').next() {

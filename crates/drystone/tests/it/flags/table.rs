@@ -301,8 +301,10 @@ pub(crate) const ROWS: &[Row] = &[
     row("quota-warning-percent", UINT, "7")
         .bad("101", "--quota-warning-percent=101 is invalid; use 1 to 100, or 0 for no warning"),
     row("auto-join", Kind::Bool, "true"),
-    row("leader-priority", Kind::Text, "1")
-        .bad("101", "a leader priority is a whole number from 0 to 100"),
+    row("leader-priority", Kind::Text, "1").bad(
+        "101",
+        "invalid --leader-priority \"101\": a leader priority is a whole number from 0 to 100",
+    ),
     row("auto-repair", Kind::Bool, "false"),
     row("damage-scan-interval", Kind::Duration, "7s"),
     row("value-cache-bytes", UINT, "7"),

@@ -3,11 +3,12 @@
 use super::{Site, drystone, programs};
 use drystone_cluster::{Cluster, Launch, Stop};
 
-fn wait_for(site: &Site, priorities: [u8; 3], leader: usize) {
-    let role = |n| if n == leader { "leader" } else { "follower" };
-    let rows = priorities.iter().enumerate().map(|(n, priority)| format!("{priority}{}", role(n)));
-    let shown = "$(ctl member priorities | awk 'NR > 1 {printf \"%s%s\", $2, $3}')";
-    site.wait_for(&format!("test {shown} = {}", String::from_iter(rows)));
+fn wait_for(site: &Site, priorities: [u8; 3], leader: Option<usize>) {
+    for (n, member) in site.cluster.members().iter().enumerate() {
+        let role = if Some(n) == leader { "leader" } else { "" };
+        let row = format!("{:x} +{} +{role}", member.id(), priorities[n]);
+        site.wait_for(&format!("ctl member priorities | grep -E '{row}'"));
+    }
 }
 
 async fn restart(site: &mut Site, n: usize, flags: &[&str]) {
@@ -20,13 +21,13 @@ async fn the_later_one_of_a_changed_flag_and_a_command_sets_the_priority() {
     let flags = vec!["--leader-priority=0".to_owned()];
     let cluster = Cluster::start(&drystone(), &Launch { flags, ..Launch::of(3) }).await.unwrap();
     let mut site = Site { kv: cluster.client().kv(), cluster, dir: tempfile::tempdir().unwrap() };
-    site.wait_for("test $(ctl member priorities | awk '$2 == 0' | wc -l) = 3");
+    wait_for(&site, [0; 3], None);
     let update = format!("ctl member update {:x}", site.cluster.members()[1].id());
     site.run(&format!("{update} --leader-priority 70"));
-    wait_for(&site, [0, 70, 0], 1);
-    assert!(site.run("ctl member priorities 2>&1").contains("every write waits for an arbiter"));
+    wait_for(&site, [0, 70, 0], Some(1));
+    site.wait_for("ctl member priorities 2>&1 | grep 'every write waits for an arbiter'");
     restart(&mut site, 1, &["--leader-priority=0"]).await;
-    wait_for(&site, [0, 70, 0], 1);
+    wait_for(&site, [0, 70, 0], Some(1));
 
     for bad in ["101", "-1", "high", "1.5", "''"] {
         site.fails(&format!("{update} --leader-priority={bad}"), 128, "from 0 to 100");
@@ -34,6 +35,7 @@ async fn the_later_one_of_a_changed_flag_and_a_command_sets_the_priority() {
             format!("drystone config check --leader-priority={bad} 2>&1 | grep 'from 0 to 100'");
         site.run(&check);
     }
+    site.run("echo 'leader-priority: 0' > c.yml; drystone config check --config-file c.yml");
     site.fails("ctl member update 1 --leader-priority 1", 1, "member not found");
 
     // An open cluster has none, and afterwards the flags count again.
@@ -42,7 +44,7 @@ async fn the_later_one_of_a_changed_flag_and_a_command_sets_the_priority() {
     assert!(site.run("ctl member priorities 2>&1").contains("no effect yet"));
     restart(&mut site, 2, &[]).await;
     site.wait_for("ctl migrate finish");
-    site.wait_for("test $(ctl member priorities | awk 'NR > 1 {printf $2}') = 0050");
+    wait_for(&site, [0, 0, 50], Some(2));
 }
 
 #[tokio::test]

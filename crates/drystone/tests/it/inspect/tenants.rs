@@ -52,7 +52,7 @@ async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
     run(&site, "ada put a 1; ctl tenant export ada one.db; ada put a 2; ctl snapshot save all.db");
     run(
         &site,
-        "ctl tenant add big --quota 9MiB; ctl put /tenants/big/a < <(head -c 999999 /dev/zero | tr '\\0' x)",
+        "ctl tenant add big --quota 9MiB; ctl put /tenants/big/a < <(head -c 1100000 /dev/zero | tr '\\0' x)",
     );
     run(&site, "ctl tenant export big big.db; head -c 5000 one.db > cut.db");
     for (script, text) in [
