@@ -21,11 +21,11 @@ const LEASES: Flag = Flag::text("max-leases", "", "most leases that it may have;
 const WATCHES: Flag =
     Flag::text("max-watches", "", "most watchers that it may have on each member; at first 10000");
 const WRITES: Flag =
-    Flag::text("max-write-rate", "", "most writes a second on each member; at first 2000");
+    Flag::text("max-write-rate", "", "most writes a second on each member; at first 1000");
 const READS: Flag = Flag::text(
     "max-read-rate",
     "",
-    "most bytes of large reads a second on each member; at first 50MB",
+    "most bytes of large reads a second on each member; at first 25MB",
 );
 const YES: Flag = Flag::bool("yes", "do not ask").short('y');
 const SAVE: Flag = Flag::text(

@@ -24,8 +24,8 @@ use std::time::Duration;
 const LEASES_MAX: u32 = 10_000;
 const WATCHERS_MAX: u32 = 10_000;
 /// The same. A Kubernetes of 5,000 nodes renews 500 leases a second.
-const WRITE_RATE_MAX: u32 = 2_000;
-const READ_RATE_MAX: u32 = 50_000_000;
+const WRITE_RATE_MAX: u32 = 1_000;
+const READ_RATE_MAX: u32 = 25_000_000;
 
 type Applied = Result<Result<Answer, EtcdError>, MachineError>;
 

@@ -112,6 +112,8 @@ func measureFloods(c cluster) {
 			rates[len(rates)-1], float64(writes)/float64(calmWrites), float64(reads)/float64(calmReads))
 	}
 
+	// From here on, only errors count.
+	c.ctl("tenant", "update", "loud", "--max-write-rate=100000")
 	large := strings.Repeat("x", 500_000)
 	beside("one key is rewritten, with ten times the quota", func() {
 		for range 4000 {
