@@ -6,6 +6,7 @@ mod reference;
 mod tests;
 
 use crate::Error;
+use crate::corrupt::corrupt;
 use crate::record::{Permission, Role, User};
 use crate::tenant::Tenant;
 use crate::{name, order};
@@ -537,9 +538,4 @@ fn load<T>(
         Some(error) => Err(error),
         None => Ok(loaded),
     }
-}
-
-pub(crate) fn corrupt(table: Table, key: &[u8], reason: &str) -> BackendError {
-    let key = String::from_utf8_lossy(key);
-    BackendError::corrupt(format_args!("table {}, key {key}", table.name()), reason)
 }

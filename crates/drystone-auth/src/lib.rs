@@ -59,6 +59,7 @@
 
 mod access;
 mod auth;
+mod corrupt;
 mod error;
 mod jwt;
 pub mod name;

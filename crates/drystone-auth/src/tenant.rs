@@ -1,5 +1,6 @@
 //! Tenants: users for whom one prefix is the whole store (`docs/internals/formats/tenants.md`).
 
+use crate::corrupt::corrupt;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::{KeyRange, LeaseId};
 use serde::{Deserialize, Serialize};
@@ -71,9 +72,7 @@ impl Tenant {
                 let tenant = serde_json::from_slice::<Self>(value).ok();
                 let tenant =
                     tenant.filter(|it| key == it.key().as_bytes() && it.prefix.ends_with('/'));
-                records.push(
-                    tenant.ok_or_else(|| crate::auth::corrupt(Table::Meta, key, "no tenant")),
-                );
+                records.push(tenant.ok_or_else(|| corrupt(Table::Meta, key, "no tenant")));
                 ControlFlow::Continue(())
             },
         )?;
@@ -103,7 +102,7 @@ pub fn lease_owners(store: &dyn Read) -> Result<Vec<(LeaseId, i64)>, BackendErro
         let [lease, tenant] = [&key[LEASE_RECORD.len()..], value]
             .map(|id| id.try_into().map(i64::from_be_bytes).ok());
         let record = lease.map(LeaseId).zip(tenant);
-        records.push(record.ok_or_else(|| crate::auth::corrupt(Table::Meta, key, "no two ids")));
+        records.push(record.ok_or_else(|| corrupt(Table::Meta, key, "no two ids")));
         ControlFlow::Continue(())
     })?;
     records.into_iter().collect()

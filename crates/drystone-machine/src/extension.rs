@@ -3,6 +3,9 @@
 //! They are appended to the encoded request. etcd and earlier releases skip fields that they do not
 //! know, but stop at a request in which they know nothing, so these never stand alone.
 
+use bytes::Bytes;
+use prost::Message as _;
+
 /// The fields. Their numbers are far above etcd's.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Extension {
@@ -32,5 +35,33 @@ pub(crate) struct Extension {
     pub(crate) discards_tenancy: bool,
     /// With `cluster_member_attr_set`: the leader priority of any member.
     #[prost(message, optional, tag = "60011")]
-    pub(crate) priority: Option<crate::priority::SetPriority>,
+    pub(crate) priority: Option<SetPriority>,
+}
+
+/// Sets the leader priority of a member. It rides on a `cluster_member_attr_set`.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct SetPriority {
+    /// The member.
+    #[prost(fixed64, tag = "1")]
+    pub member: u64,
+    /// An entry with one that is out of range has no effect.
+    #[prost(uint32, tag = "2")]
+    pub priority: u32,
+    /// Whether it is the value of the member's flag.
+    #[prost(bool, tag = "3")]
+    pub is_flag: bool,
+}
+
+impl SetPriority {
+    /// The bytes that go behind the encoded request.
+    #[must_use]
+    pub fn extension(self) -> Vec<u8> {
+        Extension { priority: Some(self), ..Extension::default() }.encode_to_vec()
+    }
+
+    /// That of an entry, if it has one.
+    #[must_use]
+    pub fn of(data: &Bytes) -> Option<Self> {
+        Extension::decode(data.clone()).ok()?.priority
+    }
 }

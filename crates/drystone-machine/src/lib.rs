@@ -91,6 +91,8 @@ pub use checksum::checksum_of_tables;
 pub use decode::{decode_request, translate_v2, writes_v2_key};
 pub use drystone_auth::{Auth, Denied, Identity, Need};
 pub use drystone_lease::{Renewed, TimeToLive};
+#[doc(hidden)]
+pub use extension::SetPriority;
 pub use history::HistoryId;
 pub use level::FeatureLevel;
 pub use machine::{Machine, MachineConfig, MachineError, NotPrimary, change_refusal};
@@ -103,5 +105,5 @@ pub use migration::Migration;
 pub use origin::ClusterOrigin;
 pub use outcome::{Answer, AuthReply, Outcome, Output, TokenChange};
 #[doc(hidden)]
-pub use priority::{Priorities, SetPriority};
+pub use priority::Priorities;
 pub use settings::EntrySettings;

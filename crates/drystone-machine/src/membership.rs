@@ -5,11 +5,12 @@
 //! directions.
 
 use crate::corrupt::corrupt;
+use crate::extension::SetPriority;
 use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::migration::Migration;
 use crate::origin::ClusterOrigin;
-use crate::priority::{Priorities, SetPriority};
+use crate::priority::Priorities;
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;

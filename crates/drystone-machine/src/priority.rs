@@ -1,44 +1,14 @@
 //! Leader priorities: which members should lead (`docs/operate/zones.md`). No other entry depends on them.
 
 use crate::corrupt::corrupt;
-use crate::extension::Extension;
-use bytes::Bytes;
+use crate::extension::SetPriority;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::{KeyRange, LeaderPriorities, LeaderPriority, MemberId};
-use prost::Message as _;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
 /// In [`Table::Meta`], with the eight bytes of a member's id behind it. A restore leaves it out.
 const RECORD: &[u8] = b"drystoneLeaderPriority/";
-
-/// Sets the priority of a member. It rides on a `cluster_member_attr_set`.
-#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
-pub struct SetPriority {
-    /// The member.
-    #[prost(fixed64, tag = "1")]
-    pub member: u64,
-    /// An entry with one that is out of range has no effect.
-    #[prost(uint32, tag = "2")]
-    pub priority: u32,
-    /// Whether it is the value of the member's flag.
-    #[prost(bool, tag = "3")]
-    pub is_flag: bool,
-}
-
-impl SetPriority {
-    /// The bytes that go behind the encoded request.
-    #[must_use]
-    pub fn extension(self) -> Vec<u8> {
-        Extension { priority: Some(self), ..Extension::default() }.encode_to_vec()
-    }
-
-    /// That of an entry, if it has one.
-    #[must_use]
-    pub fn of(data: &Bytes) -> Option<Self> {
-        Extension::decode(data.clone()).ok()?.priority
-    }
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Setting {
