@@ -75,7 +75,7 @@ pub(super) fn version() -> String {
         "etcd Version: {}\nGit SHA: drystone-{}\nGo Version: none (Drystone is written in Rust)\n\
          Go OS/Arch: linux/{}\n",
         ETCD_VERSION,
-        env!("CARGO_PKG_VERSION"),
+        drystone_types::version::get(),
         arch()
     )
 }

@@ -44,6 +44,8 @@ pub mod splitmix;
 pub mod text;
 pub mod url;
 pub mod varint;
+#[doc(hidden)]
+pub mod version;
 
 pub use event::{Event, EventKind, RevisionEvents};
 pub use ids::{ClusterId, LeaseId, LogIndex, MemberId, Term};

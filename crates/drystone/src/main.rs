@@ -8,6 +8,8 @@
 
 mod allocator;
 mod manual;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod resolver;
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
@@ -15,6 +17,9 @@ use std::process::ExitCode;
 
 fn main() -> ExitCode {
     drystone_go::process::ignore_signals();
+    drystone_types::version::set(env!("DRYSTONE_VERSION"));
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    resolver::use_built_in_services();
     #[cfg(target_os = "linux")]
     allocator::use_huge_pages_when_large();
     #[cfg(target_os = "linux")]

@@ -6,7 +6,7 @@ use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 pub(super) const FAMILIES: [Family; 64] = of(
     Section::Own,
     [
-        gauge("drystone_build_info", &["version"], "1 for the version of Drystone."),
+        gauge("drystone_build_info", &["version"], "1 for the version of Drystone, with its commit after a plus sign."),
         gauge("drystone_raft_term", NONE, "The term this member is in."),
         gauge(
             "drystone_apply_lag_entries",

@@ -53,7 +53,7 @@ impl MigrationService {
     fn answer(&self) -> Answer {
         let membership = self.cluster.membership();
         Ok(Response::new(MigrationStatus {
-            version: env!("CARGO_PKG_VERSION").to_owned(),
+            version: drystone_types::version::get().to_owned(),
             cluster_version: membership.version().unwrap_or_default().to_owned(),
             open_to_etcd: membership.is_open_to_etcd(),
             auth_revision: self.cluster.auth().revision(),

@@ -264,3 +264,16 @@ fn good_values_are_taken_in_every_way_or_refused_with_a_reason() {
         }
     }
 }
+
+#[test]
+fn the_flag_the_log_and_the_metric_show_the_version_and_the_commit() {
+    let version = env!("DRYSTONE_VERSION");
+    assert!(version.starts_with(concat!(env!("CARGO_PKG_VERSION"), "+")), "{version}");
+    assert!(both(&drystone(&["--version"])).contains(&format!("Git SHA: drystone-{version}\n")));
+    let server = server::Running::start(Way::Flag, &[]);
+    assert!(server.output().contains(&format!("\"git-sha\":\"drystone-{version}\"")));
+    // The console shows what this command does.
+    assert!(server.ctl(&["migrate", "status"]).1.contains(version));
+    let metrics = Command::new("curl").arg(format!("{}/metrics", server.client)).output().unwrap();
+    assert!(both(&metrics).contains(&format!("drystone_build_info{{version=\"{version}\"}} 1")));
+}

@@ -88,7 +88,7 @@ fn member(cluster: &Cluster, registry: &Registry) {
         (metric!("etcd_server_version"), crate::ETCD_VERSION),
         (metric!("etcd_server_go_version"), process::COMPILER),
         (metric!("etcd_server_id"), &*cluster.member.to_string()),
-        (metric!("drystone_build_info"), env!("CARGO_PKG_VERSION")),
+        (metric!("drystone_build_info"), drystone_types::version::get()),
     ] {
         registry.gauge(name, &[label]).set(1.0);
     }

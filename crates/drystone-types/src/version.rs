@@ -1,0 +1,16 @@
+//! The version of the running program.
+
+use std::sync::OnceLock;
+
+static VERSION: OnceLock<&str> = OnceLock::new();
+
+/// Such as `0.2.0+1a2b3c4d`. It has no commit in a program that only embeds the libraries.
+#[must_use]
+pub fn get() -> &'static str {
+    VERSION.get().copied().unwrap_or(env!("CARGO_PKG_VERSION"))
+}
+
+/// Called once by the binary. If a library knew the commit, each commit would rebuild all crates.
+pub fn set(version: &'static str) {
+    VERSION.get_or_init(|| version);
+}
