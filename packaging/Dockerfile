@@ -1,4 +1,5 @@
-# The server as an image: an unprivileged user, nothing to write but the data.
+# The server as an image, built from source with only Docker. A release has images with the same
+# settings and a faster binary: `cargo xtask release` makes them.
 #
 #   docker build --file packaging/Dockerfile --tag drystone .
 #   docker run --read-only --volume drystone:/var/lib/drystone --publish 2379:2379 drystone \
@@ -13,6 +14,8 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
+# For --version: --build-arg DRYSTONE_COMMIT=$(git rev-parse HEAD)
+ARG DRYSTONE_COMMIT
 # The mounts make the next build quick; no build needs what they hold. What cargo built is good for
 # one toolchain, what ccache holds of RocksDB for all of them. The binary is copied out by the same
 # step, because no other one sees the mounts.

@@ -11,89 +11,61 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
-  build:
-    runs-on: ${{ matrix.runner }}
+  # Profile-guided optimisation has to run the binary, so this one is built on its own architecture.
+  arm64:
+    runs-on: ubuntu-24.04-arm
     timeout-minutes: 120
-    strategy:
-      matrix:
-        # The older Ubuntu, so that the binaries run with the glibc of Debian 12.
-        include:
-          - { arch: amd64, runner: ubuntu-22.04 }
-          - { arch: arm64, runner: ubuntu-22.04-arm }
-    env:
-      ARCH: ${{ matrix.arch }}
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - name: Check that the tag is the version
-        run: test "v$(cargo pkgid drystone | sed 's/.*[#@]//')" = "$GITHUB_REF_NAME"
-      - name: Build the package and the archive
-        run: |
-          cargo xtask package
-          mkdir -p target/dist/files
-          cp target/package/*deb target/dist/files
-          strip --strip-debug -o target/dist/drystone target/release/drystone
-          tar -czf "target/dist/files/drystone-$GITHUB_REF_NAME-linux-$ARCH.tar.gz" \
-            LICENSE -C target/dist drystone
-      - name: Build the images
-        run: |
-          docker build --file packaging/Dockerfile --tag "drystone:$ARCH" .
-          docker run --rm "drystone:$ARCH" --version
-          docker build --file packaging/Dockerfile --target etcd --tag "etcd:$ARCH" .
-          docker save --output "target/dist/image-$ARCH.tar" "drystone:$ARCH" "etcd:$ARCH"
+      - run: cargo xtask optimize
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.arch }}
-          path: |
-            target/dist/files
-            target/dist/image-*.tar
+          name: arm64
+          path: target/release/drystone
 
-  publish:
-    needs: [ci, build]
+  release:
+    needs: [ci, arm64]
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 120
     permissions:
       contents: write
       packages: write
-    env:
-      GH_TOKEN: ${{ github.token }}
-      # Set in the repository's settings: the image's name with its registry. Other registries than
-      # GitHub's also need the variable IMAGE_USER and the secret IMAGE_TOKEN.
-      IMAGE: ${{ vars.IMAGE }}
-      IMAGE_USER: ${{ vars.IMAGE_USER || github.actor }}
     steps:
       - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
-          merge-multiple: true
-      - name: Publish the images
+          name: arm64
+          path: target/arm64
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - name: Check that the tag is the version
+        run: test "v$(cargo pkgid drystone | sed 's/.*[#@]//')" = "$GITHUB_REF_NAME"
+      - name: Make and test the release
+        run: |
+          chmod +x target/arm64/drystone
+          sudo --preserve-env env "PATH=$PATH" cargo xtask release --check --binary target/arm64/drystone
+      - name: Publish the images, if Cargo.toml names a registry
         env:
+          # Other registries than GitHub's need these in the repository's settings.
+          IMAGE_USER: ${{ vars.IMAGE_USER || github.actor }}
           IMAGE_TOKEN: ${{ secrets.IMAGE_TOKEN || github.token }}
         run: |
-          tag="${IMAGE:?set the repository variable IMAGE}:$GITHUB_REF_NAME"
-          docker login "${IMAGE%%/*}" --username "$IMAGE_USER" --password-stdin <<< "$IMAGE_TOKEN"
-          publish() {
+          for name in drystone etcd; do
+            file=target/dist/drystone-${GITHUB_REF_NAME#v}-image-$name
+            image=$(tar -xOf "$file-amd64.tar" manifest.json | jq -r '.[0].RepoTags[0]')
+            echo "- Image: $image" >> notes.md
+            if [ "${image%%/*}" = localhost ]; then continue; fi
+            docker login "${image%%/*}" --username "$IMAGE_USER" --password-stdin <<< "$IMAGE_TOKEN"
             for arch in amd64 arm64; do
-              docker tag "$1:$arch" "$2-$arch"
-              docker push "$2-$arch"
+              docker load --input "$file-$arch.tar"
+              docker tag "$image" "$image-$arch"
+              docker push "$image-$arch"
             done
-            docker buildx imagetools create --tag "$2" "$2-amd64" "$2-arm64"
-            echo "- Image: $2" >> notes.md
-          }
-          docker load --input image-amd64.tar
-          docker load --input image-arm64.tar
-          # kubeadm needs the name etcd, reads etcd's version from the tag, and skips lower tags.
-          version=$(docker run --rm etcd:amd64 etcd --version | sed -n 's/^etcd Version: //p')
-          publish etcd "${IMAGE%/*}/etcd:${version:?}-drystone.$GITHUB_RUN_NUMBER"
-          publish drystone "$tag"
-      - name: Package the chart
-        run: |
-          sed -i "s|repository: \"\"|repository: \"$IMAGE\"|" deploy/helm/drystone/values.yaml
-          helm package deploy/helm/drystone --destination files \
-            --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME"
+            docker buildx imagetools create --tag "$image" "$image-amd64" "$image-arm64"
+          done
       - name: Publish the files
-        working-directory: files
-        run: |
-          sha256sum drystone* > SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --repo "$GITHUB_REPOSITORY" \
-            --notes-file ../notes.md --generate-notes ./*
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: gh release create "$GITHUB_REF_NAME" --notes-file notes.md --generate-notes target/dist/*

@@ -60,6 +60,8 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     prerequisites::compare(root)?;
     Step::cargo(root).args("fmt --all -- --check").run()?;
     check_go(root)?;
+    prerequisites::shellcheck(root)?;
+    Step::new(root, "sh").arg("-c").arg("shellcheck xtask/src/*/*.sh packaging/*.sh").run()?;
     console::lint(root)?;
     docs::run(root)?;
     layers::run(root)?;

@@ -3,12 +3,12 @@
 //! The pages link to each other, and to files beside the code, by their paths in the repository, so that they can be
 //! read there too. mdBook takes only one folder. So it gets a copy of all these files, with the same layout.
 
+use crate::files::empty_folder;
 use crate::process::Step;
 use crate::tools;
 use anyhow::{Context as _, ensure};
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 const SUMMARY: &str = "docs/SUMMARY.md";
 /// The files of the site, as patterns for git.
@@ -26,9 +26,7 @@ const FILES: [&str; 8] = [
 /// Writes `target/docs/book`.
 pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     let book = root.join("target/docs");
-    if book.exists() {
-        fs::remove_dir_all(&book)?;
-    }
+    empty_folder(&book)?;
     let files = files(root)?;
     for file in &files {
         copy(root, file, &book.join("src")).with_context(|| format!("cannot copy {file}"))?;
@@ -47,10 +45,8 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
 }
 
 fn files(root: &Path) -> anyhow::Result<Vec<String>> {
-    let list = ["ls-files", "--cached", "--others", "--exclude-standard", "--"];
-    let output = Command::new("git").current_dir(root).args(list).args(FILES).output()?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
-    let listed = String::from_utf8(output.stdout)?;
+    let list = Step::new(root, "git").args("ls-files --cached --others --exclude-standard --");
+    let listed = FILES.iter().fold(list, Step::arg).output()?;
     Ok(listed.lines().filter(|file| root.join(file).exists()).map(str::to_owned).collect())
 }
 

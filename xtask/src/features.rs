@@ -6,7 +6,6 @@ use crate::process::{Step, skip};
 use anyhow::ensure;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 
 /// The crates that `etcd-client` needs without TLS.
 const CLIENT_CRATES_MAX: usize = 93;
@@ -55,15 +54,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
 
 /// A package and all that is built for it, with their versions.
 fn dependencies(root: &Path, package: &[&str]) -> anyhow::Result<BTreeSet<String>> {
-    let tree = "tree --edges normal,build --prefix none --color never --package".split(' ');
-    let output = Command::new(env!("CARGO")).current_dir(root).args(tree).args(package).output()?;
-    ensure!(
-        output.status.success(),
-        "cargo tree failed: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(String::from_utf8(output.stdout)?
-        .lines()
-        .map(|line| line.trim_end_matches(" (*)").to_owned())
-        .collect())
+    let tree = "tree --edges normal,build --prefix none --color never --package";
+    let tree = package.iter().fold(Step::cargo(root).args(tree), Step::arg).output()?;
+    Ok(tree.lines().map(|line| line.trim_end_matches(" (*)").to_owned()).collect())
 }

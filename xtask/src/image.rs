@@ -4,11 +4,11 @@
 //! That the server runs as a user of its own on a read-only root is checked by
 //! `cargo xtask package --boot`.
 
+use crate::process::Step;
 use crate::{prerequisites, up};
 use anyhow::Context as _;
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::process::Command;
 
 /// The image's recipe.
 const DOCKERFILE: &str = "packaging/Dockerfile";
@@ -25,7 +25,7 @@ pub(crate) fn run(root: &Path) -> anyhow::Result<()> {
     for package in installed.clone() {
         installed.extend(dependencies(&package)?);
     }
-    let libraries = libraries(&output(Command::new("ldd").arg(&binary))?)?;
+    let libraries = libraries(&Step::new(root, "ldd").path(&binary).output()?)?;
     for library in &libraries {
         let owner = owner(library)?;
         anyhow::ensure!(
@@ -48,7 +48,7 @@ fn packages(dockerfile: &str) -> BTreeSet<String> {
 /// What a package depends on, by the package database of this machine.
 fn dependencies(package: &str) -> anyhow::Result<Vec<String>> {
     let format = "--showformat=${Depends}";
-    let listed = output(Command::new("dpkg-query").args(["--show", format, package]))?;
+    let listed = dpkg_query(&["--show", format, package])?;
     let names = listed.split([',', '|']).filter_map(|name| name.split_whitespace().next());
     Ok(names.map(|name| name.split(':').next().unwrap_or(name).to_owned()).collect())
 }
@@ -69,19 +69,14 @@ fn owner(library: &str) -> anyhow::Result<String> {
     // Debian's packages may name /lib where the file is found in /usr/lib, and the reverse.
     let other =
         library.strip_prefix("/usr").map_or_else(|| format!("/usr{library}"), str::to_owned);
-    let found = [library, other.as_str()]
-        .iter()
-        .find_map(|path| output(Command::new("dpkg-query").args(["--search", path])).ok());
+    let found =
+        [library, other.as_str()].iter().find_map(|path| dpkg_query(&["--search", path]).ok());
     let found = found.with_context(|| format!("no package of this machine has {library}"))?;
     Ok(found.split(':').next().unwrap_or_default().to_owned())
 }
 
-/// What a command prints.
-fn output(command: &mut Command) -> anyhow::Result<String> {
-    let output = command.output().with_context(|| format!("cannot start {command:?}"))?;
-    let errors = String::from_utf8_lossy(&output.stderr);
-    anyhow::ensure!(output.status.success(), "{command:?}: {}: {errors}", output.status);
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+fn dpkg_query(args: &[&str]) -> anyhow::Result<String> {
+    args.iter().fold(Step::new(Path::new("."), "dpkg-query"), Step::arg).output()
 }
 
 #[cfg(test)]

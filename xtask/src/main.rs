@@ -2,12 +2,15 @@
 //!
 //! Each command has a module of its own and prints every step before it runs.
 
+mod arch;
 mod checks;
 mod codegen;
 mod console;
+mod dependencies;
 mod docs;
 mod etcd;
 mod features;
+mod files;
 mod fuzz;
 mod image;
 mod layers;
@@ -19,6 +22,7 @@ mod prerequisites;
 mod process;
 mod programs;
 mod public_items;
+mod release;
 mod rocksdb;
 mod sim;
 mod tools;
@@ -60,10 +64,12 @@ enum Verb {
     Docs,
     /// Test the web console in Chromium; with --screenshot, write docs/console.png.
     Console(console::Args),
-    /// Build target/release/drystone as it is packaged, with profile-guided optimisation.
+    /// Build target/release/drystone as it is packaged: statically linked, with profile-guided optimisation.
     Optimize,
     /// Make the Debian package, with manual pages and completions.
     Package(package::Args),
+    /// Make all files of a release in target/dist: archives, packages, images, the chart and the manual.
+    Release(release::Args),
     /// Check that the Dockerfile installs every shared library that the binary needs.
     Image,
     /// Use the last commit from outside the checkout: install the server, and run each library's example
@@ -98,6 +104,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Console(args) => console::run(&args, &root),
         Verb::Optimize => optimize::build(&root).map(drop),
         Verb::Package(args) => package::run(&args, &root),
+        Verb::Release(args) => release::run(&args, &root),
         Verb::Image => image::run(&root),
         Verb::Outside => libraries::outside(&root),
         Verb::Semver(args) => libraries::semver(&args, &root),

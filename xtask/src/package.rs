@@ -1,16 +1,15 @@
 //! `cargo xtask package`: the Debian package, with its manual pages and completions.
 
-mod boot;
+pub(crate) mod boot;
 mod root;
 
-use crate::process::{Step, is_there};
-use crate::{optimize, prerequisites};
-use anyhow::Context;
+use crate::arch::Arch;
+use crate::process::Step;
+use crate::{dependencies, files, optimize, prerequisites, tools};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-/// The packager that makes the package, and its version.
-const PACKAGER: &str = "cargo-deb@3.8.0";
+/// Where the package looks for manual pages and completions (`crates/drystone/Cargo.toml`).
+const FOLDER: &str = "target/package";
 
 /// Arguments of `cargo xtask package`.
 #[derive(clap::Args)]
@@ -22,54 +21,46 @@ pub(crate) struct Args {
 
 /// Runs the command.
 pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
-    prerequisites::build(root)?;
     if args.boot {
         prerequisites::boot(root)?;
     }
-    let folder = root.join("target/package");
-    let package = pack(root, &folder)?;
+    let folder = root.join(FOLDER);
+    let package = pack(root, &optimize::build(root)?, &folder)?;
     if args.boot {
         boot::run(&package, &folder)?;
     }
     Ok(())
 }
 
-/// Builds the binary, generates manual pages and completions, and packs all of it.
-fn pack(root: &Path, folder: &Path) -> anyhow::Result<PathBuf> {
-    let binary = optimize::build(root)?;
-    describe(root, &binary, folder)?;
-    if !is_there("cargo-deb") {
-        Step::cargo(root).args("install --locked").arg(PACKAGER).run()?;
-    }
-    // The name carries the version. One of an earlier version must not be taken for this.
-    for old in [files(folder, "deb")?, files(folder, "ddeb")?].concat() {
-        std::fs::remove_file(old)?;
-    }
-    Step::cargo(root)
-        .args("deb --no-build --dbgsym --package drystone --output target/package/")
+/// Writes the package of a binary, and that of its debug symbols, into a folder. Returns the first.
+pub(crate) fn pack(root: &Path, binary: &Path, into: &Path) -> anyhow::Result<PathBuf> {
+    let arch = Arch::of(binary)?;
+    let folder = root.join(FOLDER);
+    files::empty_folder(&folder)?;
+    describe(root, binary, &folder)?;
+    files::copy(binary, &optimize::built(root, arch))?;
+    Step::like_cargo(root, &tools::ensure(root, tools::DEB)?)
+        .args("--no-build --dbgsym --package drystone --target")
+        .arg(arch.target())
+        .arg(format!("--output={}/", into.display()))
         .run()?;
-    files(folder, "deb")?.pop().context("cargo-deb left no package")
+    Ok(into.join(file_name(arch)))
 }
 
-fn files(folder: &Path, extension: &str) -> anyhow::Result<Vec<PathBuf>> {
-    let entries = std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path()));
-    let paths = entries.collect::<anyhow::Result<Vec<_>>>()?;
-    Ok(paths.into_iter().filter(|path| path.extension() == Some(extension.as_ref())).collect())
+pub(crate) fn file_name(arch: Arch) -> String {
+    format!("drystone_{}-1_{}.deb", env!("CARGO_PKG_VERSION"), arch.name())
 }
 
-/// Has the binary write its manual pages and completions to where the package looks for them.
-fn describe(root: &Path, binary: &Path, folder: &Path) -> anyhow::Result<()> {
-    let man = folder.join("man");
-    // Pages of commands that are gone must not stay.
-    if man.exists() {
-        std::fs::remove_dir_all(&man).context("cannot remove the old manual pages")?;
-    }
-    std::fs::create_dir_all(&man).context("cannot make target/package/man")?;
-    Step::new(root, &binary.to_string_lossy()).arg("man").arg(man.to_string_lossy()).run()?;
+/// Writes the manual pages, the completions and the licences that go with a binary.
+pub(crate) fn describe(root: &Path, binary: &Path, folder: &Path) -> anyhow::Result<()> {
+    let arch = Arch::of(binary)?;
+    let drystone = || Step::new(folder, &arch.runner()).path(binary);
+    files::empty_folder(&folder.join("man"))?;
+    drystone().args("man man").run()?;
     for shell in ["bash", "zsh", "fish"] {
-        let output = Command::new(binary).args(["completion", shell]).output()?;
-        anyhow::ensure!(output.status.success(), "drystone completion {shell}: {}", output.status);
-        std::fs::write(folder.join(format!("drystone.{shell}")), output.stdout)?;
+        let script = drystone().arg("completion").arg(shell).output()?;
+        std::fs::write(folder.join(format!("drystone.{shell}")), script)?;
     }
+    std::fs::write(folder.join(dependencies::LICENCES), dependencies::licences(root, arch)?)?;
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! What the build needs beyond the Rust toolchain, checked and, where possible, installed.
 
+use crate::arch::Arch;
 use crate::etcd;
 use crate::process::{Step, is_ci, is_there};
 use crate::{rocksdb, unpacked};
@@ -134,6 +135,43 @@ const BOOT: &[Need] = &[
     },
 ];
 
+const SHELLCHECK: &[Need] = &[Need {
+    what: "shellcheck, to lint scripts",
+    packages: &["shellcheck"],
+    found: || in_path("shellcheck"),
+}];
+
+const IMAGES: &[Need] = &[Need {
+    what: "mmdebstrap, for the Debian packages in the images",
+    packages: &["mmdebstrap", "debian-archive-keyring", "uidmap"],
+    found: || in_path("mmdebstrap"),
+}];
+
+const CROSS_AMD64: &[Need] = &[Need {
+    what: "a cross compiler and an emulator for x86-64",
+    packages: &["g++-x86-64-linux-gnu", "qemu-user-static"],
+    found: || in_path(&Arch::Amd64.tool("g++")) && in_path(&Arch::Amd64.runner()),
+}];
+
+const CROSS_ARM64: &[Need] = &[Need {
+    what: "a cross compiler and an emulator for arm64",
+    packages: &["g++-aarch64-linux-gnu", "qemu-user-static"],
+    found: || in_path(&Arch::Arm64.tool("g++")) && in_path(&Arch::Arm64.runner()),
+}];
+
+const CHECK_RELEASE: &[Need] = &[
+    Need {
+        what: "ip and dnsmasq, for members that have names",
+        packages: &["iproute2", "dnsmasq-base"],
+        found: || in_path("ip") && in_path("dnsmasq"),
+    },
+    Need {
+        what: "umoci and jq, to unpack the images",
+        packages: &["umoci", "jq"],
+        found: || in_path("umoci") && in_path("jq"),
+    },
+];
+
 /// Checks what a build needs; installs what is missing where this process may, and otherwise
 /// fails with the exact command. Compiles RocksDB where this machine does not have it yet.
 pub(crate) fn build(root: &Path) -> anyhow::Result<()> {
@@ -176,6 +214,26 @@ pub(crate) fn chaos(root: &Path) -> anyhow::Result<()> {
 /// What booting a package's root needs.
 pub(crate) fn boot(root: &Path) -> anyhow::Result<()> {
     ensure(root, BOOT)
+}
+
+/// What the lints of shell scripts need.
+pub(crate) fn shellcheck(root: &Path) -> anyhow::Result<()> {
+    ensure(root, SHELLCHECK)
+}
+
+/// What a release for these architectures needs, beside a build.
+pub(crate) fn release(root: &Path, arches: &[Arch]) -> anyhow::Result<()> {
+    for arch in arches.iter().filter(|arch| !arch.is_host()) {
+        ensure(root, if *arch == Arch::Amd64 { CROSS_AMD64 } else { CROSS_ARM64 })?;
+    }
+    ensure(root, IMAGES)
+}
+
+/// What the tests of a release's files need.
+pub(crate) fn check_release(root: &Path) -> anyhow::Result<()> {
+    ensure!(privilege() == Some(""), "--check needs root, for chroot and systemd-nspawn");
+    boot(root)?;
+    ensure(root, CHECK_RELEASE)
 }
 
 fn ensure(root: &Path, needs: &[Need]) -> anyhow::Result<()> {

@@ -64,6 +64,11 @@ impl Step {
         self
     }
 
+    /// Adds a path as one argument.
+    pub(crate) fn path(self, path: &Path) -> Self {
+        self.arg(path.to_string_lossy())
+    }
+
     /// Sets an environment variable for this step.
     pub(crate) fn env(mut self, name: &str, value: &str) -> Self {
         self.command.env(name, value);
@@ -80,6 +85,16 @@ impl Step {
             bail!("{line}: {status}");
         }
         Ok(())
+    }
+
+    /// Runs the step without announcing it, and returns its standard output.
+    pub(crate) fn output(mut self) -> anyhow::Result<String> {
+        let line = self.args.join(" ");
+        let output = self.command.output().with_context(|| format!("cannot start: {line}"))?;
+        if !output.status.success() {
+            bail!("{line}: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr));
+        }
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     }
 }
 

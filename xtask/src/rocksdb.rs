@@ -6,6 +6,7 @@
 //! sources are those of the crate itself, compiled in a few large units, which takes a quarter
 //! of the time that single files take.
 
+use crate::arch::Arch;
 use anyhow::{Context, bail};
 use cargo_metadata::{MetadataCommand, Package};
 use std::collections::VecDeque;
@@ -45,6 +46,8 @@ const FLAGS: &[&str] = &[
     "-DHAVE_UINT128_EXTENSION",
 ];
 
+const LIBRARY: &str = "librocksdb_once.a";
+
 /// What the linker finds as `librocksdb.so`: a script, so that the C++ library, which the crate
 /// names only when it compiles RocksDB itself, comes behind what needs it.
 const LINKER_SCRIPT: &str = "INPUT ( -lrocksdb_once -lstdc++ )\n";
@@ -76,10 +79,9 @@ pub(crate) fn ensure(
         // The caller provides a library.
         return Ok(());
     }
-    let sources = Sources::find(root)?;
-    let cache = cache()?;
-    let key = sources.key()?;
-    let folder = FOLDER.get_or_init(|| cache.join("rocksdb").join(key));
+    let sources = Sources::find(root, None)?;
+    let folder = sources.folder()?;
+    let folder = FOLDER.get_or_init(|| folder);
     if !folder.is_dir() {
         std::thread::scope(|scope| {
             let library = scope.spawn(|| compile(&sources, folder));
@@ -97,6 +99,23 @@ pub(crate) fn ensure(
     Ok(())
 }
 
+/// Compiles RocksDB for an architecture unless this machine has it. Returns the [`LIB_DIR`] for a
+/// statically linked binary.
+pub(crate) fn for_static_binary(root: &Path, arch: Arch) -> anyhow::Result<PathBuf> {
+    let sources = Sources::find(root, if arch.is_host() { None } else { Some(arch) })?;
+    let folder = sources.folder()?;
+    if !folder.is_dir() {
+        compile(&sources, &folder)?;
+    }
+    // The crate asks for two shared libraries. These scripts give the linker static ones instead.
+    let scripts = folder.join("static");
+    fs::create_dir_all(&scripts)?;
+    let library = folder.join(LIBRARY);
+    fs::write(scripts.join("librocksdb.so"), format!("INPUT ( \"{}\" )\n", library.display()))?;
+    fs::write(scripts.join("libstdc++.so"), "INPUT ( -l:libstdc++.a )\n")?;
+    Ok(scripts)
+}
+
 /// Where this machine keeps what is built once for all checkouts.
 pub(crate) fn cache() -> anyhow::Result<PathBuf> {
     let set = |name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
@@ -111,10 +130,12 @@ struct Sources {
     version: String,
     rocksdb: PathBuf,
     lz4: PathBuf,
+    /// The architecture, unless it is this machine's.
+    cross: Option<Arch>,
 }
 
 impl Sources {
-    fn find(root: &Path) -> anyhow::Result<Self> {
+    fn find(root: &Path, cross: Option<Arch>) -> anyhow::Result<Self> {
         let metadata = MetadataCommand::new()
             .manifest_path(root.join("Cargo.toml"))
             .exec()
@@ -131,18 +152,34 @@ impl Sources {
             version: rocksdb.version.to_string(),
             rocksdb: folder(rocksdb),
             lz4: folder(package("lz4-sys")?).join("liblz4").join("lib"),
+            cross,
         })
     }
 
-    /// Names the library by all that it depends on.
-    fn key(&self) -> anyhow::Result<String> {
-        let compiler = Command::new(compiler())
+    /// The folder of the library, which is named by all that it depends on.
+    fn folder(&self) -> anyhow::Result<PathBuf> {
+        let compiler = Command::new(self.compiler())
             .arg("--version")
             .output()
-            .with_context(|| format!("cannot start {}", compiler()))?;
+            .with_context(|| format!("cannot start {}", self.compiler()))?;
         let mut hasher = DefaultHasher::new();
-        (&compiler.stdout, flags(), UNITS, LINKER_SCRIPT, &self.lz4).hash(&mut hasher);
-        Ok(format!("{}-{:016x}", self.version, hasher.finish()))
+        (&compiler.stdout, self.flags(), UNITS, LINKER_SCRIPT, &self.lz4).hash(&mut hasher);
+        Ok(cache()?.join("rocksdb").join(format!("{}-{:016x}", self.version, hasher.finish())))
+    }
+
+    fn compiler(&self) -> String {
+        match self.cross {
+            Some(arch) => arch.tool("g++"),
+            None => std::env::var("CXX").unwrap_or_else(|_| "c++".to_owned()),
+        }
+    }
+
+    fn flags(&self) -> Vec<&'static str> {
+        let mut flags = FLAGS.to_vec();
+        if cfg!(target_arch = "x86_64") && self.cross.is_none() {
+            flags.push("-msse2");
+        }
+        flags
     }
 
     /// The files of the library, but the one that is compiled by itself.
@@ -153,18 +190,6 @@ impl Sources {
         let files = list.lines().map(str::trim).filter(|file| !file.is_empty());
         Ok(files.filter(|file| *file != "util/build_version.cc").map(str::to_owned).collect())
     }
-}
-
-fn compiler() -> String {
-    std::env::var("CXX").unwrap_or_else(|_| "c++".to_owned())
-}
-
-fn flags() -> Vec<&'static str> {
-    let mut flags = FLAGS.to_vec();
-    if cfg!(target_arch = "x86_64") {
-        flags.push("-msse2");
-    }
-    flags
 }
 
 /// Compiles the library into `folder`, which is there only when it is complete.
@@ -193,8 +218,8 @@ fn compile(sources: &Sources, folder: &Path) -> anyhow::Result<()> {
     units.push_back(sources.rocksdb.join("build_version.cc"));
     let objects = compile_units(sources, work.path(), units)?;
 
-    let mut archive = Command::new("ar");
-    archive.arg("crs").arg(work.path().join("librocksdb_once.a")).args(&objects);
+    let mut archive = Command::new(sources.cross.map_or("ar".to_owned(), |arch| arch.tool("ar")));
+    archive.arg("crs").arg(work.path().join(LIBRARY)).args(&objects);
     if !archive.status().context("cannot start ar")?.success() {
         bail!("ar could not make the library of RocksDB");
     }
@@ -235,8 +260,8 @@ fn compile_units(
     let one = |unit: &Path| -> anyhow::Result<PathBuf> {
         let name = unit.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         let object = work.join(name).with_extension("o");
-        let output = Command::new(compiler())
-            .args(flags())
+        let output = Command::new(sources.compiler())
+            .args(sources.flags())
             .arg("-I")
             .arg(sources.rocksdb.join("rocksdb").join("include"))
             .arg("-I")
@@ -249,7 +274,7 @@ fn compile_units(
             .arg(&object)
             .stdin(Stdio::null())
             .output()
-            .with_context(|| format!("cannot start {}", compiler()))?;
+            .with_context(|| format!("cannot start {}", sources.compiler()))?;
         if !output.status.success() {
             bail!("RocksDB does not compile:\n{}", String::from_utf8_lossy(&output.stderr));
         }

@@ -100,6 +100,12 @@ pub(crate) fn build(root: &Path, release: bool) -> anyhow::Result<PathBuf> {
     Ok(binary(root, if release { "release" } else { "debug" }))
 }
 
+/// Builds a program of `tests/` from the crates that the tests use, and returns its path.
+pub(crate) fn build_test_program(root: &Path, name: &str) -> anyhow::Result<PathBuf> {
+    Step::cargo(root).arg("build").args(DEBUG.libraries).arg("--bin").arg(name).run()?;
+    Ok(binary(root, "debug").with_file_name(name))
+}
+
 /// Builds the binary whose instructions are counted, and returns its path.
 pub(crate) fn build_quick(root: &Path) -> anyhow::Result<PathBuf> {
     // The variable overrides the profile, and would change what is inlined.

@@ -7,6 +7,8 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
+/// The release of Debian in which the package is tested, and of which the images are made.
+pub(crate) const SUITE: &str = "bookworm";
 /// What is done with the package once the system has booted.
 const INSIDE: &str = include_str!("inside.sh");
 /// The service that does it. Its end is the system's, and its exit code too.
@@ -29,7 +31,7 @@ const LOOK_PAUSE: Duration = Duration::from_millis(200);
 /// Boots a fresh system below `into` and runs the script [`INSIDE`] there.
 pub(crate) fn run(package: &Path, into: &Path) -> anyhow::Result<()> {
     let path = into.join("booted");
-    let root = Root::debootstrap(&path, &suite()?, &["systemd-sysv", "curl"])?;
+    let root = Root::debootstrap(&path, SUITE, &["systemd-sysv", "curl"])?;
     let file = |name: &str| root.inside(Path::new(name));
     std::fs::copy(package, file("/root/drystone.deb"))?;
     std::fs::write(file("/root/inside.sh"), INSIDE)?;
@@ -76,11 +78,4 @@ fn boot(path: &Path, console: &Path) -> anyhow::Result<()> {
         }
         std::thread::sleep(LOOK_PAUSE);
     }
-}
-
-/// The suite of Debian that the package was built on, and so for.
-fn suite() -> anyhow::Result<String> {
-    let text = std::fs::read_to_string("/etc/os-release")?;
-    let name = text.lines().find_map(|line| line.strip_prefix("VERSION_CODENAME="));
-    Ok(name.context("/etc/os-release has no VERSION_CODENAME")?.trim_matches('"').to_owned())
 }

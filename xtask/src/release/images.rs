@@ -1,0 +1,200 @@
+//! The container images, made without a container engine. Each is a tar file in the OCI image layout,
+//! and also has the `manifest.json` that `docker load` and `crane push` read.
+
+use super::archive::CREATE;
+use crate::arch::Arch;
+use crate::package::boot::SUITE;
+use crate::process::Step;
+use crate::{dependencies, files};
+use anyhow::Context as _;
+use cargo_metadata::semver::Version;
+use serde_json::{Value, json};
+use std::fs;
+use std::path::Path;
+
+const VERSION: &str = env!("CARGO_PKG_VERSION");
+/// The binary needs only the certificates. The others are for the chart's scripts, probes and `kubectl cp`.
+const PACKAGES: &str =
+    "base-files,base-passwd,bash,ca-certificates,coreutils,dash,findutils,grep,hostname,sed,tar";
+const ENTRYPOINT: &str = "usr/local/bin/drystone-entrypoint";
+const MEDIA_TYPE: &str = "application/vnd.oci.image";
+
+struct Layer {
+    descriptor: Value,
+    /// The digest before compression.
+    diff_id: String,
+}
+
+/// Writes both images for the unpacked archive of a binary. Returns their Debian packages, one in a line.
+pub(super) fn write(
+    root: &Path,
+    unpacked: &Path,
+    registry: &str,
+    work: &Path,
+    dist: &Path,
+) -> anyhow::Result<String> {
+    let binary = unpacked.join("drystone");
+    let arch = Arch::of(&binary)?;
+    let folder = work.join("image");
+    files::empty_folder(&folder)?;
+    fs::create_dir_all(folder.join("blobs/sha256"))?;
+    let packages = write_base(root, arch, &folder)?;
+    write_program(root, unpacked, &folder)?;
+    let layers = [add_layer(&folder, "base.tar")?, add_layer(&folder, "program.tar")?];
+
+    let version = Step::new(root, &arch.runner()).path(&binary).arg("--version").output()?;
+    let etcd = version.split_whitespace().nth(2).context("--version names no version of etcd")?;
+    let created = Step::new(root, "git").args("log -1 --format=%cI").output()?;
+    for (name, tag) in [("drystone", format!("v{VERSION}")), ("etcd", etcd_tag(etcd, VERSION)?)] {
+        let diff_ids = layers.each_ref().map(|layer| &layer.diff_id);
+        let config = json!({
+            "created": created.trim(), "architecture": arch.name(), "os": "linux",
+            "config": settings(name),
+            "rootfs": { "type": "layers", "diff_ids": diff_ids },
+        });
+        let file = dist.join(format!("drystone-{VERSION}-image-{name}-{}.tar", arch.name()));
+        write_image(&folder, &config, &layers, &format!("{registry}/{name}:{tag}"), &file)?;
+    }
+    Ok(packages)
+}
+
+/// kubeadm reads etcd's version from the tag, and upgrades only to a higher tag.
+fn etcd_tag(etcd: &str, version: &str) -> anyhow::Result<String> {
+    let Version { major, minor, patch, .. } = version.parse()?;
+    Ok(format!("{etcd}-drystone.{}", major * 10_000 + minor * 100 + patch))
+}
+
+/// Those of the stage of that name in `packaging/Dockerfile`, which gives the reasons.
+fn settings(name: &str) -> Value {
+    let mut settings = json!({
+        "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
+        "Entrypoint": [format!("/{ENTRYPOINT}")],
+        "ExposedPorts": { "2379/tcp": {}, "2380/tcp": {} },
+        "WorkingDir": format!("/var/lib/{name}"),
+        "Labels": { "org.opencontainers.image.version": VERSION },
+    });
+    if name == "drystone" {
+        settings["User"] = json!("65532:65532");
+        settings["Volumes"] = json!({ "/var/lib/drystone": {} });
+    }
+    settings
+}
+
+/// Unpacks Debian's packages into `base.tar`. None of their programs runs, so any architecture works.
+fn write_base(root: &Path, arch: Arch, folder: &Path) -> anyhow::Result<String> {
+    files::copy(&root.join("xtask/src/release/base.sh"), &folder.join("base.sh"))?;
+    Step::new(folder, "mmdebstrap")
+        .args(&format!("--variant=extract --arch={} --include={PACKAGES}", arch.name()))
+        .arg("--skip=output/dev")
+        // Without root, the hook runs as another user, who may be unable to read the repository.
+        .arg("--extract-hook=upload base.sh /base.sh")
+        .arg(r#"--extract-hook=cd "$1" && sh base.sh"#)
+        .args(&format!("{SUITE} base.tar"))
+        .run()?;
+    Step::new(folder, "tar").args("--extract --file base.tar ./var/lib/dpkg/status").run()?;
+    Step::new(folder, "dpkg-query").args("--admindir=var/lib/dpkg --show").output()
+}
+
+fn write_program(root: &Path, unpacked: &Path, folder: &Path) -> anyhow::Result<()> {
+    let tree = folder.join("program");
+    files::copy(&unpacked.join("drystone"), &tree.join("usr/bin/drystone"))?;
+    files::copy(&root.join("packaging/entrypoint.sh"), &tree.join(ENTRYPOINT))?;
+    for name in ["LICENSE", dependencies::LICENCES] {
+        files::copy(&unpacked.join(name), &tree.join("usr/share/doc/drystone").join(name))?;
+    }
+    for name in ["etcd", "etcdctl", "etcdutl"] {
+        std::os::unix::fs::symlink("/usr/bin/drystone", tree.join("usr/local/bin").join(name))?;
+    }
+    Step::new(&tree, "tar").args(CREATE).args("--file ../program.tar usr").run()
+}
+
+fn write_image(
+    folder: &Path,
+    config: &Value,
+    layers: &[Layer],
+    reference: &str,
+    file: &Path,
+) -> anyhow::Result<()> {
+    let platform = json!({ "architecture": config["architecture"], "os": config["os"] });
+    let config = add_json(folder, config, "config.v1+json")?;
+    let layers: Vec<&Value> = layers.iter().map(|layer| &layer.descriptor).collect();
+    let manifest = json!({
+        "schemaVersion": 2, "mediaType": format!("{MEDIA_TYPE}.manifest.v1+json"),
+        "config": config, "layers": layers,
+    });
+    let mut manifest = add_json(folder, &manifest, "manifest.v1+json")?;
+    manifest["platform"] = platform;
+    manifest["annotations"] = json!({
+        "io.containerd.image.name": reference, "org.opencontainers.image.ref.name": reference,
+    });
+    let layers: Vec<String> = layers.into_iter().map(blob_path).collect();
+    let docker =
+        json!([{ "Config": blob_path(&config), "RepoTags": [reference], "Layers": layers }]);
+    let mut tar = Step::new(folder, "tar").args(CREATE).arg("--file").path(file);
+    for (name, content) in [
+        ("oci-layout", json!({ "imageLayoutVersion": "1.0.0" })),
+        ("index.json", json!({ "schemaVersion": 2, "manifests": [manifest] })),
+        ("manifest.json", docker),
+    ] {
+        fs::write(folder.join(name), content.to_string())?;
+        tar = tar.arg(name);
+    }
+    layers.iter().fold(tar, Step::arg).arg(blob_path(&config)).arg(blob_path(&manifest)).run()
+}
+
+fn add_layer(folder: &Path, tar: &str) -> anyhow::Result<Layer> {
+    let diff_id = digest(folder, tar)?;
+    Step::new(folder, "gzip").arg("--no-name").arg(tar).run()?;
+    Ok(Layer { descriptor: add_blob(folder, &format!("{tar}.gz"), "layer.v1.tar+gzip")?, diff_id })
+}
+
+fn add_json(folder: &Path, content: &Value, kind: &str) -> anyhow::Result<Value> {
+    fs::write(folder.join("blob"), content.to_string())?;
+    add_blob(folder, "blob", kind)
+}
+
+/// Moves a file to the blobs, and returns its descriptor.
+fn add_blob(folder: &Path, name: &str, kind: &str) -> anyhow::Result<Value> {
+    let descriptor = json!({
+        "mediaType": format!("{MEDIA_TYPE}.{kind}"),
+        "digest": digest(folder, name)?,
+        "size": fs::metadata(folder.join(name))?.len(),
+    });
+    fs::rename(folder.join(name), folder.join(blob_path(&descriptor)))?;
+    Ok(descriptor)
+}
+
+fn blob_path(descriptor: &Value) -> String {
+    let digest = descriptor["digest"].as_str().expect("add_blob has made the descriptor");
+    format!("blobs/{}", digest.replace(':', "/"))
+}
+
+fn digest(folder: &Path, name: &str) -> anyhow::Result<String> {
+    Ok(format!("sha256:{:.64}", Step::new(folder, "sha256sum").arg(name).output()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_release_has_a_higher_tag_for_kubeadm() {
+        assert_eq!(etcd_tag("3.7.1", "0.2.0").unwrap(), "3.7.1-drystone.200");
+        let tags = ["0.2.0", "0.2.11", "0.3.0", "0.10.0", "1.0.0"]
+            .map(|version| etcd_tag("3.7.1", version).unwrap().parse::<Version>().unwrap());
+        assert!(tags.is_sorted_by(|earlier, later| earlier < later), "{tags:?}");
+    }
+
+    #[test]
+    fn the_images_have_the_users_and_directories_of_the_dockerfile() {
+        let dockerfile = include_str!("../../../packaging/Dockerfile");
+        for name in ["drystone", "etcd"] {
+            let mut stages = dockerfile.split("\nFROM base AS ");
+            let stage = stages.find(|stage| stage.starts_with(name)).unwrap();
+            for (instruction, field) in [("USER ", "User"), ("WORKDIR ", "WorkingDir")] {
+                let value = stage.lines().find_map(|line| line.strip_prefix(instruction));
+                assert_eq!(settings(name)[field].as_str(), value, "{field} of {name}");
+            }
+        }
+    }
+}
