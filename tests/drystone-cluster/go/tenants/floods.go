@@ -24,6 +24,7 @@ import (
 
 const (
 	probePause = 5 * time.Millisecond
+	floodTurns = 5
 	// listedKeys of 1 KB are in each list of a flood.
 	listedKeys = 2000
 )
@@ -96,20 +97,21 @@ func measureFloods(c cluster) {
 		return p.stop(when)
 	}
 
-	calmWrites, calmReads := beside("calm", func() { time.Sleep(*phase) })
+	// A shared disk changes its speed within seconds, so calm and flood take turns.
 	for _, kind := range []string{"writes", "lists"} {
-		// In another process with a low priority: real clients have other machines.
-		args := slices.Concat([]string{"-n19", must.Get(os.Executable()), "-flood", kind,
-			"-flooders", fmt.Sprint(*flooders)}, c.Endpoints())
-		flooder := process.Start("flood-"+kind, "nice", args...)
-		time.Sleep(time.Second)
-		writes, reads := beside("a flood of "+kind, func() { time.Sleep(*phase) })
-		must.Hold(!flooder.HasEnded(), "the flood has failed")
-		must.Do(flooder.Cmd.Process.Signal(syscall.SIGKILL))
-		flooder.Wait()
-		rates := strings.Split(strings.TrimSpace(string(must.Get(os.ReadFile(flooder.Name+".log")))), "\n")
-		log.Printf("  at %s, the p99 is %.1f times the calm one for writes, and %.1f for reads",
-			rates[len(rates)-1], float64(writes)/float64(calmWrites), float64(reads)/float64(calmReads))
+		var writeRatios, readRatios []float64
+		for range floodTurns {
+			calmWrites, calmReads := beside("calm", func() { time.Sleep(*phase) })
+			stop := startFlood(kind, c)
+			writes, reads := beside("a flood of "+kind, func() { time.Sleep(*phase) })
+			stop()
+			writeRatios = append(writeRatios, float64(writes)/float64(calmWrites))
+			readRatios = append(readRatios, float64(reads)/float64(calmReads))
+		}
+		slices.Sort(writeRatios)
+		slices.Sort(readRatios)
+		log.Printf("in a flood of %s, the p99 is %.1f times the calm one for writes, and %.1f for reads: medians of %.1f and %.1f",
+			kind, writeRatios[floodTurns/2], readRatios[floodTurns/2], writeRatios, readRatios)
 	}
 
 	// From here on, only errors count.
@@ -139,6 +141,23 @@ func measureFloods(c cluster) {
 		c.ctl("tenant", "import", "moved", "loud.db")
 		time.Sleep(time.Second)
 	})
+}
+
+// startFlood floods from another process with a low priority, since real clients have other machines.
+func startFlood(kind string, c cluster) (stop func()) {
+	args := slices.Concat([]string{"-n19", must.Get(os.Executable()), "-flood", kind,
+		"-flooders", fmt.Sprint(*flooders)}, c.Endpoints())
+	flooder := process.Start("flood-"+kind, "nice", args...)
+	time.Sleep(time.Second)
+	return func() {
+		must.Hold(!flooder.HasEnded(), "the flood has failed")
+		must.Do(flooder.Cmd.Process.Signal(syscall.SIGKILL))
+		flooder.Wait()
+		rates := strings.Split(strings.TrimSpace(string(must.Get(os.ReadFile(flooder.Name+".log")))), "\n")
+		log.Print("  the flood had ", rates[len(rates)-1])
+		// Its last requests must not slow the next calm turn.
+		time.Sleep(time.Second)
+	}
 }
 
 // flood runs until it is killed, and prints its rate.
