@@ -59,7 +59,10 @@ fn the_commands_of_the_page_on_backups_work() {
         shell.env("XDG_STATE_HOME", folder.path());
         let output = shell.output().unwrap();
         let errors = String::from_utf8_lossy(&output.stderr).into_owned();
-        (output.status.success(), format!("{commands}\n{errors}"))
+        let printed = String::from_utf8_lossy(&output.stdout)
+            .replace(folder.path().to_str().unwrap(), "")
+            .replace(&urls.client, "http://127.0.0.1:2379");
+        (output.status.success(), format!("{commands}\n{printed}{errors}"), printed)
     };
     let begun = Instant::now();
     let put =
@@ -79,10 +82,13 @@ fn the_commands_of_the_page_on_backups_work() {
     archive_has("\"lastRevision\":5");
     let blocks = pages::blocks(&page);
     assert!(blocks.len() > 8, "the page has commands");
+    let mut outputs = Vec::new();
     for block in blocks {
-        let (is_good, text) = run(block.commands);
+        let (is_good, text, printed) = run(&format!("exec {}\n{}", block.errors(), block.commands));
         assert!(is_good, "{text}");
+        outputs.push(printed);
     }
+    pages::compare("operate/backup.md", &page, |block| outputs[block].clone());
 }
 
 /// Runs the pages after the one that sets the machines up.
@@ -133,13 +139,33 @@ fn the_commands_of_the_page_on_zones_work() {
     pages::run(Place::Here, &["operate/quick-start.md", "operate/zones.md"]);
 }
 
-#[test]
-fn the_commands_of_the_page_on_migration_work() {
-    // `cargo xtask test` also puts that folder first in the PATH.
+fn on_machines_with_etcd(pages: &[&str]) {
     if std::env::var_os("DRYSTONE_ETCD_BIN").is_none() {
         return skip("etcd 3.7, which is built with Go");
     }
-    pages::run(Place::Here, &["migration.md"]);
+    if !has_namespaces() {
+        return skip("root and ip, for network namespaces");
+    }
+    pages::run(Place::MachinesWithEtcd, pages);
+}
+
+/// On the second page, etcd joins a reopened cluster in which all members run Drystone.
+#[test]
+fn the_commands_of_the_page_on_migration_work() {
+    on_machines_with_etcd(&["migration.md", "migration/new-machine.md"]);
+}
+
+#[test]
+fn the_commands_of_the_page_on_a_trial_work() {
+    on_machines_with_etcd(&["migration/new-machine.md"]);
+}
+
+/// Runs with `DRYSTONE_KUBERNETES=1`, and needs `kube-apiserver` and `kubectl` in the `PATH`.
+#[test]
+fn the_commands_of_the_page_on_kubernetes_work() {
+    if std::env::var_os("DRYSTONE_KUBERNETES").is_some() {
+        on_three_machines(&["operate/kubernetes.md"]);
+    }
 }
 
 #[test]
@@ -170,6 +196,9 @@ fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     let pages = [
         "migration",
+        "migration/container",
+        "migration/kubeadm",
+        "migration/new-machine",
         "operate/members",
         "operate/recovery",
         "operate/kubernetes",

@@ -18,12 +18,14 @@ END
 
 cat >/run/bin/sudo <<'END'
 #!/bin/bash
+if [ "$1" = -u ]; then exec setpriv --reuid "$2" --regid "$2" --clear-groups "${@:3}"; fi
 exec "$@"
 END
 
 cat >/run/bin/systemctl <<'END'
 #!/bin/bash
 set -e
+unit=${!#}
 is_running() { pid=$(cat /var/lib/pid 2>/dev/null) && [ -e "/proc/$pid/exe" ]; }
 stop() {
     if is_running; then kill "$pid"; fi
@@ -31,12 +33,13 @@ stop() {
 }
 start() {
     rm -f /var/lib/journal
-    install -d -m 700 -o drystone -g drystone /var/lib/drystone
+    install -d -m 700 -o "$unit" -g "$unit" "/var/lib/$unit"
     (
         set -a
-        ETCD_DATA_DIR=/var/lib/drystone/default
-        . /etc/default/drystone
-        exec setpriv --reuid drystone --regid drystone --clear-groups drystone
+        ETCD_DATA_DIR=/var/lib/$unit/default
+        . "/etc/default/$unit"
+        program=$(grep -s ^ExecStart= "/etc/loaded/$unit" | tail -n 1 | cut -d= -f2-)
+        eval "exec sudo -u $unit ${program:-$unit}"
     ) >/var/lib/journal 2>&1 </dev/null &
     echo $! >/var/lib/pid
 }
@@ -47,11 +50,18 @@ wait_until_ready() {
         sleep 0.05
     done
 }
+# Drop-in files count only after a reload.
+reload() {
+    mkdir -p /etc/loaded
+    shopt -s nullglob
+    for unit in drystone etcd; do cat /dev/null /etc/systemd/system/$unit.service.d/*.conf >/etc/loaded/$unit; done
+}
 case $* in
-'stop drystone' | 'disable --now drystone') stop ;;
-'enable --now --no-block drystone') is_running || start ;;
-'start drystone' | 'enable --now drystone') is_running || start; wait_until_ready ;;
-'restart drystone') stop; start; wait_until_ready ;;
+daemon-reload) reload ;;
+"stop $unit" | "disable --now $unit") stop ;;
+"enable --now --no-block $unit") is_running || start ;;
+"start $unit" | "enable --now $unit") is_running || start; wait_until_ready ;;
+"restart $unit") stop; start; wait_until_ready ;;
 *) echo "no stand-in for: systemctl $*" >&2; exit 1 ;;
 esac
 END
@@ -65,8 +75,8 @@ for n in 1 2 3 4; do
     root=$PWD/machine$n
     mkdir -p "$root"/{etc/default,lib}
     cp -a /etc/alternatives /etc/ld.so.cache "$root/etc"
-    printf 'root:x:0:0::/:\ndrystone:x:999:999::/var/lib/drystone:\n' >"$root/etc/passwd"
-    printf 'root:x:0:\ndrystone:x:999:\n' >"$root/etc/group"
+    printf 'root:x:0:0::/:\ndrystone:x:999:999::/var/lib/drystone:\netcd:x:998:998::/var/lib/etcd:\n' >"$root/etc/passwd"
+    printf 'root:x:0:\ndrystone:x:999:\netcd:x:998:\n' >"$root/etc/group"
     unshare --net --mount sleep infinity &
     machine=$!
     disown

@@ -1,7 +1,13 @@
 //! Runs the `sh` blocks of pages in one shell, and compares what they print with the page.
 //!
 //! The output of a block stands in the block right after it, which is marked `text output`. More words may follow:
-//! `fails` if the commands end with an error, and `varies` if only the words of the first line are always the same.
+//!
+//! * `fails`: the commands end with an error.
+//! * `varies`: only the words of the first line are always the same.
+//! * `stdout`: the log on standard error is not shown.
+//! * `repeated`: the page tells its reader to repeat the commands after one of the [`REFUSALS`].
+//!
+//! A block without an output must print nothing on standard output.
 //! Ids and the widths of tables are never compared. With `UPDATE=1`, an output that differs is written to its page.
 
 use std::fs;
@@ -16,6 +22,9 @@ const SEPARATORS: [char; 7] = [' ', '\t', '│', ',', '=', '-', '"'];
 /// A word of so many hexadecimal digits is an id.
 const ID_DIGITS_MIN: usize = 12;
 
+/// What a cluster answers for some seconds after a member has started.
+const REFUSALS: &str = "^Obstacle:|unhealthy cluster|in sync with leader|not supported for learner";
+
 /// Where the commands run.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Place {
@@ -23,18 +32,30 @@ pub(super) enum Place {
     Here,
     /// Unchanged, in the namespaces of `machines.sh`.
     Machines,
+    /// The same, with the cluster of `etcd.sh`.
+    MachinesWithEtcd,
 }
 
 pub(super) struct Block<'a> {
     pub(super) commands: &'a str,
-    output: Option<Output>,
+    output: Option<Output<'a>>,
 }
 
-struct Output {
+impl Block<'_> {
+    fn is_marked(&self, mark: &str) -> bool {
+        self.output.as_ref().is_some_and(|output| output.marks.contains(mark))
+    }
+
+    /// The redirection that adds standard error to the output, if the page shows it.
+    pub(super) fn errors(&self) -> &'static str {
+        if self.output.is_none() || self.is_marked("stdout") { "" } else { "2>&1" }
+    }
+}
+
+struct Output<'a> {
     /// Where it stands in the page.
     span: Range<usize>,
-    fails: bool,
-    varies: bool,
+    marks: &'a str,
 }
 
 pub(super) fn path(page: &str) -> PathBuf {
@@ -49,11 +70,7 @@ pub(super) fn blocks(page: &str) -> Vec<Block<'_>> {
         let output = page[end..].strip_prefix("\n```\n\n```text output").map(|rest| {
             let marks = rest.lines().next().unwrap();
             let line_end = page.len() - rest.len() + marks.len();
-            Output {
-                span: line_end + 1..end_of(line_end) + 1,
-                fails: marks.contains("fails"),
-                varies: marks.contains("varies"),
-            }
+            Output { span: line_end + 1..end_of(line_end) + 1, marks }
         });
         Block { commands: &page[start..end], output }
     };
@@ -65,7 +82,7 @@ pub(super) fn run(place: Place, pages: &[&str]) {
     let texts = Vec::from_iter(pages.iter().map(|page| fs::read_to_string(path(page)).unwrap()));
     let ports = match place {
         Place::Here => drystone_process::free_ports(USUAL_PORTS.len()).unwrap(),
-        Place::Machines => Vec::new(),
+        Place::Machines | Place::MachinesWithEtcd => Vec::new(),
     };
     let ports = Vec::from_iter(ports.iter().map(u16::to_string));
     let ports = Vec::from_iter(ports.iter().map(String::as_str));
@@ -73,6 +90,9 @@ pub(super) fn run(place: Place, pages: &[&str]) {
         |page: usize, block: usize| folder.path().join(format!("printed-{page}-{block}"));
 
     let mut script = String::new();
+    if place == Place::MachinesWithEtcd {
+        script += include_str!("etcd.sh");
+    }
     for (page, text) in texts.iter().enumerate() {
         let blocks = blocks(text);
         assert!(!blocks.is_empty(), "{} has no commands", pages[page]);
@@ -101,17 +121,22 @@ pub(super) fn run(place: Place, pages: &[&str]) {
 
 fn script_of(block: &Block<'_>, printed: &Path) -> String {
     let commands = block.commands;
-    // `-e` ignores a failure before `&&`, so the status is checked after each block.
-    let Some(output) = &block.output else { return format!("{commands}\n[ $? = 0 ]\n") };
     let link = format!(
         "ln -sf {0} {1}",
         printed.display(),
         printed.with_file_name("printed-last").display()
     );
-    let run = format!("{{ {commands}\n}} > {} 2>&1", printed.display());
-    match output.fails {
-        true => format!("{link}\nif {run}; then false; fi\n"),
-        false => format!("{link}\n{run}\n[ $? = 0 ]\n"),
+    let printed = printed.display();
+    let run = format!("{{ {commands}\n}} > {printed} {}", block.errors());
+    if block.is_marked("fails") {
+        format!("{link}\nif {run}; then false; fi\n")
+    } else if block.is_marked("repeated") {
+        // `-e` has no effect in a condition, so such a block links its commands with `&&`.
+        let again = format!("grep -Eq '{REFUSALS}' {printed}; [ $((++tries)) -lt 60 ]; sleep 0.5");
+        format!("{link}\ntries=0\nuntil {run}; do {again}; done\n")
+    } else {
+        // `-e` ignores a failure before `&&`, so the status is checked after each block.
+        format!("{link}\n{run}\n[ $? = 0 ]\n")
     }
 }
 
@@ -120,7 +145,7 @@ fn shell(place: Place, script: &str, folder: &Path) -> Command {
     shell.args(["--signal=KILL", PAGES_MAX]);
     let start = match place {
         Place::Here => "trap 'kill -KILL $(jobs -p)' EXIT",
-        Place::Machines => {
+        Place::Machines | Place::MachinesWithEtcd => {
             // All processes end with the first one of their namespace.
             shell.args(["unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"]);
             include_str!("machines.sh")
@@ -131,7 +156,11 @@ fn shell(place: Place, script: &str, folder: &Path) -> Command {
     let bin = Path::new(env!("CARGO_BIN_EXE_drystone")).parent().unwrap();
     let path = format!("{}:{}:/usr/sbin", bin.display(), std::env::var("PATH").unwrap());
     shell.args(["bash", "-e", "-c", &script]).current_dir(folder);
-    shell.env("PATH", path).env("XDG_STATE_HOME", folder).env("TZ", "UTC");
+    shell
+        .env("PATH", path)
+        .env("XDG_STATE_HOME", folder)
+        .env("KUBECACHEDIR", folder)
+        .env("TZ", "UTC");
     shell
 }
 
@@ -141,12 +170,20 @@ fn with_ports(text: &str, old: &[&str], new: &[&str]) -> String {
     old.iter().zip(new).fold(text.to_owned(), replace).replace('\0', "")
 }
 
-fn compare(page: &str, text: &str, printed: impl Fn(usize) -> String) {
+pub(super) fn compare(page: &str, text: &str, printed: impl Fn(usize) -> String) {
     let mut updated = text.to_owned();
     // From the end, so that an update moves no block that is still to come.
     for (number, block) in blocks(text).into_iter().enumerate().rev() {
-        let Some(Output { span, varies, .. }) = block.output else { continue };
         let printed = printed(number);
+        let varies = block.is_marked("varies");
+        let Some(Output { span, .. }) = block.output else {
+            assert!(
+                printed.is_empty(),
+                "{page} does not show that\n{}\nprints\n{printed}",
+                block.commands
+            );
+            continue;
+        };
         let shown = &text[span.clone()];
         assert!(!printed.trim().is_empty(), "{page}: this prints nothing:\n{}", block.commands);
         if compared(shown, varies) != compared(&printed, varies) {
