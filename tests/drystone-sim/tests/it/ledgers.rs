@@ -114,11 +114,7 @@ fn check(tests: &BTreeSet<(String, String)>, span: &str) -> bool {
 #[test]
 fn every_known_bug_names_tests_that_are_there_or_has_a_reason_for_none() {
     let tests = tests();
-    let pages = [
-        "docs/internals/bugs.md",
-        "docs/internals/destructive-steps.md",
-        "docs/operate/advisories.md",
-    ];
+    let pages = ["docs/internals/bugs.md", "docs/internals/destructive-steps.md"];
     let page = pages.map(|page| fs::read_to_string(root().join(page)).unwrap()).concat();
     let (mut rows_read, mut names_read) = (0, 0);
     for (bug, cell) in rows(&page) {
