@@ -174,6 +174,11 @@ fn the_commands_of_the_page_on_tls_work() {
 }
 
 #[test]
+fn the_commands_of_the_page_on_configuration_work() {
+    pages::run(Place::Here, &["operate/configuration.md"]);
+}
+
+#[test]
 fn each_alert_links_to_its_section_of_the_runbook() {
     let alerts = fs::read_to_string(pages::path("../deploy/monitoring/alerts.yaml")).unwrap();
     let runbook = fs::read_to_string(pages::path("operate/runbook.md")).unwrap();
