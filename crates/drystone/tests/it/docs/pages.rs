@@ -144,7 +144,7 @@ fn shell(place: Place, script: &str, folder: &Path) -> Command {
     let mut shell = Command::new("timeout");
     shell.args(["--signal=KILL", PAGES_MAX]);
     let start = match place {
-        Place::Here => "trap 'kill -KILL $(jobs -p)' EXIT",
+        Place::Here => "trap 'kill -KILL $(jobs -p) || true' EXIT",
         Place::Machines | Place::MachinesWithEtcd => {
             // All processes end with the first one of their namespace.
             shell.args(["unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"]);
@@ -206,7 +206,7 @@ fn compared(output: &str, varies: bool) -> Vec<Vec<&str>> {
         |word: &str| word.len() >= ID_DIGITS_MIN && word.bytes().all(|it| it.is_ascii_hexdigit());
     let is_figure = |word: &str| {
         word.contains(|it: char| it.is_ascii_digit())
-            || ["true", "false", "B", "kB", "MB"].contains(&word)
+            || ["true", "false", "B", "kB", "MB", "B/s", "kB/s"].contains(&word)
     };
     let is_compared = |word: &&str| !(word.is_empty() || is_id(word) || varies && is_figure(word));
     let lines = output.lines().filter(|line| line.contains(char::is_alphanumeric));
