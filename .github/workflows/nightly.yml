@@ -94,6 +94,8 @@ jobs:
           sudo env "CI=$CI" "PATH=$PWD/target/debug:$PATH" target/chart \
             -previous "$RUNNER_TEMP/deploy/helm/drystone" deploy/helm/drystone \
             "$certificates"/*_certificates.yaml "$monitoring"/*_{servicemonitors,prometheusrules}.yaml
+      - name: Run the manual's page on Kubernetes
+        run: sudo --preserve-env env "PATH=$PATH" cargo +1.95 test --locked --package drystone --test it page_on_kubernetes -- --ignored
       - if: failure()
         run: sudo sh -c 'tail -n 50 /tmp/drystone-chart-*/*.log'
 

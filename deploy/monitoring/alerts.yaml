@@ -143,7 +143,7 @@ groups:
           runbook_url: docs/operate/runbook.md#etcddatabasequotalowspace
       - alert: etcdExcessiveDatabaseGrowth
         expr: |
-          predict_linear(etcd_mvcc_db_total_size_in_bytes{job=~".*(etcd|drystone).*"}[4h], 4 * 3600)
+          predict_linear(etcd_mvcc_db_total_size_in_use_in_bytes{job=~".*(etcd|drystone).*"}[4h], 4 * 3600)
             > (etcd_server_quota_backend_bytes{job=~".*(etcd|drystone).*"} > 0)
         for: 10m
         labels:

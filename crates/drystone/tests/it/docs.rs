@@ -109,7 +109,7 @@ fn the_commands_of_the_tutorial_work() {
     if !has_namespaces() {
         return skip("root and ip, for network namespaces");
     }
-    pages::run(Place::Machines, &["start/tutorial.md"]);
+    pages::run(Place::Machines, &["start/install.md", "start/tutorial.md"]);
 }
 
 #[test]
@@ -160,12 +160,10 @@ fn the_commands_of_the_page_on_a_trial_work() {
     on_machines_with_etcd(&["migration/new-machine.md"]);
 }
 
-/// Runs with `DRYSTONE_KUBERNETES=1`, and needs `kube-apiserver` and `kubectl` in the `PATH`.
 #[test]
+#[ignore = "needs kube-apiserver and kubectl in the PATH; the nightly workflow runs it"]
 fn the_commands_of_the_page_on_kubernetes_work() {
-    if std::env::var_os("DRYSTONE_KUBERNETES").is_some() {
-        on_three_machines(&["operate/kubernetes.md"]);
-    }
+    on_three_machines(&["operate/kubernetes.md"]);
 }
 
 #[test]
