@@ -27,7 +27,7 @@ use drystone_raft::{
 };
 use drystone_types::{ConfState, Entry, LogIndex, MemberId};
 use hand_over::HandOver;
-use peers::Connected;
+use peers::{Connected, Report};
 use priority::Preference;
 use quarantine::QuarantineTicks;
 use snapshots::Transfer;
@@ -198,11 +198,16 @@ impl<R> Node<R> {
     /// [`StepError::UnknownLeader`] the member must end.
     pub fn receive(&mut self, message: Message) -> Result<(), StepError> {
         use MessageKind::{Append, AppendResponse, Heartbeat, HeartbeatResponse, VoteResponse};
-        let Message { from, kind, reject, .. } = message;
+        if self.is_request_to_hand_over(&message) {
+            self.hand_over();
+            return Ok(());
+        }
+        let Message { from, kind, .. } = message;
+        let report = Report::of(&message);
         self.replica.step(message)?;
         // Raft takes responses only from members, so their number is bounded.
         if matches!(kind, AppendResponse | HeartbeatResponse | VoteResponse) {
-            self.connected.responded(from, kind, reject);
+            self.connected.responded(from, report);
         }
         // A follower that does not campaign goes on naming its last leader. If that one has restarted, it
         // asks for votes, and that must not count as a sign of a leader.

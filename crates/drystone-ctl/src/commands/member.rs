@@ -79,7 +79,11 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
         (list.header, list.members)
     } else {
         let updated =
-            session.client.member_update(pb::MemberUpdateRequest { id, peer_ur_ls }).await?;
+            session.client.member_update(pb::MemberUpdateRequest { id, peer_ur_ls }).await;
+        if updated.is_err() && priority.is_some() {
+            context.err("Note: the leader priority is set. The error is about the peer URLs.");
+        }
+        let updated = updated?;
         (updated.header, updated.members)
     };
     let members = members.as_slice();

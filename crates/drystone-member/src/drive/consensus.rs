@@ -302,6 +302,12 @@ impl<C: Replies> ConsensusLoop<C> {
         self.node.set_priorities(priorities);
     }
 
+    /// See [`Node::set_unreachable_voters`].
+    #[doc(hidden)]
+    pub fn set_unreachable_voters(&mut self, count: usize) {
+        self.node.set_unreachable_voters(count);
+    }
+
     /// See [`Node::campaign`].
     pub fn campaign(&mut self) {
         self.node.campaign();

@@ -106,8 +106,10 @@ impl<R> Node<R> {
             let silent_ticks = self.connected.silent_ticks(peer.id)?;
             let turns = tried.iter().filter(|id| **id == peer.id).count();
             // Of those that could not lead now, the one with the most of the log can do so first.
-            let priority =
-                self.connected.could_lead(peer).then(|| self.replica.priorities().of(peer.id));
+            let priority = self
+                .connected
+                .could_lead(peer, &status)
+                .then(|| self.replica.priorities().of(peer.id));
             Some((Reverse(turns), priority, peer.matched, Reverse(silent_ticks), peer.id))
         });
         ranked.max().map(|(.., id)| id)

@@ -5,7 +5,7 @@
 use super::Node;
 use drystone_raft::{Message, MessageKind, PeerStatus, Status};
 use drystone_types::{LogIndex, MemberId};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A member keeps up if it has what there was so many ticks ago. It needs a round trip and a sync.
 pub(super) const LAG_TICKS: usize = 3;
@@ -26,24 +26,37 @@ impl Recent {
     }
 }
 
+/// What a follower says of itself in its responses to heartbeats, in fields that raft ignores there.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Report {
+    /// It should not lead now.
+    pub(super) declines: bool,
+    /// The number of voters to which it has no connection.
+    pub(super) unreachable_voters: u64,
+}
+
+impl Report {
+    pub(super) fn of(message: &Message) -> Option<Self> {
+        (message.kind == MessageKind::HeartbeatResponse)
+            .then_some(Self { declines: message.reject, unreachable_voters: message.reject_hint.0 })
+    }
+}
+
 /// Peers that have responded within an election timeout, and to which no message was lost since.
 #[derive(Debug, Default)]
 pub(super) struct Connected {
     silent_ticks: BTreeMap<MemberId, usize>,
-    /// Those whose last response to a heartbeat has said that they should not lead now.
-    declining: BTreeSet<MemberId>,
+    reports: BTreeMap<MemberId, Report>,
     /// The end of this member's log.
     last: Recent,
 }
 
 impl Connected {
-    pub(super) fn responded(&mut self, peer: MemberId, kind: MessageKind, rejects: bool) {
+    pub(super) fn responded(&mut self, peer: MemberId, report: Option<Report>) {
         self.silent_ticks.insert(peer, 0);
-        match (kind, rejects) {
-            (MessageKind::HeartbeatResponse, true) => self.declining.insert(peer),
-            (MessageKind::HeartbeatResponse, false) => self.declining.remove(&peer),
-            _ => false,
-        };
+        if let Some(report) = report {
+            self.reports.insert(peer, report);
+        }
     }
 
     pub(super) fn lost(&mut self, peer: MemberId) {
@@ -56,7 +69,7 @@ impl Connected {
             *ticks += 1;
             *ticks <= election_ticks
         });
-        self.declining.retain(|peer| self.silent_ticks.contains_key(peer));
+        self.reports.retain(|peer, _| self.silent_ticks.contains_key(peer));
     }
 
     /// `None` if it is not connected.
@@ -68,8 +81,19 @@ impl Connected {
         self.silent_ticks.contains_key(&peer.id) && self.last.is_reached_by(peer.matched)
     }
 
-    pub(super) fn could_lead(&self, peer: &PeerStatus) -> bool {
-        self.keeps_up(peer) && !self.declining.contains(&peer.id)
+    /// Raft commits without the leader's own disk if that is the slowest.
+    pub(super) fn leader_keeps_up(&self, leader: &Status) -> bool {
+        self.last.is_reached_by(leader.persisted)
+    }
+
+    /// A follower that reaches fewer voters than the leader would cut some off, or depose the leader and then
+    /// lose its election.
+    pub(super) fn could_lead(&self, peer: &PeerStatus, leader: &Status) -> bool {
+        let report = self.reports.get(&peer.id).copied().unwrap_or_default();
+        let unreachable = other_voters(leader).filter(|it| self.silent_ticks(it.id).is_none());
+        self.keeps_up(peer)
+            && !report.declines
+            && report.unreachable_voters <= unreachable.count() as u64
     }
 }
 
@@ -82,9 +106,12 @@ impl<R> Node<R> {
     /// Tells the leader if this member should not lead now. Otherwise the leader would find out by a transfer that
     /// fails, and holds up all writes meanwhile.
     pub(super) fn mark_responses(&self, messages: &mut [Message]) {
-        if self.preference.declines {
-            let is_response = |it: &&mut Message| it.kind == MessageKind::HeartbeatResponse;
-            messages.iter_mut().filter(is_response).for_each(|response| response.reject = true);
+        if self.replica.priorities().is_default() {
+            return;
+        }
+        for response in messages.iter_mut().filter(|it| it.kind == MessageKind::HeartbeatResponse) {
+            response.reject = self.preference.report.declines;
+            response.reject_hint = LogIndex(self.preference.report.unreachable_voters);
         }
     }
 }

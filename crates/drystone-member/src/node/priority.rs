@@ -4,9 +4,10 @@
 //! loop, or whose disk fails it whenever it leads, gets the leadership ever more rarely.
 
 use super::Node;
-use super::peers::{LAG_TICKS, Recent, other_voters};
+use super::peers::{LAG_TICKS, Recent, Report, other_voters};
 use bytes::Bytes;
 use drystone_probe::{mark, mutant};
+use drystone_raft::{Message, MessageKind};
 use drystone_types::{LeaderPriorities, LeaderPriority, MemberId};
 use std::collections::BTreeMap;
 
@@ -22,14 +23,14 @@ pub(super) struct Preference {
     /// For how many ticks each follower could have led.
     ready_ticks: BTreeMap<MemberId, usize>,
     attempts: BTreeMap<MemberId, Attempts>,
-    /// Whether this member should not get the leadership now.
-    pub(super) declines: bool,
-    /// Ticks for which it still declines, since it has had a reason to hand over.
+    pub(super) report: Report,
+    /// Ticks for which this member still declines, since it has had a reason to hand over.
     declining_ticks: usize,
     committed: Recent,
     /// An append that is being synced, and for how many ticks.
     timed_sync: Option<(u64, usize)>,
-    /// Ticks for which it still declines, unless a sync is faster than the last one.
+    /// Ticks for which it still declines, unless a sync is faster than the last one. Afterwards the leader
+    /// tests its disk again.
     slow_disk_ticks: usize,
     needs_arbiter: bool,
 }
@@ -47,6 +48,20 @@ impl<R> Node<R> {
     #[doc(hidden)]
     pub fn set_priorities(&mut self, priorities: LeaderPriorities) {
         self.replica.set_priorities(priorities);
+    }
+
+    /// Sets the number of other voters to which the transport has no connection. Raft cannot tell, since followers
+    /// send each other no messages.
+    #[doc(hidden)]
+    pub fn set_unreachable_voters(&mut self, count: usize) {
+        self.preference.report.unreachable_voters = count as u64;
+    }
+
+    /// A follower asks for the leadership before it removes the leader. With priorities, another one may be better.
+    pub(super) fn is_request_to_hand_over(&self, message: &Message) -> bool {
+        message.kind == MessageKind::TransferLeader
+            && message.term == self.replica.term()
+            && !self.replica.priorities().is_default()
     }
 
     /// True if this member leads, and the voters that keep up are no majority without an arbiter.
@@ -85,7 +100,7 @@ impl<R> Node<R> {
         if let Some((_, ticks)) = &mut own.timed_sync {
             *ticks += 1;
             if *ticks > LAG_TICKS {
-                own.slow_disk_ticks = wait_max;
+                own.slow_disk_ticks = WAIT_TIMEOUTS * self.replica.election_ticks();
             }
         }
         own.committed.tick(self.committed);
@@ -94,7 +109,7 @@ impl<R> Node<R> {
             && own.slow_disk_ticks == 0
             && own.committed.is_reached_by(self.applied)
             && self.replica.could_lead();
-        own.declines = has_priorities && !is_ready;
+        own.report.declines = !is_ready;
         if has_priorities && self.leadership.is_leader {
             self.watch_followers();
             self.test_disks();
@@ -102,6 +117,12 @@ impl<R> Node<R> {
         } else {
             own.ready_ticks.clear();
             own.needs_arbiter = false;
+            // Any leader is better than an arbiter, so that counts only the hand-overs that have failed.
+            if self.replica.priorities().of(self.replica.id()) == LeaderPriority::ARBITER
+                && let Some(leader) = self.replica.leader()
+            {
+                own.attempts.remove(&leader);
+            }
         }
     }
 
@@ -109,15 +130,15 @@ impl<R> Node<R> {
         let status = self.replica.status();
         let own = &mut self.preference;
         own.ready_ticks = other_voters(&status)
-            .filter(|peer| self.connected.could_lead(peer))
+            .filter(|peer| self.connected.could_lead(peer, &status))
             .map(|peer| (peer.id, own.ready_ticks.get(&peer.id).map_or(0, |ticks| ticks + 1)))
             .collect();
 
         let majority = other_voters(&status).count().div_ceil(2) + 1;
         let is_arbiter = |id| self.replica.priorities().of(id) == LeaderPriority::ARBITER;
         let keeping_up = other_voters(&status).filter(|peer| self.connected.keeps_up(peer));
-        let others =
-            keeping_up.map(|peer| peer.id).chain([status.id]).filter(|id| !is_arbiter(*id));
+        let leader = self.connected.leader_keeps_up(&status).then_some(status.id);
+        let others = keeping_up.map(|peer| peer.id).chain(leader).filter(|id| !is_arbiter(*id));
         let has_arbiter = status.peers.iter().any(|peer| !peer.learner && is_arbiter(peer.id));
         own.needs_arbiter = has_arbiter && others.count() < majority;
     }

@@ -1,7 +1,7 @@
 //! Leader priorities.
 
 use crate::ELECTION_TICKS;
-use crate::bench::{Bench, ELECTION, ME, TWO, Works};
+use crate::bench::{Bench, ELECTION, ME, THREE, TWO, Works};
 use crate::cluster::Cluster;
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{Entry, LeaderPriorities, LogIndex, MemberId, Term};
@@ -158,6 +158,14 @@ fn a_follower_declines_from_a_slow_sync_until_a_fast_one() {
         bench.sent.last().unwrap().reject
     };
     assert_eq!([3, 4, 3].map(&mut declines_after_sync_of), [false, true, false]);
+
+    // Without further writes it would never get to a fast one.
+    assert!(declines_after_sync_of(4));
+    for _ in 0..10 * ELECTION {
+        bench.tick();
+        bench.receive_heartbeat();
+    }
+    assert!(!bench.sent.last().unwrap().reject);
 }
 
 #[test]
@@ -167,5 +175,49 @@ fn a_leader_does_not_hand_over_to_a_member_of_equal_priority() {
         let before = site.cluster.node(site.ids[0]).leadership();
         site.cluster.ticks(30 * ELECTION);
         assert_eq!(site.cluster.node(site.ids[0]).leadership(), before);
+    }
+}
+
+#[test]
+fn a_member_that_reaches_fewer_voters_than_the_leader_gets_no_hand_over() {
+    let mut site = Site::new(1, [60, 50, 100]);
+    let [_, other, best] = site.ids;
+    site.cluster.node(best).set_unreachable_voters(1);
+    assert_eq!(site.leads_within(best, 30 * ELECTION), None);
+    site.cluster.crash(other, CrashMode::Keep);
+    assert!(site.leads_within(best, 12 * ELECTION).is_some(), "the leader reaches no more");
+}
+
+#[test]
+fn an_arbiter_hands_over_as_quickly_each_time() {
+    let mut site = Site::new(1, [100, 50, 0]);
+    let [best, _, arbiter] = site.ids;
+    for round in 0..20 {
+        site.cluster.ticks(ELECTION);
+        site.cluster.node(best).transfer_leader(arbiter).unwrap();
+        site.cluster.settle();
+        assert_eq!(site.cluster.leader(), Some(arbiter));
+        assert!(site.leads_within(best, 3).is_some(), "round {round}");
+    }
+}
+
+#[test]
+fn an_arbiter_that_removes_the_leader_does_not_become_its_successor() {
+    let mut site = Site::new(1, [100, 50, 0]);
+    let [_, other, arbiter] = site.ids;
+    site.cluster.node(arbiter).ask_for_leadership();
+    site.cluster.settle();
+    assert_eq!(site.cluster.leader(), Some(other));
+}
+
+#[test]
+fn a_leader_with_a_slow_disk_needs_the_arbiter() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.node.set_priorities([(THREE, 0.try_into().unwrap())].into_iter().collect());
+    for (works, needs_arbiter) in [(Works::All, false), (Works::NoLog, true)] {
+        bench.works = works;
+        bench.put();
+        (0..5).for_each(|_| bench.tick());
+        assert_eq!(bench.node.needs_arbiter(), needs_arbiter);
     }
 }

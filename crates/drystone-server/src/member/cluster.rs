@@ -228,4 +228,10 @@ impl Cluster {
     pub(crate) fn connected_since(&self, id: MemberId) -> Option<std::time::Instant> {
         self.transport.get()?.peer(id)?.active_since
     }
+
+    /// The number of other voters to which this member has no connection.
+    pub(crate) fn unreachable_voters(&self) -> usize {
+        let voters = self.membership().conf_state().voters.into_iter();
+        voters.filter(|id| *id != self.member && self.connected_since(*id).is_none()).count()
+    }
 }

@@ -23,7 +23,7 @@ pub(crate) fn obstacle(membership: &Membership) -> Option<&'static str> {
     } else if membership.feature_level() < FeatureLevel::LEADER_PRIORITIES {
         Some(
             "leader priorities have no effect yet, since not all members are known to support them: \
-             upgrade or start them all",
+             upgrade or start them all, and wait a few seconds",
         )
     } else {
         None

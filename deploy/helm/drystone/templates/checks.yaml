@@ -65,6 +65,18 @@
       {{- fail (printf "extraArgs cannot have %s: the chart manages directories, URLs and membership" .) }}
     {{- end }}
   {{- end }}
+  {{- if .preferredZone }}
+    {{- range .extraArgs }}
+      {{- if regexMatch "^--leader-priority(=|$)" . }}
+        {{- fail "extraArgs cannot have --leader-priority: preferredZone sets it" }}
+      {{- end }}
+    {{- end }}
+    {{- range .extraEnv }}
+      {{- if has .name (list "ZONE" "PREFERRED_ZONE" "ETCD_LEADER_PRIORITY") }}
+        {{- fail (printf "extraEnv cannot have %s: preferredZone sets it" .name) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
   {{- $server := (include "drystone.podTemplate" $ | fromYaml).spec.containers | first }}
   {{- range .extraEnv }}
     {{- $variable := .name | default "" }}

@@ -43,6 +43,8 @@ func checkBadValues() {
 		"ETCD_AUTO_COMPACTION_MODE":  "",
 		"ETCD_BACKUP_URL":            "backup.url=s3://b",
 		"ETCD_LOG_LEVEL":             "extraArgs={--log-level=info}",
+		"ETCD_LEADER_PRIORITY":       "preferredZone=a",
+		"ZONE":                       "preferredZone=a",
 		"FOUNDED":                    "",
 	} {
 		expectError(deploy("bad", variable(name)+values), "extraEnv cannot have "+name)
