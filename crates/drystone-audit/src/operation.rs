@@ -156,6 +156,7 @@ fn of_tenancy(change: tenancy_change::Change) -> Option<Operation> {
         Change::UpdateTenant(settings) => with_settings("tenant_update", settings),
         Change::FreezeTenant(tenant) => of_tenant("tenant_freeze", &tenant.name),
         Change::RemoveTenant(tenant) => of_tenant("tenant_remove", &tenant.name),
+        Change::CancelImport(import) => of_tenant("tenant_resume", &import.name),
         Change::ResumeTenant(tenant) => of_tenant("tenant_resume", &tenant.name),
         Change::BeginPurge(purge) => of_tenant("tenant_purge_begin", &purge.name),
         Change::PurgeTenant(tenant) => of_tenant("tenant_purge", &tenant.name),

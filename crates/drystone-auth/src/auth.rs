@@ -8,11 +8,12 @@ mod tests;
 use crate::Error;
 use crate::corrupt::corrupt;
 use crate::record::{Permission, Role, User};
-use crate::tenant::Tenant;
+use crate::tenant::{Tenant, lease_owners, store_lease_owner};
 use crate::{name, order};
 use bytes::Bytes;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use rpds::RedBlackTreeMapSync;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
@@ -303,7 +304,8 @@ impl Auth {
     /// [`Error::InvalidManagement`] for the role `root` of the user `root` while auth is enabled,
     /// [`Error::UserNotFound`], [`Error::RoleNotGranted`].
     pub fn revoke_role(&mut self, out: &mut Batch, name: &str, role: &str) -> Result<(), Error> {
-        if self.enabled && name == ROOT && role == ROOT {
+        let is_of_tenant = role == name && self.tenants.contains_key(name);
+        if self.enabled && name == ROOT && role == ROOT || is_of_tenant {
             return Err(Error::InvalidManagement);
         }
         let mut user = self.user(name).ok_or(Error::UserNotFound)?.clone();
@@ -497,6 +499,32 @@ impl Auth {
         tenant.store(out);
         self.tenants.insert_mut(tenant.name.clone(), Arc::new(tenant));
         self.changed(out);
+    }
+
+    /// Removes the tenants of a restored store whose users can no longer be confined, and returns their names. An etcd
+    /// that runs on a snapshot keeps the records of tenants, but not the rules for their users.
+    ///
+    /// # Errors
+    /// Those of [`Auth::open`].
+    pub fn delete_broken_tenants(
+        store: &dyn Read,
+        out: &mut Batch,
+    ) -> Result<Vec<String>, BackendError> {
+        let mut broken = Tenant::load_all(store)?;
+        if broken.is_empty() {
+            return Ok(Vec::new());
+        }
+        let auth = Self::open(store)?;
+        broken.retain(|Tenant { name, .. }| {
+            let is_confined = |user: &User| user.has_role(name) && !user.has_role(ROOT);
+            !auth.enabled || !auth.user(name).is_some_and(is_confined)
+        });
+        broken.iter().for_each(|tenant| tenant.delete(out));
+        let ids = BTreeSet::from_iter(broken.iter().map(|tenant| tenant.id));
+        for (lease, _) in lease_owners(store)?.iter().filter(|(_, owner)| ids.contains(owner)) {
+            store_lease_owner(out, *lease, None);
+        }
+        Ok(broken.into_iter().map(|tenant| tenant.name).collect())
     }
 
     /// Removes a tenant. Its user is an ordinary one afterwards.

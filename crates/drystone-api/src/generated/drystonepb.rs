@@ -1722,7 +1722,7 @@ pub struct TenantLeasesResponse {
 pub struct TenancyChange {
     #[prost(
         oneof = "tenancy_change::Change",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15"
     )]
     pub change: ::core::option::Option<tenancy_change::Change>,
 }
@@ -1770,6 +1770,9 @@ pub mod tenancy_change {
         /// Marks a removed tenant as incomplete, so that it cannot come back with a part of its keys.
         #[prost(message, tag = "14")]
         BeginPurge(super::TenantImport),
+        /// Ends the freeze before an import that has not begun, unless the tenant has changed since.
+        #[prost(message, tag = "15")]
+        CancelImport(super::TenantImport),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1792,7 +1795,7 @@ pub struct TenantImport {
     /// To import. They get one revision.
     #[prost(message, repeated, tag = "4")]
     pub keys: ::prost::alloc::vec::Vec<ImportedKey>,
-    /// To begin: the version that the tenant must have. So nobody has resumed it since its keys were saved.
+    /// To begin or cancel: the version that the tenant must have. So nobody has resumed it since its keys were saved.
     #[prost(uint64, tag = "5")]
     pub tenant_version: u64,
 }

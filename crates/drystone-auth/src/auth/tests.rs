@@ -254,3 +254,34 @@ fn the_revision_of_a_password_follows_its_user_and_is_never_too_old_after_a_rest
     store.write(&out).unwrap();
     assert_eq!(revisions(&Auth::open(&store).unwrap()), [Some(9), Some(9)]);
 }
+
+#[test]
+fn a_restore_keeps_only_the_tenants_whose_users_etcd_has_left_alone() {
+    let changes: [fn(&mut Auth, &mut Batch); 6] = [
+        |_, _| {},
+        |auth, out| assert!(auth.disable(out)),
+        |auth, out| auth.delete_user(out, "ada").unwrap(),
+        |auth, out| auth.delete_role(out, "ada").unwrap(),
+        |auth, out| auth.revoke_role(out, "ada", "ada").unwrap(),
+        |auth, out| auth.grant_role(out, "ada", "root").unwrap(),
+    ];
+    for (n, change) in changes.into_iter().enumerate() {
+        let Bench { mut auth, mut out, store } = Bench::new();
+        auth.add_role(&mut out, "ada").unwrap();
+        auth.grant_role(&mut out, "ada", "ada").unwrap();
+        auth.enable(&mut out).unwrap();
+        // As in etcd, only the store has the tenant.
+        Tenant { name: "ada".into(), prefix: "a/".into(), id: 7, ..Tenant::default() }
+            .store(&mut out);
+        store_lease_owner(&mut out, drystone_types::LeaseId(1), Some(7));
+        change(&mut auth, &mut out);
+        store.write(&out).unwrap();
+
+        let mut out = Batch::new();
+        let deleted = Auth::delete_broken_tenants(&store, &mut out).unwrap();
+        store.write(&out).unwrap();
+        let kept = usize::from(n == 0);
+        let left = [Tenant::load_all(&store).unwrap().len(), lease_owners(&store).unwrap().len()];
+        assert_eq!((deleted.len(), left), (1 - kept, [kept; 2]), "change {n}");
+    }
+}

@@ -76,7 +76,7 @@ pub(super) const TENANT: &[Command] = &[
                 Kind::Uint,
                 "1000000000",
                 "raise the cluster's revision to that of the snapshot plus this, which must be more \
-                 than the old cluster has written since",
+                 than the old cluster's revision has risen since",
             ),
             SAVE,
             YES,

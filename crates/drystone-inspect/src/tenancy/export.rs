@@ -126,7 +126,7 @@ async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64
     let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
     let tenants = Tenant::load_all(&file.records).map_err(|error| failed(&error))?;
     let tenant = tenants.into_iter().find(|tenant| tenant.name == name).ok_or_else(|| {
-        Error::Invalid(format!("there is no tenant {} at {view}", escape(name.as_bytes())))
+        Error::Invalid(format!("there is no tenant {} at {view}. For the file of an export, use `drystone ctl tenant import`", escape(name.as_bytes())))
     })?;
     let mut ttls = BTreeMap::new();
     for (id, owner) in drystone_auth::lease_owners(&file.records).map_err(|error| failed(&error))? {

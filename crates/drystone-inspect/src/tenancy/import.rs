@@ -12,6 +12,7 @@ use crate::progress::Progress;
 use crate::view::{Pages, Source, View};
 use bytes::Bytes;
 use drystone_api::drystonepb::{self as pb, ImportedKey, TenantImport, tenancy_change::Change};
+use drystone_api::etcdserverpb::LeaseRevokeRequest;
 use drystone_api::leasepb::Lease;
 use drystone_api::mvccpb::KeyValue;
 use drystone_auth::Tenant;
@@ -21,11 +22,12 @@ use drystone_mvcc::{RAISED_REVISION_MAX, put_cost};
 use drystone_types::KeyRange;
 use drystone_types::text::{escape, with_sources};
 use prost::Message as _;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::sync::Arc;
+use tonic::Code;
 
 /// Limits of one entry. The writes of all other tenants wait for it.
 const BATCH_KEYS_MAX: usize = 256;
@@ -45,6 +47,8 @@ pub struct Import {
     batch_bytes_max: usize,
     /// The number of keys in the snapshot.
     pub keys: u64,
+    /// By how much it raises the revision of the cluster.
+    pub raises_by: i64,
 }
 
 impl Import {
@@ -70,7 +74,9 @@ impl Import {
                 file.name
             )));
         }
-        let min_revision = bump.map_or(0, |bump| file.revision.saturating_add(bump));
+        let revision = cluster.header(tenant.prefix.as_bytes(), false).await?.revision;
+        let wanted = bump.map_or(0, |bump| file.revision.saturating_add(bump));
+        let min_revision = if wanted > revision { wanted } else { 0 };
         if min_revision > RAISED_REVISION_MAX {
             return Err(Error::Invalid(format!(
                 "the revision can be raised to {RAISED_REVISION_MAX} at most: give a smaller --bump-revision"
@@ -111,14 +117,16 @@ impl Import {
             min_revision,
             batch_bytes_max,
             keys,
+            raises_by: (min_revision - revision).max(0),
         })
     }
 
-    /// Replaces the tenant's keys, unless the tenant has changed since it had this version.
+    /// Replaces the tenant's keys, unless the tenant has changed since it had this version. Returns how many keys it has
+    /// then: those whose leases have expired meanwhile are gone.
     ///
     /// # Errors
     /// Those of the cluster and the snapshot. The tenant may be offline then.
-    pub async fn run(&self, tenant_version: u64) -> Result<()> {
+    pub async fn run(&self, tenant_version: u64) -> Result<u64> {
         let import_id = new_id();
         let name = self.tenant.name.clone();
         let import = TenantImport {
@@ -131,8 +139,23 @@ impl Import {
         self.cluster.change_tenancy(Change::BeginImport(import.clone())).await?;
         self.cluster.clear_tenant(&import.name, import_id, &self.snapshot.progress).await?;
         self.write(&import).await?;
-        self.compare().await?;
-        self.cluster.change_tenancy(Change::FinishImport(import)).await.map(drop)
+        // A later batch has granted these again. Their holders would renew them, and never learn that keys are gone.
+        for lease in self.compare().await? {
+            let revoke = LeaseRevokeRequest { id: self.tenant.translate_lease(lease) };
+            if let Err(error) = self.cluster.client.lease_revoke(revoke).await
+                && error.code() != Code::NotFound
+            {
+                return Err(error.into());
+            }
+        }
+        let keys = self.now().await?.count(self.tenant.range()).await?;
+        self.cluster.change_tenancy(Change::FinishImport(import)).await?;
+        Ok(keys.cast_unsigned())
+    }
+
+    async fn now(&self) -> Result<View> {
+        let revision = self.cluster.header(self.tenant.prefix.as_bytes(), false).await?.revision;
+        Ok(View::new(Source::Cluster(self.cluster.clone()), revision, &self.snapshot.progress))
     }
 
     /// etcd keeps a key whose lease it does not have for ever, so it is imported without one.
@@ -176,25 +199,28 @@ impl Import {
         batch.send().await
     }
 
-    /// Only keys whose leases have expired meanwhile may be missing.
-    async fn compare(&self) -> Result<()> {
+    /// Only keys whose leases have expired meanwhile may be missing. Returns those leases.
+    async fn compare(&self) -> Result<BTreeSet<i64>> {
         let prefix = self.tenant.prefix.as_bytes();
-        let revision = self.cluster.header(prefix, false).await?.revision;
-        let now =
-            View::new(Source::Cluster(self.cluster.clone()), revision, &self.snapshot.progress);
+        let now = self.now().await?;
+        let mut expired = BTreeSet::new();
         let differs = |what: String| {
             Error::Invalid(format!(
                 "{what} after the import: stop whatever else writes to that prefix"
             ))
         };
-        let mut found = 0;
+        let mut found = 0_i64;
         let mut pages = Pages::new(&self.snapshot, KeyRange::all());
         while let Some(pairs) = pages.next().await? {
             let keys =
                 Vec::from_iter(pairs.iter().map(|it| Bytes::from([prefix, &it.key].concat())));
             for (pair, stored) in pairs.into_iter().zip(now.get_all(&keys).await?) {
                 let ImportedKey { key, value, lease, .. } = self.imported(pair);
-                found += i64::from(stored.is_some());
+                if stored.is_some() {
+                    found += 1;
+                } else {
+                    expired.insert(lease);
+                }
                 let stored = stored.map(|it| (it.value, self.tenant.translate_lease(it.lease)));
                 if stored.map_or(lease == 0, |stored| stored != (value, lease)) {
                     return Err(differs(format!("the key {} differs", escape(&key))));
@@ -205,7 +231,7 @@ impl Import {
         if now.count(self.tenant.range()).await? != found {
             return Err(differs("the tenant has other keys too".to_owned()));
         }
-        Ok(())
+        Ok(expired)
     }
 }
 

@@ -109,6 +109,9 @@ impl Machine {
                 let raised = import.min_revision.max(self.store.revision() + 1);
                 self.store.raise_revision(&mut self.batch, raised);
             }
+            Change::CancelImport(import) => {
+                self.set_tenant(Tenant { is_frozen: false, ..tenant(&import.name) });
+            }
             Change::FinishImport(import) => {
                 let tenant = Tenant { import: None, is_frozen: false, ..tenant(&import.name) };
                 // This is two revisions or more after the last one that a client has seen. So a watcher
@@ -242,8 +245,9 @@ impl Machine {
         self.store.remove_quota(&mut self.batch, tenant.prefix.as_bytes());
         self.forget_tenant(tenant);
         let (auth, out) = (&mut self.auth, &mut self.batch);
-        let deleted = auth.delete_user(out, &tenant.name).and(auth.delete_role(out, &tenant.name));
-        deleted.expect("a tenant has its user and its role");
+        // Both exist, unless the store was changed by a program that knows no tenants.
+        let _ = auth.delete_user(out, &tenant.name);
+        let _ = auth.delete_role(out, &tenant.name);
         output.tokens.push(TokenChange::UserDropped(tenant.name.clone()));
     }
 

@@ -160,6 +160,9 @@ pub fn check(
             ensure(is_unchanged, || Refusal::Changed(name.clone()))?;
             ensure(*min_revision <= RAISED_REVISION_MAX, || Refusal::Revision)
         }
+        Change::CancelImport(TenantImport { name, tenant_version, .. }) => {
+            ensure(tenant(name)?.version == *tenant_version, || Refusal::Changed(name.clone()))
+        }
         Change::ClearTenant(import) => check_import(tenant(&import.name)?, import),
         Change::ImportKeys(import) | Change::FinishImport(import) => {
             ensure(!tenant(&import.name)?.is_removed, || Refusal::Removed(import.name.clone()))?;

@@ -203,13 +203,15 @@ impl Store {
         let mut kept: u64 = history.iter().map(|(_, bytes)| bytes).sum();
         let mut revision = None;
         for removed in history.chunk_by(|one, other| one.0 == other.0) {
-            if kept <= free / 2 || removed[0].0 > self.revision {
+            // The tombstones of the newest revision go only with a compaction at that of this write.
+            let kept_max = if removed[0].0 > self.revision { free } else { free / 2 };
+            if kept <= kept_max {
                 break;
             }
             kept -= removed.iter().map(|(_, bytes)| bytes).sum::<u64>();
             revision = Some(removed[0].0);
         }
-        if kept <= free { Ok(revision) } else { full() }
+        Ok(revision)
     }
 
     /// Takes an exact count of a prefix in place of one from before a compaction of the store.

@@ -36,7 +36,7 @@ impl Cost {
         Self { whole_work: cost.work(), ..cost }
     }
 
-    /// The cost of a read-only transaction, whichever branch it takes.
+    /// The cost of the reads of a transaction, whichever branch it takes.
     pub(crate) fn of_txn(snapshot: &Snapshot, txn: &Txn) -> Self {
         let compared = txn.compare.iter().map(|compare| {
             let keys_only = !matches!(compare.target, CompareTarget::Value(_));
@@ -45,6 +45,7 @@ impl Cost {
         });
         let read = txn.success.iter().chain(&txn.failure).filter_map(|op| match op {
             Op::Range(query) => Some(Self::of_range(snapshot, query)),
+            Op::Txn(nested) => Some(Self::of_txn(snapshot, nested)),
             _ => None,
         });
         compared.chain(read).fold(Self::default(), |sum, cost| Self {
@@ -52,6 +53,11 @@ impl Cost {
             bytes: sum.bytes.saturating_add(cost.bytes),
             whole_work: sum.whole_work.saturating_add(cost.whole_work),
         })
+    }
+
+    /// Whether it counts towards the rate of a tenant.
+    pub(crate) fn counts_for_rate(self) -> bool {
+        self.whole_work > UNCOUNTED_WORK_MAX
     }
 
     pub(crate) fn is_small(self) -> bool {
@@ -95,7 +101,7 @@ pub(crate) async fn run<Q: Send + 'static, T: Send + 'static>(
 ) -> Result<T, Status> {
     let snapshot = reader.snapshot(&authority)?;
     let cost = cost(&snapshot, &query);
-    let is_counted = authority.tenant().is_some() && cost.whole_work > UNCOUNTED_WORK_MAX;
+    let is_counted = authority.tenant().is_some() && cost.counts_for_rate();
     let has_memory = || caller.memory().is_none_or(|memory| memory.try_expect(cost.bytes));
     if cost.is_small() && !is_counted && has_memory() {
         turn::examine(cost.keys);

@@ -192,6 +192,13 @@ impl KvService {
         if let Some(txn) = for_etcd {
             Box::pin(check_txn(&self.reader, &authority, txn)).await?;
         }
+        if let Some(tenant) = authority.tenant() {
+            let cost =
+                Cost::of_txn(&self.reader.snapshot(&authority)?, &convert::txn(request.clone()));
+            if cost.counts_for_rate() {
+                Box::pin(self.cluster.wait_to_read(tenant, cost.whole_work)).await;
+            }
+        }
         let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
         match self.proposer.propose(&authority, proposal).await? {
             Answer::Txn(mut response) => {

@@ -120,8 +120,7 @@ impl World {
         let cost = 2 * quota::cost(request) + if quota::cost(request) > 0 { 1_200 } else { 0 };
         let outcome = self.propose(name, request)?;
         match outcome {
-            // Right after a delete, its tombstones cannot be compacted yet.
-            Err(EtcdError::NoSpace) if before.live_bytes + cost + 200 > before.quota_bytes => {
+            Err(EtcdError::NoSpace) if before.live_bytes + cost > before.quota_bytes => {
                 return Ok(());
             }
             Err(EtcdError::TenantLeaseLimit) => {

@@ -134,7 +134,11 @@ impl World {
         if self.random.percent(50) {
             self.must(Change::BeginImport(first.clone()))?;
         } else {
-            self.must(Change::ResumeTenant(named(name)))?;
+            let resume = match self.random.percent(50) {
+                true => Change::ResumeTenant(named(name)),
+                false => Change::CancelImport(first.clone()),
+            };
+            self.must(resume)?;
             let outcome = self.cluster.change("root", Change::BeginImport(first.clone()))?;
             let rule = "no import begins if the tenant was resumed after its keys were saved";
             equal(rule, &name, outcome, Err(EtcdError::TenancyChanged))?;
@@ -142,7 +146,11 @@ impl World {
         let import = next_import(self, 2);
         self.must(Change::BeginImport(import.clone()))?;
         self.check_refusals(name, EtcdError::TenantImporting, false)?;
-        for change in [Change::FinishImport(first), Change::ResumeTenant(named(name))] {
+        for change in [
+            Change::CancelImport(first.clone()),
+            Change::FinishImport(first),
+            Change::ResumeTenant(named(name)),
+        ] {
             let outcome = self.cluster.change("root", change.clone())?;
             equal(
                 "only its own end finishes an import",

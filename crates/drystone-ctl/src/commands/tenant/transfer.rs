@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use drystone_api::drystonepb::{Tenant, TenantName, tenancy_change::Change};
+use drystone_api::drystonepb::{Tenant, TenantImport, TenantName, tenancy_change::Change};
 use drystone_inspect::tenancy::{self, Exported, Import};
 use drystone_inspect::text::shell_word;
 use drystone_inspect::{Inspector, KeySelection, Point, View};
@@ -13,6 +13,11 @@ use crate::commands::exact_args;
 use crate::commands::inspect::{Field, Records, Waiter, keys, open, required_point, warn_of};
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
+
+const RAISED: &str = "Note: the cluster's revision was raised. Save its snapshots and exports again, since older \
+                      ones now need a larger --bump-revision.";
+const MAY_BE_FROZEN: &str = "If `drystone ctl tenant list` shows the tenant as frozen, \
+                             `drystone ctl tenant resume` lets it write again.";
 
 pub(crate) async fn export(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let [name, file] = exact_args(context, "give the name of a tenant, and a new file")?;
@@ -76,13 +81,20 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let name = name(context)?;
     let point = required_point(context, "to")?;
     let (inspector, mut waiter, records) = open(context).await?;
-    let id = waiter.wait(inspector.cluster()?.tenancy()).await?.tenant(&name)?.id;
-    // The restore compacts the history that it would otherwise read from.
-    let folder = tempfile::tempdir()?;
-    let file = folder.path().join("tenant.db");
+    let tenant = waiter.wait(inspector.cluster()?.tenancy()).await?.tenant(&name)?.clone();
+    // The restore compacts the history that it would otherwise read from. So this file may be the only copy of the
+    // wanted keys, and has a name under which it is found after a kill.
+    let file =
+        Path::new(&context.flags.text("save-to")).with_file_name(format!("{name}-restore.db"));
+    let finish = format!("To finish the restore:\n  {}", import_command(&name, &file));
+    if tenant.importing && file.exists() {
+        let text = format!("an earlier restore was interrupted. {finish}");
+        return Err(Failure::new(Exit::ERROR, text));
+    }
     let (view, exported) =
         export_at(context, &inspector, &mut waiter, &name, &point, &file).await?;
-    if exported.tenant_id != id {
+    let mut file = tempfile::TempPath::try_from_path(file)?;
+    if exported.tenant_id != tenant.id {
         let text = format!(
             "the tenant {name} at {view} is another one of that name, of another cluster or purged since. To take \
              its keys all the same, use `drystone ctl tenant export` and `import`"
@@ -94,14 +106,15 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     let bump = view.cluster().is_none().then_some(0);
     let restored = replacement.run(context, &file, &view.to_string(), bump).await;
     if restored.is_err() && replacement.has_begun {
-        let file = folder.keep().join("tenant.db");
-        context.err(format!(
-            "To finish the restore:\n  drystone ctl tenant import {} {} --bump-revision=0",
-            replacement.name,
-            shell_word(file.as_os_str().as_encoded_bytes())
-        ));
+        file.disable_cleanup(true);
+        context.err(finish);
     }
     restored
+}
+
+fn import_command(name: &str, file: &Path) -> String {
+    let file = shell_word(file.as_os_str().as_encoded_bytes());
+    format!("drystone ctl tenant import {name} {file} --bump-revision=0")
 }
 
 /// Replaces the keys of a tenant. Those that it has are saved to a file first.
@@ -139,86 +152,122 @@ impl Replacement {
             .await?;
 
         // What an interrupted import has left is not worth a file.
-        let (saved, version) = if tenant.importing {
-            (None, tenant.version)
-        } else {
-            self.save(context, tenant, import.keys, source).await?
+        let version = match tenant.importing {
+            true => tenant.version,
+            false => self.ask_and_freeze(context, tenant, import.keys, source).await?,
         };
-        self.has_begun = true;
-        if let Err(failure) = self.waiter.wait(import.run(version)).await {
-            context.err(format!(
-                "The tenant {name} may have only a part of its keys: then `drystone ctl tenant list` shows it as \
-                 importing, and it stays offline until an import succeeds. So run the import again."
-            ));
-            return Err(failure);
+        let replaced = async {
+            let saved = if tenant.importing { None } else { self.save(context, tenant).await? };
+            self.has_begun = true;
+            Ok::<_, Failure>((saved, self.waiter.wait(import.run(version)).await?))
+        };
+        let replaced = replaced.await;
+        if replaced.is_err() {
+            self.give_up(context, tenant, version).await?;
         }
-        let text =
-            format!("The tenant {name} has {} from {source}, and is active.\n", keys(import.keys));
+        let (saved, count) = replaced?;
+        if count < import.keys {
+            context.err(format!(
+                "Note: the leases of {} have expired during the import.",
+                keys(import.keys - count)
+            ));
+        }
+        if import.raises_by > 0 {
+            context.err(RAISED);
+        }
+        let text = format!("The tenant {name} has {} from {source}, and is active.\n", keys(count));
         let fields = vec![
             Field::new("tenant", name),
-            Field::new("keys", import.keys),
+            Field::new("keys", count),
             Field::new("saved_to", saved.map(|path| path.display().to_string())),
+            Field::new("revision_raised_by", import.raises_by),
         ];
         self.records.summary(context, "imported", fields, &text).map(|()| Exit::SUCCESS)
     }
 
-    /// Asks if the tenant has keys. Then freezes it, and exports any keys that it has by then.
-    /// Also returns the version of the frozen tenant.
-    async fn save(
+    /// The number of the tenant's keys, and the view that has them.
+    async fn count(&mut self, tenant: &Tenant) -> Result<(u64, View), Failure> {
+        let prefix = tenant.prefix.as_bytes();
+        let now = self.waiter.wait(self.inspector.now(prefix)).await?;
+        let count = self.waiter.wait(now.count(KeyRange::prefix(prefix))).await?;
+        Ok((count.cast_unsigned(), now))
+    }
+
+    /// Asks only if the tenant has keys. Returns the version of the frozen tenant.
+    async fn ask_and_freeze(
         &mut self,
         context: &mut Context<'_>,
         tenant: &Tenant,
         new_keys: u64,
         source: &str,
-    ) -> Result<(Option<PathBuf>, u64), Failure> {
-        let Self { inspector, waiter, name, .. } = self;
-        let cluster = inspector.cluster()?;
-        let count = async || {
-            let now = inspector.now(tenant.prefix.as_bytes()).await?;
-            let count = now.count(KeyRange::prefix(tenant.prefix.as_bytes())).await?;
-            Ok::<_, Failure>((count.cast_unsigned(), now))
-        };
-        if let (count @ 1.., _) = waiter.wait(count()).await? {
+    ) -> Result<u64, Failure> {
+        let name = &tenant.name;
+        if let (count @ 1.., _) = self.count(tenant).await? {
             let [old, new] = [count, new_keys].map(keys);
-            inspector.progress().clear();
+            self.inspector.progress().clear();
             let question = format!(
                 "Replace {old} of the tenant {name} by {new} from {source}, and delete its history?"
             );
-            waiter.wait(context.confirm(&question)).await?;
+            self.waiter.wait(context.confirm(&question)).await?;
         }
-
-        let named = || TenantName { name: name.clone() };
-        waiter.wait(cluster.change_tenancy(Change::FreezeTenant(named()))).await?;
-        let given = context.flags.changed("save-to").then(|| context.flags.text("save-to").into());
-        let saved = waiter.wait(async {
-            let tenancy = cluster.tenancy().await?;
-            let frozen = tenancy.tenant(name)?;
-            if tenancy::state(frozen) != "frozen" || frozen.id != tenant.id {
-                let text = format!(
-                    "someone else has changed the tenant {name} meanwhile: run the command again"
-                );
-                return Err(Failure::new(Exit::ERROR, text));
-            }
-            let (1.., now) = count().await? else { return Ok((None, frozen.version)) };
-            let path: PathBuf =
-                given.unwrap_or_else(|| format!("{name}-before-{}.db", now.revision).into());
-            tenancy::export(&now, name, &path).await?;
-            Ok((Some(path), frozen.version))
+        let cluster = self.inspector.cluster()?;
+        let frozen = self.waiter.wait(async {
+            cluster.change_tenancy(Change::FreezeTenant(TenantName { name: name.clone() })).await?;
+            cluster.tenancy().await?.tenant(name).cloned()
         });
-        let saved = saved.await;
-        match &saved {
-            Ok((Some(path), _)) => context.err(format!(
-                "Saved the present keys. To go back to them:\n  drystone ctl tenant import {name} {} --bump-revision=0",
-                shell_word(path.as_os_str().as_encoded_bytes())
-            )),
-            Err(_) if !tenant.frozen => {
-                let resumed = cluster.change_tenancy(Change::ResumeTenant(named())).await;
-                if resumed.is_err() {
-                    context.err(format!("The tenant is still frozen: run `drystone ctl tenant resume {name}`."));
-                }
-            }
-            _ => {}
+        let frozen = frozen.await.inspect_err(|_| context.err(MAY_BE_FROZEN))?;
+        if tenancy::state(&frozen) != "frozen" || frozen.id != tenant.id {
+            let text = format!(
+                "someone else has changed the tenant {name} meanwhile: run the command again"
+            );
+            return Err(Failure::new(Exit::ERROR, text));
         }
-        saved
+        Ok(frozen.version)
+    }
+
+    /// Exports the keys of the frozen tenant, if it has any.
+    async fn save(
+        &mut self,
+        context: &mut Context<'_>,
+        tenant: &Tenant,
+    ) -> Result<Option<PathBuf>, Failure> {
+        let name = &tenant.name;
+        let (1.., now) = self.count(tenant).await? else { return Ok(None) };
+        let path: PathBuf = match context.flags.changed("save-to") {
+            true => context.flags.text("save-to").into(),
+            false => format!("{name}-before-{}.db", now.revision).into(),
+        };
+        self.waiter.wait(tenancy::export(&now, name, &path)).await?;
+        context.err(format!(
+            "Saved the present keys. To go back to them:\n  {}",
+            import_command(name, &path)
+        ));
+        Ok(Some(path))
+    }
+
+    /// Takes back this command's own freeze, or else says in which state the tenant may be. The cluster refuses
+    /// that if the import has begun, or if someone else has changed the tenant.
+    async fn give_up(
+        &mut self,
+        context: &mut Context<'_>,
+        before: &Tenant,
+        tenant_version: u64,
+    ) -> Result<(), Failure> {
+        let name = &before.name;
+        if tenancy::state(before) == "active" {
+            let import =
+                TenantImport { name: name.clone(), tenant_version, ..TenantImport::default() };
+            match self.inspector.cluster()?.change_tenancy(Change::CancelImport(import)).await {
+                Ok(_) => self.has_begun = false,
+                Err(_) => context.err(MAY_BE_FROZEN),
+            }
+        }
+        if self.has_begun {
+            context.err(format!(
+                "The tenant {name} may have only a part of its keys: then `drystone ctl tenant list` shows it as \
+                 importing, and it stays offline until an import succeeds. So run the import again."
+            ));
+        }
+        Ok(())
     }
 }

@@ -1,13 +1,18 @@
 //! The life of a tenant, with the commands of an operator.
 
 use super::{Site, drystone, programs};
-use drystone_cluster::Stop;
+use drystone_cluster::{Program, Stop};
+use std::time::Duration;
 
 /// Defines `ada`, which is `ctl` as that tenant. All other commands run as root.
 const USERS: &str = "export ETCDCTL_USER=root:pw; ada() { ETCDCTL_USER=ada:pw ctl \"$@\"; }; ";
 
 async fn with_tenant(flags: &[&str]) -> Site {
-    let site = Site::start(&drystone(), &[&["--bcrypt-cost=4"], flags].concat()).await;
+    with_tenant_on(&drystone(), flags).await
+}
+
+async fn with_tenant_on(program: &Program, flags: &[&str]) -> Site {
+    let site = Site::start(program, &[&["--bcrypt-cost=4"], flags].concat()).await;
     site.run("ctl user add root:pw; ctl user grant-role root root; ctl auth enable");
     run(&site, "ctl tenant add ada --quota 1MiB");
     run(&site, "echo pw | ctl user passwd ada --interactive=false");
@@ -66,6 +71,8 @@ async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
         ("ctl tenant export ada one.db", "one.db exists"),
         ("ctl tenant purge ada -y", "is not removed"),
         ("ctl user delete ada", "invalid auth management"),
+        ("ctl user revoke-role ada ada", "invalid auth management"),
+        ("ctl tenant restore ada --to one.db -y", "use `drystone ctl tenant import`"),
         ("ctl role delete ada", "invalid auth management"),
         ("ctl tenant update ada --max-read-rate 50", "from 1MB to 4GB"),
         ("ctl quota set /k/ 1MB --per-folder; ctl quota set /k/ 2MB", "with --per-folder"),
@@ -176,4 +183,50 @@ async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
     run(&site, "ctl migrate reopen --discard-tenants");
     assert_eq!(run(&site, "ada get /tenants/ada/a"), "/tenants/ada/a\n1\n");
     fails(&site, "ctl quota set /a/ 1MiB", "open to etcd");
+}
+
+#[tokio::test]
+async fn a_tenant_writes_right_after_deleting_keys_whose_tombstones_fill_its_quota() {
+    let site = with_tenant(&[]).await;
+    run(&site, "long=$(printf %0100000d 0); for n in 1 2 3 4 5; do ada put $n$long v; done");
+    run(&site, "ada del '' --prefix; printf %0700000d 0 | ada put a");
+    assert_eq!(run(&site, "ada get a --print-value-only | wc -c"), "700001\n");
+}
+
+#[tokio::test]
+async fn the_reads_of_a_transaction_that_writes_count_towards_the_rate() {
+    let site = with_tenant(&[]).await;
+    run(&site, "ctl tenant update ada --max-read-rate 1MB; printf %0900000d 0 | ada put a");
+    // The branch that is not taken counts for a minute and a half.
+    run(&site, r"{ printf '\nput b 1\n\n'; printf 'get a\n%.0s' {1..100}; echo; } | ada txn");
+    fails(&site, "ETCDCTL_COMMAND_TIMEOUT=1s ada get a", "deadline exceeded");
+}
+
+#[tokio::test]
+async fn a_restore_that_cannot_begin_leaves_the_tenant_active_and_no_file() {
+    let site = with_tenant(&["--quota-backend-bytes=500000"]).await;
+    run(&site, "ada put a 1; ctl snapshot save all.db");
+    fails(&site, "ctl tenant restore ada --to all.db -y --save-to all.db", "all.db exists");
+    run(&site, "ada put a 2; test ! -e ada-restore.db; printf %0490000d 0 | ctl put large");
+    fails(&site, "printf %020000d 0 | ctl put more", "database space exceeded");
+    fails(&site, "ctl tenant restore ada --to all.db -y", "database space exceeded");
+    run(&site, "ctl tenant list | grep 'ada  *active'; test ! -e ada-restore.db");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_lease_that_ends_during_an_import_keeps_none_of_its_keys() {
+    let own = Site::start(&drystone(), &[]).await;
+    // Each key of a lock takes a round trip, and the one of the first lease comes last.
+    own.run(
+        r#"grant() { printf %x 0x$(ctl lease grant 600 | cut -d' ' -f2); }; first=$(grant); other=$(grant)
+           for n in $(seq 50); do ctl put $n/$other v --lease $other; done
+           ctl put a v --lease $first; ctl put a/$first v --lease $first; ctl snapshot save own.db"#,
+    );
+    let site = with_tenant_on(&drystone().delayed(Duration::from_millis(30)), &[]).await;
+    let revoke = r#"for _ in $(seq 300); do
+        id=$(ctl get /tenants/ada/a -w fields | awk '/"Lease"/ {print $3}'); [ -z "$id" ] || break
+    done; ctl lease revoke $(printf %x $id)"#;
+    let file = own.dir.path().join("own.db");
+    run(&site, &format!("ctl tenant import ada {} & {revoke}; wait $!", file.display()));
+    assert_eq!(run(&site, "ada get a --prefix; ada lease list | head -1"), "found 1 leases\n");
 }
