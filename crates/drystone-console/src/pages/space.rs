@@ -26,8 +26,11 @@ pub(crate) async fn page(visit: &Visit) -> Result<Markup> {
     let usage = view.usage(selection).await?;
     let total = &usage.total;
     let parts = parts(&usage);
-    // Only root of a Drystone can read them.
-    let tenancy = async { view.cluster()?.tenancy().await.ok() }.await.unwrap_or_default();
+    // Only root of a Drystone can read them, and the read needs a quorum.
+    let tenancy = match view.cluster() {
+        Some(cluster) if !view.may_be_stale => cluster.tenancy().await.unwrap_or_default(),
+        _ => Tenancy::default(),
+    };
     let keys = |list: &[Space]| {
         html! {
             @for space in list.iter().take(KEYS_MAX) {
