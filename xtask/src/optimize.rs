@@ -43,6 +43,9 @@ pub(crate) fn compile(root: &Path, arch: Arch, flags: &[&str]) -> anyhow::Result
     let own = std::env::var("RUSTFLAGS").unwrap_or_default();
     let mut flags = Vec::from_iter(own.split_whitespace().chain(flags.iter().copied()));
     flags.push("-Ctarget-feature=+crt-static");
+    // The crate getrandom looks for the system call with dlsym, which finds nothing in a static binary.
+    // It would then need /dev/random.
+    flags.push(r#"--cfg=getrandom_backend="linux_getrandom""#);
     let linker = format!("-Clinker={}", arch.tool("gcc"));
     if !arch.is_host() {
         prerequisites::build(root)?;

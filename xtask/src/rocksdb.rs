@@ -52,6 +52,11 @@ const LIBRARY: &str = "librocksdb_once.a";
 /// names only when it compiles RocksDB itself, comes behind what needs it.
 const LINKER_SCRIPT: &str = "INPUT ( -lrocksdb_once -lstdc++ )\n";
 
+/// What RocksDB needs in a static binary. rustc names most of these before RocksDB, and GNU ld, which
+/// links for arm64, does not go back to them.
+const STATIC_DEPENDENCIES: &str =
+    "GROUP ( -l:libstdc++.a -l:liblz4.a -l:libm.a -l:libc.a -l:libgcc_eh.a -l:libgcc.a )\n";
+
 /// Prefix of folders that hold an unfinished library.
 const UNFINISHED: &str = "compiling-";
 
@@ -112,7 +117,7 @@ pub(crate) fn for_static_binary(root: &Path, arch: Arch) -> anyhow::Result<PathB
     fs::create_dir_all(&scripts)?;
     let library = folder.join(LIBRARY);
     fs::write(scripts.join("librocksdb.so"), format!("INPUT ( \"{}\" )\n", library.display()))?;
-    fs::write(scripts.join("libstdc++.so"), "INPUT ( -l:libstdc++.a )\n")?;
+    fs::write(scripts.join("libstdc++.so"), STATIC_DEPENDENCIES)?;
     Ok(scripts)
 }
 
