@@ -30,8 +30,10 @@ impl FeatureLevel {
     /// Entries do what they did before.
     pub const FAST_FAILOVER: Self = Self(4);
     /// Entries can set quotas on prefixes, and add tenants.
+    #[doc(hidden)]
     pub const TENANTS: Self = Self(5);
     /// Entries can set leader priorities, and a follower says when it should not lead.
+    #[doc(hidden)]
     pub const LEADER_PRIORITIES: Self = Self(5);
     /// The highest level that this program supports.
     pub const SUPPORTED: Self = Self::TENANTS;
