@@ -8,7 +8,7 @@ use ring::rand::{SystemRandom, generate};
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -81,7 +81,8 @@ impl Drop for Staged {
 }
 
 fn create_locked(destination: &Path) -> io::Result<(PathBuf, File)> {
-    create_folders(destination.parent().ok_or(ErrorKind::InvalidInput)?)?;
+    let folder = destination.parent().ok_or(ErrorKind::InvalidInput)?;
+    create_folders(folder)?;
     // A name is never used twice, or a writer whose file was swept would rename that of another.
     let random = generate(&SystemRandom::new()).map_err(|_| io::Error::other("no randomness"))?;
     let mut path = destination.as_os_str().to_owned();
@@ -90,7 +91,15 @@ fn create_locked(destination: &Path) -> io::Result<(PathBuf, File)> {
     if let Err(error) = file.lock() {
         tracing::debug!(%error, "the archive's file system has no locks");
     }
-    fs::metadata(&path)?;
+    // This also fails if the file was swept before it was locked.
+    let is_roots = fs::metadata(&path)?.uid() == 0;
+    // The members must be able to read what `sudo drystone utl backup image` writes into their folder.
+    if is_roots
+        && let owner @ 1.. = fs::metadata(folder)?.uid()
+        && let Err(error) = fchown(&file, Some(owner), None)
+    {
+        tracing::debug!(%error, "a file of the archive cannot be given to the owner of its folder");
+    }
     Ok((path.into(), file))
 }
 

@@ -3,7 +3,7 @@
 use super::*;
 use object_store::PutMode;
 use std::fs;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
 use std::path::Path;
 
 fn create(root: &Path) -> Arc<dyn ObjectStore> {
@@ -46,6 +46,21 @@ async fn only_the_owner_can_read_what_is_written() {
     upload.complete().await.unwrap();
     assert_eq!(tree(folder.path()), expected("a/b/c/image"));
     assert_eq!(store.get(&"c/image".into()).await.unwrap().bytes().await.unwrap(), "onetwo");
+}
+
+#[tokio::test]
+async fn a_file_belongs_to_the_owner_of_its_folder_also_if_root_writes_it() {
+    let folder = tempfile::tempdir().unwrap();
+    let owner = |name: &str| fs::metadata(folder.path().join(name)).unwrap().uid();
+    let store = create(folder.path());
+    store.put(&"timeline/head".into(), "head".into()).await.unwrap();
+    if owner("timeline") == 0 {
+        chown(folder.path().join("timeline"), Some(1234), None).unwrap();
+    }
+    for name in ["timeline/head", "timeline/request"] {
+        store.put(&name.into(), "note".into()).await.unwrap();
+        assert_eq!(owner(name), owner("timeline"));
+    }
 }
 
 #[tokio::test]
