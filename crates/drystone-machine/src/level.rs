@@ -10,6 +10,9 @@ use std::fmt;
 
 /// Key of the level in [`Table::Meta`]. A restore leaves it out, so a new cluster begins at 0.
 const KEY: &[u8] = b"drystoneFeatureLevel";
+/// Level 0 in a store that was restored with quotas or tenants. Programs that know neither read it as the number 5,
+/// and so refuse the store. They would serve the tenants unconfined.
+const INITIAL_WITH_TENANTS: &str = "+5";
 
 /// A feature level. A log entry raises it, once all members support the new one. It falls only when the
 /// cluster is opened to etcd.
@@ -44,6 +47,9 @@ impl FeatureLevel {
     /// When the store cannot be read, or the record is damaged.
     pub fn of(store: &dyn Read) -> Result<Self, BackendError> {
         let Some(text) = store.get(Table::Meta, KEY)? else { return Ok(Self::INITIAL) };
+        if text == INITIAL_WITH_TENANTS {
+            return Ok(Self::INITIAL);
+        }
         let level = str::from_utf8(&text).ok().and_then(|text| text.parse().ok());
         level.map(Self).ok_or_else(|| corrupt(Table::Meta, KEY, "not a number"))
     }
@@ -62,6 +68,12 @@ impl FeatureLevel {
     pub fn raise(self, supported_by: impl IntoIterator<Item = MemberId>) -> Vec<u8> {
         let supported_by = supported_by.into_iter().map(|id| id.0).collect();
         Extension { feature_level: self.0, supported_by, ..Extension::default() }.encode_to_vec()
+    }
+
+    /// Makes programs below [`FeatureLevel::TENANTS`] refuse a restored store. Its level stays 0.
+    #[doc(hidden)]
+    pub fn store_initial_with_tenants(out: &mut Batch) {
+        out.put(Table::Meta, KEY, INITIAL_WITH_TENANTS);
     }
 
     pub(crate) fn store(self, out: &mut Batch) {

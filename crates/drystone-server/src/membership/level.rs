@@ -55,9 +55,13 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
         join_all(membership.members().map(|member| supported(&proposer.cluster, fetch, member)))
             .await;
     let Some(level) = from.next(published) else { return false };
+    let own = Authority::of_this_member();
+    // In a cluster that was restored with quotas, a level in between would let in programs that know none.
+    if level < FeatureLevel::TENANTS && !proposer.cluster.view().reader(&own).quotas().is_empty() {
+        return false;
+    }
     let mut extension = level.raise(membership.members().map(Member::member_id));
     extension.extend(HistoryId(rand::random()).set_first());
-    let own = Authority::of_this_member();
     if let Err(error) =
         proposer.propose_extended(&own, proposer.cluster.own_attributes(), extension).await
     {
