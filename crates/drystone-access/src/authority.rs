@@ -236,9 +236,11 @@ fn check_login(auth: &Auth, who: &Identity, call: &Call<'_>) -> Result<(), EtcdE
     if who.revision >= auth.revision() || !has_ended(auth, &who.user, who.revision) {
         return Ok(());
     }
+    // A tenant's leases and size are its own, and the token may be of an earlier tenant of that name.
+    let is_tenant = auth.tenant(&who.user).is_some();
     // The keys of a lease are not known here, and etcd lets root delete them at any revision.
     let needs_user = matches!(call, Call::LeaseRevoke(_))
-        || needs(call, &NoAttachments).iter().any(|need| *need != Need::User);
+        || needs(call, &NoAttachments).iter().any(|need| is_tenant || *need != Need::User);
     if needs_user { Err(EtcdError::AuthOldRevision) } else { Ok(()) }
 }
 

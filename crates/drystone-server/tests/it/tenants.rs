@@ -314,14 +314,41 @@ async fn leases_and_watchers_have_limits_for_each_tenant() {
     guarded.server.stop().await;
 }
 
+fn jwt_flag(folder: &std::path::Path) -> String {
+    let secret = folder.join("secret");
+    std::fs::write(&secret, "of this test alone").unwrap();
+    format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_token_of_a_purged_tenant_is_of_no_use_in_a_new_one_of_its_name() {
+    let folder = tempfile::tempdir().unwrap();
+    let Site { guarded, root, ada, .. } = Site::start(&[&jwt_flag(folder.path())], 1 << 20).await;
+    let name = || TenantName { name: "ada".into() };
+    root.change(Change::RemoveTenant(name())).await.unwrap();
+    root.change(Change::PurgeTenant(name())).await.unwrap();
+    root.change(Change::AddTenant(settings("ada", 1 << 20))).await.unwrap();
+
+    let ended = EtcdError::AuthOldRevision;
+    fails_with(ada.all_at(0).await, ended);
+    fails_with(ada.grant(7).await, ended);
+    fails_with(ada.leases().lease_leases(ada.ask(LeaseLeasesRequest {})).await, ended);
+    let asked = ada.ask(LeaseTimeToLiveRequest { id: 7, keys: false });
+    fails_with(ada.leases().lease_time_to_live(asked).await, ended);
+    let asked = ada.ask(tokio_stream::once(LeaseKeepAliveRequest { id: 7 }));
+    let renewed =
+        async { ada.leases().lease_keep_alive(asked).await?.into_inner().message().await };
+    fails_with(renewed.await, ended);
+    let mut maintenance = MaintenanceClient::new(ada.channel.clone());
+    fails_with(maintenance.status(ada.ask(StatusRequest {})).await, ended);
+    guarded.server.stop().await;
+}
+
 /// Each change of users or tenants raises the auth revision, at which etcd refuses the writes that are under way.
 #[tokio::test(flavor = "multi_thread")]
 async fn adding_and_removing_tenants_fails_no_call_of_another() {
     let folder = tempfile::tempdir().unwrap();
-    let secret = folder.path().join("secret");
-    std::fs::write(&secret, "of this test alone").unwrap();
-    let jwt = format!("--auth-token=jwt,sign-method=HS256,priv-key={}", secret.display());
-    for flag in ["--auth-token=simple", &jwt] {
+    for flag in ["--auth-token=simple", &jwt_flag(folder.path())] {
         let Site { guarded, root, ada, .. } = Site::start(&[flag], 1 << 20).await;
         let changes = tokio::spawn(async move {
             for number in 0..30 {
