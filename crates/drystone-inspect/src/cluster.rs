@@ -50,10 +50,14 @@ impl Cluster {
         }
     }
 
-    /// Fails at a gRPC proxy, which lists itself without an id. `limit` says why that matters.
+    pub(crate) async fn member_list(&self) -> Result<MemberListResponse> {
+        Ok(self.hedged(|| self.client.member_list(MemberListRequest::default())).await?)
+    }
+
+    /// Fails at a gRPC proxy. `limit` says why that matters.
     pub(crate) async fn members_unless_proxy(&self, limit: &str) -> Result<MemberListResponse> {
-        let list = self.hedged(|| self.client.member_list(MemberListRequest::default())).await?;
-        if list.members.iter().all(|member| member.id == 0) {
+        let list = self.member_list().await?;
+        if is_proxy(&list) {
             return Err(Error::Invalid(format!(
                 "the endpoint is a gRPC proxy, which {limit}: give the members as --endpoints"
             )));
@@ -132,6 +136,11 @@ impl Cluster {
         }
         Ok(None)
     }
+}
+
+/// A gRPC proxy lists itself without an id.
+pub(crate) fn is_proxy(list: &MemberListResponse) -> bool {
+    list.members.iter().all(|member| member.id == 0)
 }
 
 pub(crate) fn inspection(transport: Transport) -> InspectionClient<Transport> {

@@ -1,10 +1,11 @@
 //! Which cluster a command is meant for.
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, is_proxy};
 use crate::error::{Error, Result};
 use drystone_api::activitypb::IdentifyRequest;
 use drystone_api::activitypb::activity_client::ActivityClient;
-use drystone_client::Code;
+use drystone_client::{Code, Credentials};
+use sha2::{Digest as _, Sha256};
 use std::fmt;
 use std::str::FromStr;
 
@@ -16,13 +17,19 @@ pub struct Identity {
     pub id: u64,
     /// 0 for etcd, behind a gRPC proxy, and in the first seconds of a cluster.
     pub history: u64,
+    /// Stands for the user's tenant, for whom each key is another one than for all other users. 0 if there is
+    /// none. It is not printed.
+    pub tenant: u64,
 }
 
 impl Identity {
-    /// False if `other` is known to be another cluster, or this one before or after a restore.
+    /// False if `other` is known to be another cluster, or this one before or after a restore, or if it is
+    /// another tenant's.
     pub(crate) fn may_be(self, other: Self) -> bool {
         let is_unknown = self.history == 0 || other.history == 0;
-        self.id == other.id && (is_unknown || self.history == other.history)
+        self.id == other.id
+            && self.tenant == other.tenant
+            && (is_unknown || self.history == other.history)
     }
 
     /// Fails unless `found` is known to be this cluster. `what` names the thing that belongs to it.
@@ -49,23 +56,38 @@ impl Cluster {
     /// Those of the calls.
     #[doc(hidden)]
     pub async fn identity(&self, key: &[u8]) -> Result<Identity> {
-        let id = self.header(key, true).await?.cluster_id;
-        Ok(Identity { id, history: self.history_id().await? })
+        self.identify(self.header(key, true).await?.cluster_id).await
     }
 
-    /// See [`Identity::history`].
+    /// Completes the id from a response's header.
     ///
     /// # Errors
     /// Those of the call.
     #[doc(hidden)]
-    pub async fn history_id(&self) -> Result<u64> {
+    pub async fn identify(&self, id: u64) -> Result<Identity> {
         let attempt = |transport, request| async move {
             ActivityClient::new(transport).identify(request).await
         };
         match self.hedged(|| self.client.read_with("identify", IdentifyRequest {}, attempt)).await {
-            Ok(response) => Ok(response.history_id),
-            Err(error) if error.code() == Code::Unimplemented => Ok(0),
+            Ok(response) => {
+                Ok(Identity { id, history: response.history_id, tenant: response.tenant })
+            }
+            Err(error) if error.code() == Code::Unimplemented => {
+                Ok(Identity { id, history: 0, tenant: self.assumed_tenant().await? })
+            }
             Err(error) => Err(error.into()),
+        }
+    }
+
+    /// etcd has no tenants. A gRPC proxy does not say who is one, so there each user but root counts as one.
+    async fn assumed_tenant(&self) -> Result<u64> {
+        match &self.client.config().credentials {
+            Credentials::Password { user, .. }
+                if user != "root" && is_proxy(&self.member_list().await?) =>
+            {
+                Ok(u64::from_le_bytes(Sha256::digest(user).as_chunks().0[0]).max(1))
+            }
+            _ => Ok(0),
         }
     }
 }
@@ -83,7 +105,7 @@ impl FromStr for Identity {
     fn from_str(text: &str) -> Result<Self> {
         let (id, history) = text.trim().split_once('-').unwrap_or((text.trim(), "0"));
         match [id, history].map(drystone_go::read::id) {
-            [Ok(id), Ok(history)] => Ok(Self { id, history }),
+            [Ok(id), Ok(history)] => Ok(Self { id, history, tenant: 0 }),
             _ => Err(Error::Invalid(format!("{text:?} is not a cluster's id as a plan prints it"))),
         }
     }

@@ -11,6 +11,7 @@ use crate::times::Times;
 use crate::view::{Source, View};
 use drystone_client::Client;
 use drystone_types::KeySelection;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -159,10 +160,7 @@ impl Inspector {
     pub async fn view(&self, point: &Point, selection: &KeySelection) -> Result<View> {
         let kept = match point {
             Point::Now => return self.now(selection.prefix()).await,
-            Point::File(path) => {
-                self.check_same_keys().await?;
-                return Ok(self.newest_of(Arc::new(open_snapshot(path, &self.progress).await?)));
-            }
+            Point::File(path) => return self.in_snapshot(path, selection).await,
             Point::Backup(_) => return self.in_backup(point, selection).await,
             Point::Revision(revision) => self.at_revision(*revision, selection.prefix()).await,
             Point::Time(time_ms) => self.at_time(*time_ms, selection.prefix()).await,
@@ -244,10 +242,23 @@ impl Inspector {
         match &self.source {
             Source::Cluster(cluster) => {
                 let id = cluster.check_readable(&selection.range()).await?.cluster_id;
-                Ok(Some(Identity { id, history: cluster.history_id().await? }))
+                let identity = cluster.identify(id).await?;
+                refuse_tenant(identity, "the backup")?;
+                Ok(Some(identity))
             }
             Source::File(_) => Ok(None),
         }
+    }
+
+    async fn in_snapshot(&self, path: &Path, selection: &KeySelection) -> Result<View> {
+        self.check_same_keys().await?;
+        let file = open_snapshot(path, &self.progress).await?;
+        if let Source::Cluster(cluster) = &self.source
+            && !file.tenants()?.is_empty()
+        {
+            refuse_tenant(cluster.identity(selection.prefix()).await?, &file.name)?;
+        }
+        Ok(self.newest_of(Arc::new(file)))
     }
 
     async fn in_backup(&self, point: &Point, selection: &KeySelection) -> Result<View> {
@@ -274,6 +285,17 @@ impl Inspector {
     fn newest_of(&self, file: Arc<StoreFile>) -> View {
         View::new(Source::File(file.clone()), file.revision, &self.progress)
     }
+}
+
+/// A tenant may read any range of the cluster, since that means its own keys there. In `source` it would not.
+fn refuse_tenant(identity: Identity, source: &str) -> Result<()> {
+    if identity.tenant == 0 {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!(
+        "a tenant cannot use {source}, which has the keys of the whole cluster. An operator can take the tenant's \
+         keys from it with `drystone ctl tenant export` or `tenant restore`"
+    )))
 }
 
 fn required(backup: Option<&Backup>) -> Result<&Backup> {

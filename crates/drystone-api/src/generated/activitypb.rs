@@ -9,6 +9,9 @@ pub struct IdentifyResponse {
     /// 0 if the cluster has none.
     #[prost(fixed64, tag = "2")]
     pub history_id: u64,
+    /// Stands for the caller's tenant, and is another one for a later tenant of that name. 0 for other users.
+    #[prost(fixed64, tag = "3")]
+    pub tenant: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RecentRequest {}

@@ -7,7 +7,7 @@ use axum::http::StatusCode;
 use drystone_api::etcdserverpb::MemberListRequest;
 use drystone_inspect::revert::{Outcome, Plan, Recorded, Report, Step};
 use drystone_inspect::text::{escape, shell_word};
-use drystone_inspect::{Error, Identity, Result};
+use drystone_inspect::{Error, Result};
 use drystone_types::KeyRange;
 use maud::{Markup, html};
 use serde_json::json;
@@ -140,7 +140,7 @@ pub(crate) async fn list(visit: &Visit) -> Result<Markup> {
     let cluster = visit.inspector().cluster()?;
     let members = cluster.client().member_list(MemberListRequest::default()).await?;
     let id = members.header.unwrap_or_default().cluster_id;
-    let identity = Identity { id, history: cluster.history_id().await? };
+    let identity = cluster.identify(id).await?;
     let records = visit.settings.records.clone();
     let reverts = spawn_blocking(move || records.list(identity))
         .await

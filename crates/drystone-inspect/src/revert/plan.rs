@@ -427,6 +427,9 @@ pub(super) fn record_id(
     hash.update(
         [cluster.id, cluster.history, since.cast_unsigned()].map(u64::to_le_bytes).concat(),
     );
+    if cluster.tenant != 0 {
+        hash.update(cluster.tenant.to_le_bytes());
+    }
     let Options { detach_leases, include_owned, include_unreadable, only_deleted, .. } = *options;
     hash.update([detach_leases, include_owned, include_unreadable, only_deleted].map(u8::from));
     let to = Bytes::copy_from_slice(to.as_bytes());
@@ -452,6 +455,7 @@ impl Header {
         Self {
             cluster_id: cluster.id,
             history_id: cluster.history,
+            tenant: cluster.tenant,
             prefix: prefix.clone(),
             revision: now.revision,
             detach_leases: options.detach_leases,

@@ -58,13 +58,16 @@ pub struct Header {
     pub(super) detach_leases: bool,
     #[prost(bool, tag = "12")]
     pub(super) include_owned: bool,
+    /// See [`Identity::tenant`].
+    #[prost(fixed64, tag = "13")]
+    pub(super) tenant: u64,
 }
 
 impl Header {
     /// The cluster that it belongs to.
     #[must_use]
     pub fn cluster(&self) -> Identity {
-        Identity { id: self.cluster_id, history: self.history_id }
+        Identity { id: self.cluster_id, history: self.history_id, tenant: self.tenant }
     }
 }
 

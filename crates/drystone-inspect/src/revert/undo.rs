@@ -47,6 +47,12 @@ impl Plan {
             .filter(|given| given.id == revert.cluster_id)
             .unwrap_or(revert.cluster());
         meant.check(identity, "that record")?;
+        if revert.tenant != identity.tenant {
+            return Err(Error::Invalid(format!(
+                "the keys in the record {id} may be those of another tenant: undo it as the user who made the \
+                 revert, and through the same endpoints"
+            )));
+        }
         options.cluster.map_or(Ok(()), |given| given.check(identity, "this command"))?;
         let options = Options {
             undo: true,

@@ -124,8 +124,7 @@ async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64
         }
     };
     let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
-    let tenants = Tenant::load_all(&file.records).map_err(|error| failed(&error))?;
-    let tenant = tenants.into_iter().find(|tenant| tenant.name == name).ok_or_else(|| {
+    let tenant = file.tenants()?.into_iter().find(|tenant| tenant.name == name).ok_or_else(|| {
         Error::Invalid(format!("there is no tenant {} at {view}. For the file of an export, use `drystone ctl tenant import`", escape(name.as_bytes())))
     })?;
     let mut ttls = BTreeMap::new();
@@ -149,6 +148,12 @@ async fn ttl_in(view: &View, id: i64) -> Result<Option<i64>> {
 }
 
 impl StoreFile {
+    /// The export of a tenant has none.
+    pub(crate) fn tenants(&self) -> Result<Vec<Tenant>> {
+        Tenant::load_all(&self.records)
+            .map_err(|error| unreadable(&self.name, &with_sources(&error)))
+    }
+
     /// The granted TTL of a lease.
     fn ttl(&self, id: i64) -> Result<Option<i64>> {
         let record = self.records.get(Table::Lease, &id.to_be_bytes());

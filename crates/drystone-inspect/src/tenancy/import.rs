@@ -67,7 +67,7 @@ impl Import {
     ) -> Result<Self> {
         let file = Arc::new(open_snapshot(path, progress).await?);
         let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
-        if !Tenant::load_all(&file.records).map_err(|error| failed(&error))?.is_empty() {
+        if !file.tenants()?.is_empty() {
             return Err(Error::Invalid(format!(
                 "{0} has a whole cluster with tenants: take one out with `drystone ctl tenant export \
                  NAME FILE --snapshot {0}`",

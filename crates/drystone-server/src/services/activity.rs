@@ -9,6 +9,7 @@ use drystone_api::activitypb::{self as pb, activity_server::Activity};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{MemberListRequest, SnapshotRequest};
 use drystone_audit::AuditLog;
+use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
@@ -40,9 +41,13 @@ impl Activity for ActivityService {
         &self,
         request: Request<pb::IdentifyRequest>,
     ) -> Answer<pb::IdentifyResponse> {
-        self.authorizer.authorize(&split(request).0, MemberListRequest::default()).await?;
+        let authorized =
+            self.authorizer.authorize(&split(request).0, MemberListRequest::default()).await?;
+        // With the id itself, a tenant could choose the ids that its leases have in the store.
+        let hash = authorized.tenant().map(|tenant| Sha256::digest(tenant.id.to_le_bytes()));
+        let tenant = hash.map_or(0, |hash| u64::from_le_bytes(hash.as_chunks().0[0]).max(1));
         let history_id = self.cluster.membership().history().0;
-        Ok(Response::new(pb::IdentifyResponse { time_ms: Times::now_ms(), history_id }))
+        Ok(Response::new(pb::IdentifyResponse { time_ms: Times::now_ms(), history_id, tenant }))
     }
 
     async fn recent(&self, request: Request<pb::RecentRequest>) -> Answer<pb::RecentResponse> {

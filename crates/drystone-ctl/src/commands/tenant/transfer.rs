@@ -86,9 +86,14 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     // wanted keys, and has a name under which it is found after a kill.
     let file =
         Path::new(&context.flags.text("save-to")).with_file_name(format!("{name}-restore.db"));
-    let finish = format!("To finish the restore:\n  {}", import_command(&name, &file));
-    if tenant.importing && file.exists() {
-        let text = format!("an earlier restore was interrupted. {finish}");
+    let quoted = shell_word(file.as_os_str().as_encoded_bytes());
+    let finish =
+        format!("To finish the restore:\n  {} && rm {quoted}", import_command(&name, &file));
+    if file.exists() {
+        let text = match tenant.importing {
+            true => format!("an earlier restore was interrupted. {finish}"),
+            false => format!("{quoted} is left from an earlier restore: remove it or move it away"),
+        };
         return Err(Failure::new(Exit::ERROR, text));
     }
     let (view, exported) =
@@ -98,6 +103,14 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
         let text = format!(
             "the tenant {name} at {view} is another one of that name, of another cluster or purged since. To take \
              its keys all the same, use `drystone ctl tenant export` and `import`"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+    // The cluster does not know when a tenant was added.
+    if exported.keys == 0 && view.cluster().is_some() {
+        let text = format!(
+            "the tenant {name} had no keys at {view}, or did not exist yet: give a later point. To empty it, use \
+             `drystone ctl del --prefix`"
         );
         return Err(Failure::new(Exit::ERROR, text));
     }

@@ -73,6 +73,11 @@ async fn nothing_of_a_tenant_is_replaced_before_it_is_saved() {
         ("ctl user delete ada", "invalid auth management"),
         ("ctl user revoke-role ada ada", "invalid auth management"),
         ("ctl tenant restore ada --to one.db -y", "use `drystone ctl tenant import`"),
+        ("ctl tenant restore ada --to 1 -y", "did not exist yet"),
+        (
+            "mkdir d; touch d/ada-restore.db; ctl tenant restore ada --to 2 -y --save-to d/x",
+            "remove it",
+        ),
         ("ctl role delete ada", "invalid auth management"),
         ("ctl tenant update ada --max-read-rate 50", "from 1MB to 4GB"),
         ("ctl quota set /k/ 1MB --per-folder; ctl quota set /k/ 2MB", "with --per-folder"),
@@ -229,4 +234,77 @@ async fn a_lease_that_ends_during_an_import_keeps_none_of_its_keys() {
     let file = own.dir.path().join("own.db");
     run(&site, &format!("ctl tenant import ada {} & {revoke}; wait $!", file.display()));
     assert_eq!(run(&site, "ada get a --prefix; ada lease list | head -1"), "found 1 leases\n");
+}
+
+/// The console reads its backup and its records for all visitors, with the code of these commands.
+#[tokio::test]
+async fn a_tenant_reads_no_file_that_has_the_keys_of_the_whole_cluster() {
+    let site = with_tenant(&["--backup-url=file://$PWD/backup", "--backup-interval=100ms"]).await;
+    run(
+        &site,
+        "ctl put a secret; ada put a 1; ctl snapshot save all.db; ctl tenant export ada own.db",
+    );
+    run(&site, "ada put a 2; ada compaction 4");
+    for command in [
+        "diff --from backup:3",
+        "diff --from 3",
+        "diff --from all.db",
+        "revert '' --to 3 --yes",
+        "revert '' --to all.db --yes",
+    ] {
+        fails(&site, &format!("ada {command} --backup file://$PWD/backup"), "a tenant cannot use");
+    }
+    let history = run(&site, "ada history a --backup file://$PWD/backup 2>&1 || true");
+    assert!(history.contains("a tenant cannot use") && !history.contains("secret"), "{history}");
+    run(&site, "ada revert '' --to own.db --yes");
+    assert_eq!(run(&site, "ada get '' --prefix"), "a\n1\n");
+}
+
+#[tokio::test]
+async fn the_record_of_a_revert_is_only_for_those_who_have_the_same_keys() {
+    let proxy = format!("127.0.0.1:{}", drystone_cluster::free_ports(1).unwrap()[0]);
+    let through_proxy = format!(
+        "drystone grpc-proxy start --endpoints $ETCDCTL_ENDPOINTS --listen-addr {proxy} \
+         --advertise-client-url {proxy} > log 2>&1 & trap \"kill $!\" EXIT; ETCDCTL_ENDPOINTS={proxy}"
+    );
+    let script = r#"
+        bob() { ETCDCTL_USER=bob:pw ctl "$@"; }
+        for user in ctl ada bob; do $user put a $user; done > /dev/null
+        for user in ctl ada bob; do $user revert a --to 1 --unchanged-since 4 --yes; done > /dev/null
+        for owner in ctl ada bob; do
+            record=$($owner revert --list -w json | sed -n 's/.*"record":"\([0-9a-f]*\)".*/\1/p')
+            for user in ctl ada bob; do
+                $user revert --undo --record "$record" --yes > said 2>&1 && echo "$user undid" ||
+                    grep -q 'another tenant' said
+            done
+            $owner get a --print-value-only
+        done"#;
+    for start in ["", &through_proxy] {
+        let site = with_tenant(&[]).await;
+        run(
+            &site,
+            "ctl tenant add bob --quota 1MiB; echo pw | ctl user passwd bob --interactive=false",
+        );
+        let printed = run(&site, &format!("{start}{script}"));
+        assert_eq!(printed, "ctl undid\nctl\nada undid\nada\nbob undid\nbob\n", "{start}");
+    }
+}
+
+#[tokio::test]
+async fn a_store_that_is_restored_with_tenants_has_a_level_that_older_programs_refuse() {
+    let site = with_tenant(&[]).await;
+    run(&site, "ctl snapshot save all.db; drystone utl snapshot restore all.db --data-dir new");
+    let record =
+        site.run("drystone utl dump store --table meta --data-dir new | grep FeatureLevel");
+    assert!(record.contains("+5"), "{record}");
+
+    let urls = drystone_process::Urls::free();
+    let start = format!(
+        "drystone --data-dir new {} > log 2>&1 & trap \"kill $!; wait\" EXIT; ETCDCTL_ENDPOINTS={}",
+        urls.flags().join(" "),
+        urls.client
+    );
+    run(&site, &format!("{start}; ada put a 1; ctl tenant add bob --quota 1MiB"));
+    // Only a cluster that begins at level 0 gets a history id.
+    site.run("drystone utl dump store --table meta --data-dir new | grep drystoneHistory");
 }
