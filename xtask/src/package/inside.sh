@@ -44,6 +44,10 @@ grep '^Seccomp:[[:space:]]*2$' "/proc/$process/status"
 grep '^[^ ]* / [^ ]* ro,' "/proc/$process/mounts"
 [ "$(stat --format '%U %a' /var/lib/drystone)" = 'drystone 700' ]
 systemd-analyze security --threshold 19 drystone | tail -n 1
+# It must not hide what the alerts and the dashboard need.
+curl --fail --silent http://127.0.0.1:2379/metrics > /root/metrics
+grep '^process_start_time_seconds [1-9]' /root/metrics
+grep '^process_network_receive_bytes_total' /root/metrics
 
 # After a crash it restarts with its data, and it stops cleanly.
 kill -KILL "$process"
@@ -53,10 +57,14 @@ systemctl stop drystone
 [ "$(property Result)" = success ]
 [ "$(property ActiveState)" = inactive ]
 
-# Settings are read from the file.
+# Settings are read from the file. The service may write a backup, and reads root's request for an image.
+install -d -o drystone /var/backups/drystone
+printf 'ETCD_BACKUP_URL=file:///var/backups/drystone\nETCD_BACKUP_INTERVAL=100ms\n' >> /etc/default/drystone
 echo ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2399 >> /etc/default/drystone
 systemctl start drystone
 curl --fail --silent http://127.0.0.1:2399/health | grep '"health":"true"'
+until_true drystone utl backup verify file:///var/backups/drystone
+drystone utl backup image file:///var/backups/drystone --timeout 1m
 
 # Removing the package stops the service and keeps settings and data for the next installation.
 dpkg --remove drystone
