@@ -8,8 +8,11 @@ use anyhow::{Context, anyhow, bail, ensure};
 use drystone_config::Config;
 use drystone_datadir::version::OWN;
 use drystone_discovery::{same_text, same_urls};
-use drystone_peer::{ApiVersion, ClusterInfo, Fetch, MemberInfo, PeerUrl, Program, VersionInfo};
+use drystone_peer::{
+    ApiVersion, CallError, ClusterInfo, Fetch, MemberInfo, PeerUrl, Program, Scheme, VersionInfo,
+};
 use drystone_types::etcd::DOWNGRADE_ADVICE;
+use drystone_types::text::with_sources;
 use drystone_types::{ClusterId, MemberId};
 use futures::future::join_all;
 use std::time::Duration;
@@ -18,6 +21,8 @@ use std::time::Duration;
 const ASK_TIMEOUT: Duration = Duration::from_secs(10);
 /// The oldest cluster that can be joined.
 const VERSION_MIN: (u64, u64) = (3, 0);
+const REFUSED_HINT: &str = "that member's log says if it has refused --peer-cert-file, which must be signed by \
+                            its peer CA and name this member's address";
 
 /// The cluster that a member joins, with its own id and the other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -86,7 +91,13 @@ async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<Clus
                 Ok(()) => return Ok(cluster_info),
                 Err(error) => mismatch = Some(error),
             },
-            Err(error) => tracing::warn!(%url, %error, "failed to get cluster response"),
+            Err(error) => {
+                // A member that refuses the address in a certificate closes the connection without a reason.
+                let may_be_refused =
+                    url.scheme() == Scheme::Https && matches!(error, CallError::Http(_));
+                let hint = may_be_refused.then_some(REFUSED_HINT);
+                tracing::warn!(%url, error = with_sources(&error), hint, "failed to get cluster response");
+            }
         }
     }
     Err(mismatch.unwrap_or_else(|| {

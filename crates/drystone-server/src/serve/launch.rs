@@ -177,8 +177,19 @@ fn connect(
     let mut config = drystone_peer::Config::new(services.cluster.member, services.cluster.id);
     // The flag only counts until the cluster knows this member: `member update` may have changed its URLs.
     let own_urls = membership.member(services.cluster.member).map(|own| &own.peer_urls);
-    config.peer_urls =
-        parse_urls(own_urls.unwrap_or(&services.cluster.config.initial_advertise_peer_urls));
+    let flags = &services.cluster.config;
+    let is_alone = flags.initial_cluster.len() > 1 && membership.members().count() == 1;
+    if let Some(stored) =
+        own_urls.filter(|urls| is_alone && **urls != flags.initial_advertise_peer_urls)
+    {
+        tracing::warn!(
+            "stored-peer-urls" = ?stored,
+            "this member is a cluster of its own, although --initial-cluster names others: that flag is ignored \
+             once there is data. If it was first started without its settings, stop it and move its data \
+             directory away"
+        );
+    }
+    config.peer_urls = parse_urls(own_urls.unwrap_or(&flags.initial_advertise_peer_urls));
     config.token_hash = Some(crate::bootstrap::founding::token_hash(&services.cluster.config));
     config.stream_bytes_max = scaled(config.stream_bytes_max).max(config.pipeline_bytes_max);
     config.read_timeout = services.cluster.config.raft_read_timeout;

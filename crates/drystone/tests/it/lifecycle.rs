@@ -401,3 +401,17 @@ fn a_start_with_a_damaged_log_says_what_to_do_and_that_works() {
     restore(&mut site, &["snapshot", "restore", &snapshot]);
     has_old_key(&site, 0);
 }
+
+#[test]
+fn a_member_that_was_first_started_with_other_settings_warns_that_it_is_alone() {
+    let mut site = founded(&[]);
+    site.kill(0);
+    site.copy("m0", "m1");
+    // Member 0 is like one whose peers were removed.
+    for (n, warns) in [(0, false), (1, true)] {
+        site.start(n, ALL, &[]);
+        site.ask(n, "get old");
+        assert_eq!(site.log(n).contains("this member is a cluster of its own"), warns);
+        site.kill(n);
+    }
+}

@@ -166,7 +166,7 @@ pub(super) fn next_step(survey: &Survey, has_obstacles: bool) -> String {
     }
     match etcds.min_by_key(|member| member.is_leader()) {
         Some(_) if drystones().next().is_none() => {
-            "run `drystone ctl migrate check`, then add Drystone as a learner".to_owned()
+            "run `drystone ctl migrate check`, then add Drystone as a learner, or convert a member in place".to_owned()
         }
         // Nothing shows whether a Drystone was converted or added, not even the number of members.
         Some(member) => format!(
