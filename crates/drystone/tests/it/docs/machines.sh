@@ -10,6 +10,9 @@ mkdir /run/bin /run/machines
 touch /run/bin/drystone
 mount --bind "$drystone" /run/bin/drystone
 export PATH=/run/bin:$PATH
+# All machines share this, as over NFS.
+mount -t tmpfs tmpfs /var/backups
+mkdir /var/backups/drystone
 
 cat >/run/bin/ssh <<'END'
 #!/bin/bash
@@ -58,6 +61,7 @@ reload() {
 }
 case $* in
 daemon-reload) reload ;;
+"cat etcd") echo 'ExecStart=/usr/bin/etcd $DAEMON_ARGS' ;;
 "stop $unit" | "disable --now $unit") stop ;;
 "enable --now --no-block $unit") is_running || start ;;
 "start $unit" | "enable --now $unit") is_running || start; wait_until_ready ;;

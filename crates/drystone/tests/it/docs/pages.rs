@@ -23,7 +23,7 @@ const SEPARATORS: [char; 7] = [' ', '\t', '│', ',', '=', '-', '"'];
 const ID_DIGITS_MIN: usize = 12;
 
 /// What a cluster answers for some seconds after a member has started.
-const REFUSALS: &str = "^Obstacle:|unhealthy cluster|in sync with leader|not supported for learner";
+const REFUSALS: &str = "^Obstacle:|unhealthy cluster|in sync with leader|not supported for learner|no base image|are no backups";
 
 /// Where the commands run.
 #[derive(Clone, Copy, PartialEq)]
