@@ -49,11 +49,24 @@ pub enum InvalidRequest {
 /// # Errors
 /// [`InvalidRequest::EmptyKey`], [`InvalidRequest::InvalidSort`].
 pub fn range(query: &RangeQuery) -> Result<(), InvalidRequest> {
-    if query.range.start.is_empty() {
+    range_fields(&query.range.start, query.sort_order, query.sort_target)
+}
+
+/// [`range`] for a request that is no query yet.
+///
+/// # Errors
+/// The same.
+#[doc(hidden)]
+pub fn range_fields(
+    key: &[u8],
+    order: SortOrder,
+    target: SortTarget,
+) -> Result<(), InvalidRequest> {
+    if key.is_empty() {
         return Err(InvalidRequest::EmptyKey);
     }
-    let unknown = matches!(query.sort_order, SortOrder::Unknown(_))
-        || matches!(query.sort_target, SortTarget::Unknown(_));
+    let unknown =
+        matches!(order, SortOrder::Unknown(_)) || matches!(target, SortTarget::Unknown(_));
     if unknown { Err(InvalidRequest::InvalidSort) } else { Ok(()) }
 }
 

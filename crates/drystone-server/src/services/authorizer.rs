@@ -42,14 +42,22 @@ impl Authorizer {
         caller: &Caller,
         mut request: T,
     ) -> Result<Authorized<T>, EtcdError> {
-        let authority = match self.check(caller, &mut request) {
-            Ok(authority) => authority,
-            Err(error) => {
-                Box::pin(self.await_token(caller, error)).await?;
-                self.check(caller, &mut request)?
-            }
-        };
+        let authority = self.authorize_in_place(caller, &mut request).await?;
         Ok(Authorized::new(request, authority))
+    }
+
+    /// [`Self::authorize`] without moving the request. That of a tenant has the keys of the store afterwards.
+    pub(crate) async fn authorize_in_place(
+        &self,
+        caller: &Caller,
+        request: &mut impl ClientRequest,
+    ) -> Result<Authority, EtcdError> {
+        let error = match self.check(caller, request) {
+            Ok(authority) => return Ok(authority),
+            Err(error) => error,
+        };
+        Box::pin(self.await_token(caller, error)).await?;
+        self.check(caller, request)
     }
 
     /// [`Self::authorize`] for proposals. Before it denies a request it waits until this member

@@ -25,7 +25,7 @@ use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
 use drystone_machine::tenancy::request_for;
 use drystone_machine::{Answer, convert};
-use drystone_mvcc::{RangeQuery, Txn, validate};
+use drystone_mvcc::{Txn, validate};
 use drystone_observability::metrics::Kind;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -68,30 +68,30 @@ impl KvService {
     async fn admit_range(
         &self,
         caller: &Caller,
-        request: RangeRequest,
-    ) -> Result<(RangeQuery, Authority), Status> {
+        request: &mut RangeRequest,
+    ) -> Result<Authority, Status> {
         let serializable = request.serializable;
         if !serializable && self.cluster.applied.is_learner() {
             return Err(EtcdError::NotSupportedForLearner.into());
         }
-        let query = convert::range(request.clone());
-        validate::range(&query).map_err(invalid)?;
+        validate::range_fields(&request.key, request.sort_order.into(), request.sort_target.into())
+            .map_err(invalid)?;
         if !serializable {
             self.confirm_read(caller).await?;
         }
-        let (request, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
-        Ok((if authority.tenant().is_some() { convert::range(request) } else { query }, authority))
+        Ok(self.authorizer.authorize_in_place(caller, request).await?)
     }
 
     /// Serves `Range` without holding a large response in memory.
     pub(crate) async fn list(
         &self,
         caller: &Caller,
-        request: RangeRequest,
+        mut request: RangeRequest,
     ) -> Result<RangeReply, Status> {
         let began = Instant::now();
-        let listed = match self.admit_range(caller, request).await {
-            Ok((query, authority)) => {
+        let listed = match self.admit_range(caller, &mut request).await {
+            Ok(authority) => {
+                let query = convert::range(request);
                 admit::run(&self.reader, caller, authority, query, streamed::cost, streamed::begin)
                     .await
             }
@@ -249,8 +249,9 @@ impl Kv for KvService {
     ) -> Result<Response<raw::RangeResponse>, Status> {
         let began = Instant::now();
         let answer = async {
-            let (caller, request) = split(request);
-            let (query, authority) = self.admit_range(&caller, request).await?;
+            let (caller, mut request) = split(request);
+            let authority = self.admit_range(&caller, &mut request).await?;
+            let query = convert::range(request);
             admit::run(&self.reader, &caller, authority, query, Cost::of_range, streamed::whole)
                 .await
                 .map(Response::new)

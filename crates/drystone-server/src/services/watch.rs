@@ -116,9 +116,11 @@ fn serve(
                     let began = Instant::now();
                     for response in responses {
                         let header = cluster.header(response.header_revision);
-                        let mut response = watch_response(response, header);
-                        let translated = tenant.as_ref().map_or(Ok(()), |it| response.to_tenant(it));
-                        yield translated.map(|()| response).map_err(Status::from);
+                        // A variable for the message would be copied into the stream's state and out again.
+                        yield match &tenant {
+                            None => Ok(watch_response(response, header)),
+                            Some(tenant) => for_tenant(watch_response(response, header), tenant),
+                        };
                     }
                     // The stream continues here when the transport requests the next response.
                     cluster.metrics.watches.sent(sent, began);
@@ -146,6 +148,11 @@ fn serve(
             }
         }
     }
+}
+
+fn for_tenant(mut response: WatchResponse, tenant: &Tenant) -> Result<WatchResponse, Status> {
+    response.to_tenant(tenant)?;
+    Ok(response)
 }
 
 /// Why the hub has closed a stream.
