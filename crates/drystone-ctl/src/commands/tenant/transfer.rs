@@ -109,8 +109,7 @@ pub(crate) async fn restore(context: &mut Context<'_>) -> Result<Exit, Failure> 
     // The cluster does not know when a tenant was added.
     if exported.keys == 0 && view.cluster().is_some() {
         let text = format!(
-            "the tenant {name} had no keys at {view}, or did not exist yet: give a later point. To empty it, use \
-             `drystone ctl del --prefix`"
+            "the tenant {name} had no keys at {view}, or did not exist yet: give a later point"
         );
         return Err(Failure::new(Exit::ERROR, text));
     }
