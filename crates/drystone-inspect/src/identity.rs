@@ -17,8 +17,8 @@ pub struct Identity {
     pub id: u64,
     /// 0 for etcd, behind a gRPC proxy, and in the first seconds of a cluster.
     pub history: u64,
-    /// Stands for the user's tenant, for whom each key is another one than for all other users. 0 if there is
-    /// none. It is not printed.
+    /// A hash that identifies the user's tenant, or 0 if the user is not a tenant. Each tenant has its own
+    /// keyspace. It is not printed.
     pub tenant: u64,
 }
 
@@ -59,7 +59,7 @@ impl Cluster {
         self.identify(self.header(key, true).await?.cluster_id).await
     }
 
-    /// Completes the id from a response's header.
+    /// Asks for the history id and the tenant. `id` is the cluster id from a response's header.
     ///
     /// # Errors
     /// Those of the call.
@@ -79,7 +79,8 @@ impl Cluster {
         }
     }
 
-    /// etcd has no tenants. A gRPC proxy does not say who is one, so there each user but root counts as one.
+    /// etcd has no tenants. A gRPC proxy does not report them, so behind it each user with a password is
+    /// treated as a tenant, except root.
     async fn assumed_tenant(&self) -> Result<u64> {
         match &self.client.config().credentials {
             Credentials::Password { user, .. }

@@ -287,7 +287,8 @@ impl Inspector {
     }
 }
 
-/// A tenant may read any range of the cluster, since that means its own keys there. In `source` it would not.
+/// A tenant passes the permission check for any range, because the cluster adds its prefix. Reads of `source`
+/// add no prefix, and would return the keys of others.
 fn refuse_tenant(identity: Identity, source: &str) -> Result<()> {
     if identity.tenant == 0 {
         return Ok(());

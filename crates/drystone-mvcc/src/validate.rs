@@ -52,7 +52,7 @@ pub fn range(query: &RangeQuery) -> Result<(), InvalidRequest> {
     range_fields(&query.range.start, query.sort_order, query.sort_target)
 }
 
-/// [`range`] for a request that is no query yet.
+/// [`range`] for a request that has not been converted to a query.
 ///
 /// # Errors
 /// The same.

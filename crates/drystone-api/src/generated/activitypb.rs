@@ -9,7 +9,7 @@ pub struct IdentifyResponse {
     /// 0 if the cluster has none.
     #[prost(fixed64, tag = "2")]
     pub history_id: u64,
-    /// Stands for the caller's tenant, and is another one for a later tenant of that name. 0 for other users.
+    /// A hash of the id of the caller's tenant, or 0 if the caller is not a tenant.
     #[prost(fixed64, tag = "3")]
     pub tenant: u64,
 }

@@ -56,7 +56,7 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
             .await;
     let Some(level) = from.next(published) else { return false };
     let own = Authority::of_this_member();
-    // In a cluster that was restored with quotas, a level in between would let in programs that know none.
+    // A cluster that was restored with quotas skips the lower levels, at which 0.1 would accept its store.
     if level < FeatureLevel::TENANTS && !proposer.cluster.view().reader(&own).quotas().is_empty() {
         return false;
     }

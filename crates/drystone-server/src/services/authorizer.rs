@@ -46,7 +46,7 @@ impl Authorizer {
         Ok(Authorized::new(request, authority))
     }
 
-    /// [`Self::authorize`] without moving the request. That of a tenant has the keys of the store afterwards.
+    /// [`Self::authorize`] without moving the request. For a tenant, it adds the prefix to the request's keys.
     pub(crate) async fn authorize_in_place(
         &self,
         caller: &Caller,
