@@ -1,5 +1,7 @@
 //! `endpoint …`: checks of single servers.
 
+mod one_cluster;
+
 use std::time::Instant;
 
 use drystone_api::etcdserverpb as pb;
@@ -66,7 +68,7 @@ pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     let mut results = checks.join_all().await;
     results.sort_by_key(|(place, _)| *place);
-    let all: Vec<Health> = results.into_iter().map(|(_, health)| health).collect();
+    let (all, clients): (Vec<Health>, Vec<_>) = results.into_iter().map(|(_, it)| it).unzip();
     if settings.printer.format == Format::Simple {
         let (healthy, ill): (Vec<Health>, Vec<Health>) =
             all.iter().cloned().partition(|health| health.healthy);
@@ -77,6 +79,14 @@ pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
     } else {
         context.out(settings.printer.render(Answer::EndpointHealth(&all)))?;
     }
+
+    let healthy = all.iter().zip(&clients);
+    let healthy: Vec<_> =
+        healthy.filter_map(|(it, client)| Some((it.endpoint.as_str(), client.as_ref()?))).collect();
+    if let Some(warning) = one_cluster::warning(&healthy).await {
+        context.err(warning);
+    }
+
     match all.iter().all(|health| health.healthy) {
         true => Ok(Exit::SUCCESS),
         false => Err(Failure::new(Exit::ERROR, "unhealthy cluster")),
@@ -111,8 +121,9 @@ pub(crate) async fn defrag(context: &mut Context<'_>) -> Result<Exit, Failure> {
     Ok(exit)
 }
 
-async fn check(settings: &Settings, endpoint: String) -> Health {
-    let ill = |endpoint, took, error| Health { endpoint, healthy: false, took, error };
+/// The health of an endpoint, and its client if it is healthy.
+async fn check(settings: &Settings, endpoint: String) -> (Health, Option<Client>) {
+    let ill = |endpoint, took, error| (Health { endpoint, healthy: false, took, error }, None);
     let client = match settings.client(std::slice::from_ref(&endpoint)).await {
         Ok(client) => client,
         Err(failure) => return ill(endpoint, None, failure.message),
@@ -130,7 +141,7 @@ async fn check(settings: &Settings, endpoint: String) -> Health {
     }
     match alarms(&client).await {
         Ok(alarms) if alarms.is_empty() => {
-            Health { endpoint, healthy: true, took, error: String::new() }
+            (Health { endpoint, healthy: true, took, error: String::new() }, Some(client))
         }
         Ok(alarms) => ill(endpoint, took, format!("Active Alarm(s): {alarms}")),
         Err(_) => ill(endpoint, took, "Unable to fetch the alarm list".to_owned()),

@@ -14,12 +14,15 @@ const LOG_ROOM_BYTES: u64 = 48 << 20;
 pub(super) fn obstacles(survey: &Survey) -> Vec<String> {
     let mut all = differences(survey);
     for member in &survey.members {
-        if let Err(reason) = &member.reached {
-            all.push(format!(
-                "{member} {reason}: start it, or remove it. If it runs, its log shows how far it has \
-                 copied the data, or why it does not serve"
-            ));
-        }
+        let Err(reason) = &member.reached else { continue };
+        let remedy = if survey.shares_client_url(member) {
+            "it shares that URL with other members, so it may be healthy. Pass one address per member in \
+             --endpoints. If they listen only on loopback, forward their ports, for example with `ssh -L`"
+        } else {
+            "start it, or remove it. If it runs, its log shows how far it has copied the data, or why it \
+             does not serve"
+        };
+        all.push(format!("{member} {reason}: {remedy}"));
     }
     all.extend(survey.uncompared());
     let has_auth =

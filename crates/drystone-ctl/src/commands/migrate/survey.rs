@@ -20,6 +20,7 @@ use drystone_inspect::http_get;
 /// How often hashes are compared before a difference counts.
 const TRIES: usize = 3;
 const PAUSE: Duration = Duration::from_millis(300);
+const OTHER_MEMBER: &str = "another member answers there";
 
 #[derive(Debug)]
 pub(super) struct Survey {
@@ -54,7 +55,7 @@ impl Reached {
         let client = settings.client(endpoints).await.map_err(|failure| failure.message)?;
         let status = client.status(pb::StatusRequest {}).await.map_err(|e| call_message(&e))?;
         if status.header.as_ref().is_none_or(|header| header.member_id != id) {
-            return Err("another member answers there".to_owned());
+            return Err(OTHER_MEMBER.to_owned());
         }
         let migration = migration(&client)
             .await
@@ -195,6 +196,15 @@ impl Survey {
 
     pub(super) fn reached(&self) -> impl Iterator<Item = (&Member, &Reached)> {
         self.members.iter().filter_map(|member| Some((member, member.reached.as_ref().ok()?)))
+    }
+
+    /// Whether a member's client URL leads to other members too, as a loopback address or a load balancer
+    /// does. A failure there says nothing about this member.
+    pub(super) fn shares_client_url(&self, member: &Member) -> bool {
+        let others = self.members.iter().filter(|other| other.listed.id != member.listed.id);
+        let mut urls = others.flat_map(|other| &other.listed.client_ur_ls);
+        urls.any(|url| member.listed.client_ur_ls.contains(url))
+            || member.reached.as_ref().is_err_and(|reason| reason.contains(OTHER_MEMBER))
     }
 
     pub(super) fn drystones(&self) -> impl Iterator<Item = (&Member, &MigrationStatus)> {
