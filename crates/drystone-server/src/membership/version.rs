@@ -56,10 +56,18 @@ fn decide(
 
 /// The version that `member` reports to the others. The voters hold the version of an open cluster. A
 /// learner does not, or a trial would keep the cluster from following an upgrade of etcd. A downgrade
-/// ends only when all members report its version.
+/// ends only when all members report its version, so a voter keeps it going until etcd has replaced it.
 pub(crate) fn reported(membership: &Membership, member: MemberId) -> ApiVersion {
     let is_learner = membership.member(member).is_some_and(|member| member.is_learner);
-    if is_learner && downgrade(membership).is_none() { OWN } else { for_peers(membership) }
+    match downgrade(membership) {
+        None if is_learner => OWN,
+        Some(target)
+            if !is_learner && membership.is_open_to_etcd() && target.release() < OWN.release() =>
+        {
+            ApiVersion::new(target.major, target.minor + 1, 0)
+        }
+        _ => for_peers(membership),
+    }
 }
 
 /// The server versions of all members; `None` for each that does not respond.
@@ -67,7 +75,7 @@ async fn members(cluster: &Cluster, fetch: &Fetch) -> Vec<Option<ApiVersion>> {
     let membership = cluster.membership();
     join_all(membership.members().map(|member| async {
         if member.member_id() == cluster.member {
-            return Some(for_peers(&membership));
+            return Some(reported(&membership, cluster.member));
         }
         for url in &member.peer_urls {
             let Ok(url) = url.parse::<PeerUrl>() else { continue };
