@@ -88,9 +88,11 @@ pub(crate) fn newest(listings: &[Listing], now_ms: u64) -> Result<Choice<'_>, Er
     }
     let mut choice = Choice::at(listing, last.index)?;
     if let Some(other) = earlier.filter(|other| other.last().revision > last.revision) {
-        if last.revision <= 1 {
+        // Clients soon write to a cluster that was bootstrapped by mistake.
+        let began_empty = listing.first().revision <= 1 && listing.history() != other.history();
+        if last.revision <= 1 || began_empty {
             return Err(Error::Refused(format!(
-                "the newest timeline is that of an empty cluster. Choose between {} and {}",
+                "the newest timeline is that of an empty cluster, or began as one. Choose between {} and {}",
                 offer(listing),
                 offer(other)
             )));

@@ -35,6 +35,8 @@ pub(crate) struct Shared {
     pub(crate) stop: CancellationToken,
     pub(crate) reported_removed: AtomicBool,
     pub(crate) refusal_pace: LogPace,
+    /// For refusals by peers, which must not crowd out this member's own.
+    pub(crate) refused_pace: LogPace,
     pub(crate) snapshot_sends: Arc<Semaphore>,
 }
 
@@ -87,6 +89,12 @@ impl Shared {
 
     /// A peer reports that this member was removed. Passed on once.
     pub(crate) fn removed(&self, by: MemberId) {
+        if let Some(reason) = self.handler.refuses_history(by) {
+            if self.refusal_pace.is_due() {
+                tracing::error!(peer = %by, reason, "ignored a removal from a different cluster lineage");
+            }
+            return;
+        }
         if !self.reported_removed.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 peer = %by,

@@ -59,6 +59,7 @@ impl Transport {
             stop: CancellationToken::new(),
             reported_removed: AtomicBool::new(false),
             refusal_pace: LogPace::default(),
+            refused_pace: LogPace::default(),
         };
         let inner = Inner {
             snapshot_receives: Arc::new(Semaphore::new(shared.config.snapshot_receives_max)),

@@ -1,7 +1,9 @@
 //! Starting a member: as a founder, as a joining member, or from its data directory.
 
+mod archived;
 pub(crate) mod create;
 pub(crate) mod error;
+pub(crate) mod force;
 pub(crate) mod founding;
 pub(crate) mod join;
 mod leftovers;

@@ -59,6 +59,7 @@ fn the_newest_state_is_that_of_the_cluster_that_wrote_last() {
         (listing(2, 1, 3, &[6, 7]), 100, Ok((2, at(7), 0))),
         (listing(2, 2, 3, &[3, 4]), 4, Err("two clusters wrote")),
         (listing(2, 2, 5, &[1]), 100, Err("an empty cluster")),
+        (listing(2, 2, 5, &[1, 2]), 100, Err("an empty cluster")),
     ] {
         match (chosen_at(&[production(), other], Target::Newest, hour), expected) {
             (Err(text), Err(part)) => assert!(text.contains(part), "{text}"),

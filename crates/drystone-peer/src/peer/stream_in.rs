@@ -37,6 +37,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         Ok(opened) => opened,
         Err(error) => {
             peer.failed("dial stream", Some(&url), &error);
+            log_refusal(peer, &url, &error);
             if peer.streams_in.lock().take_if(|open| *open == 0).is_some() {
                 peer.shared.handler.report_disconnected(peer.id);
             }
@@ -61,6 +62,18 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
     outcome
 }
 
+/// A peer of another cluster or lineage may never dial this member, so only this side can log it here.
+fn log_refusal(peer: &Peer, url: &PeerUrl, error: &CallError) {
+    let reason = match error {
+        CallError::ClusterMismatch => "cluster ID mismatch",
+        CallError::Status { status: 412, text } => text,
+        _ => return,
+    };
+    if peer.shared.refused_pace.is_due() {
+        tracing::warn!(peer = %peer.id, %url, reason, "request sent was ignored by remote peer");
+    }
+}
+
 async fn open(
     peer: &Peer,
     url: &PeerUrl,
@@ -72,6 +85,12 @@ async fn open(
     let mut request = peer.shared.request_headers();
     request.insert(headers::RAFT_TO, headers::value(&peer.id));
     let answer = connection.send(Method::GET, &path, request, empty(), 0).await?;
+    // A peer that cannot dial this member, or has removed it, names its history only here.
+    if headers::text(answer.headers(), &headers::CLUSTER_ID) == config.cluster.to_string()
+        && let named @ PeerHistory::Named(_) = headers::history(answer.headers())
+    {
+        peer.shared.handler.set_peer_history(peer.id, named);
+    }
     if answer.status() != StatusCode::OK {
         return Err(refusal(connection, answer).await);
     }
@@ -91,10 +110,6 @@ async fn open(
             Fetch::new(peer.shared.dialer.clone(), config.read_timeout).program(url).await?
     {
         return Err(CallError::RefusedEtcd(reason));
-    }
-    // A peer that cannot dial this member names its history only here.
-    if let named @ PeerHistory::Named(_) = headers::history(answer.headers()) {
-        peer.shared.handler.set_peer_history(peer.id, named);
     }
     Ok(answer.into_body())
 }

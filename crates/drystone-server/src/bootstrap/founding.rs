@@ -5,8 +5,9 @@
 //! the others whether they know it already (etcd: `isMemberBootstrapped` in
 //! `server/etcdserver/bootstrap.go`).
 
+use crate::bootstrap::archived::refuse_if_archived;
 use crate::bootstrap::join::{Joining, join, other_urls};
-use crate::bootstrap::lost::{lost_its_data, was_started};
+use crate::bootstrap::lost::{how_to_add, lost_its_data, was_started};
 use crate::bootstrap::rejoin::rejoin;
 use anyhow::bail;
 use drystone_config::{ClusterState, Config};
@@ -68,27 +69,38 @@ async fn start_new(config: &mut Config, layout: &Layout) -> anyhow::Result<Start
     }
 }
 
-/// Fails if another member of the cluster knows that this one has run before.
+/// Fails if another member or the backup shows that bootstrapping would replace a cluster that has run.
 async fn refuse_if_bootstrapped(config: &Config) -> anyhow::Result<()> {
-    if config.initial_cluster.len() < 2 {
-        return Ok(());
-    }
     let founding = Founding::new(&config.initial_cluster, &config.initial_cluster_token)?;
     // A member that is missing in the list gets an error later.
     let Some(own) = founding.id_of(&config.name) else { return Ok(()) };
-    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let urls = other_urls(config);
+    if urls.is_empty() {
+        return refuse_if_archived(config, founding.cluster).await;
+    }
+
+    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let answers = join_all(urls.iter().map(|url| fetch.members_and_token(url))).await;
     let is_own = |member: &&MemberInfo| {
         // A member that rejoined has another id than its first one, but the same URLs.
         let urls = &config.initial_advertise_peer_urls;
         member.member() == own || same_text(&member.peer_urls, urls)
     };
-    for (cluster, token) in answers.into_iter().flatten() {
-        if token != Some(token_hash(config)) && !is_of(&founding, &cluster) {
-            continue;
-        }
+    let mut is_expected = false;
+    for (url, answer) in urls.iter().zip(answers) {
+        let Ok((cluster, token)) = answer else { continue };
+        let is_same = token == Some(token_hash(config)) || is_of(&founding, &cluster);
         match cluster.members.iter().find(is_own) {
+            // Until a member has started, the peer may still be applying the initial member list.
+            None if cluster.members.iter().any(was_started) => bail!(
+                "refusing to bootstrap a second, empty cluster: {url} of --initial-cluster already runs \
+                 cluster {}, which does not have this member. To join it, run {}. To replace that \
+                 cluster, stop it first",
+                cluster.cluster,
+                how_to_add(config)
+            ),
+            None => {}
+            Some(_) if !is_same => {}
             Some(known) if was_started(known) => bail!(lost_its_data(known.member(), config)),
             Some(known) if known.member() != own => bail!(
                 "cluster {} is running and expects member {} here; start it with \
@@ -96,10 +108,12 @@ async fn refuse_if_bootstrapped(config: &Config) -> anyhow::Result<()> {
                 cluster.cluster,
                 known.member()
             ),
-            _ => {}
+            Some(_) => is_expected = true,
         }
     }
-    Ok(())
+
+    // A founding member that starts late finds the backup of the others, and gets their data.
+    if is_expected { Ok(()) } else { refuse_if_archived(config, founding.cluster).await }
 }
 
 /// Whether a running cluster is the configured one, by its id or by the ids of its founding

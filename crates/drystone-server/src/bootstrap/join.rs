@@ -1,7 +1,7 @@
 //! Joining a running cluster: finds this member's entry, and checks that it is compatible (etcd's
 //! `bootstrapExistingClusterNoWAL` in `server/etcdserver/bootstrap.go`).
 
-use crate::bootstrap::lost::was_started;
+use crate::bootstrap::lost::{how_to_add, was_started};
 use crate::member::transport::parse_urls;
 use crate::migration::programs::supported;
 use anyhow::{Context, anyhow, bail, ensure};
@@ -65,6 +65,9 @@ pub(crate) async fn join(config: &Config) -> anyhow::Result<Joining> {
     let programs = check_versions(&fetch, &cluster_info, own.member()).await?;
     let learners = cluster_info.members.iter().filter(|member| member.is_learner).count();
     if learners > config.learners_max {
+        tracing::error!(
+            "start this member with --max-learners={learners}, or remove another learner"
+        );
         bail!("membership: too many learner members in cluster");
     }
     let cluster = cluster_info.cluster;
@@ -99,6 +102,21 @@ async fn matching_cluster(fetch: &Fetch, config: &Config) -> anyhow::Result<Clus
                 tracing::warn!(%url, error = with_sources(&error), hint, "failed to get cluster response");
             }
         }
+    }
+
+    // Scripts match etcd's error texts, so the advice is a line of its own.
+    if mismatch.is_some() {
+        tracing::error!(
+            "--initial-cluster must have exactly the members of `etcdctl member list`. If this member is \
+             not among them, run {}",
+            how_to_add(config)
+        );
+    } else {
+        tracing::error!(
+            "this member has no data, and no other member of --initial-cluster responds. Check \
+             --data-dir, or start the others first. For a new, empty cluster, use \
+             --initial-cluster-state=new"
+        );
     }
     Err(mismatch.unwrap_or_else(|| {
         anyhow!(

@@ -126,19 +126,28 @@ pub(super) fn advise_on_damage(error: StartError, config: &Config, layout: &Layo
 pub(super) fn how_to_replace(own: MemberId, config: &Config) -> String {
     let automatic = match config.auto_join {
         true => {
-            "--auto-join does this only if another member of --initial-cluster responds and knows \
+            "--auto-join replaces a member only if another member of --initial-cluster responds and knows \
              that this one has run"
         }
-        false => "With --auto-join this happens automatically",
+        false => "With a quorum, --auto-join replaces the member automatically",
     };
     format!("{}. {automatic}", commands(own, config))
 }
 
+/// A membership change needs a quorum, which may have been lost with this member's data.
+pub(super) const WITHOUT_QUORUM: &str = "If the members that still have data are not a majority, first \
+    stop them and start the one with the newest data once with --force-new-cluster, which removes all others";
+
 pub(super) fn commands(own: MemberId, config: &Config) -> String {
+    let add = how_to_add(config);
+    format!("replace the member: etcdctl member remove {own}, then {add}. {WITHOUT_QUORUM}")
+}
+
+/// The steps that add this member to a running cluster.
+pub(super) fn how_to_add(config: &Config) -> String {
     format!(
-        "replace the member: etcdctl member remove {own}, then etcdctl member add {} \
-         --peer-urls={}, and start it with an empty data directory{} and \
-         --initial-cluster-state=existing",
+        "etcdctl member add {} --peer-urls={}, and start it with an empty data directory{}, \
+         --initial-cluster-state=existing and the --initial-cluster that this command prints",
         config.name,
         config.initial_advertise_peer_urls.join(","),
         if config.wal_dir.is_some() { ", an empty --wal-dir" } else { "" },

@@ -235,7 +235,10 @@ fn check_forced(
     };
     force_alone(owner.member, &config.initial_advertise_peer_urls, from)
         .map_err(ResumeError::from)?;
-    Ok(())
+
+    let unapplied = log.entries.iter().filter(|entry| entry.index > from.applied);
+    let expected = membership.after(unapplied, from.learners_max);
+    super::force::refuse_live_quorum(config, owner, expected.as_ref().unwrap_or(membership))
 }
 
 /// Changes the data directory for a member that starts.

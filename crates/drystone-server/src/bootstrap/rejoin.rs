@@ -13,7 +13,7 @@
 
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
 use crate::bootstrap::leftovers::{self, Leftovers};
-use crate::bootstrap::lost::{lost_its_data, was_started};
+use crate::bootstrap::lost::{WITHOUT_QUORUM, how_to_add, lost_its_data, was_started};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
@@ -93,7 +93,8 @@ pub(crate) async fn rejoin(
     let note = match situation.decide() {
         Decision::Replace(note) => note,
         Decision::OtherCluster(noted) => bail!(
-            "this member was rejoining cluster {noted}, but the other members belong to {}",
+            "this member was rejoining cluster {noted}, but the other members belong to {}. Correct \
+             --initial-cluster, or move the data directory away to join that cluster",
             cluster_info.cluster
         ),
         Decision::FirstStart(id) if ran_as.is_none() => {
@@ -186,7 +187,7 @@ async fn await_cluster(
         }
         tokio::time::sleep(PAUSE).await;
     }
-    bail!("cannot rejoin: no other member responded")
+    bail!("cannot rejoin: no other member responded. Start them, then restart this member")
 }
 
 /// Responses of the other members of `--initial-cluster`.
@@ -231,7 +232,8 @@ fn own_entry(config: &Config, cluster_info: &ClusterInfo) -> anyhow::Result<Opti
     let Some(own) = own else { return Ok(None) };
     if !own.name.is_empty() && own.name != config.name {
         bail!(
-            "the cluster has member {:?} at {}, not {:?}",
+            "the cluster has member {:?} at {}, not {:?}. Use that --name, or correct \
+             --initial-advertise-peer-urls",
             own.name,
             own.peer_urls.join(","),
             config.name
@@ -272,7 +274,11 @@ async fn request_replacement(
     }
     urls.sort_by_key(ToString::to_string);
     urls.dedup();
-    let mut last = String::from("the other members have no leader; a majority of them must run");
+    let mut last = format!(
+        "the other members have no leader; a majority of them must run. {WITHOUT_QUORUM}. Then stop \
+         this member, run {}",
+        how_to_add(config)
+    );
     let mut next_log = Instant::now() + WAITING_LOG_PAUSE;
     while Instant::now() < until {
         if Instant::now() > next_log {

@@ -42,13 +42,24 @@ impl Cluster {
 
     /// Why this member drops the messages of `peer`.
     pub(crate) fn refuses(&self, peer: MemberId) -> Option<Mismatch> {
+        let is_removed = self.membership().is_removed(peer);
+        // A forced member applies the removals before its new history id.
+        if is_removed && self.config.force_new_cluster && !self.lifecycle.is_ready() {
+            return Some(Mismatch::StartedTwice);
+        }
+
         let mismatch = self.history().refuses(self.histories.peers.get(peer).as_ref());
         let is_forked = || self.histories.peers.contradicts(peer, &self.histories.terms.read());
         let mismatch = mismatch.or_else(|| is_forked().then_some(Mismatch::Forked))?;
-        // A removed member must learn that it was removed. A member that began alone must get the
-        // message of the real leader, at which it exits: else it would go on serving beside them.
+        if is_removed {
+            // A removal applies only within one lineage: the peer may have the only copy of another.
+            return (mismatch != Mismatch::NotShownRestored).then_some(mismatch);
+        }
+
+        // A member that began alone must get the message of the real leader, at which it exits: else it
+        // would go on serving beside them.
         let is_alone = self.histories.first_voters == [self.member] && self.is_only_voter();
-        (!is_alone && !self.membership().is_removed(peer)).then_some(mismatch)
+        (!is_alone).then_some(mismatch)
     }
 
     /// How the members differ that have named another history.
@@ -131,7 +142,10 @@ pub(crate) const FORKED: &str = "the members have committed different entries, a
 /// The reason for a refusal, for the logs of both members.
 pub(crate) fn explain(mismatch: Mismatch) -> &'static str {
     match mismatch {
-        Mismatch::OnlyOneRestored => "only one of the two members was restored from a backup",
+        Mismatch::OnlyOneRestored => {
+            "only one of the two members was restored from a backup, or one was restored by etcdutl and \
+             started in mixed mode. In that case, restore it again with `drystone utl snapshot restore`"
+        }
         Mismatch::RestoredFromOtherData => "restored from other data",
         Mismatch::StartedTwice => {
             "the cluster was founded, restored or forced twice, and the two members are of different ones"

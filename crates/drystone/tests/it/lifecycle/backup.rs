@@ -121,8 +121,11 @@ fn each_restored_or_forced_cluster_has_a_history_and_a_timeline_of_its_own() {
         site.kill(0);
     }
 
-    // A member that has lost its volume founds an empty cluster.
+    // A member that has lost its volume founds an empty cluster, if it cannot see the archive then.
     site.remove("m0");
+    site.start(0, &[0], &[]);
+    site.wait_for_history_id(0);
+    site.terminate(0);
     site.start_archiving(0, &[0], &[]);
     site.archived(5, 1);
     has(&site.revision_at(&[]).unwrap_err(), "that of an empty cluster");

@@ -1,0 +1,41 @@
+//! Keeps members that lost their disks from bootstrapping an empty cluster next to their own backup.
+
+use anyhow::bail;
+use drystone_archive::Listing;
+use drystone_config::Config;
+use drystone_types::ClusterId;
+use std::time::Duration;
+
+const LIST_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Fails if `--backup-url` has writes of the cluster that this member is about to bootstrap.
+pub(super) async fn refuse_if_archived(config: &Config, cluster: ClusterId) -> anyhow::Result<()> {
+    let Some(archive) = crate::backup::open_archive(config)? else { return Ok(()) };
+
+    let listed = tokio::time::timeout(LIST_TIMEOUT, archive.listings(cluster)).await;
+    let listings = match listed.map_err(anyhow::Error::from).and_then(|listed| Ok(listed?)) {
+        Ok(listings) => listings,
+        Err(error) => {
+            // An outage of the backup store must not block a new cluster, which overwrites no timeline.
+            tracing::warn!(
+                error = format!("{error:#}"),
+                "cannot check whether --backup-url already has data of this cluster; bootstrapping an \
+                 empty one. If this member lost its data, stop it and run `drystone utl backup restore`"
+            );
+            return Ok(());
+        }
+    };
+
+    let restorable = listings.iter().filter(|listing| !listing.timeline.bases.is_empty());
+    let Some(last) = restorable.map(Listing::last).rfind(|last| last.revision > 1) else {
+        return Ok(());
+    };
+    bail!(
+        "refusing to bootstrap an empty cluster: {} has no data, but --backup-url has a backup of cluster \
+         {cluster} up to revision {}. If the data is on another disk or member, mount or start that \
+         first. Otherwise run `drystone utl backup restore URL` with this member's --name, --data-dir \
+         and --initial-* flags. To start empty, use another --initial-cluster-token or --backup-url",
+        config.data_dir.display(),
+        last.revision
+    )
+}
