@@ -195,6 +195,17 @@ groups:
           summary: '{{ $labels.job }}: for 15 minutes no majority is known to have the data of {{ $labels.instance }}.'
           description: 'Start the members that are down, or finish the upgrade. If all run, compare them with endpoint hashkv.'
           runbook_url: docs/operate/runbook.md#drystonedataunconfirmed
+      - alert: drystoneMixedModeWithoutEtcd
+        expr: |
+          drystone_migration_open{job=~".*(etcd|drystone).*"} == 1
+          and drystone_migration_etcd_members{job=~".*(etcd|drystone).*"} == 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} is still in mixed mode, although no member runs etcd.'
+          description: 'Repair, fast failover, tenants and leader priorities are off. Run drystone ctl migrate finish.'
+          runbook_url: docs/operate/runbook.md#drystonemixedmodewithoutetcd
       - alert: drystoneOtherHistory
         expr: |
           drystone_members_of_other_history{job=~".*(etcd|drystone).*"} > 0

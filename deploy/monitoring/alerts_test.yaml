@@ -91,6 +91,10 @@ tests:
         values: '4500x120'
       - series: 'drystone_refused_total{job="etcd",instance="a",reason="queues"}'
         values: '0+600x120'
+      - series: 'drystone_migration_open{job="etcd",instance="c"}'
+        values: '1x120'
+      - series: 'drystone_migration_etcd_members{job="etcd",instance="c"}'
+        values: '0x120'
       - series: 'drystone_store_writes_stopped{job="etcd",instance="a"}'
         values: '1x120'
       - series: 'process_start_time_seconds{job="etcd",instance="a"}'
@@ -135,6 +139,8 @@ tests:
             value: 1
           - labels: '{alertname="drystoneDataUnconfirmed", severity="warning"}'
             value: 1
+          - labels: '{alertname="drystoneMixedModeWithoutEtcd", severity="warning"}'
+            value: 1
           - labels: '{alertname="drystoneOtherHistory", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneAuditFailing", severity="critical"}'
@@ -160,6 +166,10 @@ tests:
   - name: a healthy cluster
     interval: 1m
     input_series:
+      - series: 'drystone_migration_open{job="etcd",instance="c"}'
+        values: '1x120'
+      - series: 'drystone_migration_etcd_members{job="etcd",instance="c"}'
+        values: '2x120'
       - series: 'up{job="etcd",instance="a"}'
         values: '1x120'
       - series: 'up{job="etcd",instance="b"}'

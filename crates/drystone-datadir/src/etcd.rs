@@ -5,11 +5,14 @@ mod import;
 mod in_place;
 mod members;
 mod overlay;
+mod restored;
 mod stray;
 
 pub use export::{Database, write_data_dir};
 pub use import::{Import, of_snapshot};
 pub use in_place::InPlace;
+#[doc(hidden)]
+pub use restored::{Restored, dropped_tenancy};
 pub use stray::is_unused_database;
 
 /// More than either log adds to the data of an entry.

@@ -35,6 +35,15 @@ impl NewDataDir {
         fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
         self.fill_store(fill_store)?;
+        self.finish_with_log(identity, fill_log)
+    }
+
+    /// Finishes a directory whose store is complete.
+    pub(crate) fn finish_with_log(
+        self,
+        identity: Identity,
+        fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
         let layout = &self.layout;
         layout.set_identity(identity, Origin::Unknown)?;
         let wal_config = crate::log::wal_config(rand::rng().random());

@@ -5,11 +5,17 @@ use crate::new_data_dir::NewDataDir;
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_config::Config;
 use drystone_discovery::find_members;
-use drystone_machine::{ClusterOrigin, FeatureLevel};
+use drystone_machine::{Auth, ClusterOrigin, FeatureLevel};
 use drystone_member::start::Origin;
+use drystone_types::MemberId;
 use drystone_wal::FsDisk;
 use rand::Rng;
 use std::sync::Arc;
+
+/// The prefix of the records of quotas and tenants in [`Table::Meta`].
+pub(crate) const TENANCY: &[u8] = b"drystoneTenancy/";
+/// The same for leader priorities, which are followed by a member's ID.
+const LEADER_PRIORITY: &[u8] = b"drystoneLeaderPriority/";
 
 /// Creates the data directory of one member of the new cluster that `config` describes. `fill`
 /// writes the data into its store. All members of the cluster must be created from the same data,
@@ -45,12 +51,51 @@ impl NewDataDir {
         config: &Config,
         fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        self.fill_store(fill)?;
-        record_state(crate::storage::open_offline(&self.layout.current_store()?)?)?;
+        self.fill_restored_store(fill)?;
         let wal_config = crate::log::wal_config(rand::rng().random());
         founding_log(config, &self.layout, Origin::Unknown, (Arc::new(FsDisk), wal_config))?;
         self.finish()
     }
+
+    /// Lets `fill` write the store, and records which data the cluster begins with.
+    pub(crate) fn fill_restored_store(
+        &self,
+        fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        self.fill_store(fill)?;
+        record_state(crate::storage::open_offline(&self.layout.current_store()?)?)
+    }
+}
+
+/// Fits Drystone's own records to the new cluster, after `snapshot` was restored into `store`: those of its
+/// `members` that keep their IDs keep their leader priorities, and tenants that etcd has broken are
+/// dropped. Returns notes for the operator.
+///
+/// # Errors
+/// Those of the two stores.
+pub fn complete_restore(
+    snapshot: &dyn Read,
+    store: &dyn Backend,
+    members: impl IntoIterator<Item = MemberId>,
+) -> anyhow::Result<Vec<String>> {
+    let mut batch = Batch::new();
+    for member in members {
+        let key = [LEADER_PRIORITY, &member.0.to_be_bytes()].concat();
+        if let Some(priority) = snapshot.get(Table::Meta, &key)? {
+            batch.put(Table::Meta, key, priority);
+        }
+    }
+    let broken = Auth::delete_broken_tenants(store, &mut batch)?;
+    store.write(&batch)?;
+    store.flush()?;
+
+    let note = |name| {
+        format!(
+            "{name} is no longer a tenant, because etcd has disabled auth or changed its user or role. \
+             Its keys stay below its prefix, and keep their quota"
+        )
+    };
+    Ok(broken.into_iter().map(note).collect())
 }
 
 /// Stores a hash of the restored data, which members compare when they connect. It does not depend on
@@ -61,7 +106,7 @@ fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
     let others = drystone_machine::checksum_of_tables(&*store)?;
     let mut others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
     let mut batch = Batch::new();
-    let tenancy = drystone_mvcc::meta_records(&*store, b"drystoneTenancy/")?;
+    let tenancy = drystone_mvcc::meta_records(&*store, TENANCY)?;
     if !tenancy.is_empty() {
         FeatureLevel::store_initial_with_tenants(&mut batch);
     }

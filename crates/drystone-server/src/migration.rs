@@ -1,6 +1,7 @@
 //! A cluster with members of etcd (`docs/migration.md`).
 
 pub(crate) mod agreement;
+mod census;
 pub(crate) mod convert;
 pub(crate) mod programs;
 mod progress;

@@ -5,8 +5,10 @@ use crate::print::{copying, progress};
 use crate::resume::{announce, identify};
 use anyhow::{Context, anyhow};
 use clap::Args;
+use drystone_datadir::etcd::{Restored, dropped_tenancy};
 use drystone_datadir::{Layout, NewDataDir};
 use drystone_etcd::{DataDir, Error};
+use drystone_snapshot::RestoreOptions;
 use indicatif::ProgressBar;
 use std::cell::LazyCell;
 use std::path::PathBuf;
@@ -59,21 +61,41 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     checked.with_context(|| format!("{} is damaged", path.display()))?;
     checking.finish_and_clear();
 
-    let source = format!("import of {}, entry {}", identify(path)?, found.applied().index);
+    let restored = match Restored::find(&found)? {
+        Some(restored) if !restored.starts_mixed(None)? => Some(restored),
+        _ => None,
+    };
+    let kind = if restored.is_some() { "restore" } else { "import" };
+    let source = format!("{kind} of {}, entry {}", identify(path)?, found.applied().index);
     let dir = NewDataDir::begin(&args.data_dir, args.wal_dir.as_deref(), Some(&source))?;
     announce(&dir, &args.data_dir)?;
-    let writing =
-        LazyCell::new(|| progress("copying the log", found.last().0 - found.start().index.0));
-    import.write(
-        dir,
-        |store| {
-            copying("copying the database", database, |progress| {
-                drystone_snapshot::copy(import.records(), found.applied(), store, progress)
+    let notes = match restored {
+        Some(restored) => restored.write(dir, |store| {
+            copying("restoring", database, |progress| {
+                drystone_snapshot::restore(database, store, &RestoreOptions::default(), progress)
             })
-        },
-        || writing.iter().for_each(|bar| bar.inc(1)),
-    )?;
-    writing.iter().for_each(ProgressBar::finish_and_clear);
+        })?,
+        None => {
+            let writing = LazyCell::new(|| {
+                progress("copying the log", found.last().0 - found.start().index.0)
+            });
+            import.write(
+                dir,
+                |store| {
+                    copying("copying the database", database, |progress| {
+                        drystone_snapshot::copy(import.records(), found.applied(), store, progress)
+                    })
+                },
+                || writing.iter().for_each(|bar| bar.inc(1)),
+            )?;
+            writing.iter().for_each(ProgressBar::finish_and_clear);
+            Vec::from_iter(dropped_tenancy(database)?.map(str::to_owned))
+        }
+    };
+
+    for note in notes {
+        eprintln!("note: {note}");
+    }
     for line in import.describe_members() {
         eprintln!("{line}");
     }

@@ -5,10 +5,10 @@ use crate::failure::Failure;
 use crate::print::{copying, log};
 use crate::resume::{announce, check_room, identify};
 use crate::snapshot::Snapshot;
-use drystone_backend::{Backend, Batch, Read, Table};
+use drystone_backend::{Backend, Read, Table};
 use drystone_config::Config;
 use drystone_datadir::NewDataDir;
-use drystone_machine::{Alarms, Auth, cluster_id, member_id};
+use drystone_machine::{Alarms, cluster_id, member_id};
 use drystone_snapshot::RestoreOptions;
 use serde_json::json;
 use std::ops::{Bound, ControlFlow};
@@ -97,21 +97,13 @@ pub(crate) fn finish(
         copying("restoring", &*source, |progress| {
             drystone_snapshot::restore(&*source, store, options, progress)
         })?;
-        delete_broken_tenants(store)
+        let token = &config.initial_cluster_token;
+        let members = config.initial_cluster.iter().map(|(_, urls)| member_id(urls, token, None));
+        for note in drystone_datadir::complete_restore(&*source, store, members)? {
+            eprintln!("note: {note}");
+        }
+        Ok(())
     })
-}
-
-fn delete_broken_tenants(store: &dyn Backend) -> anyhow::Result<()> {
-    let mut batch = Batch::new();
-    for name in Auth::delete_broken_tenants(store, &mut batch)? {
-        eprintln!(
-            "note: {name} is no longer a tenant, because etcd has disabled auth or changed its user \
-             or role. Its keys stay below its prefix, and keep their quota"
-        );
-    }
-    store.write(&batch)?;
-    store.flush()?;
-    Ok(())
 }
 
 /// Whether one of the oldest records has a key of Kubernetes.

@@ -10,8 +10,8 @@ use std::sync::Arc;
 /// The tables in which the records of etcd and Drystone can differ.
 const REPLACED: [Table; 4] = [Table::Cluster, Table::Members, Table::MembersRemoved, Table::Meta];
 /// Drystone's own records in `meta` begin with this. etcd keeps them when it restores a snapshot of
-/// Drystone, but they are about the cluster that saved it.
-const OWN_PREFIX: &[u8] = b"drystone";
+/// Drystone, but they do not apply in mixed mode. [`Restored`](super::Restored) converts such a restore.
+pub(super) const OWN_PREFIX: &[u8] = b"drystone";
 /// Raft's configuration in `meta`, which only etcd keeps up to date.
 pub(super) const CONF_STATE: &[u8] = b"confState";
 

@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 64] = of(
+pub(super) const FAMILIES: [Family; 65] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone, with its commit after a plus sign."),
@@ -68,6 +68,7 @@ pub(super) const FAMILIES: [Family; 64] = of(
         gauge("drystone_watch_queued_bytes", NONE, "Bytes of events that wait for their streams."),
         gauge("drystone_feature_level", NONE, "The cluster's feature level, as this member has applied it."),
         gauge("drystone_migration_open", NONE, "1 while the cluster is open to members of etcd."),
+        gauge("drystone_migration_etcd_members", NONE, "Members that respond as etcd while the cluster is in mixed mode."),
         gauge("drystone_migration_differing_members", NONE, "Members of an open cluster whose data differs from this one's."),
         gauge("drystone_migration_equal_hash_seconds", NONE, "Unix time at which this member of an open cluster last had the hash of another one."),
         counter("drystone_migration_bytes_total", &["step"], "Bytes of databases from or for etcd, by step: receive, check, copy, compare, send."),

@@ -92,6 +92,7 @@ impl Comparer {
         for name in [
             metric!("drystone_migration_differing_members"),
             metric!("drystone_migration_equal_hash_seconds"),
+            metric!("drystone_migration_etcd_members"),
         ] {
             reader.cluster.metrics.registry.gauge(name, &[]).set(0.0);
         }
@@ -182,6 +183,7 @@ impl Comparer {
         };
         tokio::select! {
             () = compare => {}
+            never = super::census::count_etcd_members(cluster) => match never {},
             _ = stop.changed() => {}
         }
     }

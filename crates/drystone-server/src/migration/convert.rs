@@ -3,20 +3,23 @@
 //! Flags, files, the other members, permissions and room are checked before anything is written. The copy
 //! is compared with etcd's database before etcd's files are moved aside, and those are kept.
 
-use super::programs::supported;
+use super::programs::{program, supported};
 use super::progress::{self, Stoppable};
 use super::snapshots::check_members;
+use crate::bootstrap::force::refuse_live_quorum;
 use anyhow::{Context as _, bail, ensure};
 use drystone_access::tokens::Tokens;
 use drystone_backend::{Backend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_datadir::etcd::{Import, InPlace, is_unused_database};
+use drystone_datadir::etcd::{Import, InPlace, Restored, dropped_tenancy, is_unused_database};
 use drystone_etcd::DataDir;
 use drystone_machine::{Alarms, Auth, Membership};
 use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
-use drystone_peer::Fetch;
+use drystone_peer::{Fetch, Program};
+use drystone_wal::Identity;
+use futures::future::join_all;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -119,18 +122,83 @@ fn import(
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let found = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
     let import = Import::new(&found)?;
-    preflight(config, &fetch, &found, import.records())?;
+    let membership = Membership::load(import.records())?;
+    drystone_datadir::version::refuse_newer(&membership)?;
+    if config.force_new_cluster {
+        let owner = Identity { cluster: found.cluster(), member: found.member() };
+        refuse_live_quorum(config, owner, &membership).context("--force-new-cluster")?;
+    }
+
+    let restored = Restored::find(&found)?;
+    let is_mixed = match &restored {
+        Some(restored) => {
+            restored.starts_mixed(peers_are_mixed(config, &fetch, &found, &membership))?
+        }
+        None => true,
+    };
+    check_alarms(import.records(), restored.is_some())?;
+    if is_mixed {
+        preflight(config, &fetch, &found, import.records(), &membership)?;
+    }
     conversion.check(&import)?;
     progress::check(metrics, found.database())?;
-    let file = found.database_path().metadata()?;
-    let dir = conversion.begin(&format!("{:?}, {:?}", found.applied(), file.modified()?))?;
-    let records = Stoppable { records: import.records(), stop };
-    let copy = |store: &dyn Backend| progress::copy(metrics, &records, found.applied(), store);
-    import.write(dir, copy, || {})?;
+
+    let modified = found.database_path().metadata()?.modified()?;
+    let source = format!("{:?}, {modified:?}", found.applied());
+    let notes = if let Some(restored) = restored.filter(|_| !is_mixed) {
+        tracing::info!(
+            "etcdutl has restored this directory; the cluster starts outside mixed mode"
+        );
+        let dir = conversion.begin(&format!("restore of {source}"))?;
+        let records = Stoppable { records: found.database(), stop };
+        restored.write(dir, |store| progress::restore(metrics, &records, store))?
+    } else {
+        let records = Stoppable { records: import.records(), stop };
+        let copy = |store: &dyn Backend| progress::copy(metrics, &records, found.applied(), store);
+        import.write(conversion.begin(&source)?, copy, || {})?;
+        Vec::from_iter(dropped_tenancy(found.database())?.map(str::to_owned))
+    };
+
+    for note in notes {
+        tracing::warn!("{note}");
+    }
     for member in import.describe_members() {
         tracing::info!(member, "found a member in etcd's data");
     }
     Ok(found)
+}
+
+/// Whether any other member runs etcd or is in mixed mode; `None` if none responds.
+fn peers_are_mixed(
+    config: &Config,
+    fetch: &Fetch,
+    found: &DataDir,
+    membership: &Membership,
+) -> Option<bool> {
+    if config.force_new_cluster {
+        return None;
+    }
+    let others = membership.members().filter(|member| member.member_id() != found.member());
+    let asked = join_all(others.map(|member| program(fetch, &member.peer_urls)));
+    let is_mixed =
+        |it| matches!(it, Program::Etcd(_) | Program::Drystone { is_open_to_etcd: true });
+    Handle::current().block_on(asked).into_iter().flatten().map(is_mixed).max()
+}
+
+/// An alarm postpones a migration. A restore must go on: there may be no etcd to disarm it with.
+fn check_alarms(records: &dyn Read, is_restored: bool) -> anyhow::Result<()> {
+    for (member, alarm) in Alarms::load(records)?.list(None) {
+        let alarm = alarm.name();
+        ensure!(
+            is_restored,
+            "member {member} has the alarm {alarm}: start etcd, remove the cause, and disarm it"
+        );
+        tracing::warn!(
+            "the snapshot has the alarm {alarm} of member {member}, so the cluster refuses writes. \
+             Remove the cause, and run `etcdctl alarm disarm`"
+        );
+    }
+    Ok(())
 }
 
 /// What `drystone ctl migrate check` would name, as far as files and peer ports show it.
@@ -139,9 +207,8 @@ fn preflight(
     fetch: &Fetch,
     found: &DataDir,
     records: &dyn Read,
+    membership: &Membership,
 ) -> anyhow::Result<()> {
-    let membership = Membership::load(records)?;
-    drystone_datadir::version::refuse_newer(&membership)?;
     // 3.0 stands for a version that is not decided yet.
     if let Some(minor @ 1..drystone_types::etcd::MINOR_MIN) = found.minor_version() {
         bail!(
@@ -151,13 +218,9 @@ fn preflight(
     }
     ensure!(
         !membership.downgrade().enabled
-            || drystone_datadir::version::is_downgraded_to_own(&membership),
-        "a downgrade is in progress: finish or cancel it"
+            || drystone_datadir::version::is_downgraded_to_own(membership),
+        "a downgrade is in progress: start etcd, and finish it or run `etcdctl downgrade cancel`"
     );
-    if let Some((member, alarm)) = Alarms::load(records)?.list(None).next() {
-        let alarm = alarm.name();
-        bail!("member {member} has the alarm {alarm}: start etcd, remove the cause, and disarm it");
-    }
     check_members(found.database(), records)?;
     found.refuse_v2_keys()?;
     if !config.force_new_cluster {

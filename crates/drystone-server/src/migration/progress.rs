@@ -5,7 +5,7 @@ use bytes::Bytes;
 use drystone_backend::{Backend, BackendError, KeyBounds, Read, Table, Visit};
 use drystone_metrics::metric;
 use drystone_observability::metrics::Metrics;
-use drystone_snapshot::SnapshotFile;
+use drystone_snapshot::{RestoreOptions, SnapshotFile};
 use drystone_types::Applied;
 use std::ops::{ControlFlow, Deref};
 use std::sync::Arc;
@@ -90,14 +90,27 @@ pub(super) fn copy(
     applied: Applied,
     store: &dyn Backend,
 ) -> anyhow::Result<()> {
+    Ok(drystone_snapshot::copy(records, applied, store, reporter(metrics))?)
+}
+
+/// The same for the store of a new cluster.
+pub(super) fn restore(
+    metrics: &Arc<Metrics>,
+    records: &dyn Read,
+    store: &dyn Backend,
+) -> anyhow::Result<()> {
+    Ok(drystone_snapshot::restore(records, store, &RestoreOptions::default(), reporter(metrics))?)
+}
+
+fn reporter(metrics: &Arc<Metrics>) -> impl FnMut(drystone_snapshot::Progress) {
     let mut copying = Progress::begin(metrics, "copy", None);
     let mut comparing = None;
-    Ok(drystone_snapshot::copy(records, applied, store, |done| match done.compared_bytes {
+    move |done| match done.compared_bytes {
         0 => copying.set(done.written_bytes),
         bytes => comparing
             .get_or_insert_with(|| Progress::begin(metrics, "compare", Some(done.written_bytes)))
             .set(bytes),
-    })?)
+    }
 }
 
 /// Records whose scans fail once `stop` is set or its sender is gone.

@@ -11,7 +11,7 @@ use crate::member::snapshots::{outgoing, room};
 use anyhow::{Context as _, anyhow, ensure};
 use bytes::Bytes;
 use drystone_backend::Backend as _;
-use drystone_datadir::etcd::{Database, of_snapshot};
+use drystone_datadir::etcd::{Database, dropped_tenancy, of_snapshot};
 use drystone_etcd::SnapshotMembers;
 use drystone_machine::{FeatureLevel, Member, Membership};
 use drystone_peer::EtcdSnapshots;
@@ -95,6 +95,9 @@ impl Converter {
         progress::check(metrics, &database)?;
         let records = of_snapshot(&database, &members)?;
         check_members(&database, &records)?;
+        if let Some(warning) = dropped_tenancy(&database)? {
+            tracing::warn!("{warning}");
+        }
         let store = layout.open_other_store(&to.with_file_name("store"))?;
         let applied = Applied { index: meta.index, term: meta.term };
         progress::copy(metrics, &self.stoppable(&records), applied, &*store)?;
