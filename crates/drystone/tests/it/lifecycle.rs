@@ -2,8 +2,12 @@
 //! each way in which a member comes or goes.
 
 mod backup;
+mod etcdutl;
+mod forcing;
 mod forks;
 mod histories;
+mod joining;
+mod migrating;
 mod site;
 
 use site::{Site, run};
@@ -11,6 +15,7 @@ use std::os::unix::fs::FileExt as _;
 use std::process::Command;
 
 const EXISTING: &str = "--initial-cluster-state=existing";
+const FORCE: &str = "--force-new-cluster";
 const ALL: &[usize] = &[0, 1, 2];
 
 /// A running member 0, alone, with the key `old`.

@@ -6,7 +6,7 @@ use std::fs::{self, File};
 use std::io::Write as _;
 use std::net::TcpStream;
 use std::os::unix::fs::FileExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const MEMBERS: usize = 4;
@@ -23,6 +23,21 @@ pub(super) fn run(args: &[&str]) -> Result<String, String> {
     let output = drystone(args);
     let text = |bytes| String::from_utf8(bytes).unwrap();
     if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
+/// One of etcd's programs. Without Go, the test is reported as skipped.
+pub(super) fn etcd_program(name: &str) -> Option<PathBuf> {
+    let program = drystone_cluster::built().map(|folder| folder.join(name));
+    if program.is_none() {
+        drystone_process::skip("etcd's programs, which are built with Go");
+    }
+    program
+}
+
+fn http_get(address: &str, path: &str) -> String {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
+    std::io::read_to_string(stream).unwrap()
 }
 
 impl Site {
@@ -65,10 +80,20 @@ impl Site {
     }
 
     pub(super) fn start(&mut self, n: usize, cluster: &[usize], flags: &[&str]) {
+        self.start_program(Path::new(env!("CARGO_BIN_EXE_drystone")), n, cluster, flags);
+    }
+
+    pub(super) fn start_program(
+        &mut self,
+        program: &Path,
+        n: usize,
+        cluster: &[usize],
+        flags: &[&str],
+    ) {
         assert!(self.running[n].is_none());
         let log = self.path(&format!("log{n}"));
         File::create(&log).unwrap();
-        let mut server = Command::new(env!("CARGO_BIN_EXE_drystone"));
+        let mut server = Command::new(program);
         server.env_clear().args(self.member_flags(n, cluster)).args(self.urls[n].flags());
         server.arg("--strict-reconfig-check=false").args(flags);
         self.running[n] = Some(Process::start(&mut server, &log).unwrap());
@@ -136,9 +161,26 @@ impl Site {
 
     /// The response to `GET /readyz`, with its head.
     pub(super) fn readyz(&self, n: usize) -> String {
-        let mut stream = TcpStream::connect(self.urls[n].client_address()).unwrap();
-        stream.write_all(b"GET /readyz HTTP/1.0\r\n\r\n").unwrap();
-        std::io::read_to_string(stream).unwrap()
+        http_get(self.urls[n].client_address(), "/readyz")
+    }
+
+    /// The same for the versions that a member reports to its peers.
+    pub(super) fn peer_version(&self, n: usize) -> String {
+        http_get(self.urls[n].peer.trim_start_matches("http://"), "/version")
+    }
+
+    pub(super) fn endpoints(&self, members: &[usize]) -> String {
+        Vec::from_iter(members.iter().map(|n| self.urls[*n].client.as_str())).join(",")
+    }
+
+    /// What `endpoint health` writes to stderr once it succeeds.
+    pub(super) fn health_warnings(&self, members: &[usize]) -> String {
+        self.awaited(|| {
+            let output =
+                drystone(&["ctl", "--endpoints", &self.endpoints(members), "endpoint", "health"]);
+            let text = String::from_utf8(output.stderr).unwrap();
+            if output.status.success() { Ok(text) } else { Err(text) }
+        })
     }
 
     /// Repeats a command until it succeeds.

@@ -1,0 +1,80 @@
+//! `--force-new-cluster` while other members run.
+
+use super::site::Site;
+use super::{ALL, FORCE};
+
+#[test]
+fn a_forgotten_force_flag_does_not_break_up_a_live_quorum() {
+    let mut site = Site::of_three();
+    site.terminate(0);
+    site.ask(1, "put new v");
+    site.is_advised(0, ALL, &[FORCE], "Remove --force-new-cluster and start again");
+
+    // The advertised URL is outdated, but the member still listens where the others expect it.
+    let advertised = format!("--initial-advertise-peer-urls={}", site.peer(3));
+    let cluster = format!("--initial-cluster=m0={}", site.peer(3));
+    site.is_advised(0, ALL, &[FORCE, &advertised, &cluster], "has not lost its quorum");
+
+    site.start(0, ALL, &[]);
+    ALL.iter().for_each(|n| assert_eq!(site.all_keys(*n, "l"), "new old"));
+
+    site.terminate_all(&[0, 2]);
+    site.is_advised(0, ALL, &[FORCE], "stop them first");
+    site.terminate(1);
+    site.start(0, ALL, &[FORCE]);
+    site.serves_old_key(0);
+}
+
+#[test]
+fn a_copy_at_another_address_is_forced_while_its_cluster_runs() {
+    let mut site = Site::of_three();
+    site.terminate(0);
+    site.copy("m0", "copy");
+    site.copy("copy", "m3");
+    site.start(3, &[3], &[FORCE]);
+    site.serves_old_key(3);
+
+    // With the original running, the copy may even keep its advertised URL.
+    site.start(0, ALL, &[]);
+    site.serves_old_key(0);
+    site.lose_disk(3);
+    site.copy("copy", "m3");
+    let advertised = format!("--initial-advertise-peer-urls={}", site.peer(0));
+    site.start(3, ALL, &[FORCE, "--name=m0", &advertised]);
+    site.ask(3, "put drill v");
+    ALL.iter().for_each(|n| assert_eq!(site.all_keys(*n, "l"), "old"));
+}
+
+#[test]
+fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down() {
+    let mut site = Site::of_three();
+    site.terminate(0);
+    site.ask(1, "put new v");
+    site.terminate_all(&[1, 2]);
+    site.start(0, ALL, &[FORCE]);
+    site.serves_old_key(0);
+
+    [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    ALL.iter().for_each(|n| site.wait_for_log(*n, "restored or forced twice"));
+
+    // It is alone now, so the flag does no more harm.
+    site.terminate(0);
+    site.start(0, ALL, &[FORCE]);
+    assert_eq!(site.all_keys(0, "l"), "old");
+    for n in [1, 2] {
+        assert_eq!(site.all_keys(n, "l"), "new old");
+        assert!(!site.log(n).contains("must be removed"), "{}", site.log(n));
+    }
+}
+
+#[test]
+fn a_removed_member_is_not_forced_but_a_remaining_one_is() {
+    let mut site = Site::new();
+    [0, 1].into_iter().for_each(|n| site.start(n, &[0, 1], &[]));
+    site.ask(1, "put old v");
+    site.remove_member(1);
+    [0, 1].into_iter().for_each(|n| site.kill(n));
+    site.is_advised(1, &[0, 1], &[FORCE], "use a member that is still in it");
+    site.start(0, &[0, 1], &[FORCE]);
+    site.serves_old_key(0);
+}
