@@ -324,6 +324,15 @@ groups:
           summary: '{{ $labels.job }}: {{ $labels.instance }} fails again and again to write, verify or expire the continuous backup.'
           description: 'Its log says why. Look at the permissions and the free space at --backup-url.'
           runbook_url: docs/operate/runbook.md#drystonebackupfails
+      - alert: drystoneBackupGap
+        expr: |
+          time() - (max_over_time(drystone_backup_gap_seconds{job=~".*(etcd|drystone).*"}[1d]) > 0) < 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.job }}: {{ $labels.instance }} found a gap in the continuous backup within the last day.'
+          description: 'Some revisions can never be restored. drystone utl backup verify --all lists them.'
+          runbook_url: docs/operate/runbook.md#drystonebackupgap
       - alert: drystoneBackupImageOverdue
         expr: |
           drystone_backup_base_overdue_seconds{job=~".*(etcd|drystone).*"} > 6 * 3600

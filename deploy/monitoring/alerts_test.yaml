@@ -79,6 +79,9 @@ tests:
         values: '1x120'
       - series: 'drystone_audit_gap_seconds{job="etcd",instance="a"}'
         values: '1x120'
+      # The member restarts after the gap.
+      - series: 'drystone_backup_gap_seconds{job="etcd",instance="a"}'
+        values: '1x5 0x114'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '1x120'
       - series: 'drystone_quorum_needs_arbiter{job="etcd",instance="a"}'
@@ -144,6 +147,8 @@ tests:
           - labels: '{alertname="drystoneOtherHistory", severity="critical"}'
             value: 1
           - labels: '{alertname="drystoneAuditFailing", severity="critical"}'
+            value: 1
+          - labels: '{alertname="drystoneBackupGap", severity="warning"}'
             value: 1
           - labels: '{alertname="drystoneAuditGap", severity="warning"}'
             value: 1
@@ -235,6 +240,8 @@ tests:
       - series: 'drystone_audit_failing{job="etcd",instance="a"}'
         values: '0x120'
       - series: 'drystone_audit_gap_seconds{job="etcd",instance="a"}'
+        values: '0x120'
+      - series: 'drystone_backup_gap_seconds{job="etcd",instance="a"}'
         values: '0x120'
       - series: 'drystone_migration_differing_members{job="etcd",instance="a"}'
         values: '0x120'

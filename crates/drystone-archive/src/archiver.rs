@@ -1,7 +1,8 @@
 //! What a member does with the archive: the leader writes it, and all members verify it.
 //!
 //! No writer waits for it. What is not archived yet is kept in memory up to a limit; older entries are
-//! read back from the log. If they are gone there too, a new timeline begins with a new image.
+//! read back from the log, which every member keeps for that purpose up to a disk budget. If they are gone
+//! there too, the gap is reported, and a new timeline begins with a new image.
 //!
 //! Time, the log and the store come through [`Source`], so the simulator runs the same code as the server.
 
@@ -123,6 +124,12 @@ pub struct Report {
     pub bytes: u64,
     /// The failures so far.
     pub failures: u64,
+    /// The log may drop the entries up to this one. This member needs the later ones to continue the archive.
+    #[doc(hidden)]
+    pub released: LogIndex,
+    /// When this member last found that some states are lost for good, in milliseconds since 1970.
+    #[doc(hidden)]
+    pub gap_ms: u64,
 }
 
 type Jobs = FuturesUnordered<BoxFuture<'static, Done>>;

@@ -1,5 +1,6 @@
 //! The one object of a timeline that is rewritten: whose it is, and how far it was complete when.
 
+use crate::chain::Chain;
 use crate::clock::Idle;
 use crate::{Invalid, record};
 use drystone_machine::HistoryId;
@@ -8,6 +9,8 @@ use drystone_types::LogIndex;
 const MAGIC: [u8; 8] = *b"DRYHEAD\x02";
 /// Of a second record, which earlier releases neither write nor read.
 const PERIOD_MAGIC: [u8; 8] = *b"DRYPERI\x02";
+/// Of a third record, which a head has until the first batch is written.
+const ANCHOR_MAGIC: [u8; 8] = *b"DRYANCH\x02";
 /// The period of a head without that record: that of the default `--backup-interval`.
 const PERIOD_MS_DEFAULT: u64 = 60_000;
 
@@ -28,14 +31,27 @@ pub struct Head {
     pub(crate) idle: Idle,
     /// Its writer rewrites it at least so often, while it runs.
     pub(crate) period_ms: u64,
+    pub(crate) anchor: Option<Anchor>,
+}
+
+/// Lets another leader continue a timeline that has no batch to compare its log with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Anchor {
+    /// The chain at the first image.
+    pub(crate) chain: Chain,
+    /// The index and the id of the last request in that image.
+    pub(crate) request: (LogIndex, u64),
 }
 
 impl Head {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let Self { history, key, index, revision, time_ms, idle, period_ms } = *self;
+        let Self { history, key, index, revision, time_ms, idle, period_ms, anchor } = *self;
         let numbers = [history.0, key, index.0, revision.cast_unsigned(), time_ms];
         let mut bytes = record::encode(MAGIC, &[&numbers[..], &idle.numbers()].concat());
         bytes.extend(record::encode(PERIOD_MAGIC, &[period_ms]));
+        if let Some(Anchor { chain, request: (index, id) }) = anchor {
+            bytes.extend(record::encode(ANCHOR_MAGIC, &[chain.0, index.0, id]));
+        }
         bytes
     }
 
@@ -51,6 +67,11 @@ impl Head {
         let idle = Idle::from_numbers(idle);
         let period = record::decode(PERIOD_MAGIC, &bytes[record::bytes(8)..]);
         let [period_ms] = period.unwrap_or([PERIOD_MS_DEFAULT]);
-        Ok(Self { history, key, index, revision, time_ms, idle, period_ms })
+        let rest = bytes.get(record::bytes(8) + record::bytes(1)..).unwrap_or_default();
+        let anchor = record::decode(ANCHOR_MAGIC, rest).ok().map(|[chain, index, id]| Anchor {
+            chain: Chain(chain),
+            request: (LogIndex(index), id),
+        });
+        Ok(Self { history, key, index, revision, time_ms, idle, period_ms, anchor })
     }
 }

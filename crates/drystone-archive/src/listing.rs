@@ -1,6 +1,6 @@
 //! A timeline with its head: what is known about it without reading its entries.
 
-use crate::{Gap, Head, Timeline};
+use crate::{BaseName, Gap, Head, Timeline};
 use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
@@ -26,7 +26,27 @@ pub struct Point {
     pub revision: i64,
 }
 
+impl Point {
+    /// Whether the same log has revisions between this state and `later`.
+    pub(crate) fn is_apart_from(self, later: BaseName) -> bool {
+        later.index.0.saturating_sub(self.index.0) > 1
+            && later.revision > self.revision.saturating_add(1)
+    }
+}
+
 impl Listing {
+    /// If revisions are missing between the `earlier` timelines of its history and its own first image:
+    /// the last state before the gap, and that image.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn gap_after(&self, earlier: &[Self]) -> Option<(Point, BaseName)> {
+        let image = self.timeline.bases.first()?.name;
+        let related =
+            earlier.iter().filter(|it| [HistoryId::NONE, self.history()].contains(&it.history()));
+        let end = related.filter(|it| !it.timeline.bases.is_empty()).map(Self::last).max()?;
+        end.is_apart_from(image).then_some((end, image))
+    }
+
     /// The name of its folder, and the value of `--timeline`.
     #[must_use]
     pub fn name(&self) -> String {

@@ -264,6 +264,10 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
             "Check its disk and memory. Its log names the damaged files, which can be removed.";
         problems.push(warning(it("has repaired damaged data within the last day"), advice));
     }
+    if is_recent("drystone_backup_gap_seconds") {
+        let advice = "`drystone utl backup verify --all` lists what cannot be restored.";
+        problems.push(warning(it("has found a gap in the continuous backup"), advice));
+    }
     if metric("drystone_audit_failing") > 0.0 {
         problems.push(warning(
             it("cannot write its audit trail"),

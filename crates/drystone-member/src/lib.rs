@@ -92,6 +92,8 @@ pub use divergence::{Digests, Position};
 pub use force::{ForceError, Forced, ForcedFrom, force_alone};
 pub use lead::{Decision, LeaderCommand};
 pub use learner::NotReady;
+#[doc(hidden)]
+pub use log::LogHold;
 pub use log::{LogReader, LogWriter, Persisted, encode_conf};
 #[doc(hidden)]
 pub use node::Authors;

@@ -1,5 +1,9 @@
 //! The log side of a member: appends in, durable numbers and released messages out.
 
+mod hold;
+
+pub use hold::LogHold;
+
 use crate::node::Append;
 use crate::term_limit::TermLimit;
 use bytes::Bytes;
@@ -9,9 +13,12 @@ use drystone_raft::{Message, SnapshotMeta};
 use drystone_types::{Applied, ConfState, Entry, LogIndex, MemberId, Term};
 use drystone_wal::{Durable, Error, Marker, Reader, SnapshotMark, Wal};
 use prost::Message as _;
+use std::sync::Arc;
 
 /// Bytes of entries that are read back at once: a few messages full.
 const READ_BYTES_MAX: usize = 8 << 20;
+/// Committed entries whose positions are looked up at once.
+const POSITIONS_MAX: u64 = 16_384;
 
 /// What became durable.
 #[derive(Debug, Default)]
@@ -34,19 +41,42 @@ pub struct LogWriter {
     /// The term and the vote of the last hard state that was taken.
     vote: Option<(Term, MemberId)>,
     term_limit: Option<TermLimit>,
+    hold: Option<Arc<dyn LogHold>>,
+    /// A truncation that the hold has limited, and what the hold had released by then.
+    postponed: Option<(LogIndex, LogIndex)>,
 }
 
 impl LogWriter {
     /// A writer over an opened log.
     #[must_use]
     pub fn new(wal: Wal) -> Self {
-        Self { wal, waiting: Persisted::default(), must_sync: false, vote: None, term_limit: None }
+        Self {
+            wal,
+            waiting: Persisted::default(),
+            must_sync: false,
+            vote: None,
+            term_limit: None,
+            hold: None,
+            postponed: None,
+        }
     }
 
     /// Keeps this limit above the terms in the log.
     #[must_use]
     pub fn with_term_limit(self, limit: TermLimit) -> Self {
         Self { term_limit: Some(limit), ..self }
+    }
+
+    /// Keeps the entries that `hold` needs when the log is truncated.
+    #[doc(hidden)]
+    pub fn hold_for(&mut self, hold: Arc<dyn LogHold>) {
+        self.hold = Some(hold);
+    }
+
+    /// A postponed truncation that can now make progress.
+    pub(crate) fn resumable_truncation(&self) -> Option<LogIndex> {
+        let (wanted, released) = self.postponed?;
+        (self.hold.as_ref()?.released() > released).then_some(wanted)
     }
 
     /// Takes one append. Appends come in the order of their numbers.
@@ -122,11 +152,17 @@ impl LogWriter {
         Ok(std::mem::take(&mut self.waiting))
     }
 
-    /// Drops the entries up to and including `upto`.
+    /// Drops the entries up to and including `upto`, except for those that the backup still needs.
     ///
     /// # Errors
     /// [`Error`] of the log.
-    pub fn compact(&mut self, upto: LogIndex) -> Result<(), Error> {
+    pub fn compact(&mut self, mut upto: LogIndex) -> Result<(), Error> {
+        if let Some(hold) = &self.hold {
+            let released = hold.released();
+            self.postponed = (released < upto).then_some((upto, released));
+            upto = hold::limit(&**hold, upto, self.wal.segment_ends());
+        }
+
         match self.wal.compact(upto) {
             Err(Error::BufferFull { .. }) => {
                 self.wal.sync()?;
@@ -139,7 +175,7 @@ impl LogWriter {
     /// Reads entries back beside this writer.
     #[must_use]
     pub fn reader(&self) -> LogReader {
-        LogReader { reader: self.wal.reader() }
+        LogReader { reader: self.wal.reader(), positions: Vec::new() }
     }
 
     /// Prepares a little of the next segment while nothing else is to be done. Returns true when
@@ -183,6 +219,8 @@ impl LogWriter {
 #[derive(Debug)]
 pub struct LogReader {
     reader: Reader,
+    /// The committed entries after those that were read last. Looking them up scans the log.
+    positions: Vec<Marker>,
 }
 
 impl LogReader {
@@ -205,11 +243,19 @@ impl LogReader {
 
     /// The first of the committed entries from `first` to `last`; none when they are gone.
     pub fn committed(&mut self, first: LogIndex, last: LogIndex) -> Vec<Entry> {
-        let wanted = self.reader.positions(first, last).unwrap_or_else(|error| {
-            tracing::warn!(%error, "old entries of the log cannot be found");
-            Vec::new()
-        });
-        self.read_at(&wanted)
+        let mut wanted = std::mem::take(&mut self.positions);
+        wanted.retain(|at| at.index <= last);
+        if wanted.first().is_none_or(|at| at.index != first) {
+            let last = last.min(LogIndex(first.0.saturating_add(POSITIONS_MAX - 1)));
+            wanted = self.reader.positions(first, last).unwrap_or_else(|error| {
+                tracing::warn!(%error, "old entries of the log cannot be found");
+                Vec::new()
+            });
+        }
+
+        let entries = self.read_at(&wanted);
+        self.positions = wanted.split_off(entries.len());
+        entries
     }
 
     fn read_at(&mut self, wanted: &[Marker]) -> Vec<Entry> {

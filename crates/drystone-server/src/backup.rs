@@ -1,6 +1,8 @@
 //! Continuous backup (`--backup-url`): gives [`drystone_archive::archive`] this member's clocks, log and
 //! store.
 
+mod hold;
+
 use crate::member::cluster::Cluster;
 use crate::member::paced::PacedView;
 use crate::member::reader::Reader;
@@ -12,9 +14,10 @@ use drystone_archive::{
 };
 use drystone_backend::applied_of;
 use drystone_machine::{HistoryId, Machine};
-use drystone_member::LogReader;
+use drystone_member::{LogReader, LogWriter};
 use drystone_metrics::metric;
 use drystone_types::{Entry, LogIndex, Term};
+use hold::Unarchived;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -32,6 +35,7 @@ pub(crate) struct Backup {
     archive: Archive,
     recent: Recent,
     log: Arc<Mutex<LogReader>>,
+    unarchived: Arc<Unarchived>,
     /// Set while the archiver runs.
     flushes: Mutex<Option<mpsc::Sender<oneshot::Sender<()>>>>,
 }
@@ -45,11 +49,20 @@ pub(crate) fn open_archive(config: &drystone_config::Config) -> anyhow::Result<O
 
 impl Backup {
     /// `None` if backup is off.
-    pub(crate) fn open(reader: &Arc<Reader>, log: LogReader) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn open(reader: &Arc<Reader>, log: &mut LogWriter) -> anyhow::Result<Option<Self>> {
         let Some(archive) = open_archive(&reader.cluster.config)? else { return Ok(None) };
         let recent = Recent::scaled(drystone_config::scaled);
-        let log = Arc::new(Mutex::new(log));
-        Ok(Some(Self { reader: reader.clone(), archive, recent, log, flushes: Mutex::default() }))
+        let unarchived = Arc::new(Unarchived::new(reader.cluster.clone()));
+        log.hold_for(unarchived.clone());
+        let log = Arc::new(Mutex::new(log.reader()));
+        Ok(Some(Self {
+            reader: reader.clone(),
+            archive,
+            recent,
+            log,
+            unarchived,
+            flushes: Mutex::default(),
+        }))
     }
 
     /// Takes entries that `machine` has just applied.
@@ -77,6 +90,7 @@ pub(crate) async fn archive(
 ) {
     // All metrics are there from the start, also without an archive.
     publish(&cluster, &Report::default());
+    cluster.metrics.registry.gauge(metric!("drystone_backup_log_bytes"), &[]).set(0.0);
     let (Some(backup), Some(flags)) = (backup, &cluster.config.backup) else { return };
     let mut config = drystone_archive::Config::new(cluster.id, flags.interval);
     (config.base_interval, config.retention) = (flags.base_interval, flags.retention);
@@ -103,6 +117,7 @@ fn publish(cluster: &Cluster, report: &Report) {
         (metric!("drystone_backup_lag_seconds"), report.lag),
         (metric!("drystone_backup_base_seconds"), Duration::from_millis(report.base_ms)),
         (metric!("drystone_backup_base_overdue_seconds"), report.base_overdue),
+        (metric!("drystone_backup_gap_seconds"), Duration::from_millis(report.gap_ms)),
     ] {
         registry.gauge(name, &[]).set(time.as_secs_f64());
     }
@@ -183,6 +198,7 @@ impl Source for Backup {
     }
 
     fn report(&self, report: &Report) {
+        self.unarchived.release(report.released);
         publish(&self.reader.cluster, report);
     }
 }

@@ -119,6 +119,11 @@ impl Reader {
                     Err(stop) => break stop,
                 };
                 let at = recover::marker(&record);
+                // No later record replaces a committed entry, so the rest of the log need not be read.
+                let is_complete = found.last().is_some_and(|it| it.index == last);
+                if is_complete && record.kind == Kind::State && at.index >= last {
+                    return Ok(found);
+                }
                 if record.kind == Kind::Entry {
                     // An entry replaces all from its index on.
                     let kept = at.index.0.saturating_sub(first.0);

@@ -479,6 +479,12 @@ impl Wal {
         self.sealed.len() + 1
     }
 
+    /// The highest index in each full segment, oldest first.
+    #[doc(hidden)]
+    pub fn segment_ends(&self) -> impl Iterator<Item = LogIndex> {
+        self.sealed.iter().map(|sealed| LogIndex(sealed.index_max))
+    }
+
     /// How many spare files are ready to become segments.
     #[must_use]
     pub fn segments_spare(&self) -> usize {

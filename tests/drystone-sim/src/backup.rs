@@ -126,7 +126,8 @@ pub(crate) fn run(seed: u64, mut trace: impl FnMut(fmt::Arguments<'_>)) -> Resul
             let pause = world.random.pick(&[1, 30, 300, 1_200]);
             sleep(Duration::from_millis(pause)).await;
         }
-        world.settle().await
+        world.settle().await?;
+        World::new(seed).survive_outages().await
     })
 }
 
@@ -331,6 +332,31 @@ impl World {
         sleep(Duration::from_millis(50)).await;
         self.found(cluster);
         Ok(())
+    }
+
+    /// A cluster whose logs keep exactly what the archivers ask for. No outage, election or restart may then
+    /// cost a revision.
+    async fn survive_outages(&mut self) -> Result<(), Broken> {
+        let mut cluster = Cluster::empty();
+        cluster.history = HistoryId(1);
+        cluster.retention = Some(Duration::ZERO);
+        self.found(cluster);
+        self.write();
+        self.checker.await_repair(&self.sim).await?;
+
+        for _ in 0..STEPS / 6 {
+            self.bucket.set(self.random.pick(&[Mode::Down, Mode::Down, Mode::Sound]));
+            (0..4).for_each(|_| self.write());
+            sleep(self.random.pick(&[0, 2, 14]) * INTERVAL).await;
+            self.sim.lock().drop_released_entries(0);
+            let step = self.random.pick(&[Step::Elect, Step::Restart]);
+            self.step(step).await?;
+        }
+
+        self.bucket.set(Mode::Sound);
+        self.checker.await_repair(&self.sim).await?;
+        self.checker.check_no_gap().await?;
+        self.stop_clusters_before(1).await
     }
 
     /// The faults end. The leader must then find what is damaged, and make the archive whole.

@@ -42,6 +42,12 @@ pub const MUTANTS: &[Mutant] = &[
         "backup: a restore mixes two clusters, or is refused while the lag is low",
     ),
     mutant(
+        "archive.follower_keeps_no_log",
+        None,
+        "A follower truncates its log without regard to what the archive has.",
+        "backup: an outage with a leader change leaves a gap",
+    ),
+    mutant(
         "archive.lag_ignores_images",
         None,
         "The lag is low whenever the batches are written, also without a base image.",

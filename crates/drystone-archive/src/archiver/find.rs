@@ -4,14 +4,20 @@ use super::jobs::TIMELINES_MAX;
 use super::position::Position;
 use super::{Source, round::Archiver};
 use crate::chain::Chain;
-use crate::{Archive, Batch, Error, Head, Invalid, Listing, LogName};
-use drystone_machine::HistoryId;
+use crate::{Archive, Batch, Error, Head, Invalid, Listing, LogName, Point};
+use drystone_machine::{HistoryId, decode_request};
 use drystone_probe::{mark, mutant};
-use drystone_types::{ClusterId, Entry, EntryKind};
+use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, Term};
 use std::collections::VecDeque;
 
 /// The newest entries of a timeline, and their batches, that are compared with the log.
 const COMPARED_MAX: usize = 16;
+
+/// The last entry that a log may drop if the archive ends at `archived`. A new leader compares the
+/// entries just before that end.
+pub(super) fn released_by(archived: LogIndex) -> LogIndex {
+    LogIndex(archived.0.saturating_sub(COMPARED_MAX as u64))
+}
 
 /// The newest timeline that is not known to be of another history than `history`, and its head.
 async fn own_timeline(
@@ -83,19 +89,22 @@ impl<S: Source> Archiver<S> {
         }
         let mut logs: Vec<LogName> = timeline.logs.iter().map(|log| log.name).collect();
         logs.sort_by_key(|log| std::cmp::Reverse(log.last));
-        let Some(last) = logs.first().filter(|it| Some((it.last, it.term)) == timeline.end())
-        else {
+        let Some((index, term)) = timeline.end() else { return Ok(None) };
+        if logs.first().is_some_and(|last| (last.last, last.term) != (index, term)) {
             return Ok(None);
-        };
+        }
+        let anchor = head.filter(|head| head.index == index).and_then(|head| head.anchor);
         let is_own = history != HistoryId::NONE && head.is_some_and(|head| head.history == history);
         let chain = if has_other_key {
             Some(Chain(u64::MAX))
+        } else if logs.is_empty() {
+            let own = self.last_request(index, term).await;
+            anchor.filter(|anchor| Some(anchor.request) == own).map(|anchor| anchor.chain)
         } else {
             self.compare(id, &logs, is_own).await?
         };
         let Some(chain) = chain else { return Ok(None) };
         mark!("archive.timeline_continued");
-        let index = last.last;
         let revision = timeline.revision();
         let listing = Listing { timeline, head };
         // Nothing shows that objects of format 1 belong together, so those are followed by an image.
@@ -115,6 +124,8 @@ impl<S: Source> Archiver<S> {
             image,
             is_broken: false,
             period_ms: head.map_or(0, |head| head.period_ms),
+            has_ended: false,
+            anchor,
         }))
     }
 
@@ -143,7 +154,7 @@ impl<S: Source> Archiver<S> {
             let tail = tail.map_err(|Invalid(reason)| Error::damaged(name.to_string(), reason))?;
             let found = *newest.get_or_insert(tail.chain);
             for entry in tail.entries.iter().rev() {
-                let Some(own) = self.own_entry(entry).await else {
+                let Some(own) = self.own_entry(entry.index).await else {
                     return Ok((is_own && entry.index < logs[0].last).then_some(found));
                 };
                 if mutant!("archive.continued_by_index_and_term") {
@@ -161,9 +172,36 @@ impl<S: Source> Archiver<S> {
         Ok(if is_own { newest } else { None })
     }
 
-    /// The applied entry at the place of `other`.
-    async fn own_entry(&self, other: &Entry) -> Option<Entry> {
-        let index = other.index;
+    /// The index and the id of the last request up to the entry `end`, which must be of `term`.
+    pub(super) async fn last_request(&self, end: LogIndex, term: Term) -> Option<(LogIndex, u64)> {
+        for index in (1..=end.0).rev().take(COMPARED_MAX).map(LogIndex) {
+            let entry = self.own_entry(index).await?;
+            if index == end && entry.term != term {
+                return None;
+            }
+            if entry.kind == EntryKind::Normal
+                && let Ok(request) = decode_request(&entry.data)
+                && let Some(header) = request.header.filter(|header| header.id != 0)
+            {
+                return Some((index, header.id));
+            }
+        }
+        None
+    }
+
+    /// The last archived state of this cluster's history, if there is one.
+    pub(super) async fn archived_end(&self) -> Result<Option<Point>, Error> {
+        let cluster = self.config.cluster;
+        let history = self.source.history();
+        let Some((id, head)) = own_timeline(&self.archive, cluster, history).await? else {
+            return Ok(None);
+        };
+        let listing = Listing { timeline: self.archive.timeline(cluster, id, true).await?, head };
+        Ok(Some(listing.last()))
+    }
+
+    /// The applied entry at `index`.
+    async fn own_entry(&self, index: LogIndex) -> Option<Entry> {
         if index > self.source.applied() {
             return None;
         }

@@ -47,19 +47,14 @@ impl Follower {
     }
 }
 
-/// Whether `head` shows that the entry `expected` of `history` is archived. `applied` is what the member
-/// has applied after it read the head.
-pub(super) fn covers(
-    head: Head,
-    history: HistoryId,
-    expected: LogIndex,
-    applied: LogIndex,
-) -> bool {
+/// Whether `head` belongs to the cluster with `history`. `applied` is what the member has applied after it
+/// read the head.
+pub(super) fn is_own(head: Head, history: HistoryId, applied: LogIndex) -> bool {
     if head.history != HistoryId::NONE && history != HistoryId::NONE {
-        return head.history == history && head.index >= expected;
+        return head.history == history;
     }
     // A cluster that is open to etcd has no history id. A head beyond its log is another cluster's.
-    (expected..=applied).contains(&head.index)
+    head.index <= applied
 }
 
 #[cfg(test)]
@@ -80,7 +75,7 @@ mod tests {
         ] {
             let head =
                 Head { history: HistoryId(of_head), index: LogIndex(index), ..Head::default() };
-            let found = covers(head, HistoryId(own), LogIndex(5), LogIndex(9));
+            let found = is_own(head, HistoryId(own), LogIndex(9)) && index >= 5;
             assert_eq!(found, is_covered, "{head:?} in history {own}");
         }
     }

@@ -1,7 +1,7 @@
 //! What takes long, and therefore runs beside the batches: images, checks (`check.rs`) and the retention
 //! (`expire.rs`).
 
-use super::follower::covers;
+use super::follower::is_own;
 use super::{Export, Source};
 use crate::chain::Link;
 use crate::image::Piece;
@@ -71,20 +71,24 @@ impl<S: Source> Job<S> {
         filled.map(|_| None)
     }
 
-    /// Whether the head of a timeline of this member's cluster has reached the entry `index`.
-    pub(super) async fn has_entry(&self, index: LogIndex) -> Result<bool, Error> {
+    /// The highest entry in the heads of this cluster's timelines. The search stops once it reaches `wanted`.
+    pub(super) async fn archived_index(&self, wanted: LogIndex) -> Result<Option<LogIndex>, Error> {
         let Self { archive, source, cluster, .. } = self;
+        let mut end = None;
         for id in archive.timeline_ids(*cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
             let Some(head) = archive.head(*cluster, id).await? else { continue };
             if head.history == HistoryId::NONE && head.index > source.applied() {
                 // The leader may only be a moment ahead. If this fails, the head does not count.
                 source.confirm().await;
             }
-            if covers(head, source.history(), index, source.applied()) {
-                return Ok(true);
+            if is_own(head, source.history(), source.applied()) {
+                end = end.max(Some(head.index));
+            }
+            if end >= Some(wanted) {
+                break;
             }
         }
-        Ok(false)
+        Ok(end)
     }
 }
 

@@ -4,6 +4,7 @@ use super::recent::BatchEntries;
 use crate::batch::{Header, encode_linked};
 use crate::chain::{Chain, Link};
 use crate::clock::Idle;
+use crate::head::Anchor;
 use crate::{BaseName, Head, Invalid, LogName, Now, Settings};
 use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
@@ -28,6 +29,10 @@ pub(super) struct Position {
     pub(super) is_broken: bool,
     /// How often the timeline's previous writer rewrote its head; 0 if there was none.
     pub(super) period_ms: u64,
+    /// Whether the next entry is gone, so that the timeline cannot continue.
+    pub(super) has_ended: bool,
+    /// Set until the first batch is written.
+    pub(super) anchor: Option<Anchor>,
 }
 
 impl Position {
@@ -45,6 +50,8 @@ impl Position {
             image: None,
             is_broken: false,
             period_ms: 0,
+            has_ended: false,
+            anchor: None,
         }
     }
 
@@ -60,9 +67,9 @@ impl Position {
     }
 
     pub(super) fn head(&self, history: HistoryId, key: u64) -> Head {
-        let Self { index, revision, idle, seen, .. } = *self;
+        let Self { index, revision, idle, seen, anchor, .. } = *self;
         let time_ms = seen.map_or(idle.until_ms, |seen| seen.wall_ms);
-        Head { history, key, index, revision, time_ms, idle, period_ms: 0 }
+        Head { history, key, index, revision, time_ms, idle, period_ms: 0, anchor }
     }
 
     /// The batch with the next entries, and the position after it.
@@ -92,6 +99,8 @@ impl Position {
             chain: entries.iter().fold(self.chain, |chain, logged| chain.after(&logged.entry)),
             idle: Idle::default(),
             seen: Some(*last_at),
+            has_ended: false,
+            anchor: None,
             ..self
         };
         Ok((name, encode_linked(settings, Some(header), entries)?, after))

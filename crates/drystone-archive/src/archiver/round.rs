@@ -5,6 +5,7 @@
 //! A follower only writes what is left from its time as the leader. Then the jobs begin that are due.
 
 use super::check::{Checked, Cursor};
+use super::find::released_by;
 use super::follower::{Expected, Follower};
 use super::jobs::Job;
 use super::position::Position;
@@ -13,7 +14,7 @@ use super::{Config, Report, Source};
 use crate::{Archive, BaseName, Error, Now};
 use drystone_machine::HistoryId;
 use drystone_probe::{mark, mutant};
-use drystone_types::Term;
+use drystone_types::{LogIndex, Term};
 use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -40,8 +41,8 @@ pub(super) enum Done {
     Image { timeline: u64, name: BaseName, taken: u64, written: Result<u64, Error> },
     /// The leader's check of a timeline.
     Check(u64, Result<Checked, Error>),
-    /// A follower's check: what it looked for, and whether that is archived.
-    Follow(Expected, Result<bool, Error>),
+    /// A follower's check: what it looked for, and the last archived entry.
+    Follow(Expected, Result<Option<LogIndex>, Error>),
     /// The number of objects that were removed.
     Retention(Result<usize, Error>),
 }
@@ -203,10 +204,17 @@ impl<S: Source> Archiver<S> {
         if before.is_none() {
             self.history = self.source.history();
             let found = self.find().await?;
+            // It may not have applied the archive's last entries yet, and could not compare them.
+            if found.is_none() && !is_confirmed {
+                return Ok(());
+            }
             self.take_position(found, began);
         }
 
         self.advance(occasion).await?;
+        if self.position.is_some_and(|position| position.has_ended) {
+            return Ok(());
+        }
 
         if is_confirmed {
             self.note_current(began);
@@ -269,7 +277,7 @@ impl<S: Source> Archiver<S> {
     }
 
     fn start_leaders_jobs(&mut self, term: Term) {
-        let Some(mut position) = self.position else { return };
+        let Some(mut position) = self.position.filter(|it| !it.has_ended) else { return };
         let now = self.source.now();
         let timeline = position.timeline;
         if !self.running.check
@@ -302,7 +310,7 @@ impl<S: Source> Archiver<S> {
         let expected = follower.begin_check(self.source.applied());
         let job = self.job(0);
         self.running.check = true;
-        self.start(async move { Done::Follow(expected, job.has_entry(expected.index).await) });
+        self.start(async move { Done::Follow(expected, job.archived_index(expected.index).await) });
     }
 
     /// Takes the result of a job. Returns whether a round should follow at once.
@@ -375,6 +383,7 @@ impl<S: Source> Archiver<S> {
             Err(error) if error.is_damage() => {
                 mark!("archive.damage_found");
                 position.is_broken = true;
+                self.report.gap_ms = self.source.now().wall_ms;
                 self.report.restorable = None;
                 self.schedule.image_failed(now);
                 self.fail(&error, "the backup cannot be restored; a new timeline will begin");
@@ -383,8 +392,16 @@ impl<S: Source> Archiver<S> {
         }
     }
 
-    fn finish_followers_check(&mut self, expected: Expected, found: Result<bool, Error>) {
+    fn finish_followers_check(&mut self, expected: Expected, end: Result<Option<LogIndex>, Error>) {
         let Role::Follower(follower) = &mut self.role else { return };
+        if let Ok(Some(end)) = end {
+            self.report.released = released_by(end);
+        }
+        if mutant!("archive.follower_keeps_no_log") {
+            self.report.released = self.source.applied();
+        }
+
+        let found = end.map(|end| end >= Some(expected.index));
         follower.finish_check(matches!(found, Ok(true)));
         match found {
             Ok(true) => self.restorable_ms = self.source.now().steady_ms,

@@ -192,3 +192,77 @@ async fn a_followers_lag_is_zero_only_while_it_finds_its_entries() {
         assert!(follower.last_report().lag >= 4 * PERIOD, "{history}");
     }
 }
+
+/// Writes entries that leave the log before the archiver sees them.
+fn overrun(member: &Member) {
+    (0..3).for_each(|_| member.write(8));
+    member.compact();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gap_is_reported_also_by_the_next_leader() {
+    for (has_gap, restarts) in [(true, false), (true, true), (false, true)] {
+        let bucket = Bucket::new(Rules::default());
+        let leader = Member::new(1);
+        let mut running = leader.run(&bucket, config(3_600, 0));
+        write_for(&[&leader], 3).await;
+        sleep(2 * SECOND).await;
+        if restarts {
+            drop(running);
+            sleep(SECOND).await;
+            running = leader.run(&bucket, config(3_600, 0));
+        }
+        let end = leader.last();
+        if has_gap {
+            overrun(&leader);
+        }
+        sleep(3 * SECOND).await;
+
+        assert_eq!(leader.last_report().gap_ms > 0, has_gap);
+        assert_eq!(leader.last_report().failures, u64::from(has_gap));
+        let mut listings = listings(&bucket).await;
+        let gap = listings.pop().unwrap().gap_after(&listings);
+        let gap = gap.map(|(before, after)| (before.index, after.index));
+        assert_eq!(gap, has_gap.then_some((end, leader.last())));
+        drop(running);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn gaps_do_not_cancel_the_first_image_of_a_timeline() {
+    let bucket = Bucket::new(Rules::default());
+    bucket.hang_images(true);
+    let leader = Member::new(1);
+    let _running = leader.run(&bucket, config(3_600, 0));
+    for _ in 0..5 {
+        sleep(2 * SECOND).await;
+        overrun(&leader);
+    }
+    assert!(leader.last_report().lag >= 9 * SECOND);
+    let meanwhile_ms = leader.wall_ms() - 3_000;
+
+    bucket.hang_images(false);
+    sleep(3 * SECOND).await;
+    let listings = listings(&bucket).await;
+    let images = listings.iter().map(|it| it.timeline.bases.first().map(|base| base.name.index));
+    assert_eq!(Vec::from_iter(images), [Some(LogIndex(1)), Some(leader.last())]);
+    assert_eq!(entry_at(&bucket, meanwhile_ms).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_follower_releases_only_the_log_that_it_has_found_in_the_archive() {
+    let bucket = Bucket::new(Rules::default());
+    let leader = Member::new(1);
+    let follower = leader.follower();
+    let _following = follower.run(&bucket, config(3_600, 0));
+    write_for(&[&leader], 30).await;
+    assert_eq!(follower.last_report().released, LogIndex(0));
+
+    let running = leader.run(&bucket, config(3_600, 0));
+    write_for(&[&leader], 5).await;
+    drop(running);
+    sleep(SECOND).await;
+    let archived = leader.last();
+    write_for(&[&leader], 60).await;
+    assert_eq!(follower.last_report().released, LogIndex(archived.0 - 16));
+}

@@ -1,12 +1,14 @@
 //! How batches, images and timelines are begun and written.
 
 use super::check::Cursor;
+use super::find::released_by;
 use super::position::Position;
 use super::recent::BatchEntries;
 use super::round::{Archiver, Done, Occasion};
 use super::{Export, Source};
 use crate::batch::State;
 use crate::chain::Link;
+use crate::head::Anchor;
 use crate::{BaseName, Error, Invalid, LoggedEntry, Now};
 use drystone_machine::HistoryId;
 use drystone_probe::mark;
@@ -33,10 +35,14 @@ impl<S: Source> Archiver<S> {
         let last = view.as_ref().map_or_else(|| self.source.applied(), |(name, _)| name.index);
         if self.write_up_to(last).await? == Written::Gap {
             mark!("archive.entries_gone");
-            tracing::warn!(
-                "entries were removed from the log before they were archived: the backup has a gap"
-            );
-            self.position = None;
+            if !position.has_ended {
+                self.note_gap();
+            }
+            self.position = self.position.map(|it| Position { has_ended: true, ..it });
+            // A new timeline would cancel the image. Under lasting overload, none would ever finish.
+            if self.is_writing_first_image() {
+                return Ok(());
+            }
             return self.begin_timeline(occasion).await;
         }
         match view {
@@ -45,6 +51,16 @@ impl<S: Source> Archiver<S> {
             None => {}
         }
         Ok(())
+    }
+
+    fn note_gap(&mut self) {
+        self.report.gap_ms = self.source.now().wall_ms;
+        self.report.failures += 1;
+        tracing::warn!(
+            "the backup has a gap: this member cannot continue it where it ends, usually because entries \
+             were removed from the log before they were archived. `drystone utl backup verify --all` \
+             lists the revisions that cannot be restored"
+        );
     }
 
     fn is_image_due(&self, position: &Position, occasion: Occasion) -> bool {
@@ -61,6 +77,14 @@ impl<S: Source> Archiver<S> {
     async fn begin_timeline(&mut self, occasion: Occasion) -> Result<(), Error> {
         let newest = self.archive.timeline_ids(self.config.cluster).await?.pop();
         let ends_encryption = self.ends_encryption(newest).await;
+        let mut archived_end = None;
+        if self.position.is_none() {
+            archived_end = match self.archived_end().await {
+                Err(error) if error.is_damage() || error.is_denied_read() => None,
+                end => end?,
+            };
+        }
+
         // Only the time before the quorum's answer is one at which the state is known to be current.
         let began = self.source.now();
         // The newest timeline must not be begun by a member that has been deposed.
@@ -69,8 +93,14 @@ impl<S: Source> Archiver<S> {
         }
         let view = self.source.view().await.map_err(Error::Member)?;
         self.write_up_to(view.0.index).await?;
+        if archived_end.is_some_and(|end| end.is_apart_from(view.0)) {
+            self.note_gap();
+        }
+
         let last = newest.max(self.position.map(|position| position.timeline)).unwrap_or_default();
-        let position = Position::begin(last, self.config.seed, view.0, began);
+        let mut position = Position::begin(last, self.config.seed, view.0, began);
+        let request = self.last_request(view.0.index, view.0.term).await;
+        position.anchor = request.map(|request| Anchor { chain: position.chain, request });
         let timeline = format!("{:016x}", position.timeline);
         let revision = position.revision;
         tracing::info!(timeline, revision, "began a new timeline of the backup");
@@ -104,6 +134,9 @@ impl<S: Source> Archiver<S> {
     /// The leader has found or begun its timeline.
     pub(super) fn take_position(&mut self, position: Option<Position>, now: Now) {
         self.position = position;
+        if let Some(position) = position {
+            self.report.released = released_by(position.index);
+        }
         self.cursor = position.as_ref().map(Cursor::at).unwrap_or_default();
         self.schedule.timeline_found(position.and_then(|position| position.image), now);
     }
@@ -128,6 +161,7 @@ impl<S: Source> Archiver<S> {
             let cluster = self.config.cluster;
             self.report.bytes += self.archive.put_log(cluster, after.timeline, name, batch).await?;
             self.position = Some(after);
+            self.report.released = released_by(after.index);
             self.history = history;
             self.schedule.batch_written(self.source.now().steady_ms);
             self.source.recent().archived(after.index);

@@ -131,7 +131,7 @@ impl LogLoop {
     /// # Errors
     /// [`Error`] of the log.
     pub fn compact(&mut self) -> Result<Option<LogIndex>, Error> {
-        let upto = self.compact.take();
+        let upto = self.compact.take().or_else(|| self.log.resumable_truncation());
         if let Some(upto) = upto {
             self.log.compact(upto)?;
         }

@@ -1,12 +1,14 @@
 //! The log side by itself.
 
-use drystone_member::{Append, LogWriter};
+use drystone_member::drive::{LogInput, LogLoop, LogLoopConfig};
+use drystone_member::{Append, LogHold, LogWriter};
 use drystone_raft::SnapshotMeta;
 use drystone_types::{ClusterId, ConfState, Entry, LogIndex, MemberId, Term};
 use drystone_wal::testing::SimDisk;
 use drystone_wal::{Config, Identity, Wal};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 const DIR: &str = "/wal";
 
@@ -62,4 +64,51 @@ fn a_cut_that_meets_a_full_buffer_does_not_end_the_member() {
         log.compact(LogIndex(1)).unwrap();
         assert_eq!(log.sync().unwrap().number, Some(entries));
     }
+}
+
+#[derive(Debug)]
+struct Hold(AtomicU64);
+
+impl LogHold for Hold {
+    fn released(&self) -> LogIndex {
+        LogIndex(self.0.load(Ordering::Relaxed))
+    }
+
+    fn segments_max(&self, _: usize) -> usize {
+        5
+    }
+}
+
+#[test]
+fn held_entries_stay_on_disk_until_they_are_released_or_exceed_the_budget() {
+    let config = Config { segment_bytes: 1024, ..Config::default() };
+    let wal = Wal::create(Arc::new(SimDisk::new(1)), Path::new(DIR), config, identity()).unwrap();
+    let hold = Arc::new(Hold(AtomicU64::new(0)));
+    let mut writer = LogWriter::new(wal);
+    writer.hold_for(hold.clone());
+    let mut reader = writer.reader();
+    let mut log = LogLoop::new(writer, LogLoopConfig::default());
+
+    // Each entry fills a segment. A truncation takes effect with the next write.
+    let mut last = 0;
+    let mut oldest_after = |writes: usize, truncation: Option<u64>| {
+        let mut truncation = truncation.map(|upto| LogInput::Compact(LogIndex(upto)));
+        for _ in 0..writes {
+            last += 1;
+            let entry = Entry { data: vec![7; 700].into(), ..entry(last) };
+            let write = LogInput::Append(append(last, None, vec![entry]));
+            log.gather([write].into_iter().chain(truncation.take()), drop).unwrap();
+            log.sync().unwrap();
+            log.compact().unwrap();
+        }
+        (1..=last).find(|first| !reader.committed(LogIndex(*first), LogIndex(last)).is_empty())
+    };
+
+    assert_eq!(oldest_after(20, None), Some(1));
+    assert_eq!(oldest_after(2, Some(5)), Some(1));
+    assert_eq!(oldest_after(2, Some(12)), Some(8));
+    hold.0.store(10, Ordering::Relaxed);
+    assert_eq!(oldest_after(2, None), Some(11));
+    hold.0.store(20, Ordering::Relaxed);
+    assert_eq!(oldest_after(2, None), Some(13), "raft still needs these");
 }

@@ -96,6 +96,8 @@ pub(super) const FAMILIES: [Family; 65] = of(
         ),
         counter("drystone_backup_bytes_total", NONE, "Bytes that were written to the archive."),
         counter("drystone_backup_failures_total", NONE, "Failed writes, checks and removals in the archive."),
+        gauge("drystone_backup_gap_seconds", NONE, "When this member last found that some states can never be restored, in seconds since 1970; 0 if it has not since its start."),
+        gauge("drystone_backup_log_bytes", NONE, "Disk space of log segments that are kept only because this member has not found them in the archive yet."),
         gauge("drystone_backup_base_overdue_seconds", NONE, "For how long the next base image has been due; 0 unless this member archives."),
         gauge(
             "drystone_backup_base_seconds",

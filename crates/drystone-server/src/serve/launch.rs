@@ -60,7 +60,7 @@ pub(super) fn launch(
     seed: u64,
     Network { runtime: peer_runtime, dialer }: Network<'_>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
-    let Parts { cluster, member, node, log, mut applier, expected, terms } = parts;
+    let Parts { cluster, member, node, mut log, mut applier, expected, terms } = parts;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
     let resumed = Resumed { machine, expected: &expected, terms };
@@ -84,7 +84,7 @@ pub(super) fn launch(
     }
     let proposer = Arc::new(Proposer::new(Arc::new(cluster), to_apply));
     let services = Arc::new(make_services(proposer.clone(), hub, audit)?);
-    let backup = Backup::open(&proposer.reader, log.reader())?.map(Arc::new);
+    let backup = Backup::open(&proposer.reader, &mut log)?.map(Arc::new);
     {
         let _context = peer_runtime.enter();
         connect(&services, &expected, dialer)?;

@@ -24,7 +24,7 @@ pub(crate) struct Verify {
     /// Fail if the newest state is older than this, such as 10m.
     #[arg(long, value_name = "DURATION", value_parser = drystone_go::read::duration)]
     max_age: Option<Duration>,
-    /// Also read every object of every timeline, and fail if one is damaged or missing.
+    /// Also read every object of every timeline, and fail if one is damaged or if there is a gap.
     #[arg(long)]
     all: bool,
 }
@@ -59,8 +59,6 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
         }
     }
     // The leader may be removing old objects, so only what two listings agree on is missing.
-    let gaps =
-        |all: &[Listing]| -> Vec<String> { all.iter().flat_map(super::list::gaps).collect() };
     let mut missing = gaps(listings);
     if !missing.is_empty() {
         let again = gaps(&opened.listings()?);
@@ -76,6 +74,23 @@ pub(super) fn run(args: &Verify) -> anyhow::Result<()> {
         bail!("some earlier states cannot be restored");
     }
     Ok(())
+}
+
+/// What is missing inside the timelines, and between them.
+fn gaps(listings: &[Listing]) -> Vec<String> {
+    let between = listings.iter().enumerate().filter_map(|(at, listing)| {
+        let (before, after) = listing.gap_after(&listings[..at])?;
+        Some(format!(
+            "not archived: the states between revision {} of {} and revision {} of {}; to verify only \
+             later ones, add --timeline {}",
+            before.revision,
+            format_time(before.time_ms),
+            after.revision,
+            format_time(after.time_ms),
+            listing.name()
+        ))
+    });
+    listings.iter().flat_map(super::list::gaps).chain(between).collect()
 }
 
 /// Replays the entries between the last two images, and compares the result with the second one.

@@ -173,6 +173,19 @@ impl Checker {
         Ok(Some(Cluster::restored(store_of(records, Applied::default()), restored.model)))
     }
 
+    /// Checks that the archive of a single cluster is one unbroken timeline.
+    pub(super) async fn check_no_gap(&self) -> Result<(), Broken> {
+        const RULE: &str = "an outage within the log's budget leaves no gap";
+        let archive = Archive::in_store(Arc::new(self.bucket.objects.fork()), None);
+        match &archive.listings(CLUSTER).await.map_err(|error| (RULE, error.to_string()))?[..] {
+            [only] if only.gaps().is_empty() => Ok(()),
+            all => {
+                let spans = Vec::from_iter(all.iter().map(|it| (it.first(), it.last(), it.gaps())));
+                Err((RULE, format!("{spans:?}")))
+            }
+        }
+    }
+
     pub(super) async fn check_time(&self, sim: &Sim, time_ms: u64) -> Result<(), Broken> {
         self.restore_and_compare(sim, Target::Time(time_ms)).await.map(drop)
     }

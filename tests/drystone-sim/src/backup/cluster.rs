@@ -283,6 +283,13 @@ impl Clusters {
         }
     }
 
+    /// Truncates each log as far as its member's archiver allows.
+    pub(super) fn drop_released_entries(&mut self, cluster: usize) {
+        for member in &mut self.clusters[cluster].members {
+            member.log_start = member.log_start.max(member.report.released);
+        }
+    }
+
     pub(super) fn toggle_skew(&mut self, cluster: usize, member: usize) {
         self.clusters[cluster].members[member].skew_ms ^= JUMP_MS;
         self.jumps += 1;

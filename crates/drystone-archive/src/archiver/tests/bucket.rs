@@ -27,13 +27,20 @@ pub(super) struct Bucket {
     objects: Arc<InMemory>,
     rules: Rules,
     hangs: watch::Sender<bool>,
+    images_hang: watch::Sender<bool>,
     largest_removal: Arc<AtomicUsize>,
 }
 
 impl Bucket {
     pub(super) fn new(rules: Rules) -> Self {
         let hangs = watch::Sender::new(false);
-        Self { objects: Arc::default(), rules, hangs, largest_removal: Arc::default() }
+        Self {
+            objects: Arc::default(),
+            rules,
+            hangs,
+            images_hang: watch::Sender::new(false),
+            largest_removal: Arc::default(),
+        }
     }
 
     pub(super) fn archive(&self) -> Archive {
@@ -43,6 +50,17 @@ impl Bucket {
     /// Whether listings of folders wait.
     pub(super) fn hang(&self, hangs: bool) {
         self.hangs.send_replace(hangs);
+    }
+
+    /// Whether uploads of images wait.
+    pub(super) fn hang_images(&self, hang: bool) {
+        self.images_hang.send_replace(hang);
+    }
+
+    async fn wait_to_upload(&self, path: &Path) {
+        if path.as_ref().contains("/base/") {
+            self.images_hang.subscribe().wait_for(|hang| !hang).await.map(drop).unwrap();
+        }
     }
 
     /// The most objects that one request has removed.
@@ -74,6 +92,7 @@ impl fmt::Display for Bucket {
 #[async_trait::async_trait]
 impl ObjectStore for Bucket {
     async fn put_opts(&self, path: &Path, bytes: PutPayload, _: PutOptions) -> Result<PutResult> {
+        self.wait_to_upload(path).await;
         let mode =
             if self.rules.refuses_replacements { PutMode::Create } else { PutMode::Overwrite };
         self.objects.put_opts(path, bytes, mode.into()).await
@@ -84,6 +103,7 @@ impl ObjectStore for Bucket {
         path: &Path,
         how: PutMultipartOptions,
     ) -> Result<Box<dyn MultipartUpload>> {
+        self.wait_to_upload(path).await;
         self.objects.put_multipart_opts(path, how).await
     }
 

@@ -148,8 +148,13 @@ impl Source for Member {
     }
 
     async fn view(&self) -> Result<(BaseName, Export), Cause> {
-        let name =
-            BaseName { index: self.applied(), revision: 1, time_ms: self.wall_ms(), term: TERM };
+        let index = self.applied();
+        let name = BaseName {
+            index,
+            revision: index.0.cast_signed(),
+            time_ms: self.wall_ms(),
+            term: TERM,
+        };
         let bytes = noise(*self.image_bytes.lock());
         let export = move |writer: ImageWriter| {
             writer.write(bytes.len() as u64, |out| Ok(out.write_all(&bytes)?))

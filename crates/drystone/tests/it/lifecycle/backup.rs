@@ -373,3 +373,56 @@ fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
     site.wait_for_log(0, "mixes two clusters");
     assert_eq!(site.revision_at(&[]), Ok(4));
 }
+
+/// Writes more than a segment of the log, in 20 revisions.
+fn fill_a_segment(site: &Site, n: usize) {
+    let status = site.ask(n, "endpoint status");
+    let endpoint = status.split(',').next().unwrap();
+    let load = ["--total=20", "--val-size=1000000", "--clients=1"];
+    run(&[&["bench", "put", "--endpoints", endpoint][..], &load].concat()).unwrap();
+}
+
+const SHORT_LOG: [&str; 2] = ["--snapshot-count=1", "--snapshot-catchup-entries=1"];
+
+#[test]
+fn an_outage_of_the_archive_costs_no_revision_even_across_a_restart() {
+    let mut site = with_three_keys(&SHORT_LOG);
+    site.signal(Signal::STOP, &[0]);
+    fs::rename(site.path("archive"), site.path("away")).unwrap();
+    fs::write(site.path("archive"), "").unwrap();
+    site.signal(Signal::CONT, &[0]);
+    fill_a_segment(&site, 0);
+    // These entries let the log drop its first segment, unless that is held.
+    (0..10).for_each(|_| drop(site.ask(0, "lease grant 600")));
+    site.kill(0);
+
+    fs::remove_file(site.path("archive")).unwrap();
+    fs::rename(site.path("away"), site.path("archive")).unwrap();
+    site.start_archiving(0, &[0], &SHORT_LOG);
+    site.archived(1, 24);
+    assert_eq!(site.revision_at(&["--to-revision=6"]), Ok(6));
+}
+
+#[test]
+fn verify_finds_a_gap_between_timelines() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    site.start(0, &[0], &SHORT_LOG);
+    fill_a_segment(&site, 0);
+    site.awaited(|| {
+        site.ctl(0, "lease grant 600")?;
+        let files = fs::read_dir(site.path("m0/member/wal")).unwrap().map(|it| it.unwrap().path());
+        let segments = files.filter(|path| path.extension().is_some_and(|it| it == "wal")).count();
+        (segments == 1).then_some(()).ok_or(format!("the log has {segments} segments"))
+    });
+    site.terminate(0);
+
+    site.start_archiving(0, &[0], &[]);
+    site.wait_for_log(0, "the backup has a gap");
+    let timelines = site.archived(2, 24);
+    let refusal = site.backup("verify", &["--all"]).unwrap_err();
+    has(&refusal, "between revision 4 of");
+    has(&refusal, "and revision 24 of");
+    let newest = timelines[1]["timeline"].as_str().unwrap();
+    site.backup("verify", &["--all", "--timeline", newest]).unwrap();
+}
