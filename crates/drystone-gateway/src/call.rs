@@ -51,6 +51,7 @@ pub(crate) async fn call<S>(
     binding: &'static Binding,
     request: Request<Requests>,
     deadline: Deadline,
+    field_bytes_max: usize,
 ) -> Result<Response<Body>, Status>
 where
     S: GrpcService<Body>,
@@ -58,45 +59,55 @@ where
     <S::ResponseBody as http_body::Body>::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     if binding.answers_stream {
-        lines(deadline.hold(open(grpc, binding, request)).await, deadline).await
+        lines(deadline.hold(open(grpc, binding, request, ANSWER_BYTES_MAX)).await, deadline).await
     } else {
-        single(deadline.hold(open(Splitting(grpc), binding, request)).await?, deadline).await
+        let grpc = Splitting { grpc, field_bytes_max };
+        single(deadline.hold(open(grpc, binding, request, field_bytes_max)).await?, deadline).await
     }
 }
 
 /// A response whose head has been received.
 struct Opened {
     headers: HeaderMap,
-    answers: Streaming<DynamicMessage>,
+    answers: Answers,
+}
+
+/// The messages of a response, and the largest that is accepted.
+struct Answers {
+    messages: Streaming<DynamicMessage>,
+    bytes_max: usize,
 }
 
 async fn open<S>(
     grpc: S,
     binding: &'static Binding,
     request: Request<Requests>,
+    bytes_max: usize,
 ) -> Result<Opened, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
     <S::ResponseBody as http_body::Body>::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let mut client = Grpc::new(grpc).max_decoding_message_size(ANSWER_BYTES_MAX);
+    let mut client = Grpc::new(grpc).max_decoding_message_size(bytes_max);
     client.ready().await.map_err(|error| Status::from_error(error.into()))?;
     let codec = DynamicCodec { output: binding.output.clone() };
     let path = PathAndQuery::from_static(binding.method);
     let answer = client.streaming(request, path, codec).await?;
-    let (metadata, answers, _) = answer.into_parts();
+    let (metadata, messages, _) = answer.into_parts();
+    let answers = Answers { messages, bytes_max };
     Ok(Opened { headers: metadata::of_answer(metadata), answers })
 }
 
 /// The next message. For one that is too large, the error explains what to do.
-async fn next(answers: &mut Streaming<DynamicMessage>) -> Result<Option<DynamicMessage>, Status> {
-    answers.message().await.map_err(|status| {
+async fn next(answers: &mut Answers) -> Result<Option<DynamicMessage>, Status> {
+    let bytes_max = answers.bytes_max;
+    answers.messages.message().await.map_err(|status| {
         if status.code() != Code::OutOfRange || !status.message().starts_with(TOO_LARGE) {
             return status;
         }
         Status::resource_exhausted(format!(
-            "the response has more than {ANSWER_BYTES_MAX} bytes: request less at a time \
+            "the response has more than {bytes_max} bytes: request less at a time \
              (`limit`), or over gRPC"
         ))
     })
@@ -119,7 +130,7 @@ async fn single(opened: Opened, deadline: Deadline) -> Result<Response<Body>, St
 /// aborted.
 fn joined(
     first: [DynamicMessage; 2],
-    answers: Streaming<DynamicMessage>,
+    answers: Answers,
     deadline: Deadline,
 ) -> impl stream::Stream<Item = Result<Frame<Bytes>, Status>> + Send {
     let rest = stream::try_unfold(answers, move |mut answers| async move {
@@ -166,10 +177,7 @@ async fn lines(
 }
 
 /// The lines after the first. An error is the last one.
-fn more_lines(
-    answers: Streaming<DynamicMessage>,
-    deadline: Deadline,
-) -> impl stream::Stream<Item = Bytes> + Send {
+fn more_lines(answers: Answers, deadline: Deadline) -> impl stream::Stream<Item = Bytes> + Send {
     stream::unfold(Some(answers), move |answers| async move {
         let mut answers = answers?;
         match deadline.hold(next(&mut answers)).await {

@@ -6,6 +6,7 @@ use crate::decode::decode;
 use crate::encode;
 use crate::metadata;
 use crate::routes::{self, Binding};
+use crate::split::ANSWER_BYTES_MAX;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
@@ -38,12 +39,20 @@ pub struct Config {
 pub struct Gateway<S> {
     grpc: S,
     config: Config,
+    field_bytes_max: usize,
 }
 
 impl<S> Gateway<S> {
     /// A gateway to `grpc`, which is cloned for each call.
     pub fn new(grpc: S, config: Config) -> Self {
-        Self { grpc, config }
+        Self { grpc, config, field_bytes_max: ANSWER_BYTES_MAX }
+    }
+
+    /// Lowers the limit on one field of a unary response, such as one operation of a transaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_field_bytes_max(self, bytes: usize) -> Self {
+        Self { field_bytes_max: bytes.min(ANSWER_BYTES_MAX), ..self }
     }
 }
 
@@ -70,6 +79,7 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let grpc = self.grpc.clone();
         let value_bytes_max = self.config.message_bytes_max.saturating_mul(BODY_GROWTH);
+        let field_bytes_max = self.field_bytes_max;
         Box::pin(async move {
             let path = percent_decode_str(request.uri().path()).decode_utf8_lossy();
             let Some(binding) = routes::find(&path) else {
@@ -78,7 +88,7 @@ where
             if request.method() != Method::POST {
                 return Ok(refusal(&Status::unimplemented("Method Not Allowed")));
             }
-            let answer = transcode(grpc, binding, request, value_bytes_max).await;
+            let answer = transcode(grpc, binding, request, value_bytes_max, field_bytes_max).await;
             Ok(answer.unwrap_or_else(|status| refusal(&status)))
         })
     }
@@ -89,6 +99,7 @@ async fn transcode<S, B>(
     binding: &'static Binding,
     request: Request<B>,
     value_bytes_max: usize,
+    field_bytes_max: usize,
 ) -> Result<Response<Body>, Status>
 where
     S: GrpcService<Body>,
@@ -122,7 +133,7 @@ where
     if let Some(timeout) = timeout {
         request.set_timeout(timeout);
     }
-    call::call(grpc, binding, request, deadline).await
+    call::call(grpc, binding, request, deadline, field_bytes_max).await
 }
 
 /// The requests after the first one. An invalid one ends them, as in etcd: earlier requests are

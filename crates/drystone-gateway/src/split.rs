@@ -27,9 +27,12 @@ const PART_BYTES: usize = 64 << 10;
 
 /// A service with split responses.
 #[derive(Clone, Debug)]
-pub(crate) struct Splitting<S>(pub(crate) S);
+pub(crate) struct Splitting<S> {
+    pub(crate) grpc: S,
+    pub(crate) field_bytes_max: usize,
+}
 
-type Mapping<B> = fn(Response<B>) -> Response<Split<B>>;
+type Mapping<B> = Box<dyn FnOnce(Response<B>) -> Response<Split<B>> + Send>;
 
 impl<S: GrpcService<Body>> Service<Request<Body>> for Splitting<S> {
     type Response = Response<Split<S::ResponseBody>>;
@@ -37,11 +40,14 @@ impl<S: GrpcService<Body>> Service<Request<Body>> for Splitting<S> {
     type Future = MapOk<S::Future, Mapping<S::ResponseBody>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.0.poll_ready(context)
+        self.grpc.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        self.0.call(request).map_ok(|answer| answer.map(Split::new))
+        let bytes_max = self.field_bytes_max;
+        let split: Mapping<S::ResponseBody> =
+            Box::new(move |answer| answer.map(|body| Split::new(body, bytes_max)));
+        self.grpc.call(request).map_ok(split)
     }
 }
 
@@ -64,13 +70,14 @@ pub(crate) struct Split<B> {
     /// The next part, including its prefix, and the number of its one field.
     part: BytesMut,
     field: u32,
+    field_bytes_max: usize,
 }
 
 impl<B> Split<B> {
-    fn new(body: B) -> Self {
+    fn new(body: B, field_bytes_max: usize) -> Self {
         let held = BytesMut::new();
         let part = BytesMut::new();
-        Self { body: Box::pin(body), held, at: At::Head, part, field: 0 }
+        Self { body: Box::pin(body), held, at: At::Head, part, field: 0, field_bytes_max }
     }
 
     /// The next piece that can be passed on.
@@ -105,14 +112,14 @@ impl<B> Split<B> {
                     if !self.part.is_empty() && (field != self.field || is_full) {
                         return Some(self.take_part());
                     }
-                    if self.held.len() < bytes && bytes <= ANSWER_BYTES_MAX {
+                    if self.held.len() < bytes && bytes <= self.field_bytes_max {
                         return None;
                     }
                     if self.part.is_empty() {
                         self.part.put_bytes(0, HEAD_BYTES);
                         self.field = field;
                     }
-                    if bytes > ANSWER_BYTES_MAX {
+                    if bytes > self.field_bytes_max {
                         // Only its prefix, because of which the reader refuses it.
                         self.at = At::Whole(left);
                         return Some(head_of(bytes));
@@ -206,7 +213,7 @@ mod tests {
     async fn parts(body: &[u8], size: usize) -> Vec<RangeResponse> {
         let pieces: Vec<_> = body.chunks(size).map(Bytes::copy_from_slice).collect();
         let frames = pieces.into_iter().map(|piece| Ok::<_, Infallible>(Frame::data(piece)));
-        let split = Split::new(StreamBody::new(stream::iter(frames)));
+        let split = Split::new(StreamBody::new(stream::iter(frames)), ANSWER_BYTES_MAX);
         let mut bytes = split.collect().await.unwrap().to_bytes();
         let mut parts = Vec::new();
         while bytes.has_remaining() {

@@ -227,6 +227,17 @@ impl Reservation {
         }
     }
 
+    /// Replaces what was expected, for a response that turns out to be sent in pages. It waits only if
+    /// nothing was reserved yet: calls that hold memory must not wait for each other.
+    #[doc(hidden)]
+    pub async fn expect_instead(&self, bytes: usize) {
+        if self.expected.load(Ordering::Acquire) == 0 {
+            self.expect(bytes).await;
+        }
+        self.expected.store(bytes, Ordering::Release);
+        self.hold(0);
+    }
+
     fn expect_if_room(&self, bytes: usize) -> bool {
         if bytes <= CALL_BYTES {
             return true;

@@ -1,5 +1,7 @@
 //! Settings of a store.
 
+use crate::deferred::Budget;
+
 /// Bounds of a store's memory, apart from the key index, which grows with the keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -20,6 +22,9 @@ pub struct Config {
     /// They are read with [`Snapshot::changes`](crate::Snapshot::changes).
     #[doc(hidden)]
     pub delete_event_bytes_max: usize,
+    /// For the responses to all writes between two calls of `publish`. No limit by default.
+    #[doc(hidden)]
+    pub response_budget: Budget,
 }
 
 impl Default for Config {
@@ -30,11 +35,20 @@ impl Default for Config {
             summary_block_bytes: 4 << 10,
             delete_bytes_max: usize::MAX,
             delete_event_bytes_max: 0,
+            response_budget: Budget::UNLIMITED,
         }
     }
 }
 
 impl Config {
+    /// This config with another bound on the memory of responses to writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_response_budget(mut self, budget: Budget) -> Self {
+        self.response_budget = budget;
+        self
+    }
+
     /// This config with another bound on the memory of deletes.
     #[doc(hidden)]
     #[must_use]

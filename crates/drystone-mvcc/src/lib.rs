@@ -64,6 +64,8 @@ mod cache;
 mod checksum;
 mod codec;
 mod config;
+#[doc(hidden)]
+pub mod deferred;
 mod deltas;
 mod digest;
 mod error;

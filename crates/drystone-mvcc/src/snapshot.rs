@@ -1,5 +1,6 @@
 //! Reads of the published state.
 
+use crate::deferred::{self, Budget, DeferredPairs};
 use crate::digest::DigestMark;
 use crate::error::{Error, OpError};
 use crate::hash::KvHasher;
@@ -171,7 +172,34 @@ impl Snapshot {
     /// [`OpError::FutureRevision`] above the current revision, [`OpError::Compacted`] below the
     /// compacted one.
     pub fn range(&self, query: &RangeQuery) -> Result<RangeResult, OpError> {
-        self.view().range(query)
+        let mut budget = Budget::UNLIMITED;
+        self.range_within(query, &mut budget)
+    }
+
+    /// [`Snapshot::range`], but pairs beyond the budget are deferred or omitted.
+    #[doc(hidden)]
+    pub fn range_within(
+        &self,
+        query: &RangeQuery,
+        budget: &mut Budget,
+    ) -> Result<RangeResult, OpError> {
+        let mut result = self.view().range(query, budget)?;
+        deferred::pin(result.kvs.last_mut(), &self.state.pin);
+        Ok(result)
+    }
+
+    /// Reads about `bytes_max` of the next deferred pairs, and at least one.
+    ///
+    /// # Errors
+    /// [`OpError::Compacted`] if one of them was removed.
+    #[doc(hidden)]
+    pub fn read_deferred(
+        &self,
+        pairs: &mut DeferredPairs,
+        bytes_max: usize,
+    ) -> Result<Vec<Bytes>, OpError> {
+        let page = pairs.read(&self.view().values, bytes_max)?;
+        page.ok_or(OpError::Compacted { compacted: self.newest_compacted() })
     }
 
     /// What [`Snapshot::range`] will cost, from at most 1,024 keys of the index and without reading a
@@ -242,7 +270,13 @@ impl Snapshot {
     /// Those of [`Store::txn`](crate::Store::txn) for reads; [`OpError::NotReadOnly`] when there
     /// is a write in a branch that is taken.
     pub fn txn_read_only(&self, txn: &Txn) -> Result<TxnOutcome, OpError> {
-        store::read_only(&self.view(), txn)
+        self.txn_within(txn, Budget::UNLIMITED)
+    }
+
+    /// [`Snapshot::txn_read_only`], but pairs beyond the budget are deferred or omitted.
+    #[doc(hidden)]
+    pub fn txn_within(&self, txn: &Txn, mut budget: Budget) -> Result<TxnOutcome, OpError> {
+        store::read_only(&self.view(), txn, &mut |query| self.range_within(query, &mut budget))
     }
 
     /// The encoded pair that one put stored, such as an event's `prev`. `None` when there is no put

@@ -25,7 +25,6 @@ pub(crate) struct State {
     pub(crate) prefixes: CompactedPrefixes,
     /// Shared by every state between two compactions. As long as one from before a compaction
     /// exists, the records which that compaction makes obsolete stay in the store.
-    #[expect(dead_code, reason = "holding it is what it is for")]
     pub(crate) pin: Arc<Pin>,
 }
 

@@ -2,6 +2,7 @@
 
 use crate::codec::{self, Numbers};
 use crate::config::Config;
+use crate::deferred::Budget;
 use crate::deltas::Delta;
 use crate::digest::DigestMark;
 use crate::error::{Error, OpError};
@@ -96,6 +97,8 @@ pub(crate) struct Staged {
     pub(crate) delete_bytes: usize,
     /// Bytes of their events.
     pub(crate) delete_event_bytes: usize,
+    /// What is left for further responses; `None` before the first.
+    pub(crate) response_budget: Option<Budget>,
     /// True when there is anything to publish.
     pub(crate) any: bool,
 }
@@ -236,6 +239,7 @@ impl Store {
     /// order. Call it when the batches of all earlier calls have been written to the backend.
     pub fn publish(&mut self) -> Vec<RevisionEvents> {
         let staged = &mut self.staged;
+        staged.response_budget = None;
         if !std::mem::take(&mut staged.any) {
             return Vec::new();
         }

@@ -2,6 +2,7 @@
 
 use crate::cache::Cache;
 use crate::codec::{self, Fields, Numbers};
+use crate::deferred::{self, Budget, PAIR_OVERHEAD_BYTES};
 use crate::deltas::{self, Delta, DeltaLog};
 use crate::error::{Error, OpError};
 use crate::index::{Entry, EntryRef, Key, Span, Tree};
@@ -138,6 +139,8 @@ pub(crate) struct View<'a> {
 struct Row<'a> {
     key: Key<'a>,
     at: Revision,
+    /// Of the stored pair, if the index has it.
+    length: Option<u32>,
     /// All numbers, if they are known; the index has those of newest versions only.
     numbers: Option<Numbers>,
     pair: Option<Bytes>,
@@ -156,7 +159,14 @@ impl<'a> Row<'a> {
     fn new(key: Key<'a>, entry: &Entry, main: i64) -> Option<Self> {
         let version = entry.live_at(main)?;
         let numbers = (entry.newest() == version).then(|| entry.numbers());
-        Some(Self { key, at: version.revision(), numbers, pair: None })
+        let at = version.revision();
+        let length = entry.length_of(at).and_then(|length| u32::try_from(length).ok());
+        Some(Self { key, at, length, numbers, pair: None })
+    }
+
+    /// The memory that it takes.
+    fn bytes(&self) -> usize {
+        size_of::<Self>() + self.pair.as_ref().map_or(0, Bytes::len)
     }
 }
 
@@ -200,7 +210,11 @@ impl<'a> View<'a> {
     }
 
     /// Answers a read.
-    pub(crate) fn range(&self, query: &RangeQuery) -> Result<RangeResult, OpError> {
+    pub(crate) fn range(
+        &self,
+        query: &RangeQuery,
+        budget: &mut Budget,
+    ) -> Result<RangeResult, OpError> {
         let at = self.resolve(&query.range, query.revision)?;
         let mut result = RangeResult { revision: self.revision, ..RangeResult::default() };
         if query.count_only {
@@ -209,9 +223,17 @@ impl<'a> View<'a> {
         }
         // The most frequent read has nothing to filter, sort or cut.
         if query.range.is_single() && !query.keys_only && !query.filters() {
-            let version = self.single(&query.range).and_then(|(_, entry)| entry.live_at(at));
-            if let Some(version) = version {
-                result.kvs = vec![self.values.get_one(version.revision(), at == self.revision)?];
+            let found = self.single(&query.range).and_then(|(_, entry)| {
+                let revision = entry.live_at(at)?.revision();
+                Some((revision, entry.length_of(revision)))
+            });
+            if let Some((revision, length)) = found {
+                let pair = match budget.allows(length) {
+                    true => self.values.get_one(revision, at == self.revision)?,
+                    false => budget.defer(found.into_iter()),
+                };
+                budget.charge(&pair);
+                result.kvs = vec![pair];
                 result.count = 1;
             }
             return Ok(result);
@@ -225,8 +247,13 @@ impl<'a> View<'a> {
         // One more than the limit, to detect whether there are more pairs.
         let beyond = if limit > 0 { limit.saturating_add(1) } else { usize::MAX };
         let cut = if (!asked || early) && !query.filters() { beyond } else { usize::MAX };
-        let (mut rows, seen) = gather::rows(self, query, at, Bounds { cut, keep: beyond, order })?;
+        // A read of one key always succeeds, whatever other requests of its batch have used up.
+        let is_one = query.range.is_single() || limit == 1;
+        let bytes_max = if is_one { usize::MAX } else { budget.other_bytes };
+        let bounds = Bounds { cut, keep: beyond, order, bytes_max };
+        let (mut rows, seen) = gather::rows(self, query, at, bounds)?;
         let count = match seen {
+            Seen::TooMany => return Ok(RangeResult { kvs: vec![deferred::omitted()], ..result }),
             Seen::All(count) => count,
             Seen::Some(count) if mutant!("mvcc.count_stops_at_limit") => count,
             Seen::Some(_) => self.count(&query.range, at),
@@ -237,11 +264,12 @@ impl<'a> View<'a> {
             rows.truncate(limit);
         }
         result.kvs = if query.keys_only {
-            rows.iter().map(without_value).collect()
-        } else if rows.first().is_some_and(|row| row.pair.is_some()) {
-            rows.into_iter().filter_map(|row| row.pair).collect()
+            without_values(&rows, budget)
         } else {
-            self.values.get_many(rows.iter().map(|row| row.at), at == self.revision)?
+            // The values were only needed for sorting.
+            rows.iter_mut().for_each(|row| row.pair = None);
+            let references = rows.iter().map(|row| (row.at, row.length.map(|it| it as usize)));
+            budget.fetch(&self.values, references, at == self.revision)?
         };
         Ok(result)
     }
@@ -422,6 +450,24 @@ fn sort(rows: &mut [Row<'_>], target: SortTarget, descend: bool) -> Result<(), E
         }
     }
     Ok(())
+}
+
+/// The rows as pairs without values. These are not stored, so they cannot be deferred.
+fn without_values(rows: &[Row<'_>], budget: &mut Budget) -> Vec<Bytes> {
+    /// A single key up to this length is returned even if the budget is used up.
+    const SHORT_BYTES: usize = 1 << 10;
+    let mut pairs = Vec::with_capacity(rows.len());
+    let mut bytes = 0;
+    for pair in rows.iter().map(without_value) {
+        // Encoding the response copies each pair.
+        bytes += 2 * pair.len() + PAIR_OVERHEAD_BYTES;
+        if bytes > budget.other_bytes && (rows.len() > 1 || pair.len() > SHORT_BYTES) {
+            return vec![deferred::omitted()];
+        }
+        pairs.push(pair);
+    }
+    budget.other_bytes = budget.other_bytes.saturating_sub(bytes);
+    pairs
 }
 
 /// With its lease, as in etcd up to 3.6. etcd 3.7 leaves that out by mistake (its issue 22209).

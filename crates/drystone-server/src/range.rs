@@ -1,7 +1,10 @@
 //! Answers to range reads: as a whole, page by page, or in chunks.
 
 pub(crate) mod admit;
+pub(crate) mod budget;
 pub(crate) mod chunks;
+pub(crate) mod layout;
+pub(crate) mod paged;
 pub(crate) mod pieces;
 pub(crate) mod streamed;
 

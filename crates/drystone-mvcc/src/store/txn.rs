@@ -4,7 +4,7 @@ use super::write::Change;
 use super::{Leases, Store};
 use crate::error::OpError;
 use crate::intervals::Intervals;
-use crate::outcome::{OpOutcome, TxnOutcome};
+use crate::outcome::{OpOutcome, RangeResult, TxnOutcome};
 use crate::request::{Op, Put, RangeQuery, Txn};
 use crate::state::State;
 use crate::validate;
@@ -116,25 +116,32 @@ impl Path {
     }
 }
 
+/// Reads one range of a transaction.
+type ReadRange<'a> = dyn FnMut(&RangeQuery) -> Result<RangeResult, OpError> + 'a;
+
 /// Runs a transaction that only reads.
-pub(crate) fn read_only(view: &View<'_>, txn: &Txn) -> Result<TxnOutcome, OpError> {
+pub(crate) fn read_only(
+    view: &View<'_>,
+    txn: &Txn,
+    range: &mut ReadRange<'_>,
+) -> Result<TxnOutcome, OpError> {
     refuse_deep(txn)?;
     let path = decide(view, txn, None, NEVER_COMPACTED)?;
-    let responses = read(view, path.branch(txn), &path.nested)?;
+    let responses = read(range, path.branch(txn), &path.nested)?;
     let Path { succeeded, .. } = path;
     let revision = view.revision;
     Ok(TxnOutcome { revision, succeeded, responses, lease_changes: Vec::new() })
 }
 
-fn read(view: &View<'_>, ops: &[Op], nested: &[Path]) -> Result<Vec<OpOutcome>, OpError> {
+fn read(range: &mut ReadRange<'_>, ops: &[Op], nested: &[Path]) -> Result<Vec<OpOutcome>, OpError> {
     let mut nested = nested.iter();
     let mut responses = Vec::with_capacity(ops.len());
     for op in ops {
         responses.push(match op {
-            Op::Range(query) => OpOutcome::Range(view.range(query)?),
+            Op::Range(query) => OpOutcome::Range(range(query)?),
             Op::Txn(txn) => {
                 let path = nested.next().expect("one path for each nested transaction");
-                let responses = read(view, path.branch(txn), &path.nested)?;
+                let responses = read(range, path.branch(txn), &path.nested)?;
                 OpOutcome::Txn { succeeded: path.succeeded, responses }
             }
             Op::Put(_) | Op::DeleteRange(_) | Op::Empty => return Err(OpError::NotReadOnly),

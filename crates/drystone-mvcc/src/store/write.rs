@@ -3,6 +3,7 @@
 use super::{Store, deleted};
 use crate::checksum::Checksum;
 use crate::codec::{self, Numbers};
+use crate::deferred::{self, Budget};
 use crate::deltas::Delta;
 use crate::digest::{DigestMark, RecordsDigest};
 use crate::error::Error;
@@ -26,6 +27,9 @@ const BYTES_PER_DELETE: usize = 500;
 /// Its event counts as its key twice and so many bytes, which is no more than in the queue to the watchers.
 const BYTES_PER_EVENT: usize = 64;
 
+/// One response may hold this fraction of the pairs that all responses of a batch may hold.
+const RESPONSE_SHARE: usize = 32;
+
 /// Changes that share one main revision.
 #[derive(Debug)]
 pub(crate) struct Change<'s> {
@@ -37,12 +41,29 @@ pub(crate) struct Change<'s> {
     events: Option<Vec<Event>>,
     lease_changes: Vec<LeaseChange>,
     records: RecordsDigest,
+    /// What is left for this response.
+    budget: Budget,
+    /// Bytes of pairs that are set aside for later responses.
+    spared_bytes: usize,
 }
 
 impl<'s> Change<'s> {
     pub(crate) fn new(store: &'s mut Store, out: &'s mut Batch) -> Self {
         let records = RecordsDigest::default();
-        Self { store, out, count: 0, events: Some(Vec::new()), lease_changes: Vec::new(), records }
+        let all = store.config.response_budget;
+        let mut budget = store.staged.response_budget.unwrap_or(all);
+        let spared_bytes = budget.pair_bytes.saturating_sub(all.pair_bytes / RESPONSE_SHARE);
+        budget.pair_bytes -= spared_bytes;
+        Self {
+            store,
+            out,
+            count: 0,
+            events: Some(Vec::new()),
+            lease_changes: Vec::new(),
+            records,
+            budget,
+            spared_bytes,
+        }
     }
 
     /// The store's revision at this point: the one of these changes as soon as there is one.
@@ -58,13 +79,17 @@ impl<'s> Change<'s> {
         self.store.view_at(self.revision())
     }
 
-    pub(crate) fn range(&self, query: &RangeQuery) -> Result<RangeResult, crate::OpError> {
-        self.view().range(query)
+    pub(crate) fn range(&mut self, query: &RangeQuery) -> Result<RangeResult, crate::OpError> {
+        let mut result = self.store.view_at(self.revision()).range(query, &mut self.budget)?;
+        deferred::pin(result.kvs.last_mut(), &self.store.pin);
+        Ok(result)
     }
 
     /// Ends the changes: the store's revision after them, and the attachments that changed.
     pub(crate) fn finish(self) -> (i64, Vec<LeaseChange>) {
-        let Self { store, count, mut events, lease_changes, records, .. } = self;
+        let Self { store, count, mut events, lease_changes, records, mut budget, .. } = self;
+        budget.pair_bytes += self.spared_bytes;
+        store.staged.response_budget = Some(budget);
         if let Some(events) = &mut events
             && mutant!("mvcc.events_in_key_order")
         {
@@ -108,8 +133,11 @@ impl<'s> Change<'s> {
         let prev_event = entry.and_then(|entry| entry.live_at(before_change(next.main)));
         let before = entry.filter(|entry| entry.is_live());
         let before = before.map(|entry| (entry.newest_pair(), entry.numbers()));
+        let replaced = before
+            .map(|((revision, length), _)| (revision, Some(length).filter(|it| *it < LENGTH_MAX)));
+        let deferred = replaced.filter(|(_, length)| put.prev_kv && !self.budget.allows(*length));
         let old = match before {
-            Some(((revision, _), _)) if put.prev_kv || put.ignore_value => {
+            Some(((revision, _), _)) if (put.prev_kv && deferred.is_none()) || put.ignore_value => {
                 Some((revision, self.view().values.get(revision)?))
             }
             _ => None,
@@ -159,7 +187,14 @@ impl<'s> Change<'s> {
             let after = Some(length.min(LENGTH_MAX));
             self.store.shared.quotas.lock().count_change(&put.key, before, after);
         }
-        Ok(if put.prev_kv { old.map(|(_, pair)| pair) } else { None })
+
+        if deferred.is_some() {
+            let mut list = self.budget.defer(deferred.into_iter());
+            deferred::pin(Some(&mut list), &self.store.pin);
+            return Ok(Some(list));
+        }
+        let prev = if put.prev_kv { old.map(|(_, pair)| pair) } else { None };
+        Ok(prev.inspect(|pair| self.budget.charge(pair)))
     }
 
     /// Writes a record without a key and a value, which only takes up a revision.
@@ -187,8 +222,15 @@ impl<'s> Change<'s> {
                 keys.extend(self.view().first_live_keys(&KeyRange::key(end.clone())).0);
             }
             if delete.prev_kv {
-                let revisions = keys.iter().map(|(_, revision)| *revision);
-                prevs.extend(self.view().values.get_many(revisions, false)?);
+                // Never omitted: the list of deferred pairs is smaller than the index of their keys.
+                let view = self.store.view_at(self.revision());
+                let references = Vec::from_iter(keys.iter().map(|(key, revision)| {
+                    (*revision, view.tree.get(key).and_then(|entry| entry.length_of(*revision)))
+                }));
+                let mut pairs =
+                    self.budget.fetch(&view.values, references.iter().copied(), false)?;
+                deferred::pin(pairs.last_mut(), &self.store.pin);
+                prevs.extend(pairs);
             }
             for (key, _) in &keys {
                 deleted += i64::from(self.delete(key));

@@ -15,6 +15,8 @@ pub(super) struct Bounds {
     pub(super) keep: usize,
     /// `None` when rows are not sorted, else whether they are descending.
     pub(super) order: Option<bool>,
+    /// The most memory that the kept rows may take.
+    pub(super) bytes_max: usize,
 }
 
 /// How many pairs of the range were examined.
@@ -24,6 +26,8 @@ pub(super) enum Seen {
     All(usize),
     /// So many, and there may be more.
     Some(usize),
+    /// The rows do not fit into memory.
+    TooMany,
 }
 
 /// The rows of a query, filtered and sorted, with no more than `2 * bounds.keep` of them in memory
@@ -36,7 +40,8 @@ pub(super) fn rows<'a>(
 ) -> Result<(Vec<Row<'a>>, Seen), OpError> {
     let by_value = bounds.order.is_some() && query.sort_target == SortTarget::Value;
     let batch_max = if by_value { GROUP_PAIRS } else { FETCH_KEYS_MAX };
-    let mut gathered = Gathered { view, query, at, bounds, rows: Vec::new(), batch: Vec::new() };
+    let mut gathered =
+        Gathered { view, query, at, bounds, rows: Vec::new(), bytes: 0, batch: Vec::new() };
     let mut seen = 0;
     let mut stopped = false;
     let mut failure = None;
@@ -47,7 +52,7 @@ pub(super) fn rows<'a>(
         stopped = seen >= bounds.cut;
         if !stopped && gathered.batch.len() >= batch_max {
             match gathered.take_in() {
-                Ok(enough) => stopped = enough,
+                Ok(enough) => stopped = enough || gathered.bytes > bounds.bytes_max,
                 Err(error) => {
                     failure = Some(error);
                     stopped = true;
@@ -60,6 +65,9 @@ pub(super) fn rows<'a>(
         return Err(error);
     }
     gathered.take_in()?;
+    if gathered.bytes > bounds.bytes_max {
+        return Ok((Vec::new(), Seen::TooMany));
+    }
     gathered.sort()?;
     let seen = if stopped { Seen::Some(seen) } else { Seen::All(seen) };
     Ok((gathered.rows, seen))
@@ -71,6 +79,8 @@ struct Gathered<'v, 'a> {
     at: i64,
     bounds: Bounds,
     rows: Vec<Row<'a>>,
+    /// The memory of `rows`.
+    bytes: usize,
     /// Rows that are neither filtered nor sorted.
     batch: Vec<Row<'a>>,
 }
@@ -83,19 +93,25 @@ impl Gathered<'_, '_> {
         self.view.complete(&mut self.batch, self.query, order.is_some(), self.at)?;
         let filters = self.query.filters();
         let passing = |row: &Row<'_>| !filters || passes(self.query, row.numbers());
-        self.rows.extend(self.batch.drain(..).filter(passing));
+        self.rows
+            .extend(self.batch.drain(..).filter(passing).inspect(|row| self.bytes += row.bytes()));
         let keep = self.bounds.keep;
         if order.is_none() {
-            self.rows.truncate(keep);
+            self.truncate();
             return Ok(self.rows.len() >= keep);
         }
         // Sort only when twice the needed rows are collected, because sorting each batch would be
         // slow.
         if self.rows.len() / 2 >= keep {
             self.sort()?;
-            self.rows.truncate(keep);
+            self.truncate();
         }
         Ok(false)
+    }
+
+    fn truncate(&mut self) {
+        let keep = self.bounds.keep.min(self.rows.len());
+        self.bytes -= self.rows.drain(keep..).map(|row| row.bytes()).sum::<usize>();
     }
 
     /// Sorts the kept rows. Equal rows stay in key order: earlier ones come first.

@@ -2,6 +2,7 @@
 #![expect(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod compaction;
+mod deferred;
 mod estimate;
 mod hashes;
 mod history;

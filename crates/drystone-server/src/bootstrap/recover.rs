@@ -395,6 +395,7 @@ fn applier_config(config: &Config, level: FeatureLevel) -> ApplierConfig {
     ApplierConfig {
         machine: MachineConfig {
             store: drystone_mvcc::Config::default()
+                .with_response_budget(crate::range::budget::response_budget())
                 .with_count_log_bytes(scaled(COUNT_LOG_BYTES))
                 .with_delete_bytes_max(scaled(DELETE_BYTES_MAX))
                 // The feed would drop more anyway.

@@ -4,17 +4,21 @@
 //! the current state, so a slow client blocks neither writers nor compaction. If its revision is
 //! compacted meanwhile, the stream ends with that error, as in etcd.
 //!
-//! A range that is not sorted by key has to be read and sorted as a whole. It is held in memory
-//! until the client has received it.
+//! A range that is not sorted by key has to be read and sorted as a whole. Its first pairs and
+//! the order of the rest are held in memory until the client has received them.
 
 use crate::member::reader::Reader;
 use crate::range::admit::{self, Admitted, Cost};
+use crate::range::budget::response_budget;
+use crate::range::paged::{Pages, check_fits};
 use crate::range::read_error;
 use bytes::Bytes;
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::raw::{RangeResponse, RangeStreamResponse};
+use drystone_machine::convert;
 use drystone_machine::tenancy::ToTenant as _;
+use drystone_mvcc::deferred::DeferredPairs;
 use drystone_mvcc::{RangeQuery, Snapshot, SortOrder, SortTarget};
 use std::sync::Arc;
 use tokio_stream::Stream;
@@ -87,6 +91,8 @@ struct ChunkedRange {
     left: usize,
     /// The remaining pairs, if they are not sorted by key.
     sorted: Option<std::vec::IntoIter<Bytes>>,
+    /// The sorted pairs after those, if they did not fit into memory.
+    deferred: Option<(DeferredPairs, Pages)>,
     /// Size of the next chunk in pairs.
     pairs: usize,
     /// The header and totals that the last chunk contains.
@@ -111,12 +117,30 @@ impl ChunkedRange {
         };
         let left = limit.unwrap_or(usize::MAX);
         let is_sorted = !query.count_only && query.sort_target != SortTarget::Key;
+        let mut deferred = None;
         let sorted = if is_sorted {
-            Some(snapshot.range(&query).map_err(read_error)?.kvs.into_iter())
+            let result =
+                snapshot.range_within(&query, &mut response_budget()).map_err(read_error)?;
+            let mut all = convert::range_response(result);
+            check_fits(&all)?;
+            if let Some(rest) = all.kvs.last().and_then(|last| DeferredPairs::of(last)) {
+                deferred = Some((rest, Pages::new(reader.clone(), authority.clone())?));
+                all.kvs.pop();
+            }
+            Some(all.kvs.into_iter())
         } else {
             None
         };
-        Ok(Self { reader: reader.clone(), authority, query, left, sorted, pairs: PAIRS_FIRST, end })
+        Ok(Self {
+            reader: reader.clone(),
+            authority,
+            query,
+            left,
+            sorted,
+            deferred,
+            pairs: PAIRS_FIRST,
+            end,
+        })
     }
 
     /// Reads a chunk. Returns no rest with the last one.
@@ -136,8 +160,12 @@ impl ChunkedRange {
         let target = self.reader.cluster.config.max_request_bytes.max(1);
         if let Some(sorted) = &mut self.sorted {
             self.authority.holds(&self.reader.cluster.auth())?;
+            if let (Some((rest, pages)), []) = (&mut self.deferred, sorted.as_slice()) {
+                *sorted = pages.stored(rest)?.into_iter();
+            }
+            self.deferred.take_if(|(rest, _)| rest.is_empty());
             let kvs = first_of(sorted, target);
-            let is_last = sorted.as_slice().is_empty();
+            let is_last = sorted.as_slice().is_empty() && self.deferred.is_none();
             return Ok(if is_last {
                 (None, RangeResponse { kvs, ..self.end })
             } else {

@@ -92,6 +92,11 @@ impl Pieces {
         Ok(Self { key: EVENTS_KEY, ..Self::on(Some(head.freeze()), events) })
     }
 
+    /// Pairs of the field with this protobuf key.
+    pub(crate) fn of_field(key: u8, kvs: Vec<Bytes>) -> Self {
+        Self { key, ..Self::on(None, kvs) }
+    }
+
     /// More pairs of a message.
     fn on(head: Option<Bytes>, kvs: Vec<Bytes>) -> Self {
         Self { head, key: KVS_KEY, kvs: kvs.into_iter(), shared: None, tail: None }

@@ -4,6 +4,7 @@
 
 use crate::member::reader::Reader;
 use crate::range::admit::{Admitted, Cost};
+use crate::range::budget::response_budget;
 use crate::range::read_error;
 use bytes::Bytes;
 use drystone_access::Authority;
@@ -11,6 +12,7 @@ use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::raw::RangeResponse;
 use drystone_machine::convert;
 use drystone_machine::tenancy::pairs_to_tenant;
+use drystone_mvcc::deferred::is_placeholder;
 use drystone_mvcc::{Page, RangeQuery, Snapshot, SortOrder, SortTarget};
 use parking_lot::Mutex;
 use prost::encoding::encoded_len_varint;
@@ -24,7 +26,7 @@ const HELD_BYTES_MAX: usize = 4 << 20;
 /// Maximum number of pairs of a response in memory, and of a page.
 const PAGE_PAIRS_MAX: usize = 4_096;
 /// Approximate size of a page.
-const PAGE_BYTES: usize = 1 << 20;
+pub(crate) const PAGE_BYTES: usize = 1 << 20;
 /// Maximum number of pairs that are copied from the cache at once, on a worker.
 pub(crate) const COPY_PAIRS_MAX: usize = 256;
 /// How long a response may keep its snapshot, which keeps removed data in memory and on disk. After
@@ -38,6 +40,8 @@ pub(crate) enum RangeReply {
     Whole(RangeResponse),
     /// Read page by page.
     Streamed(Box<StreamedRange>),
+    /// With deferred pairs, and not yet translated for a tenant.
+    Deferred(Box<(RangeResponse, Authority)>),
 }
 
 impl RangeReply {
@@ -46,6 +50,7 @@ impl RangeReply {
         match self {
             Self::Whole(response) => response.count,
             Self::Streamed(range) => range.count,
+            Self::Deferred(deferred) => deferred.0.count,
         }
     }
 }
@@ -76,11 +81,11 @@ pub(crate) struct RemainingPages {
     left: usize,
 }
 
-/// True if the response may have many pairs, and contains the pairs as stored, in key order.
+/// True if the response may have many pairs, in key order and unfiltered.
 fn is_pageable(query: &RangeQuery) -> bool {
     let in_key_order =
         query.sort_order != SortOrder::Descend && query.sort_target == SortTarget::Key;
-    let whole = query.range.is_single() || query.count_only || query.keys_only;
+    let whole = query.range.is_single() || query.count_only;
     in_key_order && !whole && !query.filters()
 }
 
@@ -102,18 +107,21 @@ pub(crate) fn cost(snapshot: &Snapshot, query: &RangeQuery) -> Cost {
 /// Reads a range. Of a large one it reads the first page, and computes the size of the others.
 pub(crate) fn begin(read: Admitted<'_>, query: RangeQuery) -> Result<RangeReply, Status> {
     if read.cost.is_small() || !is_pageable(&query) {
-        return whole(read, query).map(RangeReply::Whole);
+        return at_once(read, &query);
     }
     first_page(read, query)
 }
 
-/// Reads a whole range into memory.
-pub(crate) fn whole(read: Admitted<'_>, query: RangeQuery) -> Result<RangeResponse, Status> {
-    let result = read.snapshot.range(&query).map_err(read_error)?;
+/// Reads a range in one pass over the index.
+fn at_once(read: Admitted<'_>, query: &RangeQuery) -> Result<RangeReply, Status> {
+    let result = read.snapshot.range_within(query, &mut response_budget()).map_err(read_error)?;
     let header = read.reader.cluster.header(result.revision);
     let mut response = RangeResponse { header, ..convert::range_response(result) };
+    if response.kvs.last().is_some_and(|last| is_placeholder(last)) {
+        return Ok(RangeReply::Deferred(Box::new((response, read.authority))));
+    }
     read.authority.translate(&mut response)?;
-    Ok(response)
+    Ok(RangeReply::Whole(response))
 }
 
 /// A page as its caller gets it. [`Page::next`] is a key of the store.
@@ -139,10 +147,10 @@ fn measure(
     query: &RangeQuery,
     mut pairs: usize,
 ) -> Result<usize, Status> {
-    if authority.tenant().is_none() {
+    if authority.tenant().is_none() && !query.keys_only {
         return snapshot.measure(query, pairs, framed_bytes).map_err(read_error);
     }
-    // The index has the lengths of the stored pairs, not of those that a tenant gets.
+    // The index has the lengths of the stored pairs, not of those that a tenant gets or without values.
     let mut rest = query.clone();
     let mut bytes = 0;
     loop {
@@ -215,8 +223,8 @@ impl RemainingPages {
         bytes_max: usize,
         mut copy: impl FnMut(&[u8]),
     ) -> Result<Option<Self>, Status> {
-        // A tenant does not get the pairs as they are stored.
-        if self.authority.tenant().is_some() {
+        // These responses do not have the pairs as they are stored.
+        if self.authority.tenant().is_some() || self.query.keys_only {
             return Ok(Some(self));
         }
         let snapshot = self.snapshot();
@@ -251,13 +259,13 @@ impl RemainingPages {
 
 /// A snapshot that is released after a timeout, even if the client reads nothing.
 #[derive(Debug)]
-struct ExpiringSnapshot {
+pub(crate) struct ExpiringSnapshot {
     state: Arc<Mutex<Option<Snapshot>>>,
     timer: AbortHandle,
 }
 
 impl ExpiringSnapshot {
-    fn new(snapshot: Snapshot) -> Self {
+    pub(crate) fn new(snapshot: Snapshot) -> Self {
         let state = Arc::new(Mutex::new(Some(snapshot)));
         let held = state.clone();
         let timer = tokio::spawn(async move {
@@ -267,7 +275,7 @@ impl ExpiringSnapshot {
         Self { state, timer: timer.abort_handle() }
     }
 
-    fn get(&self) -> Option<Snapshot> {
+    pub(crate) fn get(&self) -> Option<Snapshot> {
         self.state.lock().clone()
     }
 }

@@ -9,6 +9,10 @@ use crate::member::etcd_checks::{check_compaction, check_txn};
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
 use crate::range::admit::{self, Admitted, Cost};
+use crate::range::budget::{applied_but, response_budget};
+use crate::range::layout::KvResponse;
+use crate::range::paged::{self, KvReply};
+use crate::range::pieces::of_streamed;
 use crate::range::read_error;
 use crate::range::streamed::{self, RangeReply};
 use crate::services::Services;
@@ -25,12 +29,15 @@ use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
 use drystone_machine::tenancy::request_for;
 use drystone_machine::{Answer, convert};
-use drystone_mvcc::{Txn, validate};
+use drystone_mvcc::deferred::Budget;
+use drystone_mvcc::{Op, Txn, validate};
 use drystone_observability::metrics::Kind;
+use http_body_util::StreamBody;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio_stream::Stream;
+use tonic::body::Body;
 use tonic::{Request, Response, Status};
 
 /// Serves `etcdserverpb.KV`.
@@ -87,7 +94,7 @@ impl KvService {
         &self,
         caller: &Caller,
         mut request: RangeRequest,
-    ) -> Result<RangeReply, Status> {
+    ) -> Result<KvReply<raw::RangeResponse>, Status> {
         let began = Instant::now();
         let listed = match self.admit_range(caller, &mut request).await {
             Ok(authority) => {
@@ -101,7 +108,28 @@ impl KvService {
             record.counted(listed.count());
         }
         self.note_read(Kind::RANGE, listed.is_ok(), began);
-        listed
+
+        Ok(match listed? {
+            RangeReply::Whole(response) => KvReply::Whole(response),
+            RangeReply::Streamed(range) => {
+                KvReply::Paged(Body::new(StreamBody::new(of_streamed(*range)?)))
+            }
+            RangeReply::Deferred(deferred) => {
+                let (response, authority) = *deferred;
+                KvReply::Paged(
+                    Box::pin(paged::body(&self.reader, caller, authority, response)).await?,
+                )
+            }
+        })
+    }
+
+    async fn reply_to_write<T: KvResponse>(
+        &self,
+        caller: &Caller,
+        authority: Authority,
+        response: T,
+    ) -> Result<KvReply<T>, Status> {
+        KvReply::new(&self.reader, caller, authority, response).await.map_err(|it| applied_but(&it))
     }
 
     /// Records the duration of a read until its response, or the first page of it, is ready.
@@ -126,7 +154,7 @@ impl KvService {
         &self,
         caller: &Caller,
         request: PutRequest,
-    ) -> Result<raw::PutResponse, Status> {
+    ) -> Result<KvReply<raw::PutResponse>, Status> {
         if let Err(wrong) = validate::put(&convert::put(request.clone())) {
             let put = InternalRaftRequest { put: Some(request), ..Default::default() };
             return Err(self.invalid_write(&put, wrong));
@@ -137,8 +165,7 @@ impl KvService {
         match self.proposer.propose(&authority, proposal).await? {
             Answer::Put(mut response) => {
                 self.cluster.complete(&mut response.header);
-                authority.translate(&mut response)?;
-                Ok(response)
+                self.reply_to_write(caller, authority, response).await
             }
             other => Err(unexpected(&other)),
         }
@@ -148,7 +175,7 @@ impl KvService {
         &self,
         caller: &Caller,
         request: DeleteRangeRequest,
-    ) -> Result<raw::DeleteRangeResponse, Status> {
+    ) -> Result<KvReply<raw::DeleteRangeResponse>, Status> {
         validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
         let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
@@ -156,8 +183,7 @@ impl KvService {
         match self.proposer.propose(&authority, proposal).await? {
             Answer::DeleteRange(mut response) => {
                 self.cluster.complete(&mut response.header);
-                authority.translate(&mut response)?;
-                Ok(response)
+                self.reply_to_write(caller, authority, response).await
             }
             other => Err(unexpected(&other)),
         }
@@ -167,7 +193,7 @@ impl KvService {
         &self,
         caller: &Caller,
         request: TxnRequest,
-    ) -> Result<raw::TxnResponse, Status> {
+    ) -> Result<KvReply<raw::TxnResponse>, Status> {
         // A transaction that is nested deeper can be decoded here, but not inside a log entry.
         if txn_depth(&request) > TXN_DEPTH_MAX {
             return Err(EtcdError::TooManyOps.into());
@@ -181,33 +207,55 @@ impl KvService {
             let began = Instant::now();
             let answer = Box::pin(self.read_only_txn(caller, request, txn)).await;
             self.note_read(Kind::READ_ONLY_TXN, answer.is_ok(), began);
-            if let Ok(response) = &answer {
-                self.cluster.metrics.apply.read_only_txn(response);
-            }
             return answer;
         }
+        let has_lists = has_lists(&txn);
         let for_etcd = if self.cluster.is_open_to_etcd() { Some(txn) } else { None };
         let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
         if let Some(txn) = for_etcd {
             Box::pin(check_txn(&self.reader, &authority, txn)).await?;
         }
-        if let Some(tenant) = authority.tenant() {
-            let cost =
-                Cost::of_txn(&self.reader.snapshot(&authority)?, &convert::txn(request.clone()));
-            if cost.counts_for_rate() {
-                Box::pin(self.cluster.wait_to_read(tenant, cost.whole_work)).await;
-            }
+        if has_lists || authority.tenant().is_some() {
+            Box::pin(self.admit_reads(caller, &authority, convert::txn(request.clone()))).await?;
         }
         let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
         match self.proposer.propose(&authority, proposal).await? {
             Answer::Txn(mut response) => {
                 self.cluster.complete(&mut response.header);
-                authority.translate(&mut response)?;
-                Ok(response)
+                self.reply_to_write(caller, authority, response).await
             }
             other => Err(unexpected(&other)),
         }
+    }
+
+    /// Admits the reads of a writing transaction. A response that cannot fit is refused here: once the
+    /// entry is in the log, every member must apply it, whatever its memory limit.
+    async fn admit_reads(
+        &self,
+        caller: &Caller,
+        authority: &Authority,
+        txn: Txn,
+    ) -> Result<(), Status> {
+        let cost = Cost::of_txn(&self.reader.snapshot(authority)?, &txn);
+        if cost.is_small() || !has_lists(&txn) {
+            if let Some(tenant) = authority.tenant()
+                && cost.counts_for_rate()
+            {
+                self.cluster.wait_to_read(tenant, cost.whole_work).await;
+            }
+            return Ok(());
+        }
+
+        let rehearse = |read: Admitted<'_>, mut txn: Txn| {
+            remove_writes(&mut txn);
+            match read.snapshot.txn_within(&txn, Budget { pair_bytes: 0, ..response_budget() }) {
+                Ok(outcome) => paged::check_fits(&convert::txn_response(outcome)),
+                // This member may lag, so only applying can decide on other errors.
+                Err(_) => Ok(()),
+            }
+        };
+        admit::run(&self.reader, caller, authority.clone(), txn, |_, _| cost, rehearse).await
     }
 
     async fn read_only_txn(
@@ -215,22 +263,41 @@ impl KvService {
         caller: &Caller,
         request: TxnRequest,
         txn: Txn,
-    ) -> Result<raw::TxnResponse, Status> {
+    ) -> Result<KvReply<raw::TxnResponse>, Status> {
         if !convert::is_serializable(&request) {
             self.confirm_read(caller).await?;
         }
         let (request, authority) = self.authorizer.authorize(caller, request).await?.into_parts();
         let txn = if authority.tenant().is_some() { convert::txn(request) } else { txn };
         let read = |read: Admitted<'_>, txn| {
-            let outcome = read.snapshot.txn_read_only(&txn).map_err(read_error)?;
-            let mut response = convert::txn_response(outcome);
-            read.authority.translate(&mut response)?;
-            Ok(response)
+            let outcome = read.snapshot.txn_within(&txn, response_budget()).map_err(read_error)?;
+            Ok((convert::txn_response(outcome), read.authority))
         };
-        let mut response =
+        let (mut response, authority) =
             admit::run(&self.reader, caller, authority, txn, Cost::of_txn, read).await?;
         self.cluster.complete(&mut response.header);
-        Ok(response)
+        self.cluster.metrics.apply.read_only_txn(&response);
+        KvReply::new(&self.reader, caller, authority, response).await
+    }
+}
+
+/// Whether a transaction reads a range that may have many keys.
+fn has_lists(txn: &Txn) -> bool {
+    txn.success.iter().chain(&txn.failure).any(|op| match op {
+        Op::Range(query) => !query.range.is_single() && query.limit != 1,
+        Op::Txn(nested) => has_lists(nested),
+        _ => false,
+    })
+}
+
+fn remove_writes(txn: &mut Txn) {
+    for branch in [&mut txn.success, &mut txn.failure] {
+        branch.retain_mut(|op| {
+            if let Op::Txn(nested) = op {
+                remove_writes(nested);
+            }
+            matches!(op, Op::Range(_) | Op::Txn(_))
+        });
     }
 }
 
@@ -247,18 +314,8 @@ impl Kv for KvService {
         &self,
         request: Request<RangeRequest>,
     ) -> Result<Response<raw::RangeResponse>, Status> {
-        let began = Instant::now();
-        let answer = async {
-            let (caller, mut request) = split(request);
-            let authority = self.admit_range(&caller, &mut request).await?;
-            let query = convert::range(request);
-            admit::run(&self.reader, &caller, authority, query, Cost::of_range, streamed::whole)
-                .await
-                .map(Response::new)
-        };
-        let answer = answer.await;
-        self.note_read(Kind::RANGE, answer.is_ok(), began);
-        answer
+        let (caller, request) = split(request);
+        self.list(&caller, request).await.map(KvReply::into_response)
     }
 
     type RangeStreamStream = Chunks;
@@ -288,7 +345,7 @@ impl Kv for KvService {
         request: Request<PutRequest>,
     ) -> Result<Response<raw::PutResponse>, Status> {
         let (caller, request) = split(request);
-        self.serve_put(&caller, request).await.map(Response::new)
+        self.serve_put(&caller, request).await.map(KvReply::into_response)
     }
 
     async fn delete_range(
@@ -296,7 +353,7 @@ impl Kv for KvService {
         request: Request<DeleteRangeRequest>,
     ) -> Result<Response<raw::DeleteRangeResponse>, Status> {
         let (caller, request) = split(request);
-        self.serve_delete_range(&caller, request).await.map(Response::new)
+        self.serve_delete_range(&caller, request).await.map(KvReply::into_response)
     }
 
     async fn txn(
@@ -304,7 +361,7 @@ impl Kv for KvService {
         request: Request<TxnRequest>,
     ) -> Result<Response<raw::TxnResponse>, Status> {
         let (caller, request) = split(request);
-        self.serve_txn(&caller, request).await.map(Response::new)
+        self.serve_txn(&caller, request).await.map(KvReply::into_response)
     }
 
     async fn compact(

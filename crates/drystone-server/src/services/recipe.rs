@@ -4,6 +4,7 @@
 //! clients of these services and clients that run the recipes themselves exclude each other. All
 //! inner calls use the caller's credentials and permissions.
 
+use crate::range::paged::into_message;
 use crate::services::Services;
 use crate::services::kv::KvService;
 use crate::services::lease::LeaseService;
@@ -176,7 +177,7 @@ impl Recipe {
     }
 
     pub(crate) async fn txn(&self, request: TxnRequest) -> Result<TxnResponse, Status> {
-        plain(self.services.kv.txn(self.asks(request)).await?.into_inner())
+        plain(into_message(self.services.kv.txn(self.asks(request)).await?).await?)
     }
 
     /// Repeats a read that a change of leader interrupted. The caller would get that error as
@@ -185,7 +186,7 @@ impl Recipe {
         loop {
             match self.services.kv.range(self.asks(request.clone())).await {
                 Err(error) if error.message() == EtcdError::LeaderChanged.message() => {}
-                answer => return plain(answer?.into_inner()),
+                answer => return plain(into_message(answer?).await?),
             }
         }
     }
@@ -194,7 +195,7 @@ impl Recipe {
         &self,
         request: DeleteRangeRequest,
     ) -> Result<raw::DeleteRangeResponse, Status> {
-        Ok(self.services.kv.delete_range(self.asks(request)).await?.into_inner())
+        into_message(self.services.kv.delete_range(self.asks(request)).await?).await
     }
 
     /// The oldest key of a queue: the holder of the lock, or the leader.

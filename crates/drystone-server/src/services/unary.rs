@@ -5,8 +5,8 @@
 //! Deadline, memory limit and observers apply as in the layers. Every other call goes through the
 //! layers, which have the errors for it.
 
+use crate::range::paged::KvReply;
 use crate::range::pieces::{FRAME_HEADER_BYTES, frame};
-use crate::range::streamed::RangeReply;
 use crate::services::Services;
 use crate::services::checks::CallRules;
 use crate::services::framing;
@@ -171,7 +171,7 @@ impl UnaryService {
 impl UnaryRoute {
     async fn range(&self, caller: &Caller, request: pb::RangeRequest) -> Result<Output, Status> {
         match self.kv.list(caller, request).await? {
-            RangeReply::Whole(range)
+            KvReply::Whole(range)
                 if range.kvs.iter().map(Bytes::len).sum::<usize>() <= RANGE_BYTES_MAX =>
             {
                 encode(&range)
@@ -181,7 +181,7 @@ impl UnaryRoute {
     }
 
     async fn put(&self, caller: &Caller, request: pb::PutRequest) -> Result<Output, Status> {
-        encode(&self.kv.serve_put(caller, request).await?)
+        output(self.kv.serve_put(caller, request).await?)
     }
 
     async fn delete_range(
@@ -189,11 +189,11 @@ impl UnaryRoute {
         caller: &Caller,
         request: pb::DeleteRangeRequest,
     ) -> Result<Output, Status> {
-        encode(&self.kv.serve_delete_range(caller, request).await?)
+        output(self.kv.serve_delete_range(caller, request).await?)
     }
 
     async fn txn(&self, caller: &Caller, request: pb::TxnRequest) -> Result<Output, Status> {
-        encode(&self.kv.serve_txn(caller, request).await?)
+        output(self.kv.serve_txn(caller, request).await?)
     }
 
     fn reply(
@@ -213,6 +213,13 @@ impl UnaryRoute {
         };
         response.headers_mut().extend(self.response_headers.clone());
         Reply::Response(end.observe(response))
+    }
+}
+
+fn output(reply: KvReply<impl Message>) -> Result<Output, Status> {
+    match reply {
+        KvReply::Whole(message) => encode(&message),
+        KvReply::Paged(body) => Ok(Output::Body(body)),
     }
 }
 

@@ -1,5 +1,8 @@
 //! The memory of a real member.
 
+mod cgroup;
+mod responses;
+
 use drystone_cluster::{Cluster, Launch, Program};
 use std::time::Duration;
 

@@ -5,14 +5,15 @@
 //! from pairs that are encoded in the store's cache already, or, for large ranges, from pages that
 //! are read one after the other. The bytes are the same as those of the generated service.
 
-use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, of_streamed, ok_trailers};
-use crate::range::streamed::RangeReply;
+use crate::range::paged::{KvReply, take_body};
+use crate::range::pieces::{FRAME_HEADER_BYTES, Pieces, of_chunks, ok_trailers};
 use crate::services::framing;
 use crate::services::kv::KvService;
 use bytes::{Bytes, BytesMut};
 use drystone_access::split;
 use drystone_api::etcdserverpb::RangeRequest;
-use drystone_api::raw::kv_server::Kv;
+use drystone_api::raw::{RangeResponse, kv_server::Kv};
+use futures::TryFutureExt as _;
 use http::{HeaderMap, HeaderValue, Request, Response};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use http_body_util::{BodyExt, StreamBody};
@@ -68,7 +69,7 @@ where
         let streams = match request.uri().path() {
             RANGE => false,
             RANGE_STREAM => true,
-            _ => return Box::pin(self.inner.call(request)),
+            _ => return Box::pin(self.inner.call(request).map_ok(with_paged_body)),
         };
         let kv = self.kv.clone();
         let bytes_max = self.request_bytes_max;
@@ -88,15 +89,22 @@ where
     }
 }
 
+fn with_paged_body(mut response: Response<Body>) -> Response<Body> {
+    if let Some(body) = take_body(response.extensions_mut()) {
+        *response.body_mut() = body;
+    }
+    response
+}
+
 async fn at_once(kv: &KvService, request: tonic::Request<RangeRequest>) -> Result<Body, Status> {
     let (caller, request) = split(request);
     body(kv.list(&caller, request).await?)
 }
 
 /// The body of a response to `Range`.
-pub(crate) fn body(listed: RangeReply) -> Result<Body, Status> {
+pub(crate) fn body(listed: KvReply<RangeResponse>) -> Result<Body, Status> {
     Ok(match listed {
-        RangeReply::Whole(response) => {
+        KvReply::Whole(response) => {
             let pieces = Pieces::of(response)?;
             Body::new(BufferedResponse {
                 left: pieces.bytes(),
@@ -104,7 +112,7 @@ pub(crate) fn body(listed: RangeReply) -> Result<Body, Status> {
                 trailers: Some(ok_trailers()),
             })
         }
-        RangeReply::Streamed(range) => Body::new(StreamBody::new(of_streamed(*range)?)),
+        KvReply::Paged(body) => body,
     })
 }
 
