@@ -33,6 +33,8 @@ jobs:
               cargo build --locked --release --package drystone &&
               failover="$(tests/drystone-cluster/go/build)/failover -drystone target/release/drystone" &&
               $failover -seed $GITHUB_RUN_NUMBER flap && $failover -seed $GITHUB_RUN_NUMBER flip
+          - name: memory limit
+            run: cargo test --locked --release --package drystone --test it memory::cgroup -- --ignored --nocapture
           - name: fuzzers
             run: cargo xtask fuzz --seconds 600
     steps:

@@ -26,7 +26,8 @@ pub trait Storage: Debug + Send + Sync {
 /// Opens a RocksDB store of a member that does not run.
 #[cfg(feature = "rocksdb")]
 pub(crate) fn open_offline(dir: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-    Ok(Arc::new(drystone_rocks::RocksBackend::open(dir, drystone_rocks::Config::default())?))
+    let config = drystone_rocks::Config::scaled(drystone_config::scaled);
+    Ok(Arc::new(drystone_rocks::RocksBackend::open(dir, config)?))
 }
 
 #[cfg(not(feature = "rocksdb"))]

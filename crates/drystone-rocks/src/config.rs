@@ -21,6 +21,22 @@ pub struct Config {
     pub engine_log_bytes_max: usize,
 }
 
+impl Config {
+    /// The defaults under a memory limit. That includes fewer open files: each keeps its index and its
+    /// dictionary outside the cache, so memory would otherwise grow with the store.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scaled(scale: fn(usize) -> usize) -> Self {
+        let full = Self::default();
+        Self {
+            block_cache_bytes: scale(full.block_cache_bytes),
+            write_buffer_bytes: scale(full.write_buffer_bytes),
+            open_files_max: scale(full.open_files_max.into()).try_into().unwrap_or(u16::MAX),
+            ..full
+        }
+    }
+}
+
 impl Default for Config {
     fn default() -> Self {
         Self {

@@ -15,6 +15,9 @@ use std::path::Path;
 /// does RocksDB slow writers down before it stops them.
 const MEMORY_TABLES: usize = 4;
 
+/// Open files per shard of RocksDB's table cache.
+const FILES_PER_SHARD: u16 = 16;
+
 /// A read of one value reads and decompresses its whole block. Larger blocks would compress better.
 const BLOCK_BYTES: usize = 4 << 10;
 
@@ -86,6 +89,9 @@ pub(crate) fn database(
     options.set_db_write_buffer_size(write_buffer_bytes(config));
     options.set_max_background_jobs(i32::from(config.background_threads.max(2)));
     options.set_max_open_files(i32::from(config.open_files_max));
+    // The limit is divided among the shards. With one file per shard, two busy files could evict each other.
+    let shards = (config.open_files_max / FILES_PER_SHARD).clamp(1, 64);
+    options.set_table_cache_num_shard_bits(shards.ilog2().cast_signed());
     options.set_bytes_per_sync(u64::from(config.writeback_bytes));
     // Otherwise the last reader of a replaced file deletes it, and that can be the apply thread.
     options.set_avoid_unnecessary_blocking_io(true);
@@ -151,7 +157,7 @@ fn by_revision(config: &Config, cache: &Cache, pace: CompactionThrottle) -> Opti
 fn key_column_family(config: &Config, cache: &Cache, pace: &CompactionThrottle) -> Options {
     let mut options = by_revision(config, cache, pace.clone());
     // Reads by key do not fill the cache, so indexes and filters stay with the open files. They
-    // take about 20 bytes a block and 10 bits a revision, which is little beside the key index.
+    // take about 20 bytes a block and 10 bits a revision, and `open_files_max` bounds the total.
     let mut format = table_format(cache);
     format.set_cache_index_and_filter_blocks(false);
     options.set_block_based_table_factory(&format);

@@ -2,6 +2,7 @@
 
 use crate::rig::{Rig, del, delete_range, get, put, then};
 use bytes::Bytes;
+use drystone_backend::Backend as _;
 use drystone_mvcc::deferred::{Budget, DeferredPairs, is_omitted};
 use drystone_mvcc::{
     Config, DeleteRange, Op, OpOutcome, Put, RangeQuery, Snapshot, SortOrder, SortTarget, Store,
@@ -34,7 +35,9 @@ fn run(budget: Budget) -> (Rig, TxnOutcome) {
     let outcome = rig.txn(&then(ops)).unwrap();
     let revision = rig.txn(&then(vec![del("a", "z")])).unwrap().revision;
     rig.compact(revision).unwrap();
-    rig.sweep(100);
+    while let Some(batch) = rig.store.sweep(100).unwrap() {
+        rig.backend.write(&batch).unwrap();
+    }
     (rig, outcome)
 }
 

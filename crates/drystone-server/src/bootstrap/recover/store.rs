@@ -118,11 +118,12 @@ fn open_rocksdb(
     dir: &Path,
 ) -> Result<Arc<dyn Backend>, StartError> {
     use drystone_limits::admission::{descriptors, store_files};
+    let defaults = drystone_rocks::Config::scaled(drystone_config::scaled);
     let settings = drystone_rocks::Config {
         block_cache_bytes: config.block_cache_bytes,
         write_buffer_bytes: config.write_buffer_bytes,
-        open_files_max: store_files(descriptors()),
-        ..drystone_rocks::Config::default()
+        open_files_max: store_files(descriptors()).min(defaults.open_files_max),
+        ..defaults
     };
     let store = Arc::new(drystone_rocks::RocksBackend::open(dir, settings)?);
     *metrics.current.lock() = Arc::downgrade(&store);

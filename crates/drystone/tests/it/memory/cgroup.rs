@@ -1,6 +1,7 @@
 //! A member with a full store under a memory limit that the kernel enforces.
 
 use crate::drystone;
+use drystone_cluster::process::anonymous_bytes;
 use drystone_process::{Process, Signal, Urls};
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -68,7 +69,7 @@ fn survive(member: &mut Process, urls: &Urls, command: &str) -> String {
         let running = scope.spawn(|| drystone(&args));
         while !running.is_finished() {
             assert_eq!(member.ended(), None, "the member died during {command}");
-            peak_mib = peak_mib.max(super::anonymous_mib(member.pid()));
+            peak_mib = peak_mib.max(anonymous_bytes(member.pid()).unwrap_or(0) >> 20);
             std::thread::sleep(Duration::from_millis(50));
         }
         running.join().unwrap()
@@ -90,7 +91,7 @@ fn a_full_store_survives_load_a_hash_and_a_snapshot_in_128_mib() {
     // Together with the bursts, this fills 99% of the default quota.
     let put = "bench put --val-size 8192 --keys 247000";
     survive(&mut member, &urls, &format!("{put} --sequential --total 247000"));
-    let burst = format!("{put} --total 5000 --clients 500 --conns 50");
+    let burst = format!("{put} --total 5000 --clients 500 --connections 50");
     let hash = "ctl endpoint hashkv --command-timeout 30m";
     survive(&mut member, &urls, &burst);
     let before = survive(&mut member, &urls, hash);
