@@ -106,7 +106,7 @@ const EXTERNAL: &[(&str, &[&str])] = &[
     ("rustls", &["drystone-tls"]),
     ("tokio-rustls", &["drystone-tls"]),
     ("rcgen", &["drystone-tls"]),
-    ("hickory-resolver", &["drystone-client"]),
+    ("hickory-resolver", &["drystone-client", "drystone-tls"]),
     (
         "tokio",
         &[

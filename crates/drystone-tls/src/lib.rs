@@ -55,6 +55,7 @@ mod pem_file;
 mod policies;
 mod protocol;
 mod refusal;
+mod reverse;
 mod revoked;
 mod san;
 mod settings;

@@ -22,13 +22,13 @@ pub trait Resolver: fmt::Debug + Send + Sync + 'static {
     fn addresses_of(&self, name: &str) -> io::Result<Vec<IpAddr>>;
 }
 
-/// The system's resolver, which returns one name per address.
+/// The system's resolver.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct SystemResolver;
 
 impl Resolver for SystemResolver {
     fn names_of(&self, address: IpAddr) -> io::Result<Vec<String>> {
-        Ok(vec![dns_lookup::lookup_addr(&address)?])
+        crate::reverse::names_of(address)
     }
 
     fn addresses_of(&self, name: &str) -> io::Result<Vec<IpAddr>> {
