@@ -4,9 +4,8 @@
 //! cannot give up an upload that stalls without limiting how long a slow one takes.
 
 mod connect;
-mod proxy;
 
-pub(crate) use proxy::{Proxies, Proxy};
+pub(crate) use drystone_go::proxy::{Proxies, Proxy};
 
 use async_trait::async_trait;
 use connect::Connector;

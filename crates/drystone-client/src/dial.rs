@@ -8,7 +8,7 @@ use std::fmt;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -50,11 +50,29 @@ impl Dial for SystemDialer {
     }
 }
 
+/// Opens a connection to `host:port`.
+type ConnectTcp = fn(String) -> Pin<Box<dyn Future<Output = io::Result<TcpStream>> + Send>>;
+
+static CONNECT_TCP: OnceLock<ConnectTcp> = OnceLock::new();
+
+/// Replaces how all clients of this process open TCP connections. Only the first call has an effect.
+#[doc(hidden)]
+pub fn set_tcp_connector(connect: ConnectTcp) {
+    let _ = CONNECT_TCP.set(connect);
+}
+
+async fn connect_tcp(address: String) -> io::Result<TcpStream> {
+    if let Some(connect) = CONNECT_TCP.get() {
+        return connect(address).await;
+    }
+    let address = Address::parse(&address).map_err(io::Error::other)?;
+    TcpStream::connect((address.host(), address.port())).await
+}
+
 pub(crate) async fn connect(target: Target) -> io::Result<Box<dyn Stream>> {
     let stream: Box<dyn Stream> = match target {
         Target::Tcp(address) => {
-            let address = Address::parse(&address).map_err(io::Error::other)?;
-            let stream = TcpStream::connect((address.host(), address.port())).await?;
+            let stream = connect_tcp(address).await?;
             stream.set_nodelay(true)?;
             Box::new(stream)
         }

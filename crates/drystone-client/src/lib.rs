@@ -52,6 +52,8 @@ pub use concurrency::{
 #[cfg(not(feature = "tls"))]
 pub use config::TlsSettings;
 pub use config::{Config, Credentials, Retries, Timeouts, Windows};
+#[doc(hidden)]
+pub use dial::set_tcp_connector;
 pub use dial::{Dial, Dialing, Stream, SystemDialer};
 pub use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 pub use drystone_api::mvccpb::{Event, KeyValue};

@@ -11,7 +11,8 @@ const BYTES_MIN: usize = 128 << 20;
 
 static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
     let Some(text) = std::env::var_os(VARIABLE).filter(|text| !text.is_empty()) else {
-        return Ok(of_cgroup(|path| std::fs::read_to_string(path).ok()));
+        let cgroup = of_cgroup(|path| std::fs::read_to_string(path).ok());
+        return Ok(cgroup.into_iter().chain(of_go()).min());
     };
     let bytes = text.to_str().and_then(|text| {
         usize::try_from(text.trim().parse().or_else(|_| drystone_go::read::size(text)).ok()?).ok()
@@ -25,7 +26,8 @@ static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
     Ok((bytes > 0).then_some(bytes))
 });
 
-/// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else of the cgroup.
+/// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else the lower of
+/// the cgroup's and `GOMEMLIMIT`.
 ///
 /// # Errors
 /// What is wrong with the variable.
@@ -38,6 +40,12 @@ pub fn memory_limit() -> Result<Option<usize>, String> {
 pub fn scaled(size: usize) -> usize {
     let limit = LIMIT.as_ref().ok().copied().flatten().unwrap_or(FULL_BYTES);
     size.saturating_mul(limit.clamp(BYTES_MIN, FULL_BYTES) >> 20) / (FULL_BYTES >> 20)
+}
+
+/// The limit that a manifest for etcd gives Go's runtime. `off` and 0 are none.
+fn of_go() -> Option<usize> {
+    let bytes = drystone_go::read::size(&std::env::var("GOMEMLIMIT").ok()?).ok()?;
+    usize::try_from(bytes).ok().filter(|bytes| *bytes > 0)
 }
 
 /// The lowest limit of the cgroup and its ancestors. In a container without a cgroup namespace the path

@@ -1,6 +1,7 @@
 //! Signals that end a command in an orderly way.
 
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use drystone_go::process::signal;
+use tokio::signal::unix::{Signal, SignalKind};
 
 use crate::exit::Failure;
 

@@ -18,6 +18,9 @@
 //! # Invariants
 //! * No input panics.
 
+#[cfg(feature = "io")]
+#[doc(hidden)]
+pub mod dial;
 mod duration;
 pub mod flags;
 #[doc(hidden)]
@@ -29,6 +32,8 @@ pub mod net;
 mod number;
 #[doc(hidden)]
 pub mod process;
+#[doc(hidden)]
+pub mod proxy;
 mod quote;
 #[doc(hidden)]
 pub mod read;

@@ -1,11 +1,15 @@
 //! What a Go program does as a process: at signals, and for the service manager.
 
-use signal_hook::consts::{SIGALRM, SIGIO, SIGPROF, SIGUSR1, SIGUSR2, SIGVTALRM, SIGXCPU, SIGXFSZ};
+use signal_hook::consts::{
+    SIGALRM, SIGHUP, SIGINT, SIGIO, SIGPROF, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGVTALRM,
+    SIGXCPU, SIGXFSZ,
+};
 use std::ffi::{OsStr, c_int};
 use std::io;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, LazyLock};
 
 /// They end other programs. Lines for log rotation send the first two.
 const IGNORED: [c_int; 8] =
@@ -24,6 +28,44 @@ pub fn ignore_signals() {
         // valgrind and qemu keep some signals for themselves.
         drop(signal_hook::flag::register(signal, Arc::default()));
     }
+}
+
+/// The signals that end a process, each with whether no command handles it.
+static UNHANDLED: LazyLock<[(c_int, Arc<AtomicBool>); 4]> = LazyLock::new(|| {
+    [SIGHUP, SIGINT, SIGQUIT, SIGTERM].map(|signal| (signal, Arc::new(AtomicBool::new(true))))
+});
+
+/// Makes a container's first process exit on the signals that would end any other process. The kernel
+/// gives it no default actions.
+pub fn exit_on_signals_as_init() {
+    if std::process::id() != 1 {
+        return;
+    }
+    for (signal, is_unhandled) in UNHANDLED.iter().cloned() {
+        signal_hook::flag::register_conditional_shutdown(signal, 128 + signal, is_unhandled)
+            .expect("these signals can be caught");
+    }
+}
+
+/// Receives a signal, which from now on no longer ends the process.
+///
+/// # Errors
+/// The handler cannot be installed.
+#[cfg(feature = "io")]
+pub fn signal(kind: tokio::signal::unix::SignalKind) -> io::Result<tokio::signal::unix::Signal> {
+    let received = tokio::signal::unix::signal(kind)?;
+    if let Some((_, is_unhandled)) = UNHANDLED.iter().find(|(it, _)| *it == kind.as_raw_value()) {
+        is_unhandled.store(false, std::sync::atomic::Ordering::SeqCst);
+    }
+    Ok(received)
+}
+
+/// The processors that this process may use, and at most `GOMAXPROCS`.
+#[must_use]
+pub fn processors() -> usize {
+    let available = std::thread::available_parallelism().map_or(1, usize::from);
+    let limit = std::env::var("GOMAXPROCS").ok().and_then(|it| it.parse().ok());
+    limit.filter(|it| (1..available).contains(it)).unwrap_or(available)
 }
 
 /// Ends the process as the signal would have, so that a shell sees 143 or 130 as with etcd. No signal kills the

@@ -3,9 +3,11 @@
 //! A text that etcd takes has etcd's meaning, and an error is etcd's. Beyond that, each reader takes what people
 //! type and other programs print. It reads its whole input or refuses it.
 
+mod local;
 mod time;
 mod zone;
 
+pub use local::check_local_zone;
 pub use time::{time, time_at};
 
 use std::time::Duration;

@@ -69,7 +69,11 @@ impl Point {
         }
         let time_ms = match zone {
             Some(zone) => zone.parse(text, chrono::Utc::now()),
-            None => read::time(text),
+            None => {
+                read::check_local_zone(text)
+                    .map_err(|reason| Error::Invalid(format!("{text:?} {reason}")))?;
+                read::time(text)
+            }
         };
         let reason = match (text.parse(), time_ms) {
             (Ok(revision @ 1..), _) => return Ok(Self::Revision(revision)),

@@ -13,7 +13,7 @@ impl Pool {
     /// Has a thread for each two processors, within `threads`. The others stay free for short calls
     /// and for the traffic of members.
     pub fn new(threads: RangeInclusive<usize>) -> Self {
-        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let processors = drystone_go::process::processors();
         Self(FairQueue::new((processors / 2).clamp(*threads.start(), *threads.end())))
     }
 

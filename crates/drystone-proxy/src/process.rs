@@ -1,12 +1,12 @@
 //! What both proxies do as processes: runtime, signals and open files.
 
 use crate::usage::fail;
-use drystone_go::process::die_by;
+use drystone_go::process::{die_by, signal};
 use rustix::process::{Resource, Rlimit};
 use std::future::Future;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 use tokio::sync::watch;
 
 /// How long tasks may hold up the end of the process.

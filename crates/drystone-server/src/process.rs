@@ -8,13 +8,13 @@
 use crate::membership::priority::follow_flag;
 use crate::{Server, bootstrap, repair};
 use drystone_config::{Config, Parsed, ProcessConfig, parse_process, variables, write_text};
-use drystone_go::process::{die_by, notify_ready};
+use drystone_go::process::{die_by, notify_ready, signal};
 use drystone_logging as logging;
 use std::convert::Infallible;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime};
-use tokio::signal::unix::{Signal, SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind};
 
 /// How long work that cannot be interrupted may hold up the end of the process.
 const RUNTIME_END_MAX: Duration = Duration::from_secs(1);
@@ -99,7 +99,7 @@ pub fn run(args: impl IntoIterator<Item = String>) -> ExitCode {
 /// The runtime for clients, and the one for the traffic between members. On a shared one, heartbeats
 /// would wait behind the turns of all busy connections.
 fn runtimes() -> std::io::Result<[Runtime; 2]> {
-    let processors = std::thread::available_parallelism().map_or(1, usize::from);
+    let processors = drystone_go::process::processors();
     let clients = Builder::new_multi_thread().enable_all().thread_name("worker").build()?;
     let peers = Builder::new_multi_thread()
         .worker_threads((processors / 4).clamp(1, PEER_THREADS_MAX))

@@ -1,10 +1,11 @@
 //! What happens at SIGINT and SIGTERM.
 
+use drystone_go::process::signal;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 
 /// Attempts to remove a folder into which another thread still writes.
 const ATTEMPTS: usize = 10;

@@ -7,16 +7,23 @@
 //! shell completion and manual pages.
 
 mod allocator;
+mod environment;
 mod manual;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod resolver;
 
+use environment::with_all_open_files;
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
     drystone_go::process::ignore_signals();
+    drystone_go::process::exit_on_signals_as_init();
+    environment::adjust_variables();
+    drystone_client::set_tcp_connector(|address| {
+        Box::pin(drystone_go::dial::connect_grpc(address))
+    });
     drystone_types::version::set(env!("DRYSTONE_VERSION"));
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     resolver::use_built_in_services();
@@ -35,15 +42,20 @@ fn main() -> ExitCode {
         return ctl("etcdctl", args);
     }
     if Path::new(&program).file_name() == Some(OsStr::new("etcdutl")) {
-        return drystone_utl::run_process("etcdutl", args);
+        return with_all_open_files(|| drystone_utl::run_process("etcdutl", args));
     }
     match args.first().and_then(|arg| arg.to_str()) {
         Some("ctl") => ctl("drystone ctl", args.split_off(1)),
-        Some("ui") => drystone_ctl::run_ui_process("drystone ui", args.split_off(1)).into(),
-        Some("utl") => drystone_utl::run_process("drystone utl", args.into_iter().skip(1)),
+        Some("ui") => {
+            with_all_open_files(|| drystone_ctl::run_ui_process("drystone ui", args.split_off(1)))
+                .into()
+        }
+        Some("utl") => with_all_open_files(|| {
+            drystone_utl::run_process("drystone utl", args.into_iter().skip(1))
+        }),
         Some("gateway") => with_text(args.split_off(1), drystone_proxy::run_gateway),
         Some("grpc-proxy") => with_text(args.split_off(1), drystone_proxy::run_grpc_proxy),
-        Some("bench") => drystone_bench::run_process(args),
+        Some("bench") => with_all_open_files(|| drystone_bench::run_process(args)),
         Some("completion") => report(manual::completion(args)),
         Some("man") => report(manual::man(args)),
         Some("config") => config(args.split_off(1)),
@@ -52,7 +64,8 @@ fn main() -> ExitCode {
 }
 
 fn ctl(program: &str, args: Vec<OsString>) -> ExitCode {
-    drystone_utl::run_for_ctl(program, &args)
+    // The programs that `lock` and `watch` run must inherit the original limit.
+    with_all_open_files(|| drystone_utl::run_for_ctl(program, &args))
         .unwrap_or_else(|| drystone_ctl::run_process(program, args).into())
 }
 

@@ -1,7 +1,7 @@
 //! Makes connections: direct or through a proxy, with or without TLS.
 
 use super::one_line;
-use super::proxy::{Proxies, Proxy, host, is_metadata_service};
+use drystone_go::proxy::{Proxies, Proxy, host, is_metadata_service};
 use futures::future::BoxFuture;
 use http::Uri;
 use http::uri::Scheme;

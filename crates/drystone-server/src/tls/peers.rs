@@ -92,7 +92,7 @@ async fn connect(url: &PeerUrl) -> io::Result<TcpStream> {
     let authority = unescape_zone(url.authority());
     let address = Address::parse(&authority).map_err(io::Error::other)?;
     let found = look_up(address.host(), address.port()).await?;
-    let stream = TcpStream::connect(found.as_slice()).await?;
+    let stream = drystone_go::dial::connect_any(found).await?;
     prepare(&stream)?;
     Ok(stream)
 }

@@ -70,6 +70,7 @@ impl Moment {
 
 /// Milliseconds since 1970.
 pub(super) fn read_time(flag: &str, text: &str) -> anyhow::Result<u64> {
+    read::check_local_zone(text).map_err(|reason| anyhow::anyhow!("{flag}={text} {reason}"))?;
     read::time(text).with_context(|| {
         format!(
             "{flag}={text} is not a time, or is one that the clocks showed twice or never; give one such \

@@ -10,6 +10,7 @@ mod lifecycle;
 mod memory;
 mod mixed;
 mod packaging;
+mod process;
 mod repair;
 mod utl;
 

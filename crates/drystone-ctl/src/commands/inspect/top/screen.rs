@@ -3,11 +3,12 @@
 use std::io;
 use std::time::Duration;
 
+use drystone_go::process::signal;
 use drystone_inspect::{Cluster, Inspector, Load};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, pending};
 use ratatui::crossterm::event::{self, Event, KeyEventKind};
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::SignalKind;
 use tokio::sync::mpsc;
 
 use super::RETRY_PAUSE;

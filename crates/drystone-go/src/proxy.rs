@@ -11,22 +11,23 @@ use std::net::IpAddr;
 use url::{Position, Url};
 
 /// The values of `HTTP_PROXY`, `HTTPS_PROXY` and `NO_PROXY`.
-pub(crate) struct Proxies {
-    pub(crate) http: Option<Proxy>,
-    pub(crate) https: Option<Proxy>,
-    pub(crate) exceptions: String,
+#[derive(Debug)]
+pub struct Proxies {
+    pub http: Option<Proxy>,
+    pub https: Option<Proxy>,
+    pub exceptions: String,
 }
 
-#[derive(Clone)]
-pub(crate) struct Proxy {
+#[derive(Clone, Debug)]
+pub struct Proxy {
     /// Without user and password.
-    pub(super) uri: Uri,
-    pub(super) authorization: Option<HeaderValue>,
+    pub uri: Uri,
+    pub authorization: Option<HeaderValue>,
 }
 
 impl Proxy {
     /// Reads `[http[s]://][user:password@]host[:port]`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let scheme = if text.contains("://") { "" } else { "http://" };
         let url = Url::parse(&format!("{scheme}{text}")).ok()?;
         if !matches!(url.scheme(), "http" | "https") {
@@ -46,7 +47,7 @@ impl Proxy {
 }
 
 impl Proxies {
-    pub(super) fn find(&self, uri: &Uri) -> Option<&Proxy> {
+    pub fn find(&self, uri: &Uri) -> Option<&Proxy> {
         let is_tls = uri.scheme() == Some(&Scheme::HTTPS);
         let proxy = if is_tls { &self.https } else { &self.http }.as_ref()?;
         let host = host(uri).to_ascii_lowercase();
@@ -84,13 +85,13 @@ fn matches(exception: &str, host: &str, port: u16) -> bool {
 }
 
 /// Whether this is where a cloud tells a machine or a container its credentials.
-pub(super) fn is_metadata_service(uri: &Uri) -> bool {
+pub fn is_metadata_service(uri: &Uri) -> bool {
     let hosts = ["169.254.0.0/16", "fd00:ec2::/32", "metadata.google.internal"];
     hosts.iter().any(|known| matches(known, host(uri), 0))
 }
 
 /// A name, or an address without brackets.
-pub(super) fn host(uri: &Uri) -> &str {
+pub fn host(uri: &Uri) -> &str {
     uri.host().unwrap_or_default().trim_matches(['[', ']'])
 }
 

@@ -1,0 +1,124 @@
+//! What Go's runtime gives etcd and its tools: signals and standard environment variables.
+
+use drystone_process::{Process, Urls, skip};
+use std::io::{self, BufRead as _, BufReader, Write as _};
+use std::net::{TcpListener, TcpStream};
+use std::path::Path;
+use std::process::Command;
+use std::{fs, thread};
+
+const DRYSTONE: &str = env!("CARGO_BIN_EXE_drystone");
+
+fn ctl(endpoint: &str, words: &str) -> Command {
+    let mut command = Command::new(DRYSTONE);
+    command
+        .env_clear()
+        .args(["ctl", "--command-timeout=60s", "--endpoints", endpoint])
+        .args(words.split(' '));
+    command
+}
+
+fn serve(dir: &Path, variables: &[(&str, &str)]) -> (Process, Urls) {
+    let urls = Urls::free();
+    let mut server = Command::new(DRYSTONE);
+    server.env_clear().envs(variables.iter().copied()).current_dir(dir).args(urls.flags());
+    server.arg(format!("--initial-cluster=default={}", urls.peer));
+    let mut server = Process::start(&mut server, &dir.join("log")).unwrap();
+    server.wait_until(|| ctl(&urls.client, "put key value").output().unwrap().status.success());
+    (server, urls)
+}
+
+#[test]
+fn signals_end_a_command_that_is_the_first_process_of_a_container() {
+    if !Command::new("unshare").args(["-rpf", "true"]).status().is_ok_and(|it| it.success()) {
+        return skip("unshare with user namespaces");
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[]);
+    let watch = "watch key --rev=1";
+    // `lock` handles the signal itself, and releases its key.
+    for (words, signal, code) in [
+        (watch, "TERM", 143),
+        (watch, "INT", 130),
+        (watch, "HUP", 129),
+        (watch, "QUIT", 131),
+        ("lock key", "TERM", 0),
+    ] {
+        let mut command = Command::new("unshare");
+        command.args(["-rpf", "--kill-child", DRYSTONE]).args(ctl(&urls.client, words).get_args());
+        let output = dir.path().join(code.to_string());
+        let mut container =
+            Process::start_with_output(&mut command, &output, &dir.path().join("errors")).unwrap();
+        container.wait_until(|| fs::read_to_string(&output).unwrap().contains("key"));
+
+        let first = Command::new("pgrep").arg(format!("-P{}", container.pid())).output().unwrap();
+        let first = String::from_utf8(first.stdout).unwrap();
+        assert!(
+            Command::new("kill").args(["-s", signal, first.trim()]).status().unwrap().success()
+        );
+        assert_eq!(container.wait_for_end().code(), Some(code), "{words}, {signal}");
+    }
+}
+
+#[test]
+fn gomaxprocs_and_gomemlimit_size_a_member() {
+    let dir = tempfile::tempdir().unwrap();
+    let (server, _) = serve(dir.path(), &[("GOMAXPROCS", "1"), ("GOMEMLIMIT", "200MiB")]);
+    drystone_process::awaited(|| {
+        // Blocking threads have the same name, and exit when they are idle.
+        let threads = fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap().flatten();
+        let names = threads.flat_map(|thread| fs::read_to_string(thread.path().join("comm")));
+        let workers = names.filter(|name| name == "worker\n").count();
+        (workers == 1).then_some(()).ok_or(format!("{workers} workers"))
+    });
+    assert!(server.log().contains(r#""limit_bytes":209715200"#), "{}", server.log());
+}
+
+#[test]
+fn ctl_connects_through_https_proxy_or_directly_if_that_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[]);
+    // This reaches the server too, but unlike 127.0.0.1 it is not exempt from proxies.
+    let endpoint = urls.client_address().replace("127.0.0.1", "127.1");
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let proxy = format!("http://{}", listener.local_addr().unwrap());
+    let (requested, requests) = std::sync::mpsc::channel();
+    thread::spawn(move || {
+        let (client, _) = listener.accept().unwrap();
+        drop(listener);
+        let lines = BufReader::new(&client).lines().map(Result::unwrap);
+        requested.send(Vec::from_iter(lines.take_while(|line| !line.is_empty()))).unwrap();
+        (&client).write_all(b"HTTP/1.1 200 OK\r\n\r\n").unwrap();
+        let server = TcpStream::connect(urls.client_address()).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| io::copy(&mut &client, &mut &server));
+            scope.spawn(|| io::copy(&mut &server, &mut &client));
+        });
+    });
+    let proxied_request = |exceptions| {
+        let variables = [("HTTPS_PROXY", proxy.as_str()), ("NO_PROXY", exceptions)];
+        assert_eq!(
+            ctl(&endpoint, "get key").envs(variables).output().unwrap().stdout,
+            b"key\nvalue\n"
+        );
+        requests.try_recv().ok().map(|mut lines| lines.remove(0))
+    };
+
+    assert_eq!(proxied_request("*"), None);
+    assert_eq!(proxied_request(""), Some(format!("CONNECT {endpoint} HTTP/1.1")));
+    assert_eq!(proxied_request(""), None, "the proxy is gone");
+}
+
+#[test]
+fn a_local_time_is_refused_if_tz_cannot_be_loaded() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[]);
+    for words in ["diff key --from 00:00", "revert key --to 00:00"] {
+        let output = ctl(&urls.client, words).env("TZ", "No/Where").output().unwrap();
+        let error = String::from_utf8(output.stderr).unwrap();
+        assert!(
+            !output.status.success() && error.contains("TZ=No/Where cannot be loaded"),
+            "{error}"
+        );
+    }
+}
