@@ -3,7 +3,7 @@
 use super::of;
 use crate::family::{Family, NONE, Section, counter, doubling, gauge, histogram};
 
-pub(super) const FAMILIES: [Family; 65] = of(
+pub(super) const FAMILIES: [Family; 67] = of(
     Section::Own,
     [
         gauge("drystone_build_info", &["version"], "1 for the version of Drystone, with its commit after a plus sign."),
