@@ -32,7 +32,7 @@ pub(crate) fn starting(config: &Config, initialized: bool) {
         "go-version" = "none",
         "go-os" = std::env::consts::OS,
         "go-arch" = drystone_config::arch(),
-        "max-cpu-set" = cores,
+        "max-cpu-set" = drystone_go::process::processors(),
         "max-cpu-available" = cores,
         "member-initialized" = initialized,
         name = config.name,

@@ -61,17 +61,20 @@ fn signals_end_a_command_that_is_the_first_process_of_a_container() {
 }
 
 #[test]
-fn gomaxprocs_and_gomemlimit_size_a_member() {
+fn gomemlimit_sizes_a_member_and_gomaxprocs_the_worker_threads() {
     let dir = tempfile::tempdir().unwrap();
-    let (server, _) = serve(dir.path(), &[("GOMAXPROCS", "1"), ("GOMEMLIMIT", "200MiB")]);
-    drystone_process::awaited(|| {
-        // Blocking threads have the same name, and exit when they are idle.
-        let threads = fs::read_dir(format!("/proc/{}/task", server.pid())).unwrap().flatten();
-        let names = threads.flat_map(|thread| fs::read_to_string(thread.path().join("comm")));
-        let workers = names.filter(|name| name == "worker\n").count();
-        (workers == 1).then_some(()).ok_or(format!("{workers} workers"))
-    });
+    let (server, urls) = serve(dir.path(), &[("GOMEMLIMIT", "200MiB")]);
     assert!(server.log().contains(r#""limit_bytes":209715200"#), "{}", server.log());
+
+    // Unlike a member, the gateway has no threads besides its main thread and its workers.
+    let own = Urls::free();
+    let mut gateway = Command::new(DRYSTONE);
+    gateway.env_clear().env("GOMAXPROCS", "1").args(["gateway", "start"]);
+    gateway.args(["--endpoints", urls.client_address(), "--listen-addr", own.client_address()]);
+    let mut gateway = Process::start(&mut gateway, &dir.path().join("gateway")).unwrap();
+    gateway.wait_until(|| TcpStream::connect(own.client_address()).is_ok());
+    let threads = format!("/proc/{}/task", gateway.pid());
+    gateway.wait_until(|| fs::read_dir(&threads).unwrap().count() == 2);
 }
 
 #[test]
