@@ -26,6 +26,8 @@ jobs:
             run: cargo xtask chaos --minutes 60
           - name: operator
             run: cargo xtask chaos operator --debug --minutes 120 --clusters 4 --keep-going
+          - name: availability
+            run: cargo xtask chaos operator --debug --compare-etcd --minutes 120 --clusters 4 --keep-going
           - name: mixed clusters
             run: cargo xtask stress mixed --minutes 60
           - name: failover and repair

@@ -119,6 +119,7 @@ const CHAOS: &[Need] = &[
         found: || in_path("strace"),
     },
     Need { what: "cc, for reads that fail", packages: &["gcc"], found: || in_path("cc") },
+    Need { what: "rsync, for two-pass copies", packages: &["rsync"], found: || in_path("rsync") },
     Need { what: "python3, for power cuts", packages: &["python3"], found: || in_path("python3") },
 ];
 

@@ -315,6 +315,10 @@ struct OperatorArgs {
     /// Go on with a new cluster after a failure, and list all failures at the end.
     #[arg(long)]
     keep_going: bool,
+    /// Run each seed on etcd first, and fail wherever etcd serves and Drystone does not. The etcd is
+    /// found as for `import`; its etcdctl and etcdutl must be beside it.
+    #[arg(long)]
+    compare_etcd: bool,
     /// Print the steps of the seeds, and start nothing.
     #[arg(long, requires = "runs")]
     dry_run: bool,
@@ -516,6 +520,7 @@ async fn operator(args: &OperatorArgs) -> anyhow::Result<ExitCode> {
         runs_max: args.runs.unwrap_or(u64::MAX),
         side_by_side: args.clusters.into(),
         keeps_going: args.keep_going,
+        baseline: args.compare_etcd.then(Program::etcd).transpose()?,
         flags: args.server.flags.clone(),
         etcd: etcd.ok(),
     };

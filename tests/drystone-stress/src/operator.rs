@@ -12,18 +12,22 @@
 //! # The files
 //! `plan` draws steps, and `steps` does them. `cluster` has the members and checks them between steps.
 //! `ledger` checks each answer of `clients`. `manual` has the procedures of the manual. `presets` are
-//! fixed sequences of the same steps.
+//! fixed sequences of the same steps. `machine` and `relocation` have the steps for disk speeds, addresses
+//! and directory moves. `availability` runs a plan on etcd too, and compares where each serves.
 
+mod availability;
 mod backups;
 mod clients;
 mod cluster;
 mod files;
 mod ledger;
+mod machine;
 mod manual;
 mod node;
 mod plan;
 mod presets;
 mod property;
+mod relocation;
 mod steps;
 
 pub use plan::Plan;
@@ -33,17 +37,20 @@ use crate::report::Run;
 use crate::tools;
 use crate::volume;
 use anyhow::Context as _;
+use availability::Baseline;
 use cluster::{Operator, Setup};
 use drystone_cluster::{Program, until_signalled};
 use parking_lot::Mutex;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
-/// Flags of every member: stores have files soon, and idle members take half of the usual processor time.
-const FLAGS: [&str; 3] =
-    ["--snapshot-count=50", "--heartbeat-interval=200", "--election-timeout=2000"];
+/// Stores have files soon.
+const EARLY_SNAPSHOTS: &str = "--snapshot-count=50";
+/// Idle members take half of the usual processor time.
+const RELAXED_TIMING: [&str; 2] = ["--heartbeat-interval=200", "--election-timeout=2000"];
 
 /// How a run is done.
 #[derive(Clone, Debug)]
@@ -62,6 +69,8 @@ pub struct Config {
     pub flags: Vec<String>,
     /// The etcd that members change to. Without one, those steps are left out.
     pub etcd: Option<Program>,
+    /// The etcd that follows each plan first. The program must serve wherever that does.
+    pub baseline: Option<Program>,
 }
 
 /// Does the plan of one seed after the other, and reports each when it is over. Blocks its thread,
@@ -74,15 +83,10 @@ pub fn run(
     config: &Config,
     report: impl Fn(&Run) -> anyhow::Result<()> + Sync,
 ) -> anyhow::Result<Vec<Run>> {
-    tools::check_for(&volume::PROGRAMS)?;
+    tools::check_for(&[&volume::PROGRAMS[..], &["rsync", "unshare"]].concat())?;
     let dir = tempfile::tempdir().context("cannot make a temporary directory")?;
-    let flags = [&FLAGS.map(str::to_owned), &config.flags[..]].concat();
-    let setup = Setup {
-        etcd: config.etcd.clone(),
-        has_volumes: true,
-        launcher: files::launcher_with_bad_sectors(dir.path())?,
-        ..Setup::new(program, 0, &flags)
-    };
+    machine::compile_injectors(dir.path())?;
+
     let until = Instant::now() + config.time;
     let begun = AtomicU64::new(0);
     let runs = Mutex::new(Vec::<Run>::new());
@@ -95,7 +99,7 @@ pub fn run(
     };
     let one_after_the_other = async || {
         while let Some(seed) = next_seed() {
-            let run = follow(&setup, seed).await;
+            let run = follow(program, config, dir.path(), seed).await;
             report(&run)?;
             runs.lock().push(run);
         }
@@ -112,13 +116,42 @@ pub fn run(
 }
 
 /// Does the plan of a seed on a new cluster.
-async fn follow(common: &Setup, seed: u64) -> Run {
+async fn follow(program: &Program, config: &Config, injectors: &Path, seed: u64) -> Run {
+    let begun = Instant::now();
     let plan = Plan::draw(seed);
-    let setup = Setup { members: plan.members, options: plan.options, ..common.clone() };
-    Operator::run(setup, seed, async |operator| {
+    let mut setup = Setup {
+        options: plan.options,
+        has_volumes: true,
+        injectors: Some(injectors.to_owned()),
+        ..Setup::new(program, plan.members, &[EARLY_SNAPSHOTS.to_owned()])
+    };
+    // Sync delays are chosen around the default election timeout.
+    if !plan.options.has_slow_disks {
+        setup.flags.extend(RELAXED_TIMING.map(str::to_owned));
+    }
+
+    let mut baseline = None;
+    if let Some(etcd) = config.baseline.clone() {
+        let options = plan.options.for_etcd();
+        let setup = Setup { program: etcd, is_baseline: true, options, ..setup.clone() };
+        match Baseline::record(setup, seed, &plan.steps).await {
+            Ok(recorded) => baseline = Some(recorded),
+            Err(run) => return run,
+        }
+    }
+
+    setup.etcd.clone_from(&config.etcd);
+    setup.flags.extend_from_slice(&config.flags);
+    let run = Operator::run(setup, seed, async |operator| {
         operator.check_all().await?;
-        operator.steps(&plan.steps).await?;
-        Ok(format!("{} steps on {} member(s)", plan.steps.len(), plan.members))
+        let size = format!("{} steps on {} member(s)", plan.steps.len(), plan.members);
+        match &baseline {
+            Some(baseline) => {
+                Ok(format!("{size}; {}", operator.compare(&plan.steps, baseline).await?))
+            }
+            None => operator.steps(&plan.steps).await.map(|()| size),
+        }
     })
-    .await
+    .await;
+    Run { took: begun.elapsed(), ..run }
 }

@@ -23,6 +23,8 @@ const NEEDED: &[(&str, &str)] = &[
     ("fsfreeze", "util-linux"),
     ("python3", "python3"),
     ("strace", "strace"),
+    ("rsync", "rsync"),
+    ("unshare", "util-linux"),
 ];
 
 /// Fails if this is not root, or one of all those programs is missing.

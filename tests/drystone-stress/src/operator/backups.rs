@@ -12,9 +12,15 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::process::Command;
 
 impl Operator {
-    /// Runs the program with these arguments.
+    /// Runs the program with these arguments. For etcd, `ctl` and `utl` are programs beside it.
     pub(super) async fn command(&self, args: &[&str]) -> anyhow::Result<()> {
-        let mut command = Command::new(self.setup.program.path());
+        let program = self.setup.program.path();
+        let (mut command, args) = match args {
+            [tool, rest @ ..] if self.setup.is_baseline => {
+                (Command::new(program.with_file_name(format!("etcd{tool}"))), rest)
+            }
+            _ => (Command::new(program), args),
+        };
         let done = tokio::time::timeout(WAIT_MAX, tools::finish(command.args(args))).await;
         done.with_context(|| format!("{args:?} does not end"))?.map(drop)
     }
@@ -111,7 +117,7 @@ impl Operator {
     pub(super) async fn drill(&mut self, time: Duration) -> anyhow::Result<()> {
         let dir = self.dir.join("drill");
         std::fs::create_dir_all(&dir)?;
-        let mut drill = Node::new(&self.setup.program, 0, &[], &dir)?;
+        let mut drill = Node::new(&self.setup.program, 0, &self.launcher(self.nodes.len()), &dir)?;
         self.restore_into(0, Source::Snapshot, &drill.data_dir(), &[]).await?;
         let common = self.common_flags();
         let mut flags: Vec<&str> = common.iter().map(String::as_str).collect();

@@ -36,8 +36,10 @@ pub(super) struct Setup {
     pub(super) flags: Vec<String>,
     /// Whether each member has a file system of its own, which needs root.
     pub(super) has_volumes: bool,
-    /// A command that goes before each member's.
-    pub(super) launcher: Vec<String>,
+    /// The directory of the compiled fault injectors.
+    pub(super) injectors: Option<PathBuf>,
+    /// Whether the program is the etcd of a comparison. Only its responses are checked.
+    pub(super) is_baseline: bool,
     pub(super) load: Load,
 }
 
@@ -51,7 +53,8 @@ impl Setup {
             options: Options::default(),
             flags: flags.to_vec(),
             has_volumes: false,
-            launcher: Vec::new(),
+            injectors: None,
+            is_baseline: false,
             load: Load { writers: 1, pause: Duration::from_millis(150), first_writes: 200 },
         }
     }
@@ -140,7 +143,9 @@ impl Operator {
     /// Makes room for one more member; its number.
     pub(super) fn add_node(&mut self) -> anyhow::Result<usize> {
         let n = self.nodes.len();
-        let mut node = Node::new(&self.setup.program, n, &self.setup.launcher, &self.dir)?;
+        let mut node = Node::new(&self.setup.program, n, &self.launcher(n), &self.dir)?;
+        node.peer_url = self.peer_url(n, node.process.peer_address());
+        node.initial_peer_url.clone_from(&node.peer_url);
         let disk = format!("disk{n}");
         std::fs::create_dir(self.dir.join(&disk))?;
         if self.setup.has_volumes {
@@ -148,6 +153,7 @@ impl Operator {
         }
         self.clients.add_member(node.process.client_address());
         self.nodes.push(node);
+        self.publish_ip(n)?;
         self.load = self.clients.start(self.setup.load);
         Ok(n)
     }
@@ -245,7 +251,7 @@ impl Operator {
         let node = &self.nodes[n];
         let mut program = node.program.clone();
         let mut flags = vec![
-            format!("--listen-peer-urls={}", node.peer_url),
+            format!("--listen-peer-urls={}", node.listen_peer_url()),
             format!("--initial-advertise-peer-urls={}", node.initial_peer_url),
         ];
         if let (Some(Mistake::Etcd), Some(etcd)) = (node.mistake, &self.setup.etcd) {
@@ -266,10 +272,10 @@ impl Operator {
             Some(Mistake::Name) => Some("--name=other".to_owned()),
             Some(Mistake::Token) => Some("--initial-cluster-token=other".to_owned()),
             Some(Mistake::WalDir) => Some(format!("--wal-dir={}", node.beside("wal").display())),
-            Some(Mistake::BackupKey) => {
+            Some(Mistake::BackupKey) if !self.setup.is_baseline => {
                 Some(format!("--backup-key-file={}", self.path("other-key")))
             }
-            Some(Mistake::Etcd) | None => None,
+            Some(Mistake::Etcd | Mistake::BackupKey) | None => None,
         });
         let initial = self.initial_cluster();
         let process = &mut self.nodes[n].process;
@@ -309,6 +315,10 @@ impl Operator {
         if node.exits == 1 {
             self.note(&exit);
         }
+        if self.setup.is_baseline {
+            return Ok(());
+        }
+
         let node = &self.nodes[n];
         let has_excuse = node.data != Data::Intact
             || node.had_disk_fault
@@ -364,6 +374,15 @@ impl Operator {
             Ok(revision)
         };
         self.until(&format!("member {n} to serve"), serves).await
+    }
+
+    /// Retries writes through a member until `count` have succeeded.
+    pub(super) async fn write_through(&mut self, n: usize, count: usize) -> anyhow::Result<()> {
+        for _ in 0..count {
+            let write = async |it: &mut Operator| it.clients.write(n, &it.clients.of(n)).await;
+            self.until(&format!("a write through member {n}"), write).await?;
+        }
+        Ok(())
     }
 
     /// Waits for a write that begins after this call.

@@ -12,15 +12,8 @@ use std::path::{Path, PathBuf};
 /// Folders whose files the member does not depend on.
 const UNUSED: [&str; 3] = ["damaged", "etcd", "snapshots"];
 const SECTOR: usize = 512;
-
-/// Compiles `bad_sector.c` into `dir`; the command that goes before a member's to preload it.
-pub(super) fn launcher_with_bad_sectors(dir: &Path) -> anyhow::Result<Vec<String>> {
-    let library = dir.join("bad_sector.so");
-    let library = tools::path_arg(&library)?;
-    let compile = ["cc", "-shared", "-fPIC", "-x", "c", "-o", library, "-"];
-    tools::feed(compile, include_str!("bad_sector.c"))?;
-    Ok(vec!["env".to_owned(), format!("LD_PRELOAD={library}")])
-}
+/// The exit code of rsync if source files were deleted while it ran.
+const RSYNC_FILES_VANISHED: i32 = 24;
 
 /// The files below a directory with their sizes, by name. Those that vanish meanwhile are left out.
 fn below(dir: &Path, except: &[&str]) -> Vec<(PathBuf, u64)> {
@@ -122,4 +115,19 @@ pub(super) fn replace(from: &Path, to: &Path) -> anyhow::Result<()> {
 pub(super) fn copy(from: &Path, to: &Path) -> anyhow::Result<()> {
     remove(to)?;
     tools::run(["cp", "-a", tools::path_arg(from)?, tools::path_arg(to)?]).map(drop)
+}
+
+/// Copies new and changed files of the directory `from` into `to`, and deletes nothing.
+pub(super) fn rsync(from: &Path, to: &Path) -> anyhow::Result<()> {
+    let from = format!("{}/", tools::path_arg(from)?);
+    // By default, rsync misses a change in the same second as the previous pass.
+    let args = ["rsync", "-a", "--sparse", "--modify-window=-1", &from, tools::path_arg(to)?];
+    let output = tools::output(&args, "")?;
+    anyhow::ensure!(
+        matches!(output.status.code(), Some(0 | RSYNC_FILES_VANISHED)),
+        "rsync failed ({}): {}",
+        output.status,
+        String::from_utf8_lossy(&output.stderr)
+    );
+    Ok(())
 }

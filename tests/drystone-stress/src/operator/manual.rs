@@ -10,6 +10,7 @@ use anyhow::{Context as _, anyhow, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
 use drystone_cluster::Stop;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The feature level from which members repair themselves.
@@ -26,8 +27,7 @@ impl Operator {
         let members = self.members();
         for n in members.iter().copied() {
             self.until_it_serves(n).await?;
-            let write = async |it: &mut Operator| it.clients.write(n, &it.clients.of(n)).await;
-            self.until(&format!("a write through member {n}"), write).await?;
+            self.write_through(n, 1).await?;
         }
         let endpoints = self.endpoints(&members);
         let (at, hashes) = self.until("hashes", async |_| hashes(&endpoints).await).await?;
@@ -45,7 +45,8 @@ impl Operator {
     /// Checks the members, waits until they could repair themselves, and takes a backup.
     pub(super) async fn check_all(&mut self) -> anyhow::Result<()> {
         let revision = self.check_members().await?;
-        for endpoint in self.endpoints(&self.members()) {
+        let repairing = if self.setup.is_baseline { Vec::new() } else { self.members() };
+        for endpoint in self.endpoints(&repairing) {
             self.until("the newest feature level", async |_| {
                 let level = metric(&endpoint, "drystone_feature_level").await?;
                 ensure!(level >= REPAIR_LEVEL, "{endpoint} is at level {level}");
@@ -57,8 +58,11 @@ impl Operator {
         self.back_up(revision).await
     }
 
-    /// Ends the faults of a member's process and disk and the mistakes of its flags, and starts it.
+    /// Ends the faults of a member's process, disk and address and the mistakes of its flags, and starts it.
     pub(super) async fn resume(&mut self, n: usize) -> anyhow::Result<()> {
+        self.set_sync_delay(n, Duration::ZERO)?;
+        self.publish_ip(n)?;
+
         let node = &mut self.nodes[n];
         node.thaw()?;
         node.drain()?;
@@ -96,8 +100,9 @@ impl Operator {
         self.until_writes_go_on().await.map_err(|error| Property::Quorum.broken_by(error))?;
         let harmed: Vec<usize> =
             self.members().into_iter().filter(|n| !intact.contains(n)).collect();
+        let repairs = !self.setup.options.no_auto_repair && !self.setup.is_baseline;
         for n in harmed.iter().copied() {
-            if self.nodes[n].data == Data::Repairable && !self.setup.options.no_auto_repair {
+            if self.nodes[n].data == Data::Repairable && repairs {
                 let served = self.until_it_serves(n).await;
                 served.map_err(|error| Property::RepairEnds.broken_by(error))?;
             } else {
@@ -196,7 +201,7 @@ impl Operator {
     }
 
     /// Stops clients and members. What was written after the last backup may be lost from here on.
-    async fn give_up_cluster(&mut self) -> anyhow::Result<()> {
+    pub(super) async fn give_up_cluster(&mut self) -> anyhow::Result<()> {
         self.load.shutdown().await;
         self.supervise()?;
         for n in self.members() {
@@ -207,7 +212,7 @@ impl Operator {
     }
 
     /// Lets the clients go on from this revision.
-    fn begin_history(&mut self, revision: i64) {
+    pub(super) fn begin_history(&mut self, revision: i64) {
         self.note(format!("the cluster goes on from revision {revision}"));
         self.clients.go_back(revision);
         self.members().into_iter().for_each(|n| self.forget_harm(n));
@@ -263,27 +268,38 @@ impl Operator {
     pub(super) async fn restore_all(&mut self, source: Source) -> anyhow::Result<()> {
         self.note("all members are restored");
         self.give_up_cluster().await?;
+        let source = self.restore(&self.members(), source).await?;
+
+        let oldest = self.backup.oldest;
+        let newest = if source == Source::ArchiveByRevision { oldest } else { self.backup.newest };
+        let revision = self.start_restored(oldest..=newest).await?;
+        self.begin_history(revision);
+        Ok(())
+    }
+
+    /// Starts all members together. They must agree on one of the expected revisions, which is returned.
+    pub(super) async fn start_restored(
+        &mut self,
+        expected: RangeInclusive<i64>,
+    ) -> anyhow::Result<i64> {
         let members = self.members();
-        let source = self.restore(&members, source).await?;
         self.history += 1;
         for n in &members {
             self.nodes[*n].data = Data::Intact;
             self.start(*n)?;
         }
-        let oldest = self.backup.oldest;
-        let newest = if source == Source::ArchiveByRevision { oldest } else { self.backup.newest };
+
         let mut revisions = Vec::new();
         for n in members {
             let served = self.until_it_serves(n).await;
             revisions.push(served.context(Property::RightRestore)?);
         }
-        if revisions.iter().any(|it| *it != revisions[0] || !(oldest..=newest).contains(it)) {
+        if revisions.iter().any(|it| *it != revisions[0] || !expected.contains(it)) {
             let error =
-                anyhow!("{source:?} gives revisions {revisions:?}, not {oldest} to {newest}");
+                anyhow!("the members have revisions {revisions:?}, not one of {expected:?}");
             return Err(Property::RightRestore.broken_by(error));
         }
-        self.begin_history(revisions[0]);
-        Ok(())
+        Ok(revisions[0])
     }
 
     pub(super) async fn id(&self, n: usize) -> anyhow::Result<u64> {
@@ -300,7 +316,7 @@ impl Operator {
     }
 
     pub(super) async fn change_peer_url(&mut self, n: usize) -> anyhow::Result<()> {
-        let url = format!("http://{}", free_address()?);
+        let url = self.peer_url(n, &free_address()?);
         let id = self.until("its id", async |operator| operator.id(n).await).await?;
         let asked = self.others(n).first().copied().unwrap_or(n);
         let request = pb::MemberUpdateRequest { id, peer_ur_ls: vec![url.clone()] };

@@ -5,6 +5,7 @@ use crate::volume::{Freeze, Volume};
 use anyhow::Context as _;
 use drystone_cluster::{Launch, Limits, Member, Place, Program, Stop, free_ports};
 use rustix::process::Signal;
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -18,8 +19,10 @@ pub(super) enum Data {
     Intact,
     /// It has damage that the manual promises a repair for.
     Repairable,
-    /// It has other damage, or the directory is empty or old. The member may stay down.
+    /// It has other damage. The member may stay down.
     Harmed,
+    /// The directory is empty or old. The member may stay down.
+    Outdated,
     /// The directory comes from a backup, or is an old copy as those of a majority.
     Restored,
 }
@@ -53,6 +56,10 @@ pub(super) struct Node {
     pub(super) peer_url: String,
     /// Its `--initial-advertise-peer-urls`, which the manual does not say to change with the URL.
     pub(super) initial_peer_url: String,
+    /// Where it listens for peers.
+    pub(super) ip: Ipv4Addr,
+    /// What its host name resolves to.
+    pub(super) published_ip: Ipv4Addr,
     /// Flags of this member alone.
     pub(super) flags: Vec<String>,
     pub(super) mistake: Option<Mistake>,
@@ -61,6 +68,8 @@ pub(super) struct Node {
     pub(super) next_start: Option<Instant>,
     /// How often it has exited by itself since the operator started it.
     pub(super) exits: u32,
+    pub(super) is_paused: bool,
+    pub(super) sync_delay: Duration,
     pub(super) is_full: bool,
     /// Whether its disk was full or hung since all members were last checked.
     pub(super) had_disk_fault: bool,
@@ -96,6 +105,8 @@ impl Node {
         Ok(Node {
             peer_url: process.peer_url(),
             initial_peer_url: process.peer_url(),
+            ip: Ipv4Addr::LOCALHOST,
+            published_ip: Ipv4Addr::LOCALHOST,
             freeze: None,
             process,
             volume: None,
@@ -105,12 +116,19 @@ impl Node {
             mistake: None,
             next_start: None,
             exits: 0,
+            is_paused: false,
+            sync_delay: Duration::ZERO,
             is_full: false,
             had_disk_fault: false,
             data: Data::Intact,
             store_bytes: 0,
             missing: None,
         })
+    }
+
+    pub(super) fn listen_peer_url(&self) -> String {
+        let (_, port) = self.peer_url.rsplit_once(':').expect("a peer URL has a port");
+        format!("http://{}:{port}", self.ip)
     }
 
     pub(super) fn data_dir(&self) -> PathBuf {
@@ -129,6 +147,7 @@ impl Node {
     /// Ends a pause of its process, and a freeze of its disk.
     pub(super) fn thaw(&mut self) -> anyhow::Result<()> {
         self.freeze.take().map(Freeze::thaw).transpose()?;
+        self.is_paused = false;
         Ok(self.process.signal(Signal::CONT)?)
     }
 

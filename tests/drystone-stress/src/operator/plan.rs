@@ -2,7 +2,7 @@
 
 use drystone_cluster::Stop;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom as _;
+use rand::seq::{IndexedRandom as _, SliceRandom as _};
 use rand::{Rng as _, SeedableRng as _};
 use std::fmt;
 use std::time::Duration;
@@ -68,10 +68,19 @@ pub(super) enum Mistake {
     Etcd,
 }
 
+/// When a directory is moved, relative to the exit of the process that uses it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Moment {
+    BeforeExit,
+    AfterExit,
+}
+
 /// One thing that is done. A member that a step stops is started again, unless the step is `Stop`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Wait(Duration),
+    /// In a comparison with etcd, checks which members serve.
+    Probe,
 
     // Right actions on a cluster that works.
     MoveLeader(Who),
@@ -80,12 +89,22 @@ pub(super) enum Step {
     RestoreAll(Source),
     /// Goes to etcd and back. The conversion is killed after that time.
     VisitEtcd(Who, Duration),
+    MoveDirectory(Who, Moment),
+    /// Swaps every `member` directory for a restored one, and back.
+    SwapDirectories(Moment),
+    CopyInTwoPasses(Who),
+    /// Restores staggered snapshots of all volumes. This member's is the oldest.
+    RestoreVolumeSnapshots(Who),
 
-    // Faults of processes and disks.
+    // Faults of processes, addresses and disks.
     Stop(Who, Stop),
     Restart(Who, Stop),
     KillAll,
     Pause(Who),
+    /// Restarts at a new IP address, while its name still resolves to the old one.
+    ChangeIp(Who),
+    /// Delays every sync.
+    SlowDisk(Who, Duration),
     HangDisk(Who),
     /// Leaves so many MiB free.
     FillDisk(Who, u64),
@@ -114,10 +133,16 @@ pub(super) enum Step {
 
 impl Step {
     /// Whom it hits, if that is one member.
-    pub(super) fn who(self) -> Option<Who> {
+    pub(super) fn who(mut self) -> Option<Who> {
+        self.who_mut().copied()
+    }
+
+    pub(super) fn who_mut(&mut self) -> Option<&mut Who> {
         match self {
             Step::Wait(_)
             | Step::RestoreAll(_)
+            | Step::Probe
+            | Step::SwapDirectories(_)
             | Step::KillAll
             | Step::Drill(_)
             | Step::Recover => None,
@@ -125,6 +150,11 @@ impl Step {
             | Step::ChangePeerUrl(who)
             | Step::Replace(who)
             | Step::VisitEtcd(who, _)
+            | Step::MoveDirectory(who, _)
+            | Step::CopyInTwoPasses(who)
+            | Step::RestoreVolumeSnapshots(who)
+            | Step::ChangeIp(who)
+            | Step::SlowDisk(who, _)
             | Step::Stop(who, _)
             | Step::Restart(who, _)
             | Step::Pause(who)
@@ -153,6 +183,23 @@ pub(super) struct Options {
     pub(super) no_auto_repair: bool,
     pub(super) has_archive: bool,
     pub(super) has_key: bool,
+    /// Whether peer URLs have names, which [`Step::ChangeIp`] needs.
+    pub(super) has_host_names: bool,
+    /// Whether syncs are intercepted, which [`Step::SlowDisk`] needs.
+    pub(super) has_slow_disks: bool,
+}
+
+impl Options {
+    /// Without the features that etcd lacks.
+    pub(super) fn for_etcd(self) -> Options {
+        Options {
+            scans: false,
+            auto_join: false,
+            no_auto_repair: false,
+            has_archive: false,
+            ..self
+        }
+    }
 }
 
 /// A new cluster, and what is done to it. [`fmt::Display`] prints it.
@@ -168,10 +215,10 @@ impl Plan {
     pub fn draw(seed: u64) -> Plan {
         let mut draw = Draw { random: StdRng::seed_from_u64(seed), members: 0, has_archive: false };
         draw.members = draw.weighted(&[(1, 1), (3, 10), (5, 1)]);
-        let options = draw.options();
+        let mut options = draw.options();
         draw.has_archive = options.has_archive;
         let mut steps = Vec::new();
-        for _ in 0..draw.weighted(&[(0, 4), (1, 4), (2, 1)]) {
+        for _ in 0..draw.weighted(&[(0, 1), (1, 2), (2, 2)]) {
             let action = draw.right_action();
             steps.extend([action, Step::Recover]);
             // What is special about a member shows most when it leads.
@@ -180,8 +227,15 @@ impl Plan {
             );
         }
         for _ in 0..draw.random.random_range(1..=2) {
-            steps.extend(draw.round());
+            let rounds: [(Round, u32); 3] =
+                [(Draw::harmful_round, 5), (Draw::slow_round, 2), (Draw::address_round, 1)];
+            let round = draw.weighted(&rounds);
+            steps.extend(round(&mut draw));
+            steps.push(Step::Recover);
         }
+
+        options.has_host_names = steps.iter().any(|step| matches!(step, Step::ChangeIp(_)));
+        options.has_slow_disks = steps.iter().any(|step| matches!(step, Step::SlowDisk(..)));
         Plan { members: draw.members, options, steps }
     }
 }
@@ -192,6 +246,8 @@ impl fmt::Display for Plan {
         self.steps.iter().try_for_each(|step| writeln!(f, "  {step:?}"))
     }
 }
+
+type Round = fn(&mut Draw) -> Vec<Step>;
 
 struct Draw {
     random: StdRng,
@@ -214,6 +270,7 @@ impl Draw {
             no_auto_repair: self.random.random_bool(0.1),
             has_archive: self.random.random_bool(0.3),
             has_key: self.random.random_bool(0.5),
+            ..Options::default()
         }
     }
 
@@ -247,7 +304,12 @@ impl Draw {
 
     fn right_action(&mut self) -> Step {
         let who = self.member();
+        let moment = self.weighted(&[(Moment::BeforeExit, 3), (Moment::AfterExit, 1)]);
         let choices = [
+            (Step::MoveDirectory(who, moment), 2),
+            (Step::SwapDirectories(moment), 3),
+            (Step::CopyInTwoPasses(who), 2),
+            (Step::RestoreVolumeSnapshots(who), 2),
             (Step::ChangePeerUrl(who), 4),
             (Step::Replace(who), 1),
             (Step::RestoreAll(self.source()), 2),
@@ -256,20 +318,54 @@ impl Draw {
         self.weighted(&choices)
     }
 
-    /// Faults that make things harder, then harm to the data of one or two members, then recovery.
-    fn round(&mut self) -> Vec<Step> {
+    /// Faults that make things harder, then harm to the data of one or two members.
+    fn harmful_round(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for _ in 0..self.weighted(&[(0, 2), (1, 3), (2, 1)]) {
-            steps.extend([self.disturbance(), Step::Wait(self.seconds(1, 5))]);
+            steps.extend([self.disturbance(), Step::Wait(self.seconds(1, 5)), Step::Probe]);
         }
         for _ in 0..self.weighted(&[(1, 3), (2, 1)]) {
             steps.extend(self.harm());
             if self.random.random_bool(0.3) {
                 steps.extend([Step::Wait(self.moment()), self.disturbance()]);
             }
-            steps.push(Step::Wait(self.seconds(6, 12)));
+            steps.extend([Step::Wait(self.seconds(6, 12)), Step::Probe]);
         }
-        steps.push(Step::Recover);
+        steps
+    }
+
+    /// All members as often as a random subset, in random order.
+    fn some_members(&mut self) -> Vec<Who> {
+        let mut members: Vec<Who> = (0..self.members).map(Who::Member).collect();
+        members.shuffle(&mut self.random);
+        if self.random.random_bool(0.5) {
+            members.truncate(self.random.random_range(1..self.members.max(2)));
+        }
+        members
+    }
+
+    /// Syncs take somewhat less or more than an election timeout. Another fault may follow.
+    fn slow_round(&mut self) -> Vec<Step> {
+        let delay =
+            Duration::from_millis(self.weighted(&[(300, 1), (700, 1), (1_300, 4), (2_000, 1)]));
+        let mut steps: Vec<Step> =
+            self.some_members().into_iter().map(|who| Step::SlowDisk(who, delay)).collect();
+        steps.extend([Step::Wait(self.seconds(3, 6)), Step::Probe]);
+        if self.random.random_bool(0.5) {
+            steps.extend([self.disturbance(), Step::Wait(self.seconds(1, 5)), Step::Probe]);
+        }
+        steps
+    }
+
+    /// A rolling restart of pods. A DNS cache may keep a pod's old address while the next one restarts.
+    fn address_round(&mut self) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for who in self.some_members() {
+            steps.extend([Step::ChangeIp(who), Step::Wait(self.seconds(1, 5)), Step::Probe]);
+            if self.random.random_bool(0.5) {
+                steps.extend([Step::Resume(who), Step::Probe]);
+            }
+        }
         steps
     }
 

@@ -11,6 +11,7 @@ pub(super) enum Property {
     RightRestore,
     RepairEnds,
     ManualWorks,
+    Availability,
 }
 
 impl Property {
@@ -29,6 +30,7 @@ impl fmt::Display for Property {
             Property::RightRestore => "every restore is right or refused",
             Property::RepairEnds => "a damaged minority repairs itself",
             Property::ManualWorks => "the manual leads to a working cluster",
+            Property::Availability => "Drystone serves wherever etcd does",
         };
         write!(f, "broken is \"{text}\"")
     }

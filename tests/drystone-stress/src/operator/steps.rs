@@ -55,6 +55,7 @@ impl Operator {
                 self.wait(time).await?;
                 self.check_repair().await
             }
+            Step::Probe => Ok(()),
             Step::MoveLeader(_) => {
                 if let Err(error) = self.move_leader(n).await {
                     self.note(format!("refused: {error:#}"));
@@ -69,6 +70,10 @@ impl Operator {
                 self.restore_all(source).await
             }
             Step::VisitEtcd(_, life) => self.visit_etcd(n, life).await,
+            Step::MoveDirectory(_, moment) => self.move_directory(n, moment).await,
+            Step::SwapDirectories(moment) => self.swap_directories(moment).await,
+            Step::CopyInTwoPasses(_) => self.copy_in_two_passes(n).await,
+            Step::RestoreVolumeSnapshots(_) => self.restore_volume_snapshots(n).await,
             Step::Stop(_, how) => self.nodes[n].stop(how).await,
             Step::Restart(_, how) => {
                 self.nodes[n].stop(how).await?;
@@ -78,7 +83,12 @@ impl Operator {
                 self.kill_at_once(&self.members()).await?;
                 self.members().into_iter().try_for_each(|n| self.start(n))
             }
-            Step::Pause(_) => Ok(self.nodes[n].process.signal(Signal::STOP)?),
+            Step::Pause(_) => {
+                self.nodes[n].is_paused = true;
+                Ok(self.nodes[n].process.signal(Signal::STOP)?)
+            }
+            Step::ChangeIp(_) => self.change_ip(n).await,
+            Step::SlowDisk(_, delay) => self.set_sync_delay(n, delay),
             Step::HangDisk(_) => self.hang_disk(n),
             Step::FillDisk(_, free_mib) => self.fill_disk(n, free_mib << 20),
             Step::Resume(_) => self.resume(n).await,
@@ -102,6 +112,7 @@ impl Operator {
             Step::VisitEtcd(..) | Step::Mistake(_, Mistake::Etcd) if self.setup.etcd.is_none() => {
                 Some("there is no etcd")
             }
+            Step::Drill(_) if self.setup.is_baseline => Some("etcd has no archive"),
             Step::Replace(_) if is_alone => Some("there is no other member"),
             Step::ForkByCopies(_) if self.intact() != self.members() => Some("a member is harmed"),
             Step::Damage(..) | Step::Wipe(_) | Step::CopyDirectory(_) | Step::PutCopyBack(_)
@@ -159,7 +170,7 @@ impl Operator {
         // It finds no log there, and may replace itself by a member whose log is in that place.
         if mistake == Mistake::WalDir && self.setup.options.auto_join {
             let data =
-                if self.nodes[n].data == Data::Restored { Data::Restored } else { Data::Harmed };
+                if self.nodes[n].data == Data::Restored { Data::Restored } else { Data::Outdated };
             self.harm(n, data);
         }
         self.start(n)
@@ -258,13 +269,13 @@ impl Operator {
 
     /// Removes the directory of a stopped member, whatever the others have.
     pub(super) fn wipe(&mut self, n: usize) -> anyhow::Result<()> {
-        self.harm(n, Data::Harmed);
+        self.harm(n, Data::Outdated);
         files::remove(&self.nodes[n].data_dir())
     }
 
     /// Gives a stopped member the copy of its directory, whatever the others have.
     pub(super) fn put_copy_back(&mut self, n: usize) -> anyhow::Result<()> {
-        self.harm(n, Data::Harmed);
+        self.harm(n, Data::Outdated);
         files::replace(&self.nodes[n].beside("copy"), &self.nodes[n].data_dir())
     }
 
@@ -276,9 +287,8 @@ impl Operator {
         for n in &copied {
             self.copy_directory(*n).await?;
         }
-        let write =
-            async |it: &mut Operator| it.clients.write(current, &it.clients.of(current)).await;
-        self.until("a write that the copies lack", write).await?;
+        // A write that the copies lack.
+        self.write_through(current, 1).await?;
         self.nodes[current].stop(Stop::Terminate).await?;
         self.kill_at_once(&copied).await?;
         for n in &copied {

@@ -21,5 +21,21 @@ fn plans_have_every_step_and_every_fault_of_every_file_and_end_with_a_recovery()
             }
         }
     }
-    assert_eq!((steps.len(), damages.len()), (23, 5 * 4));
+    assert_eq!((steps.len(), damages.len()), (30, 5 * 4));
+}
+
+#[test]
+fn every_subset_of_three_members_gets_slow_disks() {
+    let mut subsets = HashSet::new();
+    for plan in (0..500).map(Plan::draw).filter(|plan| plan.members == 3) {
+        for round in plan.steps.split(|step| *step == Step::Recover) {
+            let is_slow = |n| {
+                round
+                    .iter()
+                    .any(|step| matches!(step, Step::SlowDisk(who, _) if *who == Who::Member(n)))
+            };
+            subsets.insert([0, 1, 2].map(is_slow));
+        }
+    }
+    assert_eq!(subsets.len(), 8);
 }

@@ -1,0 +1,96 @@
+//! The machine as a member sees it: the speed of its disk, its IP address, and its `/etc/hosts`.
+
+use super::cluster::Operator;
+use crate::tools;
+use anyhow::Context as _;
+use drystone_cluster::Stop;
+use std::fs;
+use std::io::Write as _;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::time::Duration;
+
+/// Runs a command with the file `$0` as its `/etc/hosts`. It needs a mount namespace of its own.
+const WITH_HOSTS: &str = r#"mount --bind "$0" /etc/hosts && exec "$@""#;
+
+/// Compiles the fault injectors into `dir`.
+pub(super) fn compile_injectors(dir: &Path) -> anyhow::Result<()> {
+    let compile = |name: &str, flags: &[&str], source: &str| {
+        let output = dir.join(name);
+        let args = [&["cc", "-x", "c", "-o", tools::path_arg(&output)?, "-"], flags].concat();
+        tools::feed(args, source).map(drop)
+    };
+    compile("bad_sector.so", &["-shared", "-fPIC"], include_str!("bad_sector.c"))?;
+    compile("slow_disk", &["-pthread"], include_str!("slow_disk.c"))
+}
+
+fn host_name(n: usize) -> String {
+    format!("member{n}.test")
+}
+
+impl Operator {
+    /// The command that goes before member `n`'s own.
+    pub(super) fn launcher(&self, n: usize) -> Vec<String> {
+        let Some(injectors) = &self.setup.injectors else { return Vec::new() };
+        let injectors = injectors.display();
+
+        let mut launcher = Vec::new();
+        if self.setup.options.has_host_names {
+            let hosts = self.path("hosts");
+            launcher.extend(["unshare", "-m", "sh", "-c", WITH_HOSTS, &hosts].map(str::to_owned));
+        }
+        if self.setup.options.has_slow_disks {
+            launcher.extend([format!("{injectors}/slow_disk"), self.delay_path(n)]);
+        }
+        launcher.extend(["env".to_owned(), format!("LD_PRELOAD={injectors}/bad_sector.so")]);
+        launcher
+    }
+
+    /// A peer URL of member `n`, with the member's name in place of the IP address if the plan uses names.
+    pub(super) fn peer_url(&self, n: usize, address: &str) -> String {
+        match address.rsplit_once(':') {
+            Some((_, port)) if self.setup.options.has_host_names => {
+                format!("http://{}:{port}", host_name(n))
+            }
+            _ => format!("http://{address}"),
+        }
+    }
+
+    fn delay_path(&self, n: usize) -> String {
+        self.path(&format!("sync-delay{n}"))
+    }
+
+    /// Delays every sync of a member from now on, also after a restart.
+    pub(super) fn set_sync_delay(&mut self, n: usize, delay: Duration) -> anyhow::Result<()> {
+        self.nodes[n].sync_delay = delay;
+        fs::write(self.delay_path(n), delay.as_millis().to_string()).context("cannot set a delay")
+    }
+
+    pub(super) fn has_slow_disk(&self) -> bool {
+        self.nodes.iter().any(|node| !node.sync_delay.is_zero())
+    }
+
+    /// Restarts a member at a new IP address, like a pod. Its name still resolves to the old one.
+    pub(super) async fn change_ip(&mut self, n: usize) -> anyhow::Result<()> {
+        let node = &mut self.nodes[n];
+        node.stop(Stop::Terminate).await?;
+        node.ip = Ipv4Addr::from_bits(node.ip.to_bits() + 1);
+        self.start(n)
+    }
+
+    /// Makes a member's name resolve to its current address.
+    pub(super) fn publish_ip(&mut self, n: usize) -> anyhow::Result<()> {
+        self.nodes[n].published_ip = self.nodes[n].ip;
+
+        // Overwritten in place with lines of a fixed width, so that no lookup misses a name.
+        let mut file = fs::File::options()
+            .create(true)
+            .write(true)
+            .truncate(false)
+            .open(self.path("hosts"))?;
+        for (n, node) in self.nodes.iter().enumerate() {
+            file.write_all(format!("{:<15} {}\n", node.published_ip, host_name(n)).as_bytes())?;
+        }
+        Ok(())
+    }
+}
