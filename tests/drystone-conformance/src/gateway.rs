@@ -1,4 +1,4 @@
-//! The JSON table: requests of HTTP under `/v3/`, and the answers of etcd 3.7.1 to them.
+//! The JSON table: requests of HTTP under `/v3/`, and the answers of etcd 3.7.5 to them.
 //!
 //! The table lies in `testdata/gateway/`, a file a story; [`script`] documents the format. A
 //! story runs on a fresh member of one program. Drystone must answer what is written there, to

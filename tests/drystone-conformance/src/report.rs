@@ -339,11 +339,11 @@ etcdctl pads short ids in `Member … added`. The table has no TLS connection, n
 full run of `check`. The additional cases are in \
 `tests/drystone-conformance/testdata/tools/`.\n";
 const GRPC: &str = "\
-Calls whose answers are known from etcd 3.7.1. Drystone must answer exactly those; so must the \
+Calls whose answers are known from etcd 3.7.5. Drystone must answer exactly those; so must the \
 installed etcd, unless the row gives a reason.\n";
 const JSON: &str = "\
 Requests under `/v3/`, each path's wrong methods, refusals and streams among them, whose answers \
-were recorded from etcd 3.7.1. Drystone must answer the same bytes, except for numbers that change \
+are known from etcd 3.7.5. Drystone must answer the same bytes, except for numbers that change \
 with time; so must the installed etcd, unless the row gives a reason. The shapes of refusals \
 before etcd 3.6 are translated. The cases are text, in \
 `tests/drystone-conformance/testdata/gateway/`.\n";

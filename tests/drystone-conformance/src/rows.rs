@@ -1,7 +1,7 @@
 //! The gRPC table: sequences of calls whose answers are known from etcd 3.7, run on a fresh
 //! member of each program.
 //!
-//! A row's expectation is what etcd 3.7.1 answered; Drystone must answer exactly that. The
+//! A row's expectation is what etcd 3.7.5 answered; Drystone must answer exactly that. The
 //! installed etcd must too, unless the row gives the reason why its version answers otherwise.
 
 mod auth;
@@ -32,7 +32,7 @@ pub struct Row {
     pub name: &'static str,
     /// Beginnings of etcd's versions that rightly answer otherwise, each with the reason.
     pub otherwise: &'static [(&'static str, &'static str)],
-    /// What etcd 3.7.1 answers, a line a call.
+    /// What etcd 3.7.5 answers, a line a call.
     pub expected: &'static str,
     /// The calls.
     pub run: for<'a> fn(&'a mut Session) -> BoxFuture<'a, ()>,

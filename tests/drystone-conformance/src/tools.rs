@@ -34,14 +34,13 @@ $ role grant-permission r readwrite a
 $ compaction 4
 ";
 /// Cases of [`crate::commands`] in which the tools differ by choice: story, case, reason.
-const EXPLAINED: [(&str, &str, &str); 3] = [
+const EXPLAINED: [(&str, &str, &str); 2] = [
     ("errors", "missing and surplus arguments", "help texts have other words"),
     (
         "cluster",
         "changes of members that are refused",
         "etcd's has Go's text for a URL without scheme",
     ),
-    ("cluster", "endpoint status", "with `-w fields`, etcd's prints the term twice"),
 ];
 /// What etcd's client logs when a call fails, and while it saves a snapshot.
 const CLIENT_LOG: [&str; 7] = [

@@ -1,4 +1,4 @@
-//! The JSON table: Drystone answers as etcd 3.7.1 did, and the installed etcd as its version may.
+//! The JSON table: Drystone answers as etcd 3.7.5 did, and the installed etcd as its version may.
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
