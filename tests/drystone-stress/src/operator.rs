@@ -24,6 +24,7 @@ mod ledger;
 mod machine;
 mod manual;
 mod node;
+mod patience;
 mod plan;
 mod presets;
 mod property;
@@ -51,6 +52,8 @@ use tokio::time::Instant;
 const EARLY_SNAPSHOTS: &str = "--snapshot-count=50";
 /// Idle members take half of the usual processor time.
 const RELAXED_TIMING: [&str; 2] = ["--heartbeat-interval=200", "--election-timeout=2000"];
+/// Enough for one snapshot. etcd has no table files to fill.
+const ETCD_FIRST_WRITES: u64 = 60;
 
 /// How a run is done.
 #[derive(Clone, Debug)]
@@ -133,7 +136,8 @@ async fn follow(program: &Program, config: &Config, injectors: &Path, seed: u64)
     let mut baseline = None;
     if let Some(etcd) = config.baseline.clone() {
         let options = plan.options.for_etcd();
-        let setup = Setup { program: etcd, is_baseline: true, options, ..setup.clone() };
+        let mut setup = Setup { program: etcd, is_baseline: true, options, ..setup.clone() };
+        setup.load.first_writes = ETCD_FIRST_WRITES;
         match Baseline::record(setup, seed, &plan.steps).await {
             Ok(recorded) => baseline = Some(recorded),
             Err(run) => return run,

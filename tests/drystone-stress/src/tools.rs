@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 /// Bound on one call of a program, in seconds, as `timeout` takes it.
-const SECONDS_MAX: &str = "30";
+const SECONDS_MAX: &str = "120";
 
 /// The programs that fault injection needs, and Debian's packages that have them.
 const NEEDED: &[(&str, &str)] = &[

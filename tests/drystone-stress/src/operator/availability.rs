@@ -8,7 +8,8 @@ mod exemption;
 mod probe;
 
 use super::cluster::{Operator, Setup};
-use super::node::{Node, WAIT_MAX};
+use super::node::Node;
+use super::patience;
 use super::plan::{Mistake, Step, Who};
 use super::property::Property;
 use crate::report::Run;
@@ -139,7 +140,7 @@ impl Operator {
             members.retain(|n| !faults[*n].is_down);
             let patience =
                 if self.has_slow_disk() { ETCD_PATIENCE_WITH_SLOW_DISKS } else { ETCD_PATIENCE };
-            let failures = self.probe(&members, patience).await?;
+            let failures = self.probe(&members, move || patience).await?;
             serving.extend(members.into_iter().filter(|n| !failures.contains_key(n)));
             leader = self.leader().await;
         }
@@ -156,6 +157,9 @@ impl Operator {
         for etcd in &baseline.observations {
             let done = self.repeat(etcd, &mut tally).await;
             done.with_context(|| format!("in {:?}, which etcd passed", etcd.step))?;
+        }
+        if let Some(failure) = &baseline.failure {
+            self.note(failure);
         }
         self.steps(&steps[baseline.observations.len()..]).await?;
 
@@ -208,7 +212,7 @@ impl Operator {
         let required = required(&etcd.serving, &exemptions);
         tally.exempt += etcd.serving.len() - required.len();
 
-        let mut failures = self.probe(&required, WAIT_MAX).await?;
+        let mut failures = self.probe(&required, patience::current).await?;
         tally.matched += required.len() - failures.len();
         if failures.is_empty() {
             return Ok(());
@@ -226,9 +230,8 @@ impl Operator {
         if failures.is_empty() {
             return Ok(());
         }
-        Err(Property::Availability.broken_by(anyhow!(
-            "with leader {leader:?}, these members did not serve within {WAIT_MAX:?}: {failures:?}"
-        )))
+        Err(Property::Availability
+            .broken_by(anyhow!("with leader {leader:?}, these members do not serve: {failures:?}")))
     }
 }
 

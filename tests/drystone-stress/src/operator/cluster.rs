@@ -2,7 +2,8 @@
 
 use super::clients::{Clients, Load};
 use super::files;
-use super::node::{Data, Membership, Node, WAIT_MAX, free_address};
+use super::node::{Data, Membership, Node, free_address};
+use super::patience;
 use super::plan::{Mistake, Options, Who};
 use super::property::Property;
 use crate::members::leader;
@@ -348,7 +349,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Repeats an attempt until it succeeds, for at most [`WAIT_MAX`].
+    /// Repeats an attempt until it succeeds, for at most [`patience::current`].
     pub(super) async fn until<T>(
         &mut self,
         what: &str,
@@ -358,8 +359,8 @@ impl Operator {
         loop {
             let done = attempt(self).await;
             self.supervise()?;
-            if done.is_ok() || begun.elapsed() > WAIT_MAX {
-                return done.with_context(|| format!("waited {WAIT_MAX:?} for {what}"));
+            if done.is_ok() || begun.elapsed() > patience::current() {
+                return done.with_context(|| format!("waited {:.0?} for {what}", begun.elapsed()));
             }
             // What has not happened at once is asked for less and less often.
             sleep((begun.elapsed() / 10).clamp(POLL / 5, POLL * 10)).await;

@@ -234,6 +234,8 @@ impl Plan {
             steps.push(Step::Recover);
         }
 
+        // Otherwise the log drops no segment between the passes.
+        options.has_short_log |= steps.iter().any(|step| matches!(step, Step::CopyInTwoPasses(_)));
         options.has_host_names = steps.iter().any(|step| matches!(step, Step::ChangeIp(_)));
         options.has_slow_disks = steps.iter().any(|step| matches!(step, Step::SlowDisk(..)));
         Plan { members: draw.members, options, steps }

@@ -19,11 +19,11 @@ impl Operator {
     pub(super) async fn probe(
         &mut self,
         members: &[usize],
-        patience: Duration,
+        patience: impl Fn() -> Duration + Copy + Send + 'static,
     ) -> anyhow::Result<BTreeMap<usize, String>> {
         // On slow disks, the probes would queue behind the background load.
         self.load.shutdown().await;
-        let until = Instant::now() + patience;
+        let begun = Instant::now();
         let mut probes = JoinSet::new();
         for n in members.iter().copied() {
             let clients = self.clients.clone();
@@ -32,7 +32,7 @@ impl Operator {
                 loop {
                     match serves(&clients, n, &endpoint).await {
                         Ok(()) => return None,
-                        Err(error) if Instant::now() > until => {
+                        Err(error) if begun.elapsed() > patience() => {
                             return Some((n, error.to_string()));
                         }
                         Err(_) => sleep(PAUSE).await,
