@@ -59,12 +59,22 @@ systemctl stop drystone
 
 # Settings are read from the file. The service may write a backup, and reads root's request for an image.
 install -d -o drystone /var/backups/drystone
-printf 'ETCD_BACKUP_URL=file:///var/backups/drystone\nETCD_BACKUP_INTERVAL=100ms\n' >> /etc/default/drystone
-echo ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2399 >> /etc/default/drystone
+cat >> /etc/default/drystone <<END
+ETCD_BACKUP_URL=file:///var/backups/drystone
+ETCD_BACKUP_INTERVAL=100ms
+ETCD_AUDIT_LOG_PATH=/var/log/drystone/audit.log
+ETCD_DRYSTONE_ACCESS_LOG=/var/log/drystone/access.log
+ETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2399
+END
 systemctl start drystone
 curl --fail --silent http://127.0.0.1:2399/health | grep '"health":"true"'
 until_true drystone utl backup verify file:///var/backups/drystone
 drystone utl backup image file:///var/backups/drystone --timeout 1m
+
+# It may write the logs at the manual's paths.
+drystone ctl put audited 1
+until_true grep -q audited /var/log/drystone/audit.log
+until_true test -s /var/log/drystone/access.log
 
 # Removing the package stops the service and keeps settings and data for the next installation.
 dpkg --remove drystone
@@ -83,7 +93,7 @@ dpkg --install /root/drystone.deb
 systemctl is-active drystone
 reads_world
 
-# A purge leaves only the data directory and the user that owns it.
+# A purge leaves only the data, the logs and the user that owns them.
 dpkg --purge drystone
 [ ! -e /etc/default/drystone ]
 [ ! -e /usr/bin/drystone ]

@@ -79,6 +79,38 @@ fn the_service_is_started_again_for_as_long_as_it_fails() {
     assert!(section("Service").contains(&"Restart=on-failure".to_owned()), "{unit}");
 }
 
+#[test]
+fn the_service_can_write_to_the_paths_that_the_manual_suggests() {
+    const SETTINGS: [&str; 5] =
+        ["audit-log-path", "access-log", "log-outputs", "backup-url", "wal-dir"];
+    let unit = std::fs::read_to_string(folder("systemd/drystone.service")).unwrap();
+    let writable: Vec<PathBuf> = unit
+        .lines()
+        .filter_map(|line| match line.split_once('=')? {
+            ("StateDirectory", name) => Some(Path::new("/var/lib").join(name)),
+            ("LogsDirectory", name) => Some(Path::new("/var/log").join(name)),
+            ("ReadWritePaths", path) => Some(path.trim_start_matches('-').into()),
+            _ => None,
+        })
+        .collect();
+
+    let mut seen = 0;
+    for page in ["../docs/start", "../docs/operate"].into_iter().flat_map(files) {
+        // This makes variables look like flags.
+        let text = std::fs::read_to_string(&page).unwrap().to_lowercase().replace('_', "-");
+        let words: Vec<&str> = text.split([' ', '=', '`', '\n']).collect();
+        for pair in words.windows(2) {
+            let path = Path::new(pair[1].trim_start_matches("file://"));
+            if path.is_absolute() && SETTINGS.iter().any(|name| pair[0].ends_with(name)) {
+                let is_writable = writable.iter().any(|dir| path.starts_with(dir));
+                assert!(is_writable, "{}: {pair:?} is read-only in the unit", page.display());
+                seen += 1;
+            }
+        }
+    }
+    assert!(seen >= 2, "only {seen} paths were found, so this test reads too little");
+}
+
 /// A default or relative `--data-dir` must be the same directory as in etcd's image.
 #[test]
 fn the_image_etcd_has_the_working_directory_of_etcds_image() {
