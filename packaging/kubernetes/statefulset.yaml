@@ -51,6 +51,8 @@ spec:
   replicas: 3
   # A new cluster needs a majority before anyone is ready.
   podManagementPolicy: Parallel
+  # Cluster DNS serves a replaced pod's old address for up to 30 s. Restart the next pod only after that.
+  minReadySeconds: 35
   selector:
     matchLabels: {app.kubernetes.io/name: drystone}
   template:

@@ -7,6 +7,10 @@ fullnameOverride: ""
 # Upgrades up to this revision of the release may restart pods even if that ends the quorum.
 allowOutageUntilRevision: 0
 
+# The pause between two pods in a rolling restart. Keep it above the time for which cluster DNS
+# caches a pod's old address, usually 30 s.
+minReadySeconds: 35
+
 image:
   # Required: the image's name with its registry, without tag or digest. global.imageRegistry
   # replaces the registry, unless the release already pulls from this repository.

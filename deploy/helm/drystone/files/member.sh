@@ -145,7 +145,9 @@ check_setup() {
         fail "ETCD_FORCE_NEW_CLUSTER would make each pod a cluster of its own: remove it"
     [[ -z ${ETCD_CONFIG_FILE-} ]] ||
         fail "ETCD_CONFIG_FILE would replace all flags of the chart: remove it"
+    # An interrupted first start may have left only Drystone's placeholder for etcd's database.
     [[ -e $identity || ! -e $data/member/snap/db ]] ||
+        grep -q '^This file is a placeholder' <(head -c 64 "$data/member/snap/db") ||
         fail "the volume data-$POD has data of etcd: use another name, and restore a snapshot"
 }
 

@@ -23,6 +23,8 @@ spec:
   replicas: {{ .Values.replicas }}
   # After an outage no member is ready until a majority runs.
   podManagementPolicy: Parallel
+  {{- /* With --reuse-values, a release of an older chart lacks this value. `default` would also replace 0. */}}
+  minReadySeconds: {{ kindIs "invalid" .Values.minReadySeconds | ternary 35 .Values.minReadySeconds }}
   selector:
     matchLabels: {{ toJson $labels }}
   template:
