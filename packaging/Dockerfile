@@ -24,14 +24,15 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/src/target \
     CC="ccache gcc" CXX="ccache g++" cargo build --release --locked --package drystone \
     && install -D target/release/drystone /out/usr/bin/drystone
+# Hard links, because installers fetch the tools with `docker cp`, which does not follow symbolic ones.
 RUN install -D --mode 0755 packaging/entrypoint.sh /out/usr/local/bin/drystone-entrypoint \
-    && ln -s /usr/bin/drystone /out/usr/local/bin/etcd \
-    && ln -s /usr/bin/drystone /out/usr/local/bin/etcdctl \
-    && ln -s /usr/bin/drystone /out/usr/local/bin/etcdutl
+    && ln /out/usr/bin/drystone /out/usr/local/bin/etcd \
+    && ln /out/usr/bin/drystone /out/usr/local/bin/etcdctl \
+    && ln /out/usr/bin/drystone /out/usr/local/bin/etcdutl
 
 FROM debian:bookworm-slim AS base
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends ca-certificates libstdc++6 \
+    && apt-get install --yes --no-install-recommends ca-certificates libstdc++6 tzdata \
     && rm -rf /var/lib/apt/lists/* \
     && install -d -m 0700 -o 65532 -g 65532 /var/lib/drystone
 COPY --from=build /out/ /
@@ -42,6 +43,8 @@ ENTRYPOINT ["/usr/local/bin/drystone-entrypoint"]
 FROM base AS etcd
 # As in etcd's image. A default or relative --data-dir is below it.
 WORKDIR /var/lib/etcd
+# Monitoring and kube-bench look for a process named etcd.
+CMD ["/usr/local/bin/etcd"]
 
 FROM base AS drystone
 USER 65532:65532

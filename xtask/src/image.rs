@@ -54,7 +54,7 @@ fn dependencies(package: &str) -> anyhow::Result<Vec<String>> {
 }
 
 /// Paths of the shared libraries that `ldd` lists.
-fn libraries(listed: &str) -> anyhow::Result<Vec<String>> {
+pub(crate) fn libraries(listed: &str) -> anyhow::Result<Vec<String>> {
     let mut libraries = Vec::new();
     for line in listed.lines() {
         anyhow::ensure!(!line.contains("not found"), "a library is missing here: {}", line.trim());

@@ -1,7 +1,7 @@
 //! `cargo xtask release`: all files of a release, in `target/dist`.
 
 mod archive;
-mod images;
+pub(crate) mod images;
 
 use crate::arch::Arch;
 use crate::process::Step;
@@ -62,6 +62,8 @@ pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
         check_binary(root, &binary, if args.allow_dirty { "" } else { &commit })?;
         package::pack(root, &binary, &dist)?;
         let unpacked = archive::binary(root, &binary, &work, &dist)?;
+        let etcd_version = archive::etcd_version(root, &binary)?;
+        archive::etcd_layout(&unpacked, &etcd_version, arch, &work, &dist)?;
         let packages = images::write(root, &unpacked, &registry, &work, &dist)?;
         let crates = dependencies::list(root, arch)?;
         fs::write(

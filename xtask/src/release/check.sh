@@ -54,6 +54,25 @@ check_archive() {
     crash "${members[@]}"
 }
 
+# Installers extract single programs, and monitoring looks for a process named etcd.
+check_etcd_archive() {
+    local file name bin=etcd-layout-$arch
+    file=$(echo "$dist"/etcd-v*-linux-"$arch".tar.gz)
+    mkdir "$bin"
+    for name in etcdutl etcdctl etcd; do
+        tar -xf "$file" -C "$bin" --strip-components=1 "$(basename "$file" .tar.gz)/$name"
+        cmp empty/drystone "$bin/$name"
+    done
+    if [ "$runner" != env ]; then return; fi
+
+    "$bin/etcd" --data-dir "$bin/data" 2> "$bin.log" &
+    until_true "$bin/etcdctl" put hello world
+    [ "$(cat "/proc/$!/comm")" = etcd ]
+    "$bin/etcdctl" snapshot save "$bin/saved.db"
+    "$bin/etcdutl" snapshot status "$bin/saved.db"
+    crash $!
+}
+
 # umoci checks the digests, and turns the image's settings into those of a container.
 check_image() {
     local image=$1-$arch
@@ -62,6 +81,8 @@ check_image() {
     umoci unpack --image "$image:$(umoci list --layout "$image")" "$image/bundle"
     local root=$image/bundle/rootfs
     cmp empty/drystone "$root/usr/bin/drystone"
+    [ "$(stat --format %h "$root/usr/local/bin/etcdctl")" = 4 ]
+    [ -s "$root/usr/share/zoneinfo/America/New_York" ]
     grep -q 'BEGIN CERTIFICATE' "$root/etc/ssl/certs/ca-certificates.crt"
     if [ "$runner" != env ]; then return; fi
 
@@ -97,7 +118,8 @@ while [ $# -gt 0 ]; do
     runner=$2
     shift 2
     check_archive
+    check_etcd_archive
     check_image drystone
     check_image etcd
-    echo "release: the archive and the images for $arch have passed"
+    echo "release: the archives and the images for $arch have passed"
 done

@@ -1,21 +1,22 @@
 //! The container images, made without a container engine. Each is a tar file in the OCI image layout,
 //! and also has the `manifest.json` that `docker load` and `crane push` read.
 
-use super::archive::CREATE;
+use super::archive::{CREATE, ETCD_PROGRAMS, NOTICES, etcd_version};
 use crate::arch::Arch;
 use crate::package::boot::SUITE;
 use crate::process::Step;
-use crate::{dependencies, files};
-use anyhow::Context as _;
+use crate::{files, image, rocksdb};
 use cargo_metadata::semver::Version;
 use serde_json::{Value, json};
 use std::fs;
+use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::Path;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-/// The binary needs only the certificates. The others are for the chart's scripts, probes and `kubectl cp`.
-const PACKAGES: &str =
-    "base-files,base-passwd,bash,ca-certificates,coreutils,dash,findutils,grep,hostname,sed,tar";
+/// The binary needs only the certificates and time zones. The others are for the chart's scripts, probes
+/// and `kubectl cp`.
+const PACKAGES: &str = "base-files,base-passwd,bash,ca-certificates,coreutils,dash,findutils,grep,\
+                        hostname,sed,tar,tzdata";
 const ENTRYPOINT: &str = "usr/local/bin/drystone-entrypoint";
 const MEDIA_TYPE: &str = "application/vnd.oci.image";
 
@@ -34,18 +35,61 @@ pub(super) fn write(
     dist: &Path,
 ) -> anyhow::Result<String> {
     let binary = unpacked.join("drystone");
-    let arch = Arch::of(&binary)?;
     let folder = work.join("image");
     files::empty_folder(&folder)?;
-    fs::create_dir_all(folder.join("blobs/sha256"))?;
-    let packages = write_base(root, arch, &folder)?;
-    write_program(root, unpacked, &folder)?;
-    let layers = [add_layer(&folder, "base.tar")?, add_layer(&folder, "program.tar")?];
+    let packages = write_base(root, Arch::of(&binary)?, &folder)?;
+    for name in NOTICES {
+        let to = folder.join("program/usr/share/doc/drystone").join(name);
+        files::copy(&unpacked.join(name), &to)?;
+    }
+    assemble(root, &binary, registry, &folder, dist)?;
+    Ok(packages)
+}
 
-    let version = Step::new(root, &arch.runner()).path(&binary).arg("--version").output()?;
-    let etcd = version.split_whitespace().nth(2).context("--version names no version of etcd")?;
+/// As [`write()`], for a binary that may need shared libraries. The base layer is cached.
+pub(crate) fn write_for_tests(
+    root: &Path,
+    binary: &Path,
+    work: &Path,
+    dist: &Path,
+) -> anyhow::Result<()> {
+    let folder = work.join("image");
+    files::empty_folder(&folder)?;
+
+    let mut recipe = DefaultHasher::new();
+    (SUITE, PACKAGES, include_str!("base.sh")).hash(&mut recipe);
+    let cached = rocksdb::cache()?.join(format!("node/base-{:x}.tar", recipe.finish()));
+    if cached.exists() {
+        files::copy(&cached, &folder.join("base.tar"))?;
+    } else {
+        write_base(root, Arch::host()?, &folder)?;
+        files::copy(&folder.join("base.tar"), &cached)?;
+    }
+
+    // ldd fails for a static binary.
+    let listed = Step::new(root, "ldd").path(binary).output().unwrap_or_default();
+    for library in image::libraries(&listed)? {
+        files::copy(Path::new(&library), &folder.join(format!("program{library}")))?;
+    }
+    assemble(root, binary, "localhost", &folder, dist)
+}
+
+/// Writes both images from a binary, and from `base.tar` and the directory `program` in `folder`.
+fn assemble(
+    root: &Path,
+    binary: &Path,
+    registry: &str,
+    folder: &Path,
+    dist: &Path,
+) -> anyhow::Result<()> {
+    fs::create_dir_all(folder.join("blobs/sha256"))?;
+    write_program(root, binary, folder)?;
+    let layers = [add_layer(folder, "base.tar")?, add_layer(folder, "program.tar")?];
+
+    let arch = Arch::of(binary)?;
+    let etcd = etcd_version(root, binary)?;
     let created = Step::new(root, "git").args("log -1 --format=%cI").output()?;
-    for (name, tag) in [("drystone", format!("v{VERSION}")), ("etcd", etcd_tag(etcd, VERSION)?)] {
+    for (name, tag) in [("drystone", format!("v{VERSION}")), ("etcd", etcd_tag(&etcd, VERSION)?)] {
         let diff_ids = layers.each_ref().map(|layer| &layer.diff_id);
         let config = json!({
             "created": created.trim(), "architecture": arch.name(), "os": "linux",
@@ -53,9 +97,9 @@ pub(super) fn write(
             "rootfs": { "type": "layers", "diff_ids": diff_ids },
         });
         let file = dist.join(format!("drystone-{VERSION}-image-{name}-{}.tar", arch.name()));
-        write_image(&folder, &config, &layers, &format!("{registry}/{name}:{tag}"), &file)?;
+        write_image(folder, &config, &layers, &format!("{registry}/{name}:{tag}"), &file)?;
     }
-    Ok(packages)
+    Ok(())
 }
 
 /// kubeadm reads etcd's version from the tag, and upgrades only to a higher tag.
@@ -76,6 +120,8 @@ fn settings(name: &str) -> Value {
     if name == "drystone" {
         settings["User"] = json!("65532:65532");
         settings["Volumes"] = json!({ "/var/lib/drystone": {} });
+    } else {
+        settings["Cmd"] = json!(["/usr/local/bin/etcd"]);
     }
     settings
 }
@@ -95,17 +141,16 @@ fn write_base(root: &Path, arch: Arch, folder: &Path) -> anyhow::Result<String> 
     Step::new(folder, "dpkg-query").args("--admindir=var/lib/dpkg --show").output()
 }
 
-fn write_program(root: &Path, unpacked: &Path, folder: &Path) -> anyhow::Result<()> {
+fn write_program(root: &Path, binary: &Path, folder: &Path) -> anyhow::Result<()> {
     let tree = folder.join("program");
-    files::copy(&unpacked.join("drystone"), &tree.join("usr/bin/drystone"))?;
+    let program = tree.join("usr/bin/drystone");
+    files::copy(binary, &program)?;
     files::copy(&root.join("packaging/entrypoint.sh"), &tree.join(ENTRYPOINT))?;
-    for name in ["LICENSE", dependencies::LICENCES] {
-        files::copy(&unpacked.join(name), &tree.join("usr/share/doc/drystone").join(name))?;
+    // Installers fetch the tools with `docker cp`, which does not follow symbolic links.
+    for name in ETCD_PROGRAMS {
+        fs::hard_link(&program, tree.join("usr/local/bin").join(name))?;
     }
-    for name in ["etcd", "etcdctl", "etcdutl"] {
-        std::os::unix::fs::symlink("/usr/bin/drystone", tree.join("usr/local/bin").join(name))?;
-    }
-    Step::new(&tree, "tar").args(CREATE).args("--file ../program.tar usr").run()
+    Step::new(&tree, "tar").args(CREATE).args("--file ../program.tar .").run()
 }
 
 fn write_image(
@@ -183,6 +228,20 @@ mod tests {
         let tags = ["0.2.0", "0.2.11", "0.3.0", "0.10.0", "1.0.0"]
             .map(|version| etcd_tag("3.7.1", version).unwrap().parse::<Version>().unwrap());
         assert!(tags.is_sorted_by(|earlier, later| earlier < later), "{tags:?}");
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn etcds_programs_are_regular_files_in_the_images() {
+        let root = crate::repository_root();
+        let folder = tempfile::tempdir().unwrap();
+        write_program(&root, &root.join("LICENSE"), folder.path()).unwrap();
+        Step::new(folder.path(), "tar").args("-xf program.tar").run().unwrap();
+
+        for name in ETCD_PROGRAMS {
+            let path = folder.path().join("usr/local/bin").join(name);
+            assert!(path.symlink_metadata().unwrap().is_file(), "{name}");
+        }
     }
 
     #[test]
