@@ -202,6 +202,7 @@ fn blocks_that_move_or_delete_data_stop_at_the_first_failure() {
         "migration/container",
         "migration/kubeadm",
         "migration/new-machine",
+        "migration/statefulset",
         "operate/members",
         "operate/recovery",
         "operate/kubernetes",

@@ -7,7 +7,7 @@ mkdir /run/package
 ln -s /run/bin/drystone /run/package
 for n in 1 2 3; do
     ssh 10.0.0.$n "mount --bind $DRYSTONE_ETCD_BIN/etcd /run/bin/etcd &&
-        mount -t overlay -o lowerdir=/run/package:/usr/bin overlay /usr/bin &&
+        mount -t overlay -o lowerdir=/run/package:/usr/bin overlay /usr/bin && mount -t tmpfs -o mode=755 tmpfs /opt &&
         cat >/etc/default/etcd && systemctl enable --now --no-block etcd" <<END
 ETCD_NAME=m$n
 ETCD_LISTEN_CLIENT_URLS=http://10.0.0.$n:2379
