@@ -64,44 +64,54 @@ jobs:
         if: always()
         run: sudo chown -R "$USER" ~/.cache ~/go
 
-  chart:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 90
+  kubelet:
+    # The project's own nodes need cgroup v1, which GitHub's runners lack. There the scenarios use kind.
+    runs-on: ${{ vars.CGROUP_V1_RUNNER || 'ubuntu-24.04' }}
+    timeout-minutes: 240
     defaults:
       run:
         # A login shell has micromamba's programs in its PATH.
         shell: bash -leo pipefail {0}
     steps:
       - uses: actions/checkout@v4
+        with:
+          # One scenario upgrades from an earlier chart.
+          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version-file: tests/drystone-cluster/go/go.mod
           cache: false
       - uses: mamba-org/setup-micromamba@v2
         with:
-          environment-name: chart
-          create-args: kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34 shellcheck
-      - run: shellcheck --external-sources deploy/helm/drystone/files/*.sh
-      - run: helm lint --strict deploy/helm/drystone --set image.repository=drystone
-      - run: |
-          rustup toolchain install 1.95 --profile minimal
-          cargo +1.95 build --locked --package drystone
-          go build -C tests/drystone-cluster/go -o "$PWD/target/chart" ./chart
-      - name: Install, scale, back up and restore releases
+          environment-name: kubelet
+          create-args: kubernetes-helm=4 kubernetes-server=1.34 kubernetes-client=1.34
+      - name: Cache RocksDB and etcd
+        uses: actions/cache@v4
+        with:
+          path: |
+            ~/.cache/drystone/*
+            !~/.cache/drystone/node
+          key: kubelet-${{ hashFiles('Cargo.lock', 'tests/drystone-cluster/go/*') }}
+          restore-keys: kubelet-
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - name: Run the scenarios
         run: |
-          module() { go mod download -json "github.com/$1/$1@$2" | jq -r .Dir; }
-          certificates=$(module cert-manager v1.19.1)/deploy/crds
-          monitoring=$(module prometheus-operator v0.85.0)/example/prometheus-operator-crd
-          released=ebe9da66411208a6cad91efa85d8c32681b26483
-          git fetch --depth=1 origin $released
-          git archive $released deploy | tar -x -C "$RUNNER_TEMP"
-          sudo env "CI=$CI" "PATH=$PWD/target/debug:$PATH" target/chart \
-            -previous "$RUNNER_TEMP/deploy/helm/drystone" deploy/helm/drystone \
-            "$certificates"/*_certificates.yaml "$monitoring"/*_{servicemonitors,prometheusrules}.yaml
+          cluster=()
+          if [ ! -d /sys/fs/cgroup/memory ]; then
+            tests/drystone-cluster/node/kind.sh "$RUNNER_TEMP/kind.conf"
+            cluster=(--kubeconfig "$RUNNER_TEMP/kind.conf" --load 'kind load image-archive --name drystone')
+          fi
+          sudo -E env "PATH=$PATH" "HOME=$HOME" cargo xtask kubelet "${cluster[@]}"
       - name: Run the manual's page on Kubernetes
-        run: sudo --preserve-env env "PATH=$PATH" cargo +1.95 test --locked --package drystone --test it page_on_kubernetes -- --ignored
+        run: sudo -E env "PATH=$PATH" "HOME=$HOME" cargo test --locked --package drystone --test it page_on_kubernetes -- --ignored
+      - name: Let later steps read what root has written
+        if: always()
+        run: sudo chown -R "$USER" ~/.cache target
       - if: failure()
-        run: sudo sh -c 'tail -n 50 /tmp/drystone-chart-*/*.log'
+        uses: actions/upload-artifact@v4
+        with:
+          name: kubelet-logs
+          path: target/kubelet/logs
 
   instructions:
     runs-on: ubuntu-24.04

@@ -6,6 +6,9 @@ use crate::{
 };
 use std::path::Path;
 
+const SCRIPTS: &str =
+    "xtask/src/*/*.sh packaging/*.sh deploy/helm/*/files/*.sh tests/drystone-cluster/node/*.sh";
+
 /// Arguments of `cargo xtask ci`.
 #[derive(clap::Args)]
 pub(crate) struct CiArgs {
@@ -61,7 +64,10 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     Step::cargo(root).args("fmt --all -- --check").run()?;
     check_go(root)?;
     prerequisites::shellcheck(root)?;
-    Step::new(root, "sh").arg("-c").arg("shellcheck xtask/src/*/*.sh packaging/*.sh").run()?;
+    Step::new(root, "sh")
+        .arg("-c")
+        .arg(format!("shellcheck --external-sources {SCRIPTS}"))
+        .run()?;
     console::lint(root)?;
     docs::run(root)?;
     layers::run(root)?;

@@ -13,6 +13,7 @@ mod features;
 mod files;
 mod fuzz;
 mod image;
+mod kubelet;
 mod layers;
 mod libraries;
 mod modules;
@@ -52,6 +53,8 @@ enum Verb {
     /// Inject faults into processes, disks and networks of a cluster under load, and check what
     /// clients saw. Needs root.
     Chaos(programs::Arguments),
+    /// Test the images, the chart and the migration guides under real kubelets.
+    Kubelet(kubelet::Args),
     /// Benchmark Drystone and etcd under the same loads.
     Bench(programs::Arguments),
     /// Compare Drystone's responses with etcd's; with --random, for one random stream of requests.
@@ -96,6 +99,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Up(args) => up::run(&args, &root),
         Verb::Stress(args) => programs::stress(&args, &root),
         Verb::Chaos(args) => programs::chaos(&args, &root),
+        Verb::Kubelet(args) => kubelet::run(&args, &root),
         Verb::Bench(args) => programs::bench(&args, &root),
         Verb::Conform(args) => programs::conform(&args, &root),
         Verb::Sim(args) => sim::run(&args, &root),

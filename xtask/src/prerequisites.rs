@@ -148,6 +148,18 @@ const IMAGES: &[Need] = &[Need {
     found: || in_path("mmdebstrap"),
 }];
 
+const KUBELET: &[Need] = &[Need {
+    what: "jq, openssl and strip, for test images and certificates",
+    packages: &["jq", "openssl", "binutils"],
+    found: || in_path("jq") && in_path("openssl") && in_path("strip"),
+}];
+
+const NODES: &[Need] = &[Need {
+    what: "ip and nsenter, for the nodes' network",
+    packages: &["iproute2", "util-linux"],
+    found: || in_path("ip") && in_path("nsenter"),
+}];
+
 const CROSS_AMD64: &[Need] = &[Need {
     what: "a cross compiler and an emulator for x86-64",
     packages: &["g++-x86-64-linux-gnu", "qemu-user-static"],
@@ -210,6 +222,28 @@ pub(crate) fn browser(root: &Path) -> anyhow::Result<()> {
 /// What real faults of disks and networks need, beside a build.
 pub(crate) fn chaos(root: &Path) -> anyhow::Result<()> {
     ensure(root, CHAOS)
+}
+
+/// What the Kubernetes scenarios need on any cluster.
+pub(crate) fn kubelet(root: &Path) -> anyhow::Result<()> {
+    ensure(root, IMAGES)?;
+    ensure(root, KUBELET)
+}
+
+/// What creating Kubernetes nodes on this machine needs.
+pub(crate) fn nodes(root: &Path) -> anyhow::Result<()> {
+    for (what, is_met) in [
+        ("cgroup v1", Path::new("/sys/fs/cgroup/memory").is_dir()),
+        ("root", privilege() == Some("")),
+        ("micromamba", is_there("micromamba")),
+    ] {
+        ensure!(
+            is_met,
+            "creating nodes needs {what}. To use an existing cluster such as kind, pass \
+             --kubeconfig and --load: see docs/internals/kubelet.md"
+        );
+    }
+    ensure(root, NODES)
 }
 
 /// What booting a package's root needs.

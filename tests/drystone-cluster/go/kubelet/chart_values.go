@@ -5,12 +5,18 @@
 package main
 
 import (
-	"os/exec"
 	"regexp"
 	"strings"
 
 	"drystone/load/internal/must"
 )
+
+func checkValues() {
+	sh(`helm lint --strict "$1" --set image.repository=drystone`, chart())
+	checkBadValues()
+	checkRendering()
+	checkCommonValues()
+}
 
 func checkBadValues() {
 	for value, message := range map[string]string{
@@ -61,8 +67,8 @@ func checkBadValues() {
 func checkRendering() {
 	empty := regexp.MustCompile(`(?m): ?(null|""|\{\}|\[\])?$`)
 	render := func(values string) (string, error) {
-		text, err := output(exec.Command("helm", "template", chart(), "--set",
-			"image.repository=r:5000/d,backup.url=s3://b,restore.url=s3://a,tls.issuerRef.name=ca,"+values))
+		text, err := run("helm", "template", chart(), "--set",
+			"image.repository=r:5000/d,backup.url=s3://b,restore.url=s3://a,tls.issuerRef.name=ca,"+values)
 		return empty.ReplaceAllString(text, ":"), err
 	}
 	digest := "sha256:" + strings.Repeat("0", 64)
@@ -85,12 +91,14 @@ func checkRendering() {
 func checkCommonValues() {
 	render := func(values string, flags ...string) string {
 		args := []string{"template", "a", chart(), "--set", "image.repository=r.example/x/d," + values}
-		return must.Get(output(exec.Command("helm", append(args, flags...)...)))
+		return must.Get(run("helm", append(args, flags...)...))
 	}
 	for _, c := range []struct {
 		values, text string
 		count        int
 	}{
+		{"", "minReadySeconds: 35\n", 1},
+		{"minReadySeconds=0", "minReadySeconds: 0\n", 1},
 		{"fullnameOverride=etcd", "a-drystone", 0},
 		{"console.publicUrl=https://a,auth.rootSecret=r", `name: "a-drystone-console"`, 2},
 		{"console.publicUrl=https://a,console.userHeader=U,console.proxySecret=s", "--secret-file=", 1},

@@ -5,12 +5,7 @@ package main
 import (
 	"fmt"
 	"log"
-	"os"
-	"os/exec"
-	"slices"
-	"strings"
-	"sync/atomic"
-	"time"
+	"regexp"
 
 	"drystone/load/internal/must"
 )
@@ -27,11 +22,13 @@ func checkFailedInstall() {
 	})
 	expectError(deploy("e", values+"storage.size=20Gi"), "storage is fixed")
 	expectError(deploy("e", values+"storage.className=other"), "storage is fixed")
+	installHook := hookJob("e", "post")
 	upgrade := make(chan error)
 	go func() { upgrade <- deploy("e", values+"extraArgs={--log-level=info}") }()
+	await("the upgrade's hook", func() bool { return hookJob("e", "post") != installHook })
 	var advice string
 	await("the advice of the upgrade's hook", func() bool {
-		advice = sh(`grep -h -m1 'kubectl delete' e-drystone-post-*.log | tail -n +2`)
+		advice = regexp.MustCompile("kubectl delete .*").FindString(hookLogs("e", "post"))
 		return advice != ""
 	})
 	sh(advice)
@@ -42,8 +39,11 @@ func checkFailedInstall() {
 
 // checkSecureRelease covers IPv6, TLS, authentication, monitoring, backup and restore.
 func checkSecureRelease() {
-	useIPv6.Store(true)
-	defer useIPv6.Store(false)
+	sh(`for file in "$WORK"/crds/*; do kubectl get -f "$file" || kubectl create -f "$file"; done
+		kubectl wait --for condition=Established -f "$WORK/crds"
+		openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ca -keyout ca.key -out ca.crt`)
+	createClaim("shared", defaultClass)
+
 	const archive = "file:///shared/a:$(POD)"
 	const common = "service.ipFamilies={IPv6},auth.rootSecret=root," + sharedVolume
 	sh(`kubectl create secret generic root --from-literal 'password=-a b:"$(c)'
@@ -53,7 +53,7 @@ func checkSecureRelease() {
 	must.Do(deploy("b", common+"tls.issuerRef.name=ca,networkPolicy.enabled=true,monitoring.alerts=true,"+
 		"monitoring.serviceMonitor=true,monitoring.dashboard=true,monitoring.labels.release=p,"+
 		"backup.keySecret=key,backup.url="+archive))
-	sh(`kubectl get prometheusrule b-drystone -o yaml | grep 'job="default/b-drystone"'`)
+	sh(`kubectl get prometheusrule b-drystone -o yaml | grep "job=\"$1/b-drystone\""`, namespace)
 	must.Get(execIn("b-drystone-1", "etcdctl put kept 1; etcdctl snapshot save /shared/b.db"))
 	_, err := execIn("b-drystone-1", "unset ETCDCTL_USER ETCDCTL_PASSWORD; etcdctl get kept")
 	expectError(err, "permission denied")
@@ -62,9 +62,10 @@ func checkSecureRelease() {
 	awaitMembers("b", 3, "kept")
 	must.Do(deploy("b", "replicas=2"))
 	awaitMembers("b", 2, "kept")
-	sh(`helm uninstall b; test -d 'volumes/shared/a:$(POD)'`)
+	must.Get(execIn("b-drystone-0", `test -d '/shared/a:$(POD)'`))
+	uninstall("b")
 
-	const domain = ".default.svc.cluster.local"
+	domain := "." + namespace + ".svc.cluster.local"
 	createCertificate("given", "given", "c-drystone"+domain, "*.c-drystone-peers"+domain)
 	must.Do(deploy("c", common+"tls.serverSecret=given,tls.peerSecret=given,tls.clientCertAuth=false,"+
 		"restore.args={--bump-revision=1000,--mark-compacted},restore.keySecret=key,restore.url="+archive))
@@ -104,7 +105,8 @@ func checkScaling() {
 	must.Do(deploy("other", "replicas=1"))
 	uninstall("other")
 	resume = suspend("a-drystone-2")
-	sh("cd volumes; rm -r data-a-drystone-2; mv data-other-drystone-0 data-a-drystone-2")
+	withVolume("data-other-drystone-0", "kubectl exec volume -- tar -cS data >other.tar")
+	withVolume("data-a-drystone-2", "kubectl exec -i volume -- sh -c 'rm -r data && tar -x' <other.tar; rm other.tar")
 	resume()
 	awaitLog("a-drystone-2", "Either may be the only copy of your data, so delete nothing yet")
 	wipe("a-drystone-2")
@@ -129,106 +131,4 @@ func checkScaling() {
 	expectError(deploy("a", "replicas=1"), "have 3 members")
 	must.Do(deploy("a", "replicas=3"))
 	awaitMembers("a", 3, keys...)
-}
-
-func deploy(release, values string, flags ...string) error {
-	return deployChart(chart(), release, values, flags...)
-}
-
-func deployChart(chart, release, values string, flags ...string) error {
-	log.Print("release ", release, ": ", values)
-	args := []string{"upgrade", "--install", "--reuse-values", "--timeout=3m", release, chart,
-		"--set", "image.repository=drystone," + values}
-	_, err := output(exec.Command("helm", append(args, flags...)...))
-	return err
-}
-
-func uninstall(release string) {
-	sh(`helm uninstall "$1"`, release)
-	await("the end of the pods", func() bool {
-		return sh(`kubectl get pod -o name -l app.kubernetes.io/component=member,app.kubernetes.io/instance=$1`, release) == ""
-	})
-}
-
-func expectError(err error, message string) {
-	must.Hold(err != nil && strings.Contains(err.Error(), message), "expected %v, got %v", message, err)
-}
-
-func awaitLog(name, text string) {
-	await(text, func() bool { return strings.Contains(sh("tail -3 $1.log || true", name), text) })
-}
-
-// awaitMembers waits until each pod sees exactly so many voters, and checks that it has the keys.
-func awaitMembers(release string, count int, keys ...string) {
-	for n := range count {
-		name := fmt.Sprint(release, "-drystone-", n)
-		await(name, func() bool {
-			list, _ := execIn(name, "etcdctl member list")
-			return strings.Count(list, ", false") == count && !strings.Contains(list, ", true")
-		})
-		found := strings.Fields(must.Get(execIn(name, "etcdctl get '' --prefix --keys-only")))
-		for _, key := range keys {
-			must.Hold(slices.Contains(found, key), "%v lacks %v", name, key)
-		}
-	}
-}
-
-// startWriter writes until the returned function is called, which gives the acknowledged keys.
-func startWriter(name string) func() []string {
-	var isStopped atomic.Bool
-	result := make(chan []string)
-	go func() {
-		var keys []string
-		n, last := 0, time.Now()
-		for ; !isStopped.Load(); n++ {
-			if _, err := execIn(name, fmt.Sprint("etcdctl put ", n, " v")); err == nil {
-				keys, last = append(keys, fmt.Sprint(n)), time.Now()
-			}
-			must.Hold(time.Since(last) < 10*time.Second, "no write for ten seconds")
-			time.Sleep(200 * time.Millisecond)
-		}
-		log.Print(len(keys), " of ", n, " writes were acknowledged")
-		result <- keys
-	}()
-	return func() []string { isStopped.Store(true); return <-result }
-}
-
-// suspend deletes pods, and keeps them down until the returned function is called.
-func suspend(names ...string) func() {
-	for _, name := range names {
-		unscheduled.Store(name, true)
-	}
-	sh(`kubectl delete pod --ignore-not-found --timeout=1m "$@"`, names...)
-	return func() {
-		for _, name := range names {
-			unscheduled.Delete(name)
-		}
-	}
-}
-
-func wipe(name string) {
-	resume := suspend(name)
-	must.Do(os.RemoveAll("volumes/data-" + name))
-	resume()
-}
-
-// issueCertificate does cert-manager's work for one Certificate.
-func issueCertificate(name string) {
-	var c struct {
-		Spec struct {
-			SecretName, CommonName string
-			DNSNames               []string
-		}
-	}
-	await(name, func() bool {
-		return api("GET", "/apis/cert-manager.io/v1/namespaces/default/certificates/"+name, "", &c)
-	})
-	createCertificate(c.Spec.SecretName, c.Spec.CommonName, c.Spec.DNSNames...)
-}
-
-func createCertificate(secret, commonName string, hosts ...string) {
-	sh(`openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=$2 -keyout $1.key \
-			-out $1.crt -CA ca.crt -CAkey ca.key -addext basicConstraints=CA:false -addext "subjectAltName=DNS:$3"
-		kubectl create secret generic $1 --from-file tls.crt=$1.crt,tls.key=$1.key,ca.crt`,
-		secret, commonName, strings.Join(hosts, ",DNS:"))
 }

@@ -5,10 +5,7 @@
 package main
 
 import (
-	"fmt"
 	"log"
-	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 
@@ -26,7 +23,7 @@ func checkInstallWithoutPostHooks() {
 	expectAuth("f-drystone-0")
 	awaitMembers("f", 3)
 	must.Get(execIn("f-drystone-0", "etcdctl put kept 1"))
-	must.Hold(len(data("f-drystone-founded", "")) == 0, "a post hook ran")
+	must.Hold(sh("kubectl get configmap f-drystone-founded --ignore-not-found") == "", "a post hook ran")
 	expectError(deploy("f", "clusterDomain=other"), "restore it as a new release")
 	expectError(deploy("f", "restore.url=s3://b"), "nothing would be restored")
 
@@ -46,8 +43,9 @@ func checkInstallWithoutPostHooks() {
 // checkTooFewNodes lowers the size of an install that could not found its cluster. Then it turns on
 // authentication in an upgrade whose post hooks never run.
 func checkTooFewNodes() {
-	resume := suspend("g-drystone-1", "g-drystone-2")
-	defer resume()
+	// A pod that fits on no node gets no volume either. A suspended pod would get one.
+	createClaim("data-g-drystone-1", "unavailable")
+	createClaim("data-g-drystone-2", "unavailable")
 	expectError(deploy("g", "replicas=3", "--wait", "--timeout=5s"), "not ready")
 	awaitLog("g-drystone-0", "founds no cluster")
 	upgrade := make(chan error)
@@ -68,13 +66,13 @@ func checkTooFewNodes() {
 	uninstall("g")
 }
 
-func checkRollingRestart() {
+func checkRefusedRestart() {
 	must.Do(deploy("h", "replicas=3"))
 	must.Do(deploy("h", "podLabels.a=b", "--wait"))
 
 	log.Print("a rollback repairs the last pod")
 	expectError(deploy("h", "extraArgs={--wrong}", "--wait", "--timeout=30s"), "not ready")
-	await("the failed start", func() bool { return strings.Contains(sh("cat h-drystone-2.log"), "-wrong") })
+	await("the failed start", func() bool { return strings.Contains(sh("kubectl logs h-drystone-2 || true"), "-wrong") })
 	sh("helm rollback h 2 --wait")
 	awaitMembers("h", 3)
 
@@ -96,7 +94,7 @@ func checkRollingRestart() {
 	log.Print("the override has expired, and a rollback is refused too")
 	before = memberPods("h")
 	expectError(deploy("h", "podLabels.a=d,"+override), "pre-upgrade")
-	_, err := output(exec.Command("helm", "rollback", "h", "1"))
+	_, err := run("helm", "rollback", "h", "1")
 	expectError(err, "h-drystone-pre not ready. status: Failed")
 	must.Hold(memberPods("h") == before, "a pod was replaced")
 	resume()
@@ -141,13 +139,13 @@ func checkRecovery() {
 
 	resumeFirst := suspend("j-drystone-0")
 	resumeLast := suspend("j-drystone-2")
-	must.Do(os.RemoveAll("volumes/data-j-drystone-0"))
+	deleteVolume("j-drystone-0")
 	resumeFirst()
 	awaitLog("j-drystone-0", "waits for a quorum")
 	_, err = execInPrepare("j-drystone-1", recoverCluster)
 	expectError(err, "nothing was changed")
 
-	must.Do(os.RemoveAll("volumes/data-j-drystone-2"))
+	deleteVolume("j-drystone-2")
 	resumeLast()
 	must.Get(execInPrepare("j-drystone-1", "drystone utl export /tmp/saved.db --data-dir /var/lib/drystone/data"))
 	await("the reports of empty volumes", func() bool {
@@ -155,8 +153,8 @@ func checkRecovery() {
 		must.Hold(err == nil || strings.Contains(err.Error(), "nothing was changed"), "%v", err)
 		return err == nil
 	})
-	sh(`kubectl delete configmap/j-drystone-stopped pod/j-drystone-1
-		drystone utl verify --data-dir volumes/data-j-drystone-1/before-recovery-*`)
+	must.Get(execInPrepare("j-drystone-1", "drystone utl verify --data-dir /var/lib/drystone/before-recovery-*"))
+	sh("kubectl delete configmap/j-drystone-stopped pod/j-drystone-1")
 	awaitMembers("j", 3, "kept")
 
 	expectError(deploy("j", "fullnameOverride=etcd"), "the name is fixed")
@@ -177,7 +175,8 @@ func checkEphemeralRelease() {
 	}
 	uninstall("k")
 
-	sh(`mkdir -p volumes/data-m-drystone-0/data/member/snap; touch volumes/data-m-drystone-0/data/member/snap/db`)
+	createClaim("data-m-drystone-0", defaultClass)
+	withVolume("data-m-drystone-0", "kubectl exec volume -- install -D /dev/null data/member/snap/db")
 	expectError(deploy("m", "replicas=1", "--wait", "--timeout=5s"), "not ready")
 	awaitLog("m-drystone-0", "has data of etcd")
 	uninstall("m")
@@ -185,58 +184,27 @@ func checkEphemeralRelease() {
 
 // checkUpgradeFromPrevious keeps the old release's values, also those that a new one cannot have.
 func checkUpgradeFromPrevious() {
-	if *previous == "" {
-		must.NotSkipInCI("the chart of the last release (-previous)")
-		log.Print("skipped: needs -previous")
-		return
-	}
+	const released = "ebe9da66411208a6cad91efa85d8c32681b26483"
+	sh(`git -C "$1" archive $2 deploy | tar -x`, repository, released)
 	sh(`kubectl create secret generic l --from-literal password=secret`)
-	must.Do(deployChart(*previous, "l", "auth.rootSecret=l,global.imageRegistry=mirror.example,"+
+	must.Do(deployChart("deploy/helm/drystone", "l", "auth.rootSecret=l,global.imageRegistry=mirror.example,"+
 		"extraEnv[0].name=ETCD_STRICT_RECONFIG_CHECK,extraEnv[0].value=t"))
 	must.Get(execIn("l-drystone-0", "etcdctl put kept 1"))
 	resume := suspend("l-drystone-0")
-	expectError(deploy("l", ""), "pre-upgrade")
+	expectError(deployChart(chart(), "l", ""), "pre-upgrade")
 	resume()
 	awaitMembers("l", 3, "kept")
 
 	before := memberPods("l")
-	must.Do(deploy("l", "", "--wait"))
+	must.Do(deployChart(chart(), "l", "", "--wait"))
 	for _, uid := range strings.Fields(before) {
 		must.Hold(!strings.Contains(memberPods("l"), uid), "a pod was not replaced")
 	}
 	awaitMembers("l", 3, "kept")
 	expectAuth("l-drystone-0")
-	sh(`kubectl get statefulset l-drystone -o 'jsonpath={..image}' | grep '^drystone:'`)
+	sh(`kubectl get statefulset l-drystone -o 'jsonpath={..image}' | grep '^localhost/drystone:'
+		kubectl get statefulset l-drystone -o 'jsonpath={.spec.minReadySeconds}' | grep -x 35`)
 	sh("helm rollback l 1 --wait")
 	awaitMembers("l", 3, "kept")
 	uninstall("l")
-}
-
-func awaitReady(names ...string) {
-	for _, name := range names {
-		await(name, func() bool {
-			p, ok := running.Load(name)
-			return ok && p.(*pod).isReady.Load()
-		})
-	}
-}
-
-func expectAuth(name string) {
-	_, err := execIn(name, "unset ETCDCTL_USER ETCDCTL_PASSWORD; etcdctl put anyone wrote")
-	expectError(err, "user name is empty")
-}
-
-// memberPods returns the ids of a release's pods.
-func memberPods(release string) string {
-	return sh(`kubectl get pod -l app.kubernetes.io/component=member,app.kubernetes.io/instance=$1 \
-		-o 'jsonpath={.items[*].metadata.uid}'`, release)
-}
-
-// readyPods returns the StatefulSet's count, which is empty for none.
-func readyPods(release string) string {
-	return sh(`kubectl get statefulset $1-drystone -o 'jsonpath={.status.readyReplicas}'`, release)
-}
-
-func hookLogs(release, step string) string {
-	return sh(fmt.Sprintf("cat %s-drystone-%s-*.log || true", release, step))
 }

@@ -1,0 +1,117 @@
+//! `cargo xtask kubelet`: the images, the chart and the migration guides under real kubelets.
+//!
+//! This builds the images. The scenarios are in `go/kubelet` of `tests/drystone-cluster`, and the
+//! scripts that create nodes are in its `node` directory.
+
+use crate::process::Step;
+use crate::release::images;
+use crate::{etcd, files, prerequisites, up};
+use anyhow::{Context as _, ensure};
+use std::path::{Path, PathBuf};
+
+/// Arguments of `cargo xtask kubelet`.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// The scenarios, or prefixes of their names such as `chart`. Default: all.
+    scenarios: Vec<String>,
+    /// Print the scenarios instead of running them.
+    #[arg(long)]
+    list: bool,
+    /// Test this binary instead of building one.
+    #[arg(long, value_name = "PATH")]
+    bin: Option<PathBuf>,
+    /// Use this existing, disposable cluster. Without it, nodes are created, which needs root and cgroup v1.
+    #[arg(long, value_name = "PATH", requires = "load")]
+    kubeconfig: Option<PathBuf>,
+    /// The command that imports an image file into that cluster, such as 'kind load image-archive'.
+    #[arg(long, value_name = "COMMAND", requires = "kubeconfig")]
+    load: Option<String>,
+    /// The number of rolling restarts.
+    #[arg(long, default_value_t = 10)]
+    restarts: u32,
+    /// How many scenarios may share a cluster at the same time.
+    #[arg(long, default_value_t = 2)]
+    parallel: u32,
+    /// The directory for images, nodes and logs. Default: target/kubelet.
+    #[arg(long, value_name = "PATH")]
+    work: Option<PathBuf>,
+}
+
+/// Runs the command.
+pub(crate) fn run(args: &Args, root: &Path) -> anyhow::Result<()> {
+    let work = args.work.clone().unwrap_or_else(|| root.join("target/kubelet"));
+    let work = std::path::absolute(work)?;
+    Step::new(&root.join("tests/drystone-cluster/go"), "go")
+        .env("CGO_ENABLED", "0")
+        .args("build -trimpath -buildvcs=false -ldflags=-s -o")
+        .path(&work.join("bin/"))
+        .args("./kubelet/...")
+        .run()?;
+
+    let program = work.join("bin/kubelet");
+    let run_scenarios = |step: Step| {
+        let step = step
+            .arg(format!("-existing={}", args.kubeconfig.is_some()))
+            .args(&format!("-restarts={} -parallel={}", args.restarts, args.parallel));
+        args.scenarios.iter().fold(step, Step::arg).run()
+    };
+    // This rejects unknown names before the slow steps.
+    run_scenarios(step(root, &work, &program).arg("-list"))?;
+    if args.list {
+        return Ok(());
+    }
+
+    prerequisites::kubelet(root)?;
+    if let (Some(kubeconfig), Some(load)) = (&args.kubeconfig, &args.load) {
+        ensure!(kubeconfig.is_file(), "--kubeconfig: {} is not a file", kubeconfig.display());
+        write_images(args, root, &work)?;
+        for image in files::list(&work.join("images"))? {
+            let shell = Step::new(root, "sh").in_callers_folder().arg("-c");
+            shell.arg(format!("{load} \"$0\"")).path(&image).run()?;
+        }
+        let kubeconfig = kubeconfig.canonicalize()?;
+        let step = step(root, &work, &program).env("KUBECONFIG", &kubeconfig.to_string_lossy());
+        return run_scenarios(step);
+    }
+
+    prerequisites::nodes(root)?;
+    // An interrupted run leaves its nodes behind.
+    script(root, &work, "node.sh").arg("down").run()?;
+    write_images(args, root, &work)?;
+    script(root, &work, "prepare.sh").arg("kubernetes").run()?;
+    let outcome = run_scenarios(script(root, &work, "node.sh").arg("client").path(&program));
+    outcome.and(script(root, &work, "node.sh").arg("down").run())
+}
+
+fn write_images(args: &Args, root: &Path, work: &Path) -> anyhow::Result<()> {
+    let binary = if let Some(binary) = &args.bin {
+        binary.canonicalize().with_context(|| format!("cannot find {}", binary.display()))?
+    } else {
+        prerequisites::build(root)?;
+        up::build(root, false)?
+    };
+    // This directory is in the nodes' PATH.
+    let programs = work.join("share/bin");
+    files::empty_folder(&programs)?;
+    Step::new(&programs, "strip").args("-o drystone").path(&binary).run()?;
+
+    files::empty_folder(&work.join("images"))?;
+    images::write_for_tests(root, &programs.join("drystone"), work, &work.join("images"))?;
+
+    let etcd = std::env::var_os("DRYSTONE_ETCD_BIN")
+        .map(PathBuf::from)
+        .or_else(|| etcd::folder(root).map(Path::to_path_buf))
+        .context("the migration scenarios need etcd, which could not be built")?;
+    let prepare = || script(root, work, "prepare.sh");
+    prepare().args("image etcd:3.6.0-test").path(&etcd.join("etcd-3.6")).run()?;
+    prepare().args("image workload:test").path(&work.join("bin/workload")).run()?;
+    prepare().arg("crds").run()
+}
+
+fn script(root: &Path, work: &Path, name: &str) -> Step {
+    step(root, work, &root.join("tests/drystone-cluster/node").join(name))
+}
+
+fn step(root: &Path, work: &Path, program: &Path) -> Step {
+    Step::new(root, &program.to_string_lossy()).env("WORK", &work.to_string_lossy())
+}
