@@ -16,10 +16,13 @@ use crate::report::Run;
 use anyhow::{Context as _, anyhow};
 use exemption::Exemption;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// How long a member of etcd may fail before it counts as not serving.
 const ETCD_PATIENCE: Duration = Duration::from_secs(6);
 const ETCD_PATIENCE_WITH_SLOW_DISKS: Duration = Duration::from_secs(20);
+/// How often exemptions are evaluated again while a member of Drystone does not serve.
+const REVIEW_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The active faults of a member, apart from those of its data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -140,7 +143,7 @@ impl Operator {
             members.retain(|n| !faults[*n].is_down);
             let patience =
                 if self.has_slow_disk() { ETCD_PATIENCE_WITH_SLOW_DISKS } else { ETCD_PATIENCE };
-            let failures = self.probe(&members, move || patience).await?;
+            let failures = self.probe(&members, patience).await?;
             serving.extend(members.into_iter().filter(|n| !failures.contains_key(n)));
             leader = self.leader().await;
         }
@@ -203,36 +206,52 @@ impl Operator {
             return Ok(());
         }
 
-        let exemptions: Vec<_> = self.nodes.iter().map(Exemption::of).collect();
-        for (n, exemption) in exemptions.iter().enumerate() {
-            if let Some(exemption) = exemption {
-                self.note(format!("member {n} is exempt: {}", exemption.reason()));
+        let begun = Instant::now();
+        let mut pending = etcd.serving.clone();
+        loop {
+            tally.exempt += self.remove_exempt(&mut pending, etcd);
+
+            let failures = self.probe(&pending, REVIEW_INTERVAL).await?;
+            tally.matched += retain(&mut pending, |n| failures.contains_key(n));
+            if pending.is_empty() {
+                return Ok(());
+            }
+
+            // Two unreachable members cannot talk to each other. Whether one of them leads is chance.
+            let leader = self.leader().await;
+            let is_unreachable = |n: usize| etcd.faults[n].is_unreachable;
+            if leader != etcd.leader && leader.is_some_and(is_unreachable) {
+                tally.incomparable +=
+                    retain(&mut pending, |n| !is_unreachable(*n) || Some(*n) == leader);
+            }
+
+            if !pending.is_empty() && begun.elapsed() > patience::current() {
+                let error =
+                    anyhow!("with leader {leader:?}, these members do not serve: {failures:?}");
+                return Err(Property::Availability.broken_by(error));
             }
         }
-        let required = required(&etcd.serving, &exemptions);
-        tally.exempt += etcd.serving.len() - required.len();
-
-        let mut failures = self.probe(&required, patience::current).await?;
-        tally.matched += required.len() - failures.len();
-        if failures.is_empty() {
-            return Ok(());
-        }
-
-        // Two unreachable members cannot talk to each other. Whether one of them leads is chance.
-        let leader = self.leader().await;
-        let is_unreachable = |n: usize| etcd.faults[n].is_unreachable;
-        if leader != etcd.leader && leader.is_some_and(is_unreachable) {
-            let is_cut_off = |n: usize| is_unreachable(n) && Some(n) != leader;
-            let count = failures.len();
-            failures.retain(|n, _| !is_cut_off(*n));
-            tally.incomparable += count - failures.len();
-        }
-        if failures.is_empty() {
-            return Ok(());
-        }
-        Err(Property::Availability
-            .broken_by(anyhow!("with leader {leader:?}, these members do not serve: {failures:?}")))
     }
+
+    /// Removes the members that need not serve, and returns their number.
+    fn remove_exempt(&mut self, pending: &mut Vec<usize>, etcd: &Observation) -> usize {
+        let exemptions: Vec<_> = self.nodes.iter().map(Exemption::of).collect();
+        let required = required(&etcd.serving, &exemptions);
+        let removed = retain(pending, |n| required.contains(n));
+
+        if removed > 0 {
+            let reasons: Vec<_> = exemptions.iter().flatten().map(|it| it.reason()).collect();
+            self.note(format!("only {required:?} must serve: {}", reasons.join("; ")));
+        }
+        removed
+    }
+}
+
+/// Like [`Vec::retain`], but returns how many members were removed.
+fn retain(members: &mut Vec<usize>, keep: impl Fn(&usize) -> bool) -> usize {
+    let count = members.len();
+    members.retain(keep);
+    count - members.len()
 }
 
 #[cfg(test)]

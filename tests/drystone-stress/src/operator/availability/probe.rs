@@ -19,7 +19,7 @@ impl Operator {
     pub(super) async fn probe(
         &mut self,
         members: &[usize],
-        patience: impl Fn() -> Duration + Copy + Send + 'static,
+        patience: Duration,
     ) -> anyhow::Result<BTreeMap<usize, String>> {
         // On slow disks, the probes would queue behind the background load.
         self.load.shutdown().await;
@@ -32,7 +32,7 @@ impl Operator {
                 loop {
                     match serves(&clients, n, &endpoint).await {
                         Ok(()) => return None,
-                        Err(error) if begun.elapsed() > patience() => {
+                        Err(error) if begun.elapsed() > patience => {
                             return Some((n, error.to_string()));
                         }
                         Err(_) => sleep(PAUSE).await,
