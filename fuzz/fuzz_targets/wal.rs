@@ -25,6 +25,9 @@ fuzz_target!(|data: &[u8]| {
     disk.set_contents(&dir.join("0000000000000001-0000000000000001.wal"), &segment);
     let config = Config { segment_bytes: 4096, ..Config::default() };
     let owner = Identity { cluster: ClusterId(1), member: MemberId(1) };
+    if let Ok(found) = Wal::salvage(&disk, dir, owner, Default::default()) {
+        assert!(found.log.entries.iter().zip(1..).all(|(entry, index)| entry.index.0 == index));
+    }
     let open = || Wal::open(Arc::new(disk.clone()), dir, config.clone(), owner, LogIndex(0));
     let Ok((wal, found)) = open() else { return };
     drop(wal);

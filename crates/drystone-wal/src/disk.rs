@@ -6,7 +6,7 @@
 
 mod fs;
 
-pub use fs::FsDisk;
+pub use fs::{FsDisk, ReadOnlyDisk};
 
 use std::{fmt, io, path::Path};
 

@@ -67,6 +67,7 @@ mod outcome;
 mod pool;
 mod reader;
 mod recover;
+mod salvage;
 mod scan;
 mod state;
 #[cfg(feature = "testing")]
@@ -74,11 +75,15 @@ pub mod testing;
 mod wal;
 
 pub use config::{CONF_BYTES_MAX, Config, RECORD_BYTES_MAX, SEGMENT_BYTES_MAX, SEGMENT_BYTES_MIN};
+#[doc(hidden)]
+pub use disk::ReadOnlyDisk;
 pub use disk::{DirLock, Disk, DiskFile, FsDisk};
 pub use error::Error;
 pub use identity::Identity;
 pub use outcome::{Durable, Position, Recovered, SnapshotMark, TornTail};
 pub use reader::Reader;
+#[doc(hidden)]
+pub use salvage::Salvaged;
 pub use state::Marker;
 pub use wal::{ReadLog, Wal};
 

@@ -27,7 +27,7 @@ const SHARED_BYTES_MIN: usize = 256 << 10;
 const READINGS_MAX: u32 = 4;
 
 /// The unit in which the system reads a file.
-const PAGE_BYTES: u32 = 4096;
+pub(crate) const PAGE_BYTES: u32 = 4096;
 
 /// One segment by its name.
 #[derive(Clone, Debug)]
@@ -122,12 +122,46 @@ pub(crate) struct End {
     pub(crate) is_confirmed: bool,
 }
 
+/// Reads the log in `listing`. Invalid segments before its start mark become leftovers.
+///
+/// A copy in two passes keeps an incomplete version of a segment that the source has dropped since.
+/// Skipping segments loses nothing, because a read fails unless it finds every entry after the mark.
+pub(crate) fn read_needed(
+    disk: &dyn Disk,
+    dir: &Path,
+    listing: &mut Listing,
+    identity: Identity,
+    retention: MemoryRetention,
+) -> Result<Read, Error> {
+    let mut first_error = None;
+    let mut skipped = 0;
+    loop {
+        let segments = &listing.segments[skipped..];
+        let error = match read(disk, dir, segments, identity, retention) {
+            Ok(read) => {
+                listing.leftovers.extend(listing.segments.drain(..skipped));
+                return Ok(read);
+            }
+            Err(error) => error,
+        };
+
+        let Error::Corrupt { file, .. } = &error else { return Err(first_error.unwrap_or(error)) };
+        // The reported segment may be intact, and only disagree with the one before it.
+        let reported = segments.iter().position(|named| file.ends_with(named.name()));
+        skipped += reported.unwrap_or_default().max(1);
+        if skipped >= listing.segments.len() {
+            return Err(first_error.unwrap_or(error));
+        }
+        first_error.get_or_insert(error);
+    }
+}
+
 /// Reads the log in `segments` (not empty).
 ///
 /// A read may return wrong bytes although the disk has the right ones. So damage is reported only
 /// when two consecutive reads find it at the same place, and an end is accepted only when it reads
 /// the same twice.
-pub(crate) fn read(
+fn read(
     disk: &dyn Disk,
     dir: &Path,
     segments: &[Named],

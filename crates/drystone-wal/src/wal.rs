@@ -88,6 +88,7 @@ pub struct Wal {
     /// Without them.
     durable: Base,
     poisoned: bool,
+    skips_syncs: bool,
     // Last, so that the lock is released last.
     _lock: Box<dyn DirLock>,
 }
@@ -156,6 +157,7 @@ impl Wal {
             state: LogState::default(),
             durable: Base::default(),
             poisoned: false,
+            skips_syncs: false,
             _lock: lock,
         })
     }
@@ -201,9 +203,9 @@ impl Wal {
         let lock = lock(&*disk, dir)?;
         // Names that a killed process created need not be durable.
         disk.sync_dir(dir).map_err(Error::io("sync the directory", dir))?;
-        let listing = Listing::read(&*disk, dir)?;
+        let mut listing = Listing::read(&*disk, dir)?;
         let retention = MemoryRetention { from, older_bytes_max: config.older_bytes_max };
-        let read = recover::read(&*disk, dir, &listing.segments, identity, retention)?;
+        let read = recover::read_needed(&*disk, dir, &mut listing, identity, retention)?;
         let generation = read.end.generation.checked_add(1);
         let generation = generation.ok_or_else(|| {
             Error::corrupt(&read.path, 0, "the log has no generation left to be opened in")
@@ -222,12 +224,12 @@ impl Wal {
         identity: Identity,
         from: LogIndex,
     ) -> Result<Recovered, Error> {
-        let segments = Listing::read(disk, dir)?.segments;
-        if segments.is_empty() {
+        let mut listing = Listing::read(disk, dir)?;
+        if listing.segments.is_empty() {
             return Err(Error::Missing { dir: dir.to_owned() });
         }
         let retention = MemoryRetention { from, older_bytes_max: 0 };
-        Ok(recover::read(disk, dir, &segments, identity, retention)?.recovered)
+        Ok(recover::read_needed(disk, dir, &mut listing, identity, retention)?.recovered)
     }
 
     /// Appends entries and a hard state to the buffer. Indexes must be consecutive; the first may
@@ -312,6 +314,11 @@ impl Wal {
             }
             let rolled = wal.roll_if_full()?;
             wal.write_buffer()?;
+            // A new start mark is always synced, because it drops segments.
+            if wal.skips_syncs && wal.durable.start == wal.state.base.start {
+                wal.durable.clone_from(&wal.state.base);
+                return Ok(());
+            }
             if !(rolled && mutant!("wal.sync_skipped_in_new_segment")) {
                 wal.active.sync()?;
             }
@@ -325,6 +332,26 @@ impl Wal {
             wal.drop_segments()
         })?;
         Ok(self.durable())
+    }
+
+    /// Makes [`Wal::sync`] write appended entries without waiting for the disk. They survive the end of
+    /// the process. After a power loss they look like a torn write, and the log ends earlier.
+    #[doc(hidden)]
+    pub fn skip_syncs(&mut self) {
+        self.skips_syncs = true;
+    }
+
+    /// Ends [`Wal::skip_syncs`] and syncs what was written. Returns whether syncs were being skipped.
+    ///
+    /// # Errors
+    /// Those of [`Wal::sync`].
+    #[doc(hidden)]
+    pub fn resume_syncs(&mut self) -> Result<bool, Error> {
+        let was_skipping = std::mem::take(&mut self.skips_syncs);
+        if was_skipping {
+            self.guarded(|wal| wal.active.sync())?;
+        }
+        Ok(was_skipping)
     }
 
     /// Returns a reader for older entries, to be used on another thread.
@@ -418,6 +445,10 @@ impl Wal {
     /// remains usable. [`Error::Poisoned`].
     pub fn tend(&mut self, budget_bytes: u64) -> Result<bool, Error> {
         self.usable()?;
+        // Preparing a segment only makes its syncs faster.
+        if self.skips_syncs {
+            return Ok(true);
+        }
         self.pool.tend(&self.config, budget_bytes)
     }
 
@@ -427,6 +458,7 @@ impl Wal {
     /// # Errors
     /// Those of [`Wal::sync`].
     pub fn close(mut self) -> Result<(), Error> {
+        self.resume_syncs()?;
         self.sync()?;
         self.attest()?;
         self.guarded(|wal| wal.active.sync())
@@ -711,6 +743,7 @@ impl ReadLog {
             durable: read.state.base.clone(),
             state: read.state,
             poisoned: false,
+            skips_syncs: false,
             _lock: lock,
         };
         // Starts a new generation, so that leftovers of a truncated tail are never read as valid

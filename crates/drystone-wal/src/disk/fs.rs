@@ -6,8 +6,6 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-/// Name of a directory's lock file. It is not removed with the lock.
-const LOCK_NAME: &str = "LOCK";
 /// A log contains user data, so only its owner can read it.
 const FILE_MODE: u32 = 0o600;
 /// The same for directories that are created here.
@@ -25,6 +23,12 @@ const FIRST_WRITE_BYTES: usize = 4 << 10;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct FsDisk;
 
+impl FsDisk {
+    /// Name of a directory's lock file. It is not removed with the lock.
+    #[doc(hidden)]
+    pub const LOCK_NAME: &str = "LOCK";
+}
+
 impl Disk for FsDisk {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
         let missing: Vec<&Path> =
@@ -40,15 +44,10 @@ impl Disk for FsDisk {
     }
 
     fn lock(&self, dir: &Path) -> io::Result<Box<dyn DirLock>> {
-        let path = dir.join(LOCK_NAME);
+        let path = dir.join(Self::LOCK_NAME);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false).mode(FILE_MODE);
-        let file = options.open(path)?;
-        match file.try_lock() {
-            Ok(()) => Ok(Box::new(FsLock { _file: file })),
-            Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
-            Err(TryLockError::Error(error)) => Err(error),
-        }
+        FsLock::take(options.open(path)?, File::try_lock)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
@@ -90,9 +89,70 @@ impl Disk for FsDisk {
     }
 }
 
+/// [`FsDisk`] for tools that only read a log. It also works on a read-only mount.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ReadOnlyDisk;
+
+impl Disk for ReadOnlyDisk {
+    fn lock(&self, dir: &Path) -> io::Result<Box<dyn DirLock>> {
+        use io::ErrorKind::{NotFound, PermissionDenied, ReadOnlyFilesystem};
+        match FsDisk.lock(dir) {
+            Err(error) if matches!(error.kind(), ReadOnlyFilesystem | PermissionDenied) => {}
+            locked => return locked,
+        }
+
+        // A server may use the directory through another mount. It would have created the file.
+        match File::open(dir.join(FsDisk::LOCK_NAME)) {
+            Err(error) if error.kind() == NotFound => Ok(Box::new(FsLock { _file: None })),
+            file => FsLock::take(file?, File::try_lock_shared),
+        }
+    }
+
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        FsDisk.list(dir)
+    }
+
+    fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        Ok(Box::new(FsFile { file: File::open(path)?, is_new: false }))
+    }
+
+    fn create_dir_all(&self, _: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn create(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn remove(&self, _: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn sync_dir(&self, _: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+}
+
 #[derive(Debug)]
 struct FsLock {
-    _file: File,
+    _file: Option<File>,
+}
+
+impl FsLock {
+    fn take(
+        file: File,
+        lock: fn(&File) -> Result<(), TryLockError>,
+    ) -> io::Result<Box<dyn DirLock>> {
+        match lock(&file) {
+            Ok(()) => Ok(Box::new(Self { _file: Some(file) })),
+            Err(TryLockError::WouldBlock) => Err(io::ErrorKind::WouldBlock.into()),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
+    }
 }
 
 impl DirLock for FsLock {}

@@ -10,4 +10,6 @@ mod disks;
 mod faults;
 mod misreads;
 mod reader;
+mod salvage;
+mod unsynced;
 mod world;
