@@ -6,6 +6,7 @@
 mod level;
 mod line;
 mod output;
+mod paths;
 mod queue;
 mod rotation;
 mod sampler;
@@ -26,6 +27,8 @@ use tracing_subscriber::util::SubscriberInitExt as _;
 
 pub use line::{Fields, timestamp};
 pub use output::OpenError;
+#[doc(hidden)]
+pub use paths::with_real_paths;
 pub use side::SideLog;
 
 /// How long the process waits at its end for the last lines: an output may hang.

@@ -1,6 +1,7 @@
 //! One line of the log: etcd's keys in etcd's order.
 
 use super::level::Level;
+use super::paths::with_real_paths;
 use drystone_config::LogFormat;
 use std::fmt::{self, Write as _};
 use std::ops::Range;
@@ -83,7 +84,9 @@ fn console(out: &mut String, head: &Head<'_>, message: &str, fields: &str) -> Ra
         out.push('\t');
     }
     // Newlines would split the line.
-    out.extend(cut(message).chars().map(|c| if c.is_control() { ' ' } else { c }));
+    out.extend(
+        cut(&with_real_paths(message)).chars().map(|c| if c.is_control() { ' ' } else { c }),
+    );
     if !fields.is_empty() {
         let _ = write!(out, "\t{{{fields}}}");
     }
@@ -130,7 +133,8 @@ fn cut(value: &str) -> &str {
 }
 
 fn text(out: &mut String, value: &str) {
-    let kept = cut(value);
+    let value = with_real_paths(value);
+    let kept = cut(&value);
     let kept = if kept.len() < value.len() { format!("{kept}...") } else { kept.to_owned() };
     // Writing to a string never fails.
     out.push_str(&serde_json::to_string(&kept).unwrap_or_default());

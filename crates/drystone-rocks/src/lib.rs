@@ -70,6 +70,7 @@
 
 mod buffered;
 mod config;
+mod engine;
 mod error;
 mod flush;
 mod flushed;

@@ -16,6 +16,7 @@
 
 mod jobs;
 
+use crate::engine::Engine;
 use crate::merge::Merge;
 use crate::waste::{Stored, Waste};
 use crate::{flush, read};
@@ -88,7 +89,7 @@ pub(crate) struct Rewriter {
 }
 
 impl Rewriter {
-    pub(crate) fn start(db: Arc<DB>, queue: Queue) -> Result<Self, BackendError> {
+    pub(crate) fn start(db: Arc<Engine>, queue: Queue) -> Result<Self, BackendError> {
         let jobs = queue.clone();
         let thread = std::thread::Builder::new()
             .name("rewrite".to_owned())

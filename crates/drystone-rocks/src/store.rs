@@ -1,5 +1,6 @@
 //! The store.
 
+use crate::engine::Engine;
 use crate::error::{Damage, from_background, from_engine, from_opening};
 use crate::flush::flush;
 use crate::flushed::FlushedFile;
@@ -44,7 +45,7 @@ const CHECKPOINT: &str = "write a checkpoint";
 ///
 /// Dropping it closes the directory once the last view is dropped, without a flush.
 pub struct RocksBackend {
-    db: Arc<DB>,
+    db: Arc<Engine>,
     cache: Cache,
     read_options: ReadOptions,
     /// For revisions by key. Their readers have a cache of their own, and adding a block to this one
@@ -97,6 +98,19 @@ impl RocksBackend {
     /// [`BackendError::Corrupt`] when files are missing or damaged, as far as that shows without
     /// reading all of them, and then no byte has changed; [`BackendError::Io`] for everything else.
     pub fn open(dir: &Path, config: Config) -> Result<Self, BackendError> {
+        Self::open_holding(dir, config, ())
+    }
+
+    /// [`RocksBackend::open`] for a path that is valid only while `path_guard` exists.
+    ///
+    /// # Errors
+    /// Those of [`RocksBackend::open`].
+    #[doc(hidden)]
+    pub fn open_holding(
+        dir: &Path,
+        config: Config,
+        path_guard: impl Send + Sync + 'static,
+    ) -> Result<Self, BackendError> {
         let is_new = ReadOnlyStore::open(dir)?.is_none();
         fs::create_dir_all(dir).map_err(|error| {
             BackendError::io("open", format_args!("{}: {error}", dir.display()))
@@ -122,7 +136,7 @@ impl RocksBackend {
         Unfinished::read(&db, &ReadOptions::default())?
             .discard(&db, &write_options)
             .map_err(|error| from_opening(dir, &error))?;
-        let db = Arc::new(db);
+        let db = Arc::new(Engine::new(db, path_guard));
         let mut uncached = ReadOptions::default();
         uncached.fill_cache(false);
         let mut store = Self {

@@ -1,5 +1,6 @@
 //! A frozen state of the store.
 
+use crate::engine::Engine;
 use crate::error::Damage;
 use crate::parts::Unfinished;
 use crate::read;
@@ -24,14 +25,14 @@ struct Frozen<'db> {
 self_cell!(
     /// A snapshot and its database, which stays open with it.
     pub(crate) struct View {
-        owner: Arc<DB>,
+        owner: Arc<Engine>,
         #[covariant]
         dependent: Frozen,
     }
 );
 
 impl View {
-    pub(crate) fn of(db: &Arc<DB>, hold: Hold, damage: Damage) -> Result<Self, BackendError> {
+    pub(crate) fn of(db: &Arc<Engine>, hold: Hold, damage: Damage) -> Result<Self, BackendError> {
         Self::try_new(Arc::clone(db), |db| {
             let snapshot = db.snapshot();
             let mut options = ReadOptions::default();
