@@ -58,6 +58,8 @@ pub struct ProcessConfig {
     pub audit: Option<AuditConfig>,
     /// The value of `--leader-priority`.
     pub leader_priority: drystone_types::LeaderPriority,
+    /// The value of `--unsafe-no-fsync`.
+    pub unsafe_no_fsync: bool,
 }
 
 /// All settings of a server.

@@ -143,7 +143,12 @@ const STORAGE: &[Flag] = &[
         "false",
         "lock the memory of the process, so that it is never swapped out",
     ),
-    idle("unsafe-no-fsync", Kind::Bool, "false", "Drystone always syncs before it answers"),
+    used(
+        "unsafe-no-fsync",
+        Kind::Bool,
+        "false",
+        "do not sync writes while the cluster has one member; a power loss can then destroy its data",
+    ),
     used(
         "force-new-cluster",
         Kind::Bool,

@@ -120,8 +120,12 @@ pub fn parse_process(
     });
     match build(&values, &mut notes) {
         Ok(config) => {
-            let process =
-                ProcessConfig { repair, audit, leader_priority: leader_priority(&values)? };
+            let process = ProcessConfig {
+                repair,
+                audit,
+                leader_priority: leader_priority(&values)?,
+                unsafe_no_fsync: values.bool("unsafe-no-fsync"),
+            };
             Ok((Parsed::Run { config: Box::new(config), notes }, process))
         }
         Err(error) => Err(error.after(notes)),

@@ -19,15 +19,24 @@
 //! member/store/terms.json       what was committed in the newest terms
 //! member/store/revision-times   when revisions were applied
 //! member/store/db-<hex>/        stores: the one in use, and one that is being installed
-//! member/snap/                  start scripts for etcd take it as the sign of data
+//! member/store/log-id.json      the ID of the log, which has the same file
+//! member/snap/db                a placeholder: tools for etcd take it as the sign of data
 //! member/snapshots/             checkpoints on their way to or from other members
 //! ```
 
+mod pairing;
+mod pin;
+mod placeholder;
 mod records;
 mod repair;
+mod sweep;
 
+pub use pin::Fingerprint;
+pub(crate) use pin::leads_to;
+pub use placeholder::is_placeholder;
 pub use records::{RecordError, StoredIdentity};
 
+use crate::locked_disk::LockedDisk;
 use crate::storage::{Storage, open_offline};
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
@@ -41,6 +50,8 @@ use std::sync::Arc;
 
 const UNFINISHED: &str = "unfinished";
 const CURRENT: &str = "CURRENT";
+pub(crate) const LOG_ID: &str = "log-id.json";
+const REVISION_TIMES: &str = "revision-times";
 const STORE_PREFIX: &str = "db-";
 /// More than the first two records of a segment of etcd take.
 const ETCD_HEAD_BYTES: u64 = 4096;
@@ -50,8 +61,15 @@ const DIR_MODE: u32 = 0o700;
 /// The directories of one member.
 #[derive(Clone, Debug)]
 pub struct Layout {
+    data_dir: PathBuf,
+    /// The configured directory of the log, if it is not the default one.
+    wal_dir: Option<PathBuf>,
     member: PathBuf,
     wal: PathBuf,
+    stores: PathBuf,
+    snapshots: PathBuf,
+    /// Keep the four paths above valid in a pinned layout.
+    pins: Vec<pin::Pin>,
     /// What takes the place of the log's files and of RocksDB.
     pub storage: Option<Arc<dyn Storage>>,
 }
@@ -61,12 +79,26 @@ impl Layout {
     pub fn new(data_dir: &Path, wal_dir: Option<&Path>) -> Self {
         let member = data_dir.join("member");
         let wal = wal_dir.map_or_else(|| member.join("wal"), Path::to_path_buf);
-        Self { member, wal, storage: None }
+        let data_dir = member.parent().filter(|dir| !dir.as_os_str().is_empty());
+        Self {
+            data_dir: data_dir.unwrap_or(Path::new(".")).to_owned(),
+            wal_dir: (wal != member.join("wal")).then(|| wal.clone()),
+            stores: member.join("store"),
+            snapshots: member.join("snapshots"),
+            member,
+            wal,
+            pins: Vec::new(),
+            storage: None,
+        }
     }
 
     /// The file system of the log.
     pub fn log_disk(&self) -> Arc<dyn Disk> {
-        self.storage.as_ref().map_or(Arc::new(FsDisk), |storage| storage.disk())
+        match &self.storage {
+            Some(storage) => storage.disk(),
+            None if self.is_pinned() => Arc::new(LockedDisk::default()),
+            None => Arc::new(FsDisk),
+        }
     }
 
     /// Opens or creates a store beside the one in use.
@@ -101,7 +133,7 @@ impl Layout {
 
     /// Warnings about existing directories that others can access.
     fn open_to_others(&self) -> Vec<String> {
-        let folders = self.member.parent().into_iter().chain([&*self.member, &*self.wal]);
+        let folders = [&self.data_dir, &self.member, &self.wal].into_iter();
         let warnings = folders.filter_map(|folder| {
             let mode = fs::metadata(folder).ok()?.permissions().mode() & 0o777;
             (mode & !DIR_MODE != 0).then(|| {
@@ -124,12 +156,12 @@ impl Layout {
 
     /// The folder for checkpoints on their way to or from other members.
     pub fn snapshots(&self) -> PathBuf {
-        self.member.join("snapshots")
+        self.snapshots.clone()
     }
 
     /// The data directory itself.
     pub fn data_dir(&self) -> &Path {
-        self.member.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."))
+        &self.data_dir
     }
 
     /// The folder with all files of the member.
@@ -139,7 +171,7 @@ impl Layout {
 
     /// The folder of the stores.
     pub fn stores(&self) -> PathBuf {
-        self.member.join("store")
+        self.stores.clone()
     }
 
     /// The file that says how far the audit trail is complete. It outlives a repair.
@@ -150,7 +182,7 @@ impl Layout {
 
     /// The file with the times of revisions, which a member can do without.
     pub fn revision_times(&self) -> PathBuf {
-        self.stores().join("revision-times")
+        self.stores().join(REVISION_TIMES)
     }
 
     /// Keeps other servers that start, and restores, out of the data directory while the file is
@@ -166,7 +198,7 @@ impl Layout {
         })
     }
 
-    /// The file in which etcd has its data. Drystone does not use it.
+    /// The file in which etcd has its data. Drystone has a placeholder there.
     pub fn etcd_database(&self) -> PathBuf {
         self.member.join("snap").join("db")
     }
@@ -175,7 +207,7 @@ impl Layout {
     /// database.
     pub fn refuse_etcd(&self) -> anyhow::Result<()> {
         let database = self.etcd_database();
-        if !database.exists() || self.identity()?.is_some() {
+        if !self.has_etcd_database() || self.identity()?.is_some() {
             return self.refuse_etcd_log();
         }
         let dir = self.data_dir().display();
@@ -245,25 +277,6 @@ impl Layout {
         Ok(())
     }
 
-    /// Removes what is left of a member that starts again without its data. The log goes last: its
-    /// files name their owner, so that the next start can finish an interrupted removal.
-    pub fn discard_data(&self) -> anyhow::Result<()> {
-        let stores = self.stores();
-        make_room(&stores).with_context(|| format!("cannot remove {}", stores.display()))?;
-        self.clear_identity()?;
-        let disk = self.log_disk();
-        if Wal::exists(&*disk, &self.wal)? {
-            // The directory stays: it may be a mount point, or hold other files.
-            let remove = || {
-                let names = disk.list(&self.wal)?;
-                let mut segments = names.iter().filter(|name| name.ends_with(".wal"));
-                segments.try_for_each(|name| disk.remove(&self.wal.join(name)))
-            };
-            remove().with_context(|| format!("cannot remove the log in {}", self.wal.display()))?;
-        }
-        self.create()
-    }
-
     /// Whether there is a store in `dir`. An empty directory is a mount point whose disk is missing,
     /// unless the program provides the storage.
     pub fn has_store(&self, dir: &Path) -> bool {
@@ -290,7 +303,9 @@ impl Layout {
     fn read_current_store(&self) -> Result<PathBuf, RecordError> {
         let path = self.stores().join(CURRENT);
         let Some(bytes) = records::read_bytes(&path)? else {
-            return Ok(self.store_at(LogIndex(0)));
+            // The file may be lost. A newer store than the oldest may be a snapshot that was never installed.
+            let oldest = self.all_stores().unwrap_or_default().into_iter().next();
+            return Ok(oldest.unwrap_or_else(|| self.store_at(LogIndex(0))));
         };
         let name = str::from_utf8(&bytes).unwrap_or_default().trim();
         if !name.starts_with(STORE_PREFIX) || name.contains(['/', '\\']) {
@@ -309,36 +324,6 @@ impl Layout {
     pub fn set_current_store(&self, store: &Path) -> anyhow::Result<()> {
         let name = store.file_name().context("a store has a name")?.to_string_lossy();
         replace(&self.stores(), CURRENT, &format!("{name}\n"))
-    }
-
-    /// Removes all stores but `keep`, and all checkpoints. Only at start, when no snapshot is being
-    /// transferred.
-    pub fn sweep(&self, keep: &Path) -> anyhow::Result<()> {
-        self.remove_stores(|store| store != keep)?;
-        for entry in fs::read_dir(self.snapshots())? {
-            let path = entry?.path();
-            let removed =
-                if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
-            removed.with_context(|| format!("cannot remove {}", path.display()))?;
-        }
-        Ok(())
-    }
-
-    /// Removes all stores older than `keep`, by the index in their names. A newer one may be a
-    /// snapshot that is being received.
-    pub fn sweep_stores(&self, keep: &Path) -> anyhow::Result<()> {
-        self.remove_stores(|store| store.file_name() < keep.file_name())
-    }
-
-    fn remove_stores(&self, is_unused: impl Fn(&Path) -> bool) -> anyhow::Result<()> {
-        for entry in fs::read_dir(self.stores())? {
-            let path = entry?.path();
-            if path.is_dir() && is_unused(&path) {
-                fs::remove_dir_all(&path)
-                    .with_context(|| format!("cannot remove {}", path.display()))?;
-            }
-        }
-        Ok(())
     }
 }
 

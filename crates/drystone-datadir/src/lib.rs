@@ -10,6 +10,7 @@
 pub mod etcd;
 mod import;
 mod layout;
+mod locked_disk;
 mod log;
 mod new_data_dir;
 mod offline;
@@ -20,7 +21,7 @@ pub mod version;
 
 pub use import::import;
 #[doc(hidden)]
-pub use layout::RecordError;
+pub use layout::{Fingerprint, RecordError, is_placeholder};
 pub use layout::{Layout, StoredIdentity, make_room, move_folder};
 pub use log::{OpenLog, SEGMENT_BYTES, founding_log, wal_config};
 pub use new_data_dir::{NewDataDir, check_unused};

@@ -7,6 +7,7 @@
 use crate::layout::Layout;
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
+use drystone_wal::{Disk as _, FsDisk};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -94,9 +95,13 @@ impl NewDataDir {
 
     /// Allows a member to start from the directory.
     pub(crate) fn finish(mut self) -> anyhow::Result<()> {
+        self.layout.pair_log_and_store()?;
         self.layout.clear_unfinished()?;
         self.is_finished = true;
-        self.layout.sweep(&self.layout.current_store()?)
+
+        self.layout.write_placeholder();
+        remove(&self.scratch())?;
+        Ok(FsDisk.create_dir_all(&self.scratch())?)
     }
 }
 
@@ -245,6 +250,7 @@ mod tests {
         let first = begin().unwrap();
         let error = begin().unwrap_err().to_string();
         assert!(error.starts_with("another restore or import is writing"), "{error}");
+        fs::create_dir(first.layout.wal()).unwrap();
         first.finish().unwrap();
         let error = begin().unwrap_err().to_string();
         assert!(error.contains("not empty"), "{error}");

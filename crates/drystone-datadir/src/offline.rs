@@ -6,7 +6,7 @@ use drystone_backend::{Backend, Read};
 use drystone_machine::Membership;
 use drystone_member::start;
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId};
-use drystone_wal::{DirLock, Disk as _, FsDisk, Identity, Reader, Recovered, Wal};
+use drystone_wal::{DirLock, Disk as _, Identity, ReadOnlyDisk, Reader, Recovered, Wal};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -56,11 +56,11 @@ impl DataDir {
             bail!("{dir} is not a data directory of Drystone: it has no member/identity.json");
         };
         let wal = layout.wal();
-        if !Wal::exists(&FsDisk, wal)? {
+        if !Wal::exists(&ReadOnlyDisk, wal)? {
             layout.refuse_log_elsewhere()?;
             return Ok(Self { layout, identity, log_lock: None });
         }
-        let lock = FsDisk.lock(wal).map_err(|error| match error.kind() {
+        let lock = ReadOnlyDisk.lock(wal).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => anyhow::anyhow!("a server uses {dir}: stop it first"),
             _ => anyhow::Error::new(error).context(format!("cannot lock {}", wal.display())),
         })?;
@@ -104,13 +104,13 @@ impl DataDir {
     /// # Errors
     /// When it is damaged.
     pub fn log(&self, from: LogIndex) -> anyhow::Result<Recovered> {
-        Ok(Wal::inspect(&FsDisk, self.log_path(), self.identity, from)?)
+        Ok(Wal::inspect(&ReadOnlyDisk, self.log_path(), self.identity, from)?)
     }
 
     /// Reads entries from the log piece by piece.
     #[must_use]
     pub fn log_reader(&self) -> Reader {
-        Reader::new(Arc::new(FsDisk), self.log_path(), self.identity)
+        Reader::new(Arc::new(ReadOnlyDisk), self.log_path(), self.identity)
     }
 
     /// Opens a copy of the store in the new directory `to`. `log` is the result of [`DataDir::log`].
@@ -122,6 +122,7 @@ impl DataDir {
         let start = log.start.index;
         let current = self.store_path()?;
         let store = copy_and_open(&current, to)?;
+        self.layout.refuse_unrelated_log(log, store.applied().index)?;
         if store.applied().index >= start {
             return Ok(store);
         }
@@ -156,7 +157,31 @@ impl DataDir {
         }
         let store = self.copy_store(&self.log(LogIndex(u64::MAX))?, to)?;
         let log = self.log(store.applied().index.next())?;
-        let mut machine = start::open_machine(store.clone(), &log)?;
+        let left_out = self.apply_committed(&store, &log)?;
+        Ok((store, left_out))
+    }
+
+    /// As [`DataDir::copy_acknowledged`], with the entries that are intact in a corrupted log. The
+    /// number is `None` if the corruption hides entries that the store lacks.
+    ///
+    /// # Errors
+    /// As [`DataDir::copy_state`].
+    #[doc(hidden)]
+    pub fn copy_salvaged(&self, to: &Path) -> anyhow::Result<(Arc<dyn Backend>, Option<usize>)> {
+        self.layout.refuse_quarantined("copying the data")?;
+        let store = copy_and_open(&self.store_path()?, to)?;
+        let applied = store.applied();
+
+        let found = Wal::salvage(&ReadOnlyDisk, self.log_path(), self.identity, applied.into())?;
+        self.layout.refuse_unrelated_log(&found.log, applied.index)?;
+
+        let left_out = self.apply_committed(&store, &found.log)?;
+        Ok((store, found.is_complete.then_some(left_out)))
+    }
+
+    /// Returns the number of entries that are not known to be committed.
+    fn apply_committed(&self, store: &Arc<dyn Backend>, log: &Recovered) -> anyhow::Result<usize> {
+        let mut machine = start::open_machine(store.clone(), log)?;
         let mut rest = log.entries.as_slice();
         loop {
             // What a single voter has synced is committed, up to its next change of membership.
@@ -167,7 +192,7 @@ impl DataDir {
             let committed = rest.partition_point(|entry| entry.index <= log.hard_state.commit);
             let (entries, later) = rest.split_at(committed.max(alone).min(ENTRIES_MAX));
             if entries.is_empty() {
-                return Ok((store, rest.len()));
+                return Ok(rest.len());
             }
             machine.apply(entries, Duration::ZERO)?;
             rest = later;

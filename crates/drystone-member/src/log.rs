@@ -10,7 +10,7 @@ use bytes::Bytes;
 use drystone_api::raftpb;
 use drystone_probe::{mark, mutant};
 use drystone_raft::{Message, SnapshotMeta};
-use drystone_types::{Applied, ConfState, Entry, LogIndex, MemberId, Term};
+use drystone_types::{Applied, ConfState, Entry, EntryKind, LogIndex, MemberId, Term};
 use drystone_wal::{Durable, Error, Marker, Reader, SnapshotMark, Wal};
 use prost::Message as _;
 use std::sync::Arc;
@@ -79,11 +79,23 @@ impl LogWriter {
         (self.hold.as_ref()?.released() > released).then_some(wanted)
     }
 
+    /// Skips syncs until the first append that involves another member. Only for a cluster of one.
+    #[doc(hidden)]
+    pub fn skip_syncs_while_alone(&mut self) {
+        self.wal.skip_syncs();
+    }
+
     /// Takes one append. Appends come in the order of their numbers.
     ///
     /// # Errors
     /// [`Error`] of the log.
     pub fn append(&mut self, append: Append) -> Result<(), Error> {
+        let involves_others = !append.then_send.is_empty()
+            || append.entries.iter().any(|entry| entry.kind != EntryKind::Normal);
+        if involves_others && self.wal.resume_syncs()? {
+            tracing::warn!("ignoring --unsafe-no-fsync from now on: the membership is changing");
+        }
+
         if let (Some(limit), Some(state)) = (&mut self.term_limit, append.hard_state) {
             limit.allow(state.term)?;
         }

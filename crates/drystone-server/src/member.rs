@@ -11,6 +11,7 @@ mod authors;
 pub(crate) mod auto_compact;
 pub(crate) mod checkpoint;
 pub(crate) mod cluster;
+pub(crate) mod directory;
 pub(crate) mod etcd_checks;
 pub(crate) mod hub;
 pub(crate) mod ids;

@@ -179,13 +179,7 @@ async fn run_until_stopped(
 async fn start(config: &Config, process: &ProcessConfig, peers: &Handle) -> anyhow::Result<Server> {
     let start = || {
         let unwrapped = std::sync::Arc::new(|it| it);
-        Server::bind_and_start(
-            config.clone(),
-            process.audit.clone(),
-            None,
-            peers.clone(),
-            unwrapped,
-        )
+        Server::bind_and_start(config.clone(), process.clone(), None, peers.clone(), unwrapped)
     };
     if let Some(audit) = &process.audit {
         crate::audit::open_file(audit)?;

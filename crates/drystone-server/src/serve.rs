@@ -15,6 +15,7 @@ use crate::bootstrap::rejoin::regain_vote;
 use crate::http::{Endpoint, Traffic};
 use crate::integrity::{corrupt, damage, digest, start, terms};
 use crate::member::auto_compact::auto_compact;
+use crate::member::directory::{watch_for_moves, yield_to_removal};
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
 use crate::membership::{level, version};
@@ -24,7 +25,7 @@ use crate::services::Services;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
 use drystone_access::Authority;
-use drystone_config::{AuditConfig, Config};
+use drystone_config::{Config, ProcessConfig};
 use drystone_datadir::Layout;
 use drystone_datadir::Storage;
 use drystone_limits::admission::Admission;
@@ -97,7 +98,14 @@ impl Server {
     /// # Errors
     /// What could not be opened or bound, and why.
     pub async fn start(config: Config) -> anyhow::Result<Self> {
-        Ok(Self::bind_and_start(config, None, None, Handle::current(), Arc::new(identity)).await?)
+        Ok(Self::bind_and_start(
+            config,
+            ProcessConfig::default(),
+            None,
+            Handle::current(),
+            Arc::new(identity),
+        )
+        .await?)
     }
 
     /// [`Server::start`] with the log and the store in `storage`.
@@ -118,13 +126,14 @@ impl Server {
         storage: Option<Arc<dyn Storage>>,
         wrap: WrapStream,
     ) -> anyhow::Result<Self> {
-        Ok(Self::bind_and_start(config, None, storage, Handle::current(), wrap).await?)
+        Ok(Self::bind_and_start(config, ProcessConfig::default(), storage, Handle::current(), wrap)
+            .await?)
     }
 
     /// The traffic between members runs on `peer_runtime`, that of clients on the current one.
     pub(crate) async fn bind_and_start(
         mut config: Config,
-        audit: Option<AuditConfig>,
+        process: ProcessConfig,
         storage: Option<Arc<dyn Storage>>,
         peer_runtime: Handle,
         wrap: WrapStream,
@@ -162,7 +171,7 @@ impl Server {
         let metrics = Metrics::new(config.metrics_extensive);
         let starting = Self::start_at(
             config,
-            audit,
+            process,
             storage,
             metrics.clone(),
             peers,
@@ -191,12 +200,12 @@ impl Server {
         let metrics = Metrics::new(config.metrics_extensive);
         let peers =
             PeerSide { listeners: peers, runtime: Handle::current(), wrap: Arc::new(identity) };
-        Ok(Self::start_at(config, None, None, metrics, peers, clients).await?)
+        Ok(Self::start_at(config, ProcessConfig::default(), None, metrics, peers, clients).await?)
     }
 
     async fn start_at<A: Accept<C>, C: Connection>(
         mut config: Config,
-        audit: Option<AuditConfig>,
+        process: ProcessConfig,
         storage: Option<Arc<dyn Storage>>,
         metrics: Arc<Metrics>,
         PeerSide { listeners: mut peers, runtime: peer_runtime, wrap }: PeerSide,
@@ -206,17 +215,24 @@ impl Server {
         let mut layout = Layout::new(&config.data_dir, config.wal_dir.as_deref());
         layout.storage = storage;
         let seed: u64 = rand::random();
-        let Opened { parts, initialized, others } =
+        let Opened { mut parts, initialized, others } =
             open::open(&mut config, &layout, &metrics, &mut peers, seed).await?;
+        if process.unsafe_no_fsync {
+            parts.skip_syncs_if_alone();
+        }
+        // Keeps the paths in an error valid until they are resolved.
+        let _pinned = parts.layout.clone();
         let is_alone = parts.expected.conf_state().voters == [parts.member];
         let found = parts.applier.machine().reader().snapshot();
         let dialer = Arc::new(Wrapped(tls::dialer(&config)?, wrap.clone()));
         let is_founder = !initialized && others.is_empty();
-        let audit =
-            AuditStart { config: audit, has_new_history: is_founder || config.force_new_cluster };
+        let audit = AuditStart {
+            config: process.audit,
+            has_new_history: is_founder || config.force_new_cluster,
+        };
         let network = Network { runtime: &peer_runtime, dialer };
-        let (services, backup, threads) =
-            launch(config, audit, layout, metrics, parts, seed, network)?;
+        let (services, backup, threads) = launch(config, audit, metrics, parts, seed, network)
+            .map_err(|error| StartError::from(error).with_real_paths())?;
         let mut server = Self::new(services.clone(), backup, threads);
         milestones::started(
             &Started {
@@ -303,6 +319,7 @@ impl Server {
             tokio::spawn(cluster.times.clone().save_periodically(stop())),
             tokio::spawn(crate::member::recent::record_periodically(cluster.clone(), stop())),
             tokio::spawn(crate::member::shrink::periodically(cluster.clone(), stop())),
+            tokio::spawn(watch_for_moves(cluster.layout.clone(), stop())),
             tokio::spawn(auto_compact(proposer.clone(), stop())),
             tokio::spawn(backup::archive(cluster.clone(), self.backup.clone(), stop())),
         ];
@@ -397,6 +414,7 @@ impl Server {
     /// Answers open calls, transfers leadership, flushes the store and ends all threads.
     pub async fn stop(mut self) {
         milestones::shutdown(&self.services.cluster.config, "closing");
+        let began = std::time::SystemTime::now();
         // Clients first, while this member can still serve them: etcd's client does not repeat a
         // write that was refused.
         self.services.cluster.lifecycle.closing.send_replace(true);
@@ -411,6 +429,7 @@ impl Server {
         }
         self.services.cluster.lifecycle.refuse_proposals();
         self.hand_over().await;
+        yield_to_removal(self.services.cluster.layout.clone(), began).await;
         let _ = self.stop.send(true);
         end(self.tasks.drain(..), GRACE_MAX).await;
         let _ = self.stop_probes.send(true);
@@ -465,7 +484,9 @@ fn end_threads(services: &Services, threads: Threads) {
     }
     // The next start need not apply again what is flushed now.
     let backend = services.cluster.view().backend(&Authority::of_this_member()).clone();
-    if let Err(error) = backend.flush() {
+    if services.cluster.layout.accepts_new_files()
+        && let Err(error) = backend.flush()
+    {
         tracing::error!(%error, "failed to flush the store");
     }
     services.observers.close();

@@ -95,7 +95,7 @@ fn data(config: &Config) -> Finding {
     }
     let read = || {
         let found = DataDir::open(&config.data_dir, config.wal_dir.as_deref())?;
-        let workspace = workspace(&config.data_dir)?;
+        let workspace = workspace(&config.data_dir, &std::env::temp_dir())?;
         let log = found.log(LogIndex(u64::MAX))?;
         // Fails if this program is too old for the data.
         drystone_datadir::storage_version(&*found.copy_store(&log, &workspace.path("store"))?)?;

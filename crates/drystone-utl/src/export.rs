@@ -7,6 +7,7 @@ use crate::offline::flags_for;
 use crate::print::{progress, reading};
 use crate::snapshot::Snapshot;
 use crate::space::check_space;
+use crate::workspace::Workspace;
 use anyhow::{Context, bail};
 use clap::Args;
 use drystone_backend::{Backend, Table};
@@ -17,6 +18,7 @@ use std::fs::{self, File, TryLockError};
 use std::ops::{Bound, ControlFlow};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 #[derive(Debug, Args)]
 pub(crate) struct Export {
@@ -54,11 +56,8 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
     match (&args.data_dir, &args.from_snapshot) {
         (Some(data_dir), None) => {
             let dir = DataDir::open_even_without_log(data_dir, args.wal_dir.as_deref())?;
-            let workspace = crate::offline::workspace(data_dir)?;
-            let bytes = crate::space::bytes_below(&dir.store_path()?);
-            let copy = || dir.copy_acknowledged(&workspace.path("store"));
-            let (store, left_out) = reading("loading the store", bytes, copy)?;
-            warn_of_missing_writes(&dir, &*store, left_out)?;
+            let workspace = crate::offline::workspace(data_dir, folder)?;
+            let store = load(&dir, &workspace)?;
             save(&*store, path)
         }
         (None, Some(from)) => {
@@ -75,11 +74,41 @@ pub(crate) fn run(args: &Export) -> anyhow::Result<()> {
     }
 }
 
+/// Copies the store and applies the log, or as much of a corrupted log as is usable.
+fn load(dir: &DataDir, workspace: &Workspace) -> anyhow::Result<Arc<dyn Backend>> {
+    let bytes = crate::space::bytes_below(&dir.store_path()?);
+    let copy = || dir.copy_acknowledged(&workspace.path("store"));
+    let damage = match reading("loading the store", bytes, copy) {
+        Ok((store, left_out)) => {
+            return warn_of_missing_writes(dir, &*store, left_out).map(|()| store);
+        }
+        Err(error) if matches!(error.downcast_ref(), Some(drystone_wal::Error::Corrupt { .. })) => {
+            error
+        }
+        Err(error) => return Err(error),
+    };
+
+    let copy = || dir.copy_salvaged(&workspace.path("salvaged"));
+    let (store, left_out) = reading("reading the intact entries", bytes, copy)?;
+    match left_out {
+        Some(left_out) => {
+            eprintln!("warning: {damage}. The snapshot does not need the damaged records");
+            warn_of_missing_writes(dir, &*store, left_out)?;
+        }
+        None if is_empty(&*store)? => bail!("{damage}. No keys can be saved: restore a backup"),
+        None => eprintln!(
+            "warning: {damage}. The snapshot ends at entry {}; any later writes are missing",
+            store.applied().index
+        ),
+    }
+    Ok(store)
+}
+
 fn to_data_dir(args: &Export, from: &Path, to: &Path) -> anyhow::Result<()> {
     let to_wal = args.to_wal_dir.as_deref();
     drystone_datadir::check_unused(to, to_wal)?;
     let dir = DataDir::open(from, args.wal_dir.as_deref())?;
-    let workspace = crate::offline::workspace(from)?;
+    let workspace = crate::offline::workspace(from, &std::env::temp_dir())?;
     let bytes = crate::space::bytes_below(&dir.store_path()?);
     let store = reading("loading the store", bytes, || dir.copy_state(&workspace.path("store")))?;
     let view = store.view()?;

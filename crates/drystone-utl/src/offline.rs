@@ -1,10 +1,10 @@
 //! Arguments of the commands that read the data directory of a stopped member.
 
 use crate::workspace::Workspace;
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use clap::Args;
 use drystone_datadir::{DataDir, Layout};
-use drystone_wal::{Disk as _, FsDisk};
+use drystone_wal::{Disk as _, ReadOnlyDisk};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ impl Stopped {
     }
 
     pub(crate) fn workspace(&self) -> anyhow::Result<Workspace> {
-        workspace(&self.data_dir)
+        workspace(&self.data_dir, &std::env::temp_dir())
     }
 }
 
@@ -40,14 +40,15 @@ pub(crate) fn open_within(
     wal_dir: Option<&Path>,
 ) -> anyhow::Result<DataDir> {
     let layout = Layout::new(data_dir, wal_dir);
-    if layout.etcd_database().exists() && layout.identity()?.is_none() {
+    if layout.has_etcd_database() && layout.identity()?.is_none() {
         bail!(
             "{} is a data directory of etcd: run this command with etcd's own etcdutl",
             data_dir.display()
         );
     }
-    let is_used =
-        || FsDisk.lock(layout.wal()).is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
+    let is_used = || {
+        ReadOnlyDisk.lock(layout.wal()).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    };
     let begun = Instant::now();
     while timeout.is_some_and(|max| max.is_zero() || begun.elapsed() < max) && is_used() {
         std::thread::sleep(LOCK_PAUSE);
@@ -56,9 +57,11 @@ pub(crate) fn open_within(
 }
 
 /// A temporary folder on the file system of a data directory, where a copy of the store takes no
-/// space. The next start of the member removes it if this process is killed.
-pub(crate) fn workspace(data_dir: &Path) -> anyhow::Result<Workspace> {
+/// space. The next start of the member removes it if this process is killed. If the data directory is
+/// not writable, the folder is in `fallback`.
+pub(crate) fn workspace(data_dir: &Path, fallback: &Path) -> anyhow::Result<Workspace> {
     Workspace::create(&data_dir.join("member").join("snapshots"))
+        .or_else(|error| Workspace::create(fallback).with_context(|| format!("{error:#}")))
 }
 
 /// The flags with which a server finds a new data directory. `had_wal_dir` is whether the old one needed

@@ -6,6 +6,7 @@ use crate::workspace::Workspace;
 use anyhow::{Context, bail};
 use drystone_backend::Backend;
 use drystone_datadir::etcd::is_unused_database;
+use drystone_datadir::is_placeholder;
 use drystone_rocks::RocksBackend;
 use drystone_snapshot::{SnapshotFile, Trailer, checkpoint};
 use std::fs::{self, File};
@@ -117,8 +118,8 @@ impl<'a> Snapshot<'a> {
 
 /// Fails for a data directory of Drystone, and for the place in it where etcd has its database.
 fn refuse_data_dir(path: &Path) -> anyhow::Result<()> {
-    let is_database =
-        path.ends_with("member/snap/db") && (!path.exists() || is_unused_database(path));
+    let is_database = path.ends_with("member/snap/db")
+        && (!path.exists() || is_placeholder(path) || is_unused_database(path));
     let dir = if is_database { path.ancestors().nth(3).unwrap_or(path) } else { path };
     let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
     if dir.join("member/identity.json").exists() {
@@ -127,6 +128,13 @@ fn refuse_data_dir(path: &Path) -> anyhow::Result<()> {
              one with `drystone utl export --data-dir {} FILE`",
             path.display(),
             dir.display()
+        );
+    }
+    if is_placeholder(path) {
+        bail!(
+            "{} is not a snapshot: it is the placeholder that Drystone keeps at member/snap/db. Stop the \
+             member, and save a snapshot with `drystone utl export --data-dir DIR FILE`",
+            path.display()
         );
     }
     Ok(())

@@ -125,7 +125,7 @@ fn unsupported_flags_are_refused_and_flags_without_effect_are_reported() {
     let (message, code) = refusal(&["--enable-v2"]);
     assert!(message.starts_with("--enable-v2=true cannot be served: "), "{message}");
     assert_eq!(code, 2, "etcd does not know the flag");
-    for arg in ["--backend-batch-limit=5", "--unsafe-no-fsync=true"] {
+    for arg in ["--backend-batch-limit=5", "--backend-bbolt-freelist-type=array"] {
         let (_, notes) = run(&[arg], &[]).unwrap();
         let expected = format!("{arg} has no effect");
         assert!(notes.iter().any(|note| note.message.contains(&expected)), "{notes:?}");

@@ -7,7 +7,7 @@
 //! each folder may be a mount point.
 
 use super::Import;
-use crate::layout::{Layout, make_room, move_folder};
+use crate::layout::{LOG_ID, Layout, make_room, move_folder};
 use crate::new_data_dir::NewDataDir;
 use crate::space::{bytes_below, check_writable};
 use anyhow::{Context as _, ensure};
@@ -46,7 +46,7 @@ impl<'a> InPlace<'a> {
             found.switch()?;
         } else if layout.identity()?.is_some() {
             found.remove_stage()?;
-        } else if layout.etcd_database().exists() && Wal::exists(&FsDisk, layout.wal())? {
+        } else if layout.has_etcd_database() && Wal::exists(&FsDisk, layout.wal())? {
             return Ok(Some(found));
         }
         Ok(None)
@@ -151,12 +151,12 @@ impl<'a> InPlace<'a> {
     }
 
     fn move_log(&self) -> anyhow::Result<()> {
-        for name in segments(self.stage.wal())? {
+        for name in log_files(self.stage.wal())? {
             fs::rename(self.stage.wal().join(&name), self.layout.wal().join(name))?;
         }
         // An earlier release wrote the log beside the store, and may have begun this switch.
         let beside_store = self.stage.member().join("wal");
-        for name in segments(&beside_store)? {
+        for name in log_files(&beside_store)? {
             let to = self.layout.wal().join(&name);
             fs::copy(beside_store.join(name), &to)?;
             File::open(to)?.sync_all()?;
@@ -183,10 +183,10 @@ impl<'a> InPlace<'a> {
     }
 }
 
-/// The names of the segments in a folder, which need not exist.
-fn segments(folder: &Path) -> io::Result<Vec<String>> {
+/// The names of the log's files in a folder, which need not exist.
+fn log_files(folder: &Path) -> io::Result<Vec<String>> {
     let mut names = if folder.exists() { FsDisk.list(folder)? } else { Vec::new() };
-    names.retain(|name| name.ends_with(".wal"));
+    names.retain(|name| name.ends_with(".wal") || name == LOG_ID);
     Ok(names)
 }
 

@@ -16,7 +16,7 @@ const IDENTITY: &str = "identity.json";
 const REJOINING: &str = "rejoining.json";
 const STALE: &str = "stale.json";
 pub(super) const INCOMPLETE: &str = "incomplete.json";
-const QUARANTINE: &str = "quarantine.json";
+pub(super) const QUARANTINE: &str = "quarantine.json";
 /// The field of `identity.json` that tells a damaged id from that of another member.
 const CHECKSUM: &str = "idsChecksum";
 
@@ -101,7 +101,7 @@ impl Layout {
         if let Some(dir) = &wal_dir {
             json["walDir"] = dir.to_string_lossy().into();
         }
-        write(&self.member, IDENTITY, &json)?;
+        write(self.own_member()?, IDENTITY, &json)?;
         Ok(StoredIdentity { owner, origin, wal_dir })
     }
 
@@ -119,10 +119,7 @@ impl Layout {
 
     /// The directory of the log, if it is not the default one.
     pub fn separate_wal(&self) -> Option<PathBuf> {
-        if self.wal == self.member.join("wal") {
-            return None;
-        }
-        std::path::absolute(&self.wal).ok()
+        std::path::absolute(self.wal_dir.as_ref()?).ok()
     }
 
     /// Fails if the log is not lost, but in the directory that the last start used.
@@ -139,8 +136,8 @@ impl Layout {
 
     /// Removes the identity, and the mark that its data is stale.
     pub(super) fn clear_identity(&self) -> anyhow::Result<()> {
-        remove(&self.member, IDENTITY)?;
-        remove(&self.member, STALE)
+        remove(self.own_member()?, IDENTITY)?;
+        remove(self.own_member()?, STALE)
     }
 
     /// The note of a member that is rejoining, if there is one.
@@ -174,12 +171,12 @@ impl Layout {
             "new": note.new.to_string(),
             "votes": note.votes,
         });
-        write(&self.member, REJOINING, &json)
+        write(self.own_member()?, REJOINING, &json)
     }
 
     /// Removes the note of a member that has rejoined.
     pub fn clear_rejoining(&self) -> anyhow::Result<()> {
-        remove(&self.member, REJOINING)
+        remove(self.own_member()?, REJOINING)
     }
 
     /// The file that marks the data as stale.
@@ -194,7 +191,7 @@ impl Layout {
 
     /// Stores that `leader` has shown it, durably.
     pub fn set_stale(&self, leader: MemberId) -> anyhow::Result<()> {
-        write(&self.member, STALE, &json!({"leader": leader.to_string()}))
+        write(self.own_member()?, STALE, &json!({"leader": leader.to_string()}))
     }
 
     /// The stored quarantine, which may be that of a store that was replaced since.

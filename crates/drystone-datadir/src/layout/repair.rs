@@ -5,7 +5,8 @@
 //! after a crash the moves are finished, and a member never runs with only one of log and store.
 
 use super::records::{INCOMPLETE, hex, read, remove, write};
-use super::{Layout, make_room, move_folder};
+use super::sweep::{is_segment, list};
+use super::{LOG_ID, Layout, make_room, move_folder};
 use anyhow::Context as _;
 use drystone_machine::HistoryId;
 use drystone_member::health::CommittedTerms;
@@ -19,7 +20,7 @@ use std::sync::Arc;
 
 const PEERS: &str = "peers.json";
 const HISTORY: &str = "history.json";
-const TERMS: &str = "terms.json";
+pub(super) const TERMS: &str = "terms.json";
 const REPAIRS: &str = "repairs.json";
 const REPAIRING: &str = "repairing.json";
 
@@ -31,7 +32,7 @@ impl Layout {
 
     /// Stores them.
     pub fn set_peer_urls(&self, urls: &[String]) -> anyhow::Result<()> {
-        write(&self.member, PEERS, &json!(urls))
+        write(self.own_member()?, PEERS, &json!(urls))
     }
 
     /// The history id of the data of `owner` when it last ran; [`HistoryId::NONE`] if that is unknown. A
@@ -49,7 +50,7 @@ impl Layout {
     #[doc(hidden)]
     pub fn set_history(&self, owner: Identity, id: HistoryId) -> anyhow::Result<()> {
         let json = json!({"member": owner.member.to_string(), "id": id.to_string()});
-        write(&self.member, HISTORY, &json)
+        write(self.own_member()?, HISTORY, &json)
     }
 
     /// What this member has committed in `history`. Nothing is known if the file is missing or damaged, or
@@ -110,14 +111,39 @@ impl Layout {
         Ok(dir)
     }
 
+    /// Links the log into a subdirectory, which nothing removes, and returns that. `None` without a log.
+    #[doc(hidden)]
+    pub fn keep_log(&self, owner: Identity) -> anyhow::Result<Option<PathBuf>> {
+        if !Wal::exists(&FsDisk, &self.wal)? {
+            return Ok(None);
+        }
+
+        let dir = self.wal.join(format!("replaced-{}", owner.member));
+        let files = list(&self.wal, |name| is_segment(name) || name == LOG_ID)?;
+        // The log itself stays whole, because the next start reads it if this one is interrupted.
+        let link = || {
+            FsDisk.create_dir_all(&dir)?;
+            for file in &files {
+                let kept = dir.join(file.file_name().unwrap_or_default());
+                if !kept.exists() && fs::hard_link(file, &kept).is_err() {
+                    fs::copy(file, &kept)?;
+                    fs::File::open(&kept)?.sync_all()?;
+                }
+            }
+            FsDisk.sync_dir(&dir)
+        };
+        link().with_context(|| format!("cannot keep the log in {}", dir.display()))?;
+        Ok(Some(dir))
+    }
+
     /// Removes what an earlier repair has moved away, and decides for [`Layout::finish_repair`], durably.
     pub fn begin_repair(&self, repairs: &[u64]) -> anyhow::Result<()> {
         for folder in self.damaged() {
             make_room(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
         }
         FsDisk.sync_dir(&self.wal)?;
-        write(&self.member, REPAIRS, &json!(repairs))?;
-        write(&self.member, REPAIRING, &json!({}))
+        write(self.own_member()?, REPAIRS, &json!(repairs))?;
+        write(self.own_member()?, REPAIRING, &json!({}))
     }
 
     /// Whether a repair has begun, and is not finished. The member must not start then.
@@ -137,7 +163,8 @@ impl Layout {
         // The stores go last. So if they are gone, segments are those of the new log.
         if !stores.exists() {
             FsDisk.create_dir_all(&segments)?;
-            for name in FsDisk.list(&self.wal)?.iter().filter(|name| name.ends_with(".wal")) {
+            let names = FsDisk.list(&self.wal)?;
+            for name in names.iter().filter(|name| name.ends_with(".wal") || *name == LOG_ID) {
                 fs::rename(self.wal.join(name), segments.join(name))?;
             }
             FsDisk.sync_dir(&segments).and_then(|()| FsDisk.sync_dir(&self.wal))?;
@@ -145,12 +172,13 @@ impl Layout {
             move_folder(&self.stores(), &stores)?;
         }
         self.discard_data()?;
+        self.return_unknown_files(&stores)?;
         self.set_identity(owner, Origin::Empty)?;
         let mut wal = Wal::create(Arc::new(FsDisk), &self.wal, log, owner)?;
         wal.append_and_sync(&[], Some(hard_state))?;
         wal.close()?;
-        write(&self.member, INCOMPLETE, &json!({}))?;
-        remove(&self.member, REPAIRING)
+        write(self.own_member()?, INCOMPLETE, &json!({}))?;
+        remove(self.own_member()?, REPAIRING)
     }
 
     /// Whether the member was repaired, and has not caught up since.
@@ -161,7 +189,7 @@ impl Layout {
 
     /// Notes that the member has caught up, if it was repaired.
     pub fn set_complete(&self) -> anyhow::Result<()> {
-        if self.is_incomplete() { remove(&self.member, INCOMPLETE) } else { Ok(()) }
+        if self.is_incomplete() { remove(self.own_member()?, INCOMPLETE) } else { Ok(()) }
     }
 }
 

@@ -1,7 +1,9 @@
 //! Creates the identity and the log of a new member.
 
+use crate::bootstrap::error::StartError;
 use crate::bootstrap::founding::StartMode;
 use crate::bootstrap::recover::{Parts, Store, log_settings, resume};
+use anyhow::Context as _;
 use drystone_backend::Batch;
 use drystone_config::Config;
 use drystone_datadir::{Layout, OpenLog, founding_log, make_room, move_folder};
@@ -20,6 +22,24 @@ pub(crate) fn create(
     start_mode: &StartMode,
 ) -> anyhow::Result<Parts> {
     layout.discard_data()?;
+    let wal = layout.wal();
+    layout
+        .log_disk()
+        .create_dir_all(wal)
+        .with_context(|| format!("cannot create {}", wal.display()))?;
+
+    let pinned = layout.pin()?;
+    create_pinned(config, &pinned, metrics, seed, start_mode)
+        .map_err(|error| error.with_real_paths().into())
+}
+
+fn create_pinned(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    seed: u64,
+    start_mode: &StartMode,
+) -> Result<Parts, StartError> {
     let (disk, wal_config) = log_settings(layout, metrics, seed);
     let log = match start_mode {
         StartMode::Founder => founding_log(config, layout, Origin::Empty, (disk, wal_config))?,
@@ -36,7 +56,7 @@ pub(crate) fn create(
         }
     };
     let store = Store { dir: layout.current_store()?, store: None };
-    Ok(resume(config, layout, metrics, seed, log, store)?)
+    resume(config, layout, metrics, seed, log, store)
 }
 
 /// Creates an empty store that is open to etcd. It gets its name last, so that no crash leaves a closed one.

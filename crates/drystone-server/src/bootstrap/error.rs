@@ -5,9 +5,11 @@
 
 use drystone_backend::BackendError;
 use drystone_datadir::RecordError;
+use drystone_logging::with_real_paths;
 use drystone_machine::MachineError;
 use drystone_member::start::ResumeError;
 use drystone_types::text::with_sources;
+use std::borrow::Cow;
 use std::fmt;
 
 #[derive(Debug)]
@@ -41,6 +43,19 @@ impl StartError {
                 Self::Damaged(Damage { part, what: with_sources(&error), advice: String::new() })
             }
             None => Self::Other(error.into()),
+        }
+    }
+
+    /// Resolves the paths of a pinned layout, which must still exist.
+    pub(crate) fn with_real_paths(self) -> Self {
+        match self {
+            Self::Damaged(damage) => {
+                Self::Damaged(Damage { what: with_real_paths(&damage.what).into_owned(), ..damage })
+            }
+            Self::Other(error) => match with_real_paths(&format!("{error:#}")) {
+                Cow::Owned(text) => Self::Other(anyhow::anyhow!(text)),
+                Cow::Borrowed(_) => Self::Other(error),
+            },
         }
     }
 

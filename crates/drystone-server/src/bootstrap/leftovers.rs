@@ -7,14 +7,16 @@
 
 use crate::bootstrap::join::other_urls;
 use crate::bootstrap::lost::commands;
+use crate::bootstrap::recover::read_applied;
 use crate::member::cluster::FORKED;
 use anyhow::bail;
 use drystone_config::Config;
 use drystone_datadir::Layout;
 use drystone_machine::HistoryId;
+use drystone_member::Work;
 use drystone_member::health::{Committed, CommittedTerms, Obstacle, check_same_history};
 use drystone_peer::{CommitProof, Fetch};
-use drystone_types::ClusterId;
+use drystone_types::{Applied, ClusterId, Entry, EntryKind};
 use drystone_wal::Identity;
 use futures::future::join_all;
 use std::time::{Duration, Instant};
@@ -45,18 +47,33 @@ pub(super) async fn compare(
         return Ok(Leftovers::NotCompared);
     }
     let terms = layout.committed_terms(history);
+    // After a crash the recorded terms can be a minute older than the store.
+    let dirs = layout.clone();
+    let applied = tokio::task::spawn_blocking(move || read_applied(&dirs)).await?;
+    let of_store = applied.map(|applied| extended(CommittedTerms::default(), applied));
+    // A fork within a term shows only in the record of that term.
+    let is_known = terms != CommittedTerms::default()
+        && applied.is_some_and(|applied| !extended(terms.clone(), applied).has_news_since(&terms));
+
     let mut leftovers = Leftovers::NotCompared;
     for proof in await_proofs(fetch, config, owner.cluster).await {
         let peer_terms = CommittedTerms::parse(&proof.terms);
-        let own = Committed { history, terms: &terms };
         let peer = Committed { history: HistoryId(proof.history), terms: &peer_terms };
-        match check_same_history(own, peer) {
-            Ok(()) => leftovers = Leftovers::OfSameHistory,
-            Err(Obstacle::UnknownHistory) => {}
+        let check = |terms| check_same_history(Committed { history, terms }, peer);
+        match of_store.iter().chain([&terms]).try_for_each(check) {
+            Ok(()) if is_known => leftovers = Leftovers::OfSameHistory,
+            Ok(()) | Err(Obstacle::UnknownHistory) => {}
             Err(obstacle) => return refuse(obstacle, config, owner),
         }
     }
     Ok(leftovers)
+}
+
+/// `terms` with the last entry of a store.
+fn extended(mut terms: CommittedTerms, Applied { index, term }: Applied) -> CommittedTerms {
+    let entry = Entry { term, index, kind: EntryKind::Normal, data: Default::default() };
+    terms.add_work(&Work::Entries(vec![entry]));
+    terms
 }
 
 fn refuse(obstacle: Obstacle, config: &Config, owner: Identity) -> anyhow::Result<Leftovers> {
@@ -87,8 +104,16 @@ async fn await_proofs(fetch: &Fetch, config: &Config, cluster: ClusterId) -> Vec
     }
 }
 
-/// Moves the store of `owner`, if it has one, to where the new member does not remove it.
-pub(super) fn keep_store(layout: &Layout, owner: Identity) -> anyhow::Result<()> {
+/// Puts the log and the store of `owner` where the new member does not remove them.
+pub(super) fn keep(layout: &Layout, owner: Identity) -> anyhow::Result<()> {
+    if let Some(kept) = layout.keep_log(owner)? {
+        tracing::warn!(
+            kept = %kept.display(),
+            "kept the old log of this member, because its history could not be compared with the \
+             cluster's. Remove it if the cluster has your data"
+        );
+    }
+
     if layout.has_any_store() {
         let kept = layout.keep_stores(owner)?;
         tracing::warn!(

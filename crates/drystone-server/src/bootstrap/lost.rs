@@ -63,7 +63,9 @@ impl Lost {
             Loss::Log => format!(
                 "{stores} holds a store, but there is no log for it in {log}. Put the log back to \
                  where it was. If no other member has the data, save what the store holds with \
-                 `drystone utl export --data-dir {data_dir} FILE`, and restore that"
+                 `drystone utl export --data-dir {data_dir} FILE`, and restore that. To discard the data of \
+                 a single-member cluster and start empty, remove {}",
+                layout.member().display()
             ),
             Loss::EndOfLog => format!(
                 "the log in {log} and the store in {stores} do not match: the log ends before the \
@@ -106,17 +108,22 @@ impl Lost {
 /// Adds to the error of a start what the operator can do, if a file is damaged.
 pub(super) fn advise_on_damage(error: StartError, config: &Config, layout: &Layout) -> StartError {
     let StartError::Damaged(damage) = error else { return error };
-    let Ok(Some(identity)) = layout.identity() else { return StartError::Damaged(damage) };
-    let log = layout.wal().display();
-    let data_dir = config.data_dir.display();
+    let owner = match layout.identity() {
+        Ok(Some(identity)) => Some(identity.owner),
+        _ => log_owner(layout).ok().flatten(),
+    };
+    let Some(owner) = owner else { return StartError::Damaged(damage) };
+    let wal_flag = config.wal_dir.as_ref().map(|dir| format!(" --wal-dir {}", dir.display()));
     let export = format!(
-        ", or move {log} away and save what the store holds with `drystone utl export --data-dir \
-         {data_dir} FILE`"
+        ", or save the store and the intact entries with `drystone utl export --data-dir {}{} FILE`, \
+         and restore that",
+        config.data_dir.display(),
+        wal_flag.unwrap_or_default()
     );
     let advice = format!(
         "If the cluster runs on, {}. With --auto-join it is enough to move the damaged \
          data away. If no other member has the data, restore a backup{}",
-        commands(identity.owner.member, config),
+        commands(owner.member, config),
         if damage.part == Part::Log { &export } else { "" },
     );
     StartError::Damaged(Damage { advice, ..damage })

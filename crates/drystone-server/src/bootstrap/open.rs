@@ -58,6 +58,7 @@ pub(crate) async fn open(
     if initialized {
         milestones::starting(config, true);
     }
+    let fingerprint = layout.fingerprint();
     let flags = config.clone();
     let dirs = layout.clone();
     let counters = metrics.clone();
@@ -79,6 +80,7 @@ pub(crate) async fn open(
             StartMode::Joiner(joining)
         }
     };
+    layout.refuse_replaced(&fingerprint)?;
     if !initialized {
         milestones::starting(config, false);
     }

@@ -1,7 +1,7 @@
 //! Restores a member from its data directory.
 //!
 //! A start that is refused changes no byte. Opening the log for writing cuts off a torn write, opening
-//! the store deletes the files that its manifest does not name, and the sweep deletes all other stores.
+//! the store deletes the files that its manifest does not name, and the sweep deletes older stores.
 //! So both are read first, and the keys are loaded from the store while it is read-only. Only [`begin`]
 //! writes, when nothing is left that could refuse the start. The exception is a store that gets what an
 //! earlier release or a restore has not written: that happens while the keys are loaded, after all
@@ -10,12 +10,12 @@
 mod deferred;
 mod store;
 
-pub(crate) use store::open_store;
+pub(crate) use store::{open_store, read_applied};
 
 use crate::bootstrap::error::StartError;
 use crate::bootstrap::lost::Lost;
 use crate::member::inputs::ReadToken;
-use anyhow::Context;
+use anyhow::{Context, anyhow};
 use deferred::DeferredStore;
 use drystone_backend::Backend as _;
 use drystone_config::{Config, scaled};
@@ -79,6 +79,26 @@ pub(crate) struct Parts {
     /// The membership after the whole log is applied: the members to connect to.
     pub(crate) expected: Membership,
     pub(crate) terms: CommittedTerms,
+    /// The pinned directories. Last, because the log's path is valid only while they are open.
+    pub(crate) layout: Layout,
+}
+
+impl Parts {
+    /// Applies `--unsafe-no-fsync`. With other members, a lost write could make their data diverge.
+    pub(crate) fn skip_syncs_if_alone(&mut self) {
+        let memberships = [self.applier.machine().membership(), &self.expected];
+        let is_alone = self.expected.member(self.member).is_some()
+            && memberships.iter().all(|membership| membership.members().count() <= 1);
+
+        if is_alone {
+            self.log.skip_syncs_while_alone();
+            tracing::warn!(
+                "--unsafe-no-fsync is set: writes are not synced, so a power loss can destroy this member's data"
+            );
+        } else {
+            tracing::warn!("ignoring --unsafe-no-fsync: the cluster has more than one member");
+        }
+    }
 }
 
 /// What the data directory holds.
@@ -112,6 +132,16 @@ pub(crate) fn recover(
     metrics: &Metrics,
     seed: u64,
 ) -> Result<Found, StartError> {
+    let pinned = layout.pin()?;
+    recover_pinned(config, &pinned, metrics, seed).map_err(StartError::with_real_paths)
+}
+
+fn recover_pinned(
+    config: &Config,
+    layout: &Layout,
+    metrics: &Metrics,
+    seed: u64,
+) -> Result<Found, StartError> {
     let (disk, wal_config) = log_settings(layout, metrics, seed);
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
@@ -125,7 +155,9 @@ pub(crate) fn recover(
         current = Store::read(config, layout, metrics, current.dir)?;
         // Entries that the store contains are only needed for members that lag behind.
         let applied = current.applied().unwrap_or_default();
-        let read = Wal::read(disk, layout.wal(), wal_config, identity.owner, applied.next())?;
+        let read = Wal::read(disk, layout.wal(), wal_config, identity.owner, applied.next())
+            .map_err(advise_on_log)?;
+        layout.refuse_unrelated_log(read.recovered(), applied)?;
         let start = read.recovered().start.index;
         let snapshot = layout.store_at(start);
         if applied < start && snapshot != current.dir {
@@ -159,6 +191,19 @@ pub(crate) fn recover(
     let (wal, recovered) = log.open()?;
     let parts = begin(config, layout, seed, OpenLog { wal, recovered, identity }, loaded)?;
     Ok(Found::Member(Box::new(parts)))
+}
+
+/// Adds a remedy to the errors about a log that is not corrupted.
+fn advise_on_log(error: drystone_wal::Error) -> StartError {
+    let advice = match error {
+        drystone_wal::Error::Foreign { .. } => {
+            "Use the --data-dir and the --wal-dir of the same member"
+        }
+        drystone_wal::Error::Version { .. } => "Run the release that wrote this log",
+        drystone_wal::Error::Unsteady { .. } => "Check the disk, and start the member again",
+        _ => return error.into(),
+    };
+    anyhow!("{error}. {advice}").into()
 }
 
 /// Makes the parts of a member from its log and its store, which is created if there is none.
@@ -260,6 +305,8 @@ fn begin(
         layout.set_identity(identity.owner, identity.origin)?;
     }
     layout.set_current_store(&dir)?;
+    layout.pair_log_and_store()?;
+    layout.write_placeholder();
     layout.sweep(&dir)?;
     layout.sync_stores()?;
     start::prepare_log(identity.origin, &mut applier, (&mut wal, &mut recovered))?;
@@ -288,7 +335,8 @@ fn begin(
 fn refuse_a_second_process(disk: &dyn Disk, layout: &Layout) -> anyhow::Result<()> {
     match disk.lock(layout.wal()) {
         Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => {
-            Err(drystone_wal::Error::Locked { dir: layout.wal().to_owned() }.into())
+            let error = drystone_wal::Error::Locked { dir: layout.wal().to_owned() };
+            Err(anyhow!("{error}. Stop that process, or use other directories"))
         }
         // Other errors are reported when the log is read.
         _ => Ok(()),
@@ -378,6 +426,7 @@ fn assemble(
         applier,
         expected,
         terms,
+        layout: layout.clone(),
     })
 }
 

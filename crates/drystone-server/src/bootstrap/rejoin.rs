@@ -124,7 +124,7 @@ pub(crate) async fn rejoin(
     );
     let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
     if let Some((owner, Leftovers::NotCompared)) = leftovers {
-        leftovers::keep_store(layout, owner)?;
+        leftovers::keep(layout, owner)?;
     }
     layout.set_rejoining(&Note { stage: Stage::Learning, ..note })?;
     Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new, &programs)))

@@ -30,7 +30,13 @@ pub(crate) async fn save_periodically(cluster: Arc<Cluster>, mut stop: watch::Re
         saved = (history, terms.clone());
         saved_at = Instant::now();
         let layout = cluster.layout.clone();
-        let save = move || layout.set_committed_terms(history, &terms);
+        let save = move || {
+            if layout.accepts_new_files() {
+                layout.set_committed_terms(history, &terms)
+            } else {
+                Ok(())
+            }
+        };
         if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
             tracing::warn!(error = format!("{error:#}"), "cannot store the committed terms");
         }

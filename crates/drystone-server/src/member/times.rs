@@ -7,7 +7,6 @@ use parking_lot::Mutex;
 use std::fs;
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
@@ -26,20 +25,20 @@ pub(crate) struct Times {
     /// When [`Times::observe`] was last called, and when that was after a stall.
     observed_ms: AtomicU64,
     resumed_ms: AtomicU64,
-    path: PathBuf,
+    layout: Layout,
 }
 
 impl Times {
     /// Without a sound file, earlier times are unknown.
     pub(crate) fn open(layout: &Layout) -> Self {
         let path = layout.revision_times();
-        let times = fs::read(&path).ok().and_then(|bytes| RevisionTimes::decode(&bytes));
+        let times = fs::read(path).ok().and_then(|bytes| RevisionTimes::decode(&bytes));
         Self {
             times: Mutex::new(times.unwrap_or_default()),
             revision: AtomicI64::new(0),
             observed_ms: 0.into(),
             resumed_ms: 0.into(),
-            path,
+            layout: layout.clone(),
         }
     }
 
@@ -83,13 +82,18 @@ impl Times {
             if (std::mem::replace(&mut saved, revision) != revision || !is_running)
                 && let Ok(Err(error)) = tokio::task::spawn_blocking(move || times.save()).await
             {
-                tracing::warn!(path = %self.path.display(), %error, "cannot save the times of revisions");
+                tracing::warn!(path = %self.layout.revision_times().display(), %error, "cannot save the times of revisions");
             }
         }
     }
 
     fn save(&self) -> io::Result<()> {
-        let part = self.path.with_extension("part");
+        if !self.layout.accepts_new_files() {
+            return Ok(());
+        }
+
+        let path = self.layout.revision_times();
+        let part = path.with_extension("part");
         let mut options = fs::File::options();
         options
             .write(true)
@@ -98,7 +102,7 @@ impl Times {
             .mode(0o600)
             .open(&part)?
             .write_all(&self.encode())?;
-        fs::rename(part, &self.path)
+        fs::rename(part, path)
     }
 }
 

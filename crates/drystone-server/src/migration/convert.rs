@@ -100,7 +100,7 @@ pub(crate) fn warn_of_etcd_database(layout: &Layout) {
             "ignoring an empty database, which etcd created when it failed to start on this \
              directory; delete it. The way back to etcd is `drystone utl export --to-data-dir`"
         );
-    } else if file.exists() {
+    } else if layout.has_etcd_database() {
         tracing::warn!(
             file = %file.display(),
             "ignoring a database of etcd beside this member's own data; to use it, restore it with \

@@ -109,6 +109,7 @@ impl<'a> Stopped<'a> {
             return Ok(None);
         }
         let layout = &self.layout;
+        let fingerprint = layout.fingerprint();
         let mut config = self.config.clone();
         tls::prepare(&mut config)?;
         let fetch = Fetch::new(tls::dialer(&config)?, ANSWER_MAX);
@@ -126,6 +127,7 @@ impl<'a> Stopped<'a> {
             let terms = layout.committed_terms(layout.history(self.owner));
             let obstacle = match survey.next_step(health, terms).await {
                 Step::BeginRepair => {
+                    layout.refuse_replaced(&fingerprint)?;
                     layout.begin_repair(&[recent_repairs(layout), vec![now_seconds()]].concat())?;
                     return self.finish().map(|()| None);
                 }

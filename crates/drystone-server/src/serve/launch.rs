@@ -20,7 +20,6 @@ use anyhow::Context;
 use crossbeam_channel::{Receiver, Sender};
 use drystone_audit::AuditLog;
 use drystone_config::{Config, scaled};
-use drystone_datadir::Layout;
 use drystone_limits::memory::MemoryLimitLayer;
 use drystone_machine::Membership;
 use drystone_observability::calls::Observers;
@@ -54,13 +53,12 @@ pub(super) struct Network<'a> {
 pub(super) fn launch(
     config: Config,
     audit: AuditStart,
-    layout: Layout,
     metrics: Arc<Metrics>,
     parts: Parts,
     seed: u64,
     Network { runtime: peer_runtime, dialer }: Network<'_>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
-    let Parts { cluster, member, node, mut log, mut applier, expected, terms } = parts;
+    let Parts { cluster, member, node, mut log, mut applier, expected, terms, layout } = parts;
     let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
     let machine = applier.machine();
     let resumed = Resumed { machine, expected: &expected, terms };

@@ -2,7 +2,9 @@
 //! each way in which a member comes or goes.
 
 mod backup;
+mod directories;
 mod etcdutl;
+mod file_advice;
 mod forcing;
 mod forks;
 mod histories;

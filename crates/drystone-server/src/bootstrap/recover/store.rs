@@ -34,7 +34,7 @@ fn open(
             let created = std::fs::create_dir_all(dir).map_err(anyhow::Error::from);
             created.and_then(|()| storage.open_store(dir)).map_err(StartError::Other)
         }
-        None => open_rocksdb(config, metrics, dir),
+        None => open_rocksdb(config, layout, metrics, dir),
     };
     let store = store.map_err(|error| error.context(cannot_open(dir)))?;
     Ok(Arc::new(MeasuredStore::new(store, metrics)))
@@ -69,6 +69,12 @@ pub(super) fn read(
     Ok(found.map(|(store, applied)| DeferredStore::new(store, applied, true, open)))
 }
 
+/// The last entry in the current store, if that is on disk and readable.
+pub(crate) fn read_applied(layout: &Layout) -> Option<Applied> {
+    let (_, applied) = read_rocksdb(&layout.current_store().ok()?).ok()??;
+    Some(applied)
+}
+
 /// An empty store, which is created when it is opened for writing.
 pub(super) fn to_create(
     config: &Config,
@@ -100,7 +106,12 @@ fn read_rocksdb(_: &Path) -> Result<Option<Found>, StartError> {
 }
 
 #[cfg(not(feature = "rocksdb"))]
-fn open_rocksdb(_: &Config, _: &StoreMetrics, _: &Path) -> Result<Arc<dyn Backend>, StartError> {
+fn open_rocksdb(
+    _: &Config,
+    _: &Layout,
+    _: &StoreMetrics,
+    _: &Path,
+) -> Result<Arc<dyn Backend>, StartError> {
     Err(anyhow::anyhow!(NO_ROCKSDB).into())
 }
 
@@ -114,6 +125,7 @@ fn read_rocksdb(dir: &Path) -> Result<Option<Found>, StartError> {
 #[cfg(feature = "rocksdb")]
 fn open_rocksdb(
     config: &Config,
+    layout: &Layout,
     metrics: &StoreMetrics,
     dir: &Path,
 ) -> Result<Arc<dyn Backend>, StartError> {
@@ -125,7 +137,8 @@ fn open_rocksdb(
         open_files_max: store_files(descriptors()).min(defaults.open_files_max),
         ..defaults
     };
-    let store = Arc::new(drystone_rocks::RocksBackend::open(dir, settings)?);
+    let store =
+        Arc::new(drystone_rocks::RocksBackend::open_holding(dir, settings, layout.clone())?);
     *metrics.current.lock() = Arc::downgrade(&store);
     Ok(Arc::new(drystone_rocks::BufferedBackend::new(store)?))
 }

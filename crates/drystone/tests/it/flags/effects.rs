@@ -134,7 +134,7 @@ fn what_harnesses_and_templates_write_is_taken_in_every_way() {
                 ("bootstrap-defrag-threshold-megabytes", "1000"),
             ],
         );
-        for text in ["has no effect: Drystone always syncs", "Skipping defragmentation"] {
+        for text in ["writes are not synced", "Skipping defragmentation"] {
             assert!(server.output().contains(text), "{text} by {way:?}: {}", server.output());
         }
         let endpoints = format!("--endpoints=,{},", server.client.replace("http:", "HTTP:"));

@@ -84,3 +84,25 @@ fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies
     assert!(site.refusal(2).contains(FORKED));
     assert_eq!(site.exported_keys("m2"), "2");
 }
+
+#[test]
+fn auto_join_keeps_a_store_without_recorded_terms_and_a_log_without_its_store() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    site.ask(2, "put old only-copy");
+    site.wait_for_history_id(2);
+    let rejoin_without = |site: &mut Site, files: &str| {
+        let (old, _) = site.entry(0, 2).unwrap();
+        site.terminate(2);
+        site.shell(&format!("cd m2/member; rm -r {files}"));
+        site.start(2, ALL, &["--auto-join"]);
+        site.wait_for_log(2, "rejoined the cluster");
+        old
+    };
+
+    let old = rejoin_without(&mut site, "store/terms.json wal");
+    assert_eq!(site.exported_keys(&format!("m2/member/replaced-{old}")), "1");
+
+    let old = rejoin_without(&mut site, "identity.json store");
+    site.shell(&format!("grep -q only-copy m2/member/wal/replaced-{old}/*.wal"));
+}

@@ -1,0 +1,215 @@
+//! Deletes what a member no longer needs. Files with names that Drystone does not create are left alone.
+
+use super::records::{QUARANTINE, remove};
+use super::repair::TERMS;
+use super::{CURRENT, LOG_ID, Layout, REVISION_TIMES, STORE_PREFIX, make_room};
+use anyhow::Context as _;
+use drystone_wal::Wal;
+use std::fs;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+/// The files beside the stores.
+const STORE_RECORDS: [&str; 5] = [CURRENT, LOG_ID, QUARANTINE, TERMS, REVISION_TIMES];
+
+/// The directories in `member/snapshots`, in the notation of [`has_form`].
+const TEMPORARY_DIRS: [&str; 11] = [
+    "to-#-#",
+    "to-#.#-#",
+    "download-#",
+    "#-#-#.partial",
+    "#-#-#.snapshot",
+    "etcd-#.partial",
+    "converted-#.partial",
+    "converted-#.snapshot",
+    "first",
+    "first-copy",
+    "drystone-utl-#-#",
+];
+
+impl Layout {
+    /// Removes the stores that `keep` has replaced, and the remains of snapshot transfers. Only at
+    /// startup, when no snapshot is being transferred.
+    pub fn sweep(&self, keep: &Path) -> anyhow::Result<()> {
+        self.sweep_stores(keep)?;
+
+        for store in self.all_stores()?.iter().filter(|store| store.file_name() > keep.file_name())
+        {
+            // A snapshot that was received but never opened is only a copy of the leader's data.
+            let was_opened = ["LOCK", "FLUSHED"].iter().any(|name| store.join(name).exists());
+            if was_opened { set_aside(store)? } else { remove_dir(store)? }
+        }
+
+        // RocksDB builds a checkpoint under the suffix `.tmp`.
+        let is_temporary = |name: &str| {
+            TEMPORARY_DIRS.iter().any(|form| has_form(name.trim_end_matches(".tmp"), form))
+        };
+        let found = list(&self.snapshots, is_temporary)?;
+        found.iter().filter(|path| path.is_dir()).try_for_each(|dir| remove_dir(dir))
+    }
+
+    /// Removes all stores older than `keep`, by the index in their names. A newer one may be a
+    /// snapshot that is being received.
+    pub fn sweep_stores(&self, keep: &Path) -> anyhow::Result<()> {
+        let stores = self.all_stores()?;
+        let mut older = stores.iter().filter(|store| store.file_name() < keep.file_name());
+        older.try_for_each(|store| remove_dir(store))
+    }
+
+    /// Removes what is left of a member that starts again without its data. The log goes last: its
+    /// files name their owner, so that the next start can finish an interrupted removal.
+    pub fn discard_data(&self) -> anyhow::Result<()> {
+        self.all_stores()?.iter().try_for_each(|store| remove_dir(store))?;
+        STORE_RECORDS.iter().try_for_each(|name| remove(&self.stores, name))?;
+        self.remove_placeholder()?;
+        self.clear_identity()?;
+
+        remove(&self.wal, LOG_ID)?;
+        let disk = self.log_disk();
+        if Wal::exists(&*disk, &self.wal)? {
+            // The directory stays: it may be a mount point, or hold other files.
+            let remove = || {
+                let names = disk.list(&self.wal)?;
+                let mut segments = names.iter().filter(|name| is_segment(name));
+                segments.try_for_each(|name| disk.remove(&self.wal.join(name)))
+            };
+            remove().with_context(|| format!("cannot remove the log in {}", self.wal.display()))?;
+        }
+
+        self.create()
+    }
+
+    /// The directories of all stores, oldest first.
+    pub(super) fn all_stores(&self) -> anyhow::Result<Vec<PathBuf>> {
+        let mut stores = list(&self.stores, is_store)?;
+        stores.retain(|path| path.is_dir());
+        Ok(stores)
+    }
+
+    /// Moves back the operator's files that went to `moved` with the stores, where the next repair
+    /// would delete them.
+    pub(super) fn return_unknown_files(&self, moved: &Path) -> anyhow::Result<()> {
+        for path in list(moved, |name| !is_store(name) && !STORE_RECORDS.contains(&name))? {
+            let to = self.stores.join(path.file_name().unwrap_or_default());
+            fs::rename(&path, to).with_context(|| format!("cannot move {}", path.display()))?;
+        }
+        Ok(())
+    }
+}
+
+/// Renames a store that may have the only copy of some writes.
+fn set_aside(store: &Path) -> anyhow::Result<()> {
+    let kept = store.with_extension(format!("kept-{:08x}", rand::random::<u32>()));
+    fs::rename(store, &kept).with_context(|| format!("cannot rename {}", store.display()))?;
+    tracing::warn!(
+        kept = %kept.display(),
+        "set aside a store that is newer than the one in use; delete it if the cluster has your data"
+    );
+    Ok(())
+}
+
+fn is_store(name: &str) -> bool {
+    name.strip_prefix(STORE_PREFIX).is_some_and(|index| index.len() == 16 && has_form(index, "#"))
+}
+
+pub(super) fn is_segment(name: &str) -> bool {
+    name.find('-') == Some(16) && has_form(name, "#-#.wal")
+}
+
+/// Whether `name` equals `form`, in which each `#` stands for a hexadecimal number.
+fn has_form(name: &str, form: &str) -> bool {
+    let Some((prefix, form)) = form.split_once('#') else { return name == form };
+    let Some(number) = name.strip_prefix(prefix) else { return false };
+    let rest = number.trim_start_matches(|digit: char| digit.is_ascii_hexdigit());
+    rest.len() < number.len() && has_form(rest, form)
+}
+
+/// The sorted entries of `dir` whose names match. A missing directory is empty.
+pub(super) fn list(dir: &Path, matches: impl Fn(&str) -> bool) -> anyhow::Result<Vec<PathBuf>> {
+    let cannot_list = || format!("cannot list {}", dir.display());
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries.with_context(cannot_list)?,
+    };
+
+    let mut paths = Vec::new();
+    for entry in entries {
+        let entry = entry.with_context(cannot_list)?;
+        if matches(&entry.file_name().to_string_lossy()) {
+            paths.push(entry.path());
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}
+
+fn remove_dir(dir: &Path) -> anyhow::Result<()> {
+    make_room(dir).with_context(|| format!("cannot remove {}", dir.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use drystone_types::{ClusterId, HardState, LogIndex, MemberId};
+
+    fn touch(layout: &Layout, name: &str) -> PathBuf {
+        let path = layout.member().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, "").unwrap();
+        path
+    }
+
+    #[test]
+    fn no_cleanup_deletes_the_files_of_an_operator() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path(), None);
+        let unknown = [
+            "snapshots/backup.db",
+            "snapshots/download-1",
+            "snapshots/to-keep/db",
+            "store/db-0000000000000000.bak/CURRENT",
+            "store/db-20260101/CURRENT",
+            "store/notes",
+            "wal/notes",
+        ]
+        .map(|name| touch(&layout, name));
+        let own = [
+            "snapshots/download-2.tmp/CURRENT",
+            "snapshots/to-a1.3-0000000000000000/CURRENT",
+            "snapshots/0000000000000002-000000000000001f-0.snapshot/CURRENT",
+            "store/db-0000000000000000/FLUSHED",
+            "store/db-0000000000000009/CURRENT",
+        ]
+        .map(|name| touch(&layout, name));
+
+        layout.sweep(&layout.store_at(LogIndex(5))).unwrap();
+        assert_eq!(own.iter().find(|path| path.exists()), None);
+
+        layout.discard_data().unwrap();
+        let owner = drystone_wal::Identity { cluster: ClusterId(1), member: MemberId(2) };
+        for seed in 0..2 {
+            layout.begin_repair(&[]).unwrap();
+            layout.finish_repair(owner, HardState::default(), crate::wal_config(seed)).unwrap();
+        }
+        assert_eq!(unknown.iter().find(|path| !path.exists()), None);
+    }
+
+    #[test]
+    fn a_newer_store_that_was_in_use_is_kept() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path(), None);
+        touch(&layout, "store/db-0000000000000009/FLUSHED");
+        assert_eq!(
+            layout.current_store_index().unwrap(),
+            LogIndex(9),
+            "it is found without CURRENT"
+        );
+
+        for index in [0, 20] {
+            layout.sweep(&layout.store_at(LogIndex(index))).unwrap();
+        }
+
+        let kept = list(&layout.stores(), |name| name.contains(".kept-")).unwrap();
+        assert!(kept[0].join("FLUSHED").exists());
+    }
+}

@@ -1,0 +1,168 @@
+//! An operator moves, copies or replaces the directories of a member.
+
+use super::site::{Site, run};
+use super::{EXISTING, founded, has_old_key};
+use drystone_process::Signal;
+use std::fs;
+use std::process::Command;
+
+impl Site {
+    /// Runs a shell command in the site's folder, and returns its output.
+    pub(super) fn shell(&self, script: &str) -> String {
+        let mut shell = Command::new("sh");
+        shell.args(["-ec", script]).current_dir(self.path(""));
+        let output = shell.env("DRYSTONE", env!("CARGO_BIN_EXE_drystone")).output().unwrap();
+        assert!(output.status.success(), "{script}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    /// Restores `s.db` for member 0 into `dir`.
+    pub(super) fn restore_into(&self, dir: &str, flags: &str) {
+        let peer = self.peer(0);
+        self.shell(&format!(
+            "$DRYSTONE utl snapshot restore s.db --data-dir {dir} {flags} --name m0 \
+             --initial-cluster m0={peer} --initial-advertise-peer-urls {peer}"
+        ));
+    }
+
+    /// Starts member 0. `color` is `saved` in the snapshot `s.db`, and `newer` in the member.
+    pub(super) fn start_and_save(&mut self, flags: &[&str]) {
+        self.start(0, &[0], flags);
+        self.ask(0, "put color saved");
+        self.ask(0, &format!("snapshot save {}", self.text("s.db")));
+        self.ask(0, "put color newer");
+    }
+
+    /// Starts member 0, checks that it accepts a write, and kills it. Returns the value of `color`.
+    pub(super) fn served_color(&mut self, flags: &[&str]) -> String {
+        self.start(0, &[0], flags);
+        self.ask(0, "put probe v");
+        let color = self.ask(0, "get color --print-value-only");
+        self.kill(0);
+        color.trim().to_owned()
+    }
+
+    fn checksums(&self, dirs: &str) -> String {
+        self.shell(&format!("find {dirs} -type f -exec cksum {{}} + | sort"))
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_directory_swap_under_a_running_member_harms_neither_copy() {
+    for swap in [
+        "mkdir aside; mv m0/member aside; mv restored/member m0",
+        "mv m0 aside; mv restored m0",
+        "mkdir -p aside/member; mv m0/member/* aside/member; mv restored/member/* m0/member",
+    ] {
+        let mut site = Site::new();
+        site.start_and_save(&["--snapshot-count=2"]);
+        site.restore_into("restored", "");
+
+        site.shell(swap);
+        let restored = site.checksums("m0");
+        for color in ["red", "green", "newest"] {
+            site.ask(0, &format!("put color {color}"));
+        }
+        site.terminate(0);
+
+        assert_eq!(site.checksums("m0"), restored, "{swap}");
+        assert_eq!(site.served_color(&[]), "saved", "{swap}");
+        site.shell("rm -r m0; mv aside m0");
+        assert_eq!(site.served_color(&[]), "newest", "{swap}");
+    }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_member_whose_directories_are_deleted_does_not_touch_their_replacements() {
+    for replace in ["rm -r wal; mv new-wal wal", "rm wal/*; mv new-wal/* wal"] {
+        let mut site = Site::new();
+        let wal_dir = format!("--wal-dir={}", site.text("wal"));
+        site.start_and_save(&[&wal_dir]);
+        site.restore_into("restored", "--wal-dir new-wal");
+
+        // Paused, so that a periodic write cannot make `rm` fail.
+        site.signal(Signal::STOP, &[0]);
+        site.shell(&format!("rm -r m0; mv restored m0; {replace}"));
+        let restored = site.checksums("m0 wal");
+        site.signal(Signal::CONT, &[0]);
+        site.terminate(0);
+
+        assert_eq!(site.checksums("m0 wal"), restored, "{replace}");
+        assert!(!site.log(0).contains("/proc/self"), "{}", site.log(0));
+        assert_eq!(site.served_color(&[&wal_dir]), "saved", "{replace}");
+    }
+}
+
+#[test]
+fn a_stopping_member_creates_no_files_in_a_directory_that_is_being_deleted() {
+    let mut site = founded(&[]);
+    let list = "find m0 -name '*.sst' -o -name revision-times";
+    let before = site.shell(list);
+
+    site.shell("rm m0/member/identity.json");
+    site.terminate(0);
+    assert_eq!(site.shell(list), before);
+}
+
+#[test]
+fn the_placeholder_for_etcds_database_exists_and_cannot_be_restored() {
+    let mut site = Site::new();
+    site.start_and_save(&[]);
+    site.restore_into("restored", "");
+    site.shell("test -s restored/member/snap/db; cp m0/member/snap/db copied");
+
+    let (file, dir) = (site.text("copied"), site.text("new"));
+    let restore = ["utl", "snapshot", "restore", &file, "--skip-hash-check", "--data-dir", &dir];
+    let error = run(&restore).unwrap_err();
+    assert!(error.contains("placeholder") && error.contains("drystone utl export"), "{error}");
+
+    site.kill(0);
+    assert_eq!(site.served_color(&[]), "newer");
+    assert!(!site.log(0).contains("database of etcd"));
+}
+
+#[test]
+fn offline_tools_read_a_read_only_mount_unless_a_server_uses_it() {
+    let probe = Command::new("unshare").args(["-m", "true"]).output();
+    if !probe.is_ok_and(|output| output.status.success()) {
+        return drystone_process::skip("root, to mount a directory read-only");
+    }
+    let mut site = Site::new();
+    site.start_and_save(&[]);
+    fs::create_dir(site.path("ro")).unwrap();
+    let mounted = |script| format!("unshare -m sh -ec 'mount -o bind,ro m0 ro; {script}'");
+
+    let refusal = site.shell(&mounted("! $DRYSTONE utl verify --data-dir ro 2>&1"));
+    assert!(refusal.contains("a server uses ro"), "{refusal}");
+
+    site.kill(0);
+    site.shell(&mounted(
+        r#"rm s.db; for tool in verify "dump log" "dump store" "export s.db"; do $DRYSTONE utl $tool --data-dir ro; done"#,
+    ));
+    site.remove("m0");
+    site.restore_into("m0", "");
+    assert_eq!(site.served_color(&[]), "newer");
+}
+
+#[test]
+fn unsafe_no_fsync_survives_a_kill_and_ends_when_the_cluster_grows() {
+    const FLAG: &str = "--unsafe-no-fsync";
+    let mut site = founded(&[FLAG]);
+    site.kill(0);
+    site.start(0, &[0], &[FLAG]);
+    has_old_key(&site, 0);
+    site.wait_for_log(0, "writes are not synced");
+    assert!(!site.log(0).contains("ignoring --unsafe-no-fsync"));
+
+    site.add_learner(1);
+    site.wait_for_log(0, "ignoring --unsafe-no-fsync from now on");
+    site.kill(0);
+    site.start(0, &[0], &[FLAG]);
+    site.ask(0, "get old");
+    site.start(1, &[0, 1], &[FLAG, EXISTING]);
+    for n in [0, 1] {
+        site.wait_for_log(n, "ignoring --unsafe-no-fsync: the cluster has more than one member");
+    }
+}

@@ -1,0 +1,248 @@
+//! Refusals to start that come from a member's files. Each test follows the printed advice.
+
+use super::site::Site;
+use super::{ALL, EXISTING, has_old_key};
+use std::fs;
+
+/// The part of `text` after the last `before`, up to the next `after`.
+fn between<'a>(text: &'a str, before: &str, after: &str) -> &'a str {
+    let found = text.rsplit_once(before).and_then(|(_, rest)| rest.split_once(after));
+    found.unwrap_or_else(|| panic!("no {before:?} in {text}")).0
+}
+
+impl Site {
+    /// Starts member 0 alone, and returns its refusal, which must contain `advice`.
+    fn advised_to(&mut self, flags: &[&str], advice: &str) -> String {
+        self.start(0, &[0], flags);
+        let log = self.refusal(0);
+        assert!(log.contains(advice) && !log.contains("/proc/self"), "{advice}: {log}");
+        log
+    }
+
+    /// Runs the export that `refusal` prints, into `s.db`. Returns its warnings.
+    fn export_as_advised(&self, refusal: &str) -> String {
+        let flags = between(refusal, "`drystone utl export", "FILE`");
+        self.shell(&format!("rm -f s.db; $DRYSTONE utl export {flags} s.db 2>&1"))
+    }
+
+    /// Corrupts the first occurrence of `text` in the first segment in `dir`.
+    fn corrupt_entry(&self, dir: &str, text: &str) {
+        let path = self.path(dir).join("0000000000000001-0000000000000001.wal");
+        let mut bytes = fs::read(&path).unwrap();
+        let at = bytes.windows(text.len()).position(|found| found == text.as_bytes()).unwrap();
+        bytes[at] ^= 1;
+        fs::write(path, bytes).unwrap();
+    }
+}
+
+/// A stopped member with a truncated log, its copy `good`, and its snapshot `s.db`.
+fn stopped() -> Site {
+    let mut site = Site::new();
+    site.start_and_save(&[]);
+    site.kill(0);
+    site.remove("m0");
+    site.restore_into("m0", "");
+    site.copy("m0", "early");
+    site.start(0, &[0], &[]);
+    site.ask(0, "put color newer");
+    site.terminate(0);
+    site.copy("m0", "good");
+    site
+}
+
+#[test]
+fn a_restored_store_refuses_the_old_log_and_starts_with_its_own() {
+    // Earlier releases wrote no log ID, in the server or in the restore.
+    for unlabeled in ["", "wal/log-id.json", "wal/log-id.json m0/member/*/log-id.json"] {
+        let mut site = Site::new();
+        let wal_dir = format!("--wal-dir={}", site.text("wal"));
+        site.start_and_save(&[&wal_dir]);
+        site.terminate(0);
+        site.remove("m0");
+        site.restore_into("m0", "");
+        site.shell(&format!("rm -f {unlabeled}"));
+
+        let error = site.shell("! $DRYSTONE utl export --data-dir m0 --wal-dir wal x.db 2>&1");
+        assert!(error.contains("written for another store"), "{error}");
+        let refusal = site.advised_to(&[&wal_dir], "written for another store");
+
+        let old = between(&refusal, "Move the files in ", " elsewhere");
+        let own = between(&refusal, "with the files in ", ",");
+        site.shell(&format!("mkdir aside; mv {old}/* aside; cp {own}/* {old}"));
+        assert_eq!(site.served_color(&[&wal_dir]), "saved");
+    }
+}
+
+#[test]
+fn a_member_starts_once_a_misplaced_part_is_put_back() {
+    let mut site = stopped();
+    site.restore_into("other", "");
+    for (part, replacement, advice) in [
+        ("wal", None, "Put the log back"),
+        ("store", None, "Put the store back"),
+        ("identity.json", None, "Put the data directory back"),
+        ("wal", Some("early"), "Restore both from the same time"),
+        ("store", Some("early"), "Put the store back"),
+        ("wal", Some("other"), "Put the store's own log into"),
+    ] {
+        let path = format!("m0/member/{part}");
+        site.shell(&format!("mv {path} aside"));
+        if let Some(from) = replacement {
+            site.copy(&format!("{from}/member/{part}"), &path);
+        }
+        site.advised_to(&[], advice);
+
+        site.shell(&format!("rm -rf {path}; mv aside {path}"));
+        assert_eq!(site.served_color(&[]), "newer", "{advice}");
+    }
+}
+
+#[test]
+fn a_log_can_move_and_a_wrong_wal_dir_is_corrected() {
+    let mut site = stopped();
+    site.shell("mv m0/member/wal wal");
+    assert_eq!(site.served_color(&[&format!("--wal-dir={}", site.text("wal"))]), "newer");
+
+    let refusal = site.advised_to(&[], "give that as --wal-dir");
+    let wal_dir = format!("--wal-dir={}", between(&refusal, "this member's log is in ", ":"));
+
+    site.start(1, &[1], &[]);
+    site.ask(1, "get color");
+    let foreign = format!("--wal-dir={}", site.text("m1/member/wal"));
+    site.advised_to(&[&foreign], "Stop that process, or use other directories");
+    site.kill(1);
+    site.advised_to(&[&foreign], "Use the --data-dir and the --wal-dir of the same member");
+    assert_eq!(site.served_color(&[&wal_dir]), "newer");
+}
+
+#[test]
+fn after_etcds_usual_reset_a_lone_member_starts_empty_or_from_its_store() {
+    let mut site = stopped();
+    site.shell("rm -r m0/member/snap m0/member/wal");
+    let refusal = site.advised_to(&[], "there is no log for it");
+    site.export_as_advised(&refusal);
+
+    site.shell(&format!("rm -r {}", between(&refusal, "start empty, remove ", ". ")));
+    assert_eq!(site.served_color(&[]), "");
+
+    site.remove("m0");
+    site.restore_into("m0", "");
+    assert_eq!(site.served_color(&[]), "newer");
+}
+
+#[test]
+fn the_export_for_a_corrupted_log_has_the_writes_that_the_store_lacks() {
+    for (corrupted, warning, color) in
+        [("saved", "does not need", "newest"), ("second", "writes are missing", "first")]
+    {
+        let mut site = Site::new();
+        let wal_dir = format!("--wal-dir={}", site.text("wal"));
+        site.start_and_save(&[&wal_dir]);
+        site.terminate(0);
+        site.start(0, &[0], &[&wal_dir]);
+        for color in ["first", "second", "newest"] {
+            site.ask(0, &format!("put color {color}"));
+        }
+        site.kill(0);
+        site.corrupt_entry("wal", corrupted);
+
+        let refusal = site.advised_to(&[&wal_dir], "the log is damaged");
+        let warnings = site.export_as_advised(&refusal);
+        assert!(warnings.contains(warning), "{warnings}");
+
+        site.shell("rm -r m0 wal");
+        site.restore_into("m0", "--wal-dir wal");
+        assert_eq!(site.served_color(&[&wal_dir]), color);
+    }
+}
+
+#[test]
+fn a_lone_member_with_a_corrupted_store_or_record_is_restored_from_a_backup() {
+    let mut site = stopped();
+    for file in ["identity.json", "store/CURRENT", "store/db-0000000000000000/CURRENT"] {
+        site.shell(&format!("rm -r m0; cp -a good m0; echo x > m0/member/{file}"));
+        site.advised_to(&[], "restore a backup");
+    }
+
+    site.remove("m0");
+    site.restore_into("m0", "");
+    assert_eq!(site.served_color(&[]), "saved");
+}
+
+#[test]
+fn an_interrupted_restore_is_repeated() {
+    let mut site = stopped();
+    site.shell("rm -r m0; mv early m0; touch m0/member/unfinished");
+    site.advised_to(&[], "run the same command again");
+
+    site.restore_into("m0", "");
+    assert_eq!(site.served_color(&[]), "saved");
+}
+
+#[test]
+fn a_snapshot_in_the_place_of_etcds_database_is_restored() {
+    let mut site = stopped();
+    site.shell("rm -r m0; mkdir -p m0/member/snap; mv s.db m0/member/snap/db");
+    let refusal = site.advised_to(&[], "has a database of etcd, but no log");
+
+    site.shell(&format!(
+        "$DRYSTONE {}; rm -r m0; mv NEW m0",
+        between(&refusal, "with `drystone", "`")
+    ));
+    assert_eq!(site.served_color(&[]), "saved");
+}
+
+#[test]
+fn removing_the_named_file_accepts_the_data() {
+    const FORCED: &[&str] = &["--force-new-cluster"];
+    let mut site = stopped();
+    let flushed = [999_u64.to_le_bytes(), (!999_u64).to_le_bytes()].concat();
+    for (file, content, flags) in [
+        ("stale.json", &b"{}"[..], &[][..]),
+        ("store/db-0000000000000000/FLUSHED", &flushed, &[]),
+        ("incomplete.json", b"{}", FORCED),
+        ("store/quarantine.json", br#"{"store": "0", "revision": 2}"#, FORCED),
+    ] {
+        let path = site.text(&format!("m0/member/{file}"));
+        fs::write(&path, content).unwrap();
+        site.advised_to(flags, &format!("remove {path}"));
+
+        fs::remove_file(path).unwrap();
+        assert_eq!(site.served_color(flags), "newer", "{file}");
+    }
+}
+
+#[test]
+fn a_member_that_cannot_repair_itself_is_allowed_to_or_replaced() {
+    let mut site = Site::new();
+    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    site.ask(2, "put old v");
+    site.wait_for_history_id(2);
+    let refused_after = |site: &mut Site, script| {
+        site.kill(2);
+        site.damage_log(2);
+        site.shell(script);
+        site.start(2, ALL, &[]);
+        site.refusal(2)
+    };
+
+    let refusal =
+        refused_after(&mut site, "t=$(date +%s); echo \"[$t,$t,$t]\" > m2/member/repairs.json");
+    fs::remove_file(between(&refusal, "or remove ", " to allow more repairs")).unwrap();
+    site.start(2, ALL, &[]);
+    has_old_key(&site, 2);
+
+    let refusal = refused_after(&mut site, "rm m2/member/history.json");
+    for command in ["member remove ", "member add "] {
+        site.ask(0, &format!("{command}{}", between(&refusal, command, ",")));
+    }
+    site.remove("m2");
+    site.start(2, ALL, &[EXISTING]);
+    has_old_key(&site, 2);
+
+    let refusal = refused_after(&mut site, "rm m2/member/wal/TERM");
+    assert!(refusal.contains("With --auto-join it is enough to move the damaged data away"));
+    site.shell("mv m2 aside");
+    site.start(2, ALL, &["--auto-join"]);
+    has_old_key(&site, 2);
+}
