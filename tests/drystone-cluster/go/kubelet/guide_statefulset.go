@@ -5,6 +5,7 @@ package main
 import (
 	"log"
 	"strings"
+	"time"
 )
 
 func checkStatefulSetGuide() {
@@ -30,6 +31,7 @@ func checkStatefulSetGuide() {
 	shell.await(`kubectl get pod etcd-2 | grep -E 'Error|CrashLoopBackOff'`)
 	sh(`kubectl logs etcd-2 >etcd-on-converted-volume.log`)
 	shell.migrate(blocks[repair], 3)
+	time.Sleep(dnsCacheTime)
 
 	shell.migrate(blocks[rollBack], 0)
 	checkWrites("rolled back twice")
