@@ -26,7 +26,8 @@ func checkKubeadmGuide() {
 		steps++
 		shell.do(fmt.Sprint("kubectl create configmap step-", steps))
 		shell.migrate(blocks[block], drystones)
-		shell.await("kubectl get --raw /readyz")
+		// The API server has a connection per resource, and each reconnects after its own back-off.
+		shell.await("kubectl get --raw /readyz && kubectl get configmaps && try_image " + realEtcd)
 		shell.do(fmt.Sprintf("kubectl get configmap step-{1..%d}", steps))
 	}
 
