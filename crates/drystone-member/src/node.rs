@@ -6,6 +6,7 @@ mod effects;
 mod hand_over;
 mod peers;
 mod priority;
+mod progress;
 mod quarantine;
 mod snapshots;
 mod stall;
@@ -121,7 +122,13 @@ impl<R> Node<R> {
     /// A node over a replica that was restored; `applied` is what the store holds and
     /// `flushed` what of it survives a power cut.
     #[must_use]
-    pub fn new(config: NodeConfig, replica: Replica, applied: LogIndex, flushed: LogIndex) -> Self {
+    pub fn new(
+        config: NodeConfig,
+        mut replica: Replica,
+        applied: LogIndex,
+        flushed: LogIndex,
+    ) -> Self {
+        replica.wait_for_all_voters();
         let reads =
             Reads::new(config.first_read_context, config.reads_max, config.read_retry_ticks);
         Self {
@@ -175,9 +182,8 @@ impl<R> Node<R> {
     /// One tick of raft's clock has passed.
     ///
     /// A leader whose log or apply side has work and has finished none of it for an election
-    /// timeout hands its leadership over, or steps down when no member takes it; a single voter
-    /// goes on. While either is stalled, this member does not campaign, and does not take over
-    /// leadership.
+    /// timeout transfers leadership, provided that its followers are much faster and can elect one of
+    /// themselves. While either side is stalled, this member neither campaigns nor takes over leadership.
     pub fn tick(&mut self) {
         self.tick_quarantine();
         self.tick_hand_over();
@@ -204,7 +210,15 @@ impl<R> Node<R> {
         }
         let Message { from, kind, .. } = message;
         let report = Report::of(&message);
-        self.replica.step(message)?;
+        if kind == VoteResponse {
+            self.accept_vote();
+        }
+        let stepped = self.replica.step(message);
+        if kind == VoteResponse {
+            self.hold_back();
+        }
+        stepped?;
+
         // Raft takes responses only from members, so their number is bounded.
         if matches!(kind, AppendResponse | HeartbeatResponse | VoteResponse) {
             self.connected.responded(from, report);
@@ -320,6 +334,7 @@ impl<R> Node<R> {
     pub fn persisted(&mut self, number: u64) {
         assert!(self.stall.log.was_given(number), "append {number} is durable before it was made");
         self.stall.log.done(number);
+        self.hold_back();
         self.sync_ended(number);
         self.replica.log_persisted(number);
         self.pending.apply.extend(self.held.release(number));

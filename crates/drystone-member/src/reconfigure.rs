@@ -101,6 +101,17 @@ fn is_started(member: &Member) -> bool {
     !member.name.is_empty()
 }
 
+/// Whether a member that has applied its own removal must keep answering its peers until one of them
+/// confirms the removal.
+///
+/// Going from an even to an odd number of voters lowers the quorum. If the remaining voters crash before
+/// they record the commit, they still need the old quorum, which may include the removed member.
+#[must_use]
+pub fn must_await_confirmation(remaining: &Membership) -> bool {
+    remaining.conf_state().voters.len() % 2 == 1
+        && !drystone_probe::mutant!("member.removed_voter_exits_early")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

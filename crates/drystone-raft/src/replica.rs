@@ -1,10 +1,12 @@
 //! The replica: takes inputs and returns [`Ready`].
 
 mod admit;
+mod cold_start;
 mod failover;
 mod inputs;
 mod loss;
 mod output;
+mod slow_votes;
 mod status;
 
 pub use loss::hard_state_after_loss;
@@ -18,12 +20,14 @@ use crate::error::RecoverError;
 use crate::log::Log;
 use crate::logger::logger;
 use crate::reads::Reads;
+use cold_start::ColdStart;
 use drystone_probe::mark;
 use drystone_types::{Applied, ConfState, Entry, HardState, LogIndex, MemberId, Term};
 use failover::RankedElection;
 use loss::AckedEntries;
 use raft::{RawNode, StateRole};
 use rand::RngCore;
+use slow_votes::VoteTiming;
 use std::collections::VecDeque;
 use std::fmt;
 
@@ -92,6 +96,9 @@ pub struct Replica {
     ranked: Option<RankedElection>,
     /// The term and the index of the last acknowledgement of entries.
     last_ack: (u64, u64),
+    vote_timing: VoteTiming,
+    cold_start: Option<ColdStart>,
+    has_seen_leader: bool,
 }
 
 impl Replica {
@@ -138,6 +145,9 @@ impl Replica {
             priorities: drystone_types::LeaderPriorities::default(),
             ranked: None,
             last_ack: (0, 0),
+            vote_timing: VoteTiming::default(),
+            cold_start: None,
+            has_seen_leader: false,
         };
         replica.settle();
         Ok(replica)
@@ -222,6 +232,13 @@ impl Replica {
         Some(entries)
     }
 
+    /// Whether the entries after `index` can be sent to a peer without reading the disk.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_in_memory_after(&self, index: LogIndex) -> bool {
+        index.0 >= self.raw.store().released_to()
+    }
+
     /// Ticks without a message from the leader after which a follower may start an election.
     #[must_use]
     pub fn election_ticks(&self) -> usize {
@@ -264,6 +281,10 @@ impl Replica {
     fn settle(&mut self) {
         let raft = &mut self.raw.raft;
         self.ranked.take_if(|election| election.term != raft.term || raft.leader_id != 0);
+        if raft.leader_id != 0 {
+            self.has_seen_leader = true;
+            self.cold_start = None;
+        }
         let situation = (raft.term, raft.state, raft.leader_id);
         if situation != self.timeout_for {
             self.timeout_for = situation;

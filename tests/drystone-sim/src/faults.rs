@@ -418,6 +418,12 @@ pub const MUTANTS: &[Mutant] = &[
         "life: a member that has run keeps its id",
     ),
     mutant(
+        "member.removed_voter_exits_early",
+        None,
+        "A removed voter exits before any other member has recorded the removal.",
+        "liveness: the remaining voter elects no leader",
+    ),
+    mutant(
         "member.repaired_from_other_history",
         None,
         "A damaged member counts on members that were restored without it.",
@@ -440,6 +446,12 @@ pub const MUTANTS: &[Mutant] = &[
         None,
         "Messages that promise what is on disk leave before the sync.",
         "raft: a vote is sent, or entries are acknowledged, before they are durable",
+    ),
+    mutant(
+        "member.slow_leader_steps_down",
+        None,
+        "A stalled leader steps down even if its followers are just as slow.",
+        "liveness: the leader changes while all disks are equally slow",
     ),
     mutant(
         "member.snapshot_sent_once",
@@ -621,6 +633,18 @@ pub const MUTANTS: &[Mutant] = &[
         "A key that comes back after a delete goes on with its old version and its old \
          creation.",
         "store: pairs are not the model's",
+    ),
+    mutant(
+        "raft.cold_start_ignores_newest_log",
+        None,
+        "After all members restart, the first majority elects a leader.",
+        "raft: a leader restored from a volume snapshot lacks committed entries",
+    ),
+    mutant(
+        "raft.election_ignores_slow_disks",
+        None,
+        "The election timer keeps running while votes are synced.",
+        "liveness: members on slow disks elect no leader",
     ),
     mutant(
         "raft.entries_acknowledged_unsynced",

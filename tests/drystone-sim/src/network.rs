@@ -62,6 +62,10 @@ impl Network {
         (self.loss, self.duplicate, self.delay) = ((0, 0), (0, 0), (0, 0));
     }
 
+    pub(crate) fn set_link(&mut self, link_us: (u64, u64)) {
+        self.link_us = link_us;
+    }
+
     fn link(&self, from: usize, to: usize) -> usize {
         from * HOSTS_MAX + to
     }

@@ -3,6 +3,7 @@
 mod apply;
 mod birth;
 mod client;
+mod drill;
 mod fault;
 mod fork;
 mod life;

@@ -45,7 +45,7 @@ impl<R> Node<R> {
     }
 
     pub(super) fn tick_hand_over(&mut self) {
-        self.connected.tick(self.replica.election_ticks(), self.replica.last_index());
+        self.connected.tick(self.replica.election_ticks(), &self.replica.status());
         let Some(mut hand_over) = self.hand_over.take() else { return };
         if self.replica.role() != Role::Leader {
             return;
@@ -63,7 +63,12 @@ impl<R> Node<R> {
     /// Whether the current successor may still take over.
     fn has_time(&self, hand_over: &HandOver) -> bool {
         // The only successor gets longer. If it campaigns after new writes, it loses, and the cluster has no leader.
-        let ticks = if hand_over.is_optional { 2 * ATTEMPT_TICKS } else { ATTEMPT_TICKS };
+        let ticks = if hand_over.is_optional {
+            2 * ATTEMPT_TICKS
+        } else {
+            // On slow disks, a second successor would split the vote with the first.
+            ATTEMPT_TICKS + 2 * self.replica.last_sync_ticks()
+        };
         hand_over.attempt.is_some_and(|(to, began)| {
             hand_over.ticks < began + ticks && self.connected.silent_ticks(to).is_some()
         })
@@ -92,8 +97,8 @@ impl<R> Node<R> {
     }
 
     /// The best of the connected voters that are `eligible`. In this order, it is one that was tried least often,
-    /// could lead now, has the highest priority, has the most of the log, and has responded last. One that lacks
-    /// the start of the log would need a snapshot first.
+    /// could lead now, has the highest priority, has been connected longest, has the most of the log, and has
+    /// responded last. One that lacks the start of the log would need a snapshot first.
     pub(super) fn successor(
         &self,
         tried: &[MemberId],
@@ -106,11 +111,11 @@ impl<R> Node<R> {
             let silent_ticks = self.connected.silent_ticks(peer.id)?;
             let turns = tried.iter().filter(|id| **id == peer.id).count();
             // Of those that could not lead now, the one with the most of the log can do so first.
-            let priority = self
-                .connected
-                .could_lead(peer, &status)
-                .then(|| self.replica.priorities().of(peer.id));
-            Some((Reverse(turns), priority, peer.matched, Reverse(silent_ticks), peer.id))
+            let standing = self.connected.could_lead(peer, &status).then(|| {
+                // A member that has just restarted may have an address that the others cannot resolve yet.
+                (self.replica.priorities().of(peer.id), Reverse(self.connected.seniors_of(peer.id)))
+            });
+            Some((Reverse(turns), standing, peer.matched, Reverse(silent_ticks), peer.id))
         });
         ranked.max().map(|(.., id)| id)
     }

@@ -3,12 +3,17 @@
 //! Raft's own mark of activity outlives a peer by up to an election timeout, so it is not used.
 
 use super::Node;
+use super::progress::Pace;
 use drystone_raft::{Message, MessageKind, PeerStatus, Status};
 use drystone_types::{LogIndex, MemberId};
 use std::collections::BTreeMap;
 
 /// A member keeps up if it has what there was so many ticks ago. It needs a round trip and a sync.
 pub(super) const LAG_TICKS: usize = 3;
+
+/// How long a follower counts as new after it connects, in election timeouts. Other members may have its
+/// previous address in their DNS cache for about that long.
+const NEWCOMER_TIMEOUTS: usize = 60;
 
 /// The values of an index at the last ticks, the oldest first.
 #[derive(Debug, Default)]
@@ -33,52 +38,92 @@ pub(super) struct Report {
     pub(super) declines: bool,
     /// The number of voters to which it has no connection.
     pub(super) unreachable_voters: u64,
+    /// Its applied index. etcd and Drystone 0.2 do not report it.
+    applied: Option<LogIndex>,
 }
 
 impl Report {
     pub(super) fn of(message: &Message) -> Option<Self> {
-        (message.kind == MessageKind::HeartbeatResponse)
-            .then_some(Self { declines: message.reject, unreachable_voters: message.reject_hint.0 })
+        (message.kind == MessageKind::HeartbeatResponse).then_some(Self {
+            declines: message.reject,
+            unreachable_voters: message.reject_hint.0,
+            applied: (message.index.0 > 0).then_some(message.index),
+        })
+    }
+}
+
+/// A connected follower.
+#[derive(Debug, Default)]
+pub(super) struct Follower {
+    silent_ticks: usize,
+    /// How long it has been connected, up to [`NEWCOMER_TIMEOUTS`].
+    connected_ticks: usize,
+    report: Report,
+    pub(super) log: Pace,
+    pub(super) apply: Pace,
+}
+
+impl Follower {
+    /// A follower that does not report its applied index is judged by its log.
+    pub(super) fn applied(&self, peer: &PeerStatus) -> LogIndex {
+        self.report.applied.unwrap_or(peer.matched)
     }
 }
 
 /// Peers that have responded within an election timeout, and to which no message was lost since.
 #[derive(Debug, Default)]
 pub(super) struct Connected {
-    silent_ticks: BTreeMap<MemberId, usize>,
-    reports: BTreeMap<MemberId, Report>,
+    followers: BTreeMap<MemberId, Follower>,
     /// The end of this member's log.
     last: Recent,
 }
 
 impl Connected {
     pub(super) fn responded(&mut self, peer: MemberId, report: Option<Report>) {
-        self.silent_ticks.insert(peer, 0);
-        if let Some(report) = report {
-            self.reports.insert(peer, report);
-        }
+        let follower = self.followers.entry(peer).or_default();
+        follower.silent_ticks = 0;
+        follower.report = report.unwrap_or(follower.report);
     }
 
     pub(super) fn lost(&mut self, peer: MemberId) {
-        self.silent_ticks.remove(&peer);
+        self.followers.remove(&peer);
     }
 
-    pub(super) fn tick(&mut self, election_ticks: usize, last: LogIndex) {
-        self.last.tick(last);
-        self.silent_ticks.retain(|_, ticks| {
-            *ticks += 1;
-            *ticks <= election_ticks
+    pub(super) fn tick(&mut self, election_ticks: usize, own: &Status) {
+        self.last.tick(own.last);
+        self.followers.retain(|_, follower| {
+            follower.silent_ticks += 1;
+            follower.connected_ticks =
+                (follower.connected_ticks + 1).min(NEWCOMER_TIMEOUTS * election_ticks);
+            follower.silent_ticks <= election_ticks
         });
-        self.reports.retain(|peer, _| self.silent_ticks.contains_key(peer));
+
+        for peer in &own.peers {
+            let Some(follower) = self.followers.get_mut(&peer.id) else { continue };
+            let applied = follower.applied(peer);
+            follower.log.tick(own.last.0, peer.matched.0, election_ticks);
+            follower.apply.tick(own.commit.0, applied.0, election_ticks);
+        }
+    }
+
+    pub(super) fn get(&self, peer: MemberId) -> Option<&Follower> {
+        self.followers.get(&peer)
     }
 
     /// `None` if it is not connected.
     pub(super) fn silent_ticks(&self, peer: MemberId) -> Option<usize> {
-        self.silent_ticks.get(&peer).copied()
+        self.get(peer).map(|follower| follower.silent_ticks)
+    }
+
+    /// The number of followers that have been connected noticeably longer than this one.
+    pub(super) fn seniors_of(&self, peer: MemberId) -> usize {
+        let ticks = self.get(peer).map_or(0, |follower| follower.connected_ticks);
+        let responsive = self.followers.values().filter(|other| other.silent_ticks <= 1);
+        responsive.filter(|other| other.connected_ticks > ticks + LAG_TICKS).count()
     }
 
     pub(super) fn keeps_up(&self, peer: &PeerStatus) -> bool {
-        self.silent_ticks.contains_key(&peer.id) && self.last.is_reached_by(peer.matched)
+        self.followers.contains_key(&peer.id) && self.last.is_reached_by(peer.matched)
     }
 
     /// Raft commits without the leader's own disk if that is the slowest.
@@ -88,12 +133,15 @@ impl Connected {
 
     /// A follower that reaches fewer voters than the leader would cut some off, or depose the leader and then
     /// lose its election.
+    pub(super) fn reaches_as_many(&self, peer: &PeerStatus, leader: &Status) -> bool {
+        let unreachable = other_voters(leader).filter(|it| self.get(it.id).is_none()).count();
+        self.get(peer.id).is_some_and(|it| it.report.unreachable_voters <= unreachable as u64)
+    }
+
     pub(super) fn could_lead(&self, peer: &PeerStatus, leader: &Status) -> bool {
-        let report = self.reports.get(&peer.id).copied().unwrap_or_default();
-        let unreachable = other_voters(leader).filter(|it| self.silent_ticks(it.id).is_none());
         self.keeps_up(peer)
-            && !report.declines
-            && report.unreachable_voters <= unreachable.count() as u64
+            && self.get(peer.id).is_some_and(|it| !it.report.declines)
+            && self.reaches_as_many(peer, leader)
     }
 }
 
@@ -106,10 +154,8 @@ impl<R> Node<R> {
     /// Tells the leader if this member should not lead now. Otherwise the leader would find out by a transfer that
     /// fails, and holds up all writes meanwhile.
     pub(super) fn mark_responses(&self, messages: &mut [Message]) {
-        if self.replica.priorities().is_default() {
-            return;
-        }
         for response in messages.iter_mut().filter(|it| it.kind == MessageKind::HeartbeatResponse) {
+            response.index = self.applied;
             response.reject = self.preference.report.declines;
             response.reject_hint = LogIndex(self.preference.report.unreachable_voters);
         }

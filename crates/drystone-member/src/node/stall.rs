@@ -1,12 +1,18 @@
-//! Detects when the log or the apply side of this member stalls, and gives up leadership then.
+//! Detects when this member's log or apply side stalls, and transfers leadership if others do better.
 //!
-//! Heartbeats need neither, so without this a leader with a hung disk would keep its followers from
-//! electing another one and commit nothing, for as long as the disk hangs (etcd issue 15247). Time
-//! is counted in ticks, so that a process that was suspended does not take that for a hung disk.
+//! Heartbeats need neither side, so a leader with a hung disk would otherwise keep its followers from
+//! electing a new one (etcd issue 15247). But a stall alone is no reason to step down: on overloaded
+//! shared storage every member stalls, and a slow leader is better than none. So the leader needs
+//! evidence. A follower must have completed the stalled work several times faster, and enough voters must
+//! be responsive to elect it.
+//!
+//! Time is counted in ticks, so a suspended process does not mistake the pause for a hung disk.
 
 use super::Node;
+use super::peers::other_voters;
+use super::progress::Progress;
 use drystone_probe::{mark, mutant};
-use drystone_raft::Role;
+use drystone_raft::{PeerStatus, Role};
 use drystone_types::LogIndex;
 use std::fmt;
 
@@ -26,38 +32,6 @@ impl fmt::Display for Side {
     }
 }
 
-/// Work that one side was given and work that it finished, by numbers that only grow.
-#[derive(Debug, Default)]
-pub(super) struct Progress {
-    given: u64,
-    done: u64,
-    /// Ticks in which there was work and none of it was finished.
-    ticks_without_progress: usize,
-}
-
-impl Progress {
-    pub(super) fn given(&mut self, number: u64) {
-        self.given = self.given.max(number);
-    }
-
-    pub(super) fn was_given(&self, number: u64) -> bool {
-        number <= self.given
-    }
-
-    /// Any part of the work that comes back is progress: a slow disk is not a hung one.
-    pub(super) fn done(&mut self, number: u64) {
-        if number > self.done {
-            self.done = number;
-            self.ticks_without_progress = 0;
-        }
-    }
-
-    fn tick(&mut self) {
-        self.ticks_without_progress =
-            if self.given > self.done { self.ticks_without_progress + 1 } else { 0 };
-    }
-}
-
 /// Both sides, and what was logged about them.
 #[derive(Debug)]
 pub(super) struct Stall {
@@ -65,71 +39,121 @@ pub(super) struct Stall {
     pub(super) apply: Progress,
     /// The side that is stalled, once that was logged.
     reported: Option<Side>,
+    /// Ticks of the current stall in which a follower would have made a better leader.
+    outpaced_ticks: usize,
 }
 
 impl Stall {
     pub(super) fn new(applied: LogIndex) -> Self {
-        let apply = Progress { given: applied.0, done: applied.0, ticks_without_progress: 0 };
-        Self { log: Progress::default(), apply, reported: None }
+        let mut apply = Progress::default();
+        apply.done(applied.0);
+        Self { log: Progress::default(), apply, reported: None, outpaced_ticks: 0 }
     }
 
-    /// Counts one tick; returns the side that has been stalled for more than `election_ticks`, and
-    /// for how many.
-    fn tick(&mut self, election_ticks: usize) -> Option<(Side, usize)> {
-        self.log.tick();
-        self.apply.tick();
-        [
-            (Side::Log, self.log.ticks_without_progress),
-            (Side::Apply, self.apply.ticks_without_progress),
-        ]
-        .into_iter()
-        .filter(|(_, ticks_without_progress)| *ticks_without_progress > election_ticks)
-        .max_by_key(|(_, ticks_without_progress)| *ticks_without_progress)
+    fn waiting_ticks(&self, side: Side) -> usize {
+        match side {
+            Side::Log => self.log.waiting_ticks(),
+            Side::Apply => self.apply.waiting_ticks(),
+        }
     }
 }
 
 impl<R> Node<R> {
-    /// Tells raft whether this member may campaign.
+    fn is_stalled(&self, side: Side) -> bool {
+        self.stall.waiting_ticks(side) > self.replica.election_ticks()
+    }
+
+    /// Tells Raft whether this member may campaign.
     pub(super) fn hold_back(&mut self) {
-        let stalled = self.stall.reported.is_some() && !mutant!("member.campaigns_while_stalled");
+        self.hold_back_if(self.is_stalled(Side::Log) || self.is_stalled(Side::Apply));
+    }
+
+    /// Lets a candidate count a vote even during another slow sync. It has just synced its own vote, so its
+    /// disk works.
+    pub(super) fn accept_vote(&mut self) {
+        self.hold_back_if(self.is_stalled(Side::Apply));
+    }
+
+    fn hold_back_if(&mut self, is_stalled: bool) {
+        let stalled = is_stalled && !mutant!("member.campaigns_while_stalled");
         let is_arbiter = || self.replica.priorities().of(self.replica.id()).get() == 0;
         let never_leads = mutant!("member.arbiter_never_leads") && is_arbiter();
         self.replica.hold_back(stalled || never_leads || self.is_held_back_by_quarantine());
     }
 
-    /// Counts one tick for both sides. While one is stalled, this member does not campaign, and
-    /// gives up leadership.
+    /// Counts one tick for both sides, and acts on a stall or a quarantine.
     pub(super) fn check_for_stalls(&mut self) {
-        let election_ticks = self.replica.election_ticks();
-        let stalled = self.stall.tick(election_ticks);
-        let side = stalled.map(|(side, _)| side);
-        if side != self.stall.reported {
-            self.stall.reported = side;
-            let leads = self.leadership.is_leader;
-            match side {
-                Some(side) => tracing::warn!(
-                    %side, leads, "no progress for an election timeout: is the disk stuck?"
-                ),
-                None => tracing::info!("log and apply make progress again"),
-            }
-        }
+        self.stall.log.tick();
+        self.stall.apply.tick();
+        let stalled = [Side::Log, Side::Apply].into_iter().find(|side| self.is_stalled(*side));
+        self.log_stall(stalled);
         self.hold_back();
-        let quarantined = self.quarantine.as_ref().map(|ticks| ticks.leading);
-        let stalled = if mutant!("member.stalled_leader_stays") { None } else { stalled };
-        let overdue = stalled.map(|(_, ticks)| ticks - election_ticks).max(quarantined);
-        if let Some(overdue_ticks) = overdue
-            && self.replica.role() == Role::Leader
+
+        let leads = self.replica.role() == Role::Leader;
+        let mut overdue_ticks = self.quarantine.as_ref().map(|ticks| ticks.leading);
+        if stalled.is_none() || !leads || mutant!("member.stalled_leader_stays") {
+            self.stall.outpaced_ticks = 0;
+        } else if self.is_outpaced(Side::Log)
+            || self.is_outpaced(Side::Apply)
+            || mutant!("member.slow_leader_steps_down")
         {
+            self.stall.outpaced_ticks += 1;
+            overdue_ticks = overdue_ticks.max(Some(self.stall.outpaced_ticks));
+        } else {
+            mark!("member.stalled_leader_kept");
+        }
+
+        if leads && let Some(overdue_ticks) = overdue_ticks {
             self.give_up_leadership(overdue_ticks);
         }
     }
 
-    /// Hands leadership to a follower, which spares clients an election timeout. If that has not
-    /// worked after half an election timeout, the follower may hang as well: this member steps down,
-    /// and the others elect a leader.
+    fn log_stall(&mut self, stalled: Option<Side>) {
+        if std::mem::replace(&mut self.stall.reported, stalled) == stalled {
+            return;
+        }
+        let leads = self.leadership.is_leader;
+        match stalled {
+            Some(side) => {
+                tracing::warn!(%side, leads, "no progress for an election timeout: is the disk stuck?");
+            }
+            None => tracing::info!("log and apply make progress again"),
+        }
+    }
+
+    /// Whether `side` is stalled, a follower has completed its work much faster, and that follower could be
+    /// elected.
+    fn is_outpaced(&self, side: Side) -> bool {
+        if !self.is_stalled(side) {
+            return false;
+        }
+        let status = self.replica.status();
+        let ticks = self.stall.waiting_ticks(side);
+
+        let is_successor = |peer: &PeerStatus| {
+            let Some(follower) = self.connected.get(peer.id) else { return false };
+            let is_ahead = match side {
+                Side::Log => peer.matched > status.persisted,
+                Side::Apply => follower.applied(peer) > self.applied && follower.apply.beats(ticks),
+            };
+            is_ahead && follower.log.beats(ticks) && self.connected.reaches_as_many(peer, &status)
+        };
+        let can_vote = |peer: &&PeerStatus| {
+            // A follower that waits for entries from the leader's disk is not slow itself.
+            let waits_for_leader = !self.replica.has_in_memory_after(peer.matched);
+            self.connected.get(peer.id).is_some_and(|it| it.log.beats(ticks) || waits_for_leader)
+        };
+
+        let own_vote = usize::from(!self.is_stalled(Side::Log));
+        let votes = other_voters(&status).filter(can_vote).count() + own_vote;
+        let voters = other_voters(&status).count() + 1;
+        votes > voters / 2 && other_voters(&status).any(is_successor)
+    }
+
+    /// Transfers leadership, which spares clients an election timeout. If no follower has taken over
+    /// after half an election timeout, this member steps down and the others hold an election.
     fn give_up_leadership(&mut self, overdue_ticks: usize) {
         if self.is_alone() {
-            mark!("member.stalled_alone");
             return;
         }
         if overdue_ticks > self.replica.election_ticks() / 2 {

@@ -93,3 +93,16 @@ fn leadership_moves_ever_less_often_when_no_member_can_make_snapshots() {
     }
     assert_eq!(handed_over_at, [4, 8, 16, 32, 64, 128, 256, 512, 768]);
 }
+
+#[test]
+fn the_follower_that_has_been_connected_longest_is_chosen() {
+    for (restarted, stayed) in [(0, 1), (1, 0)] {
+        let (mut cluster, leader, followers) = elected(3, 1_000);
+        cluster.ticks(ELECTION);
+        cluster.crash(followers[restarted], CrashMode::Keep);
+        cluster.node(leader).unreachable(followers[restarted]);
+        cluster.start(followers[restarted]);
+        cluster.ticks(30 * ELECTION);
+        assert_eq!(cluster.node(leader).hand_over(), Some(followers[stayed]));
+    }
+}

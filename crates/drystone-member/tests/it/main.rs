@@ -13,6 +13,7 @@ mod log;
 mod old_disk;
 mod priority;
 mod quarantine;
+mod slow_disks;
 mod snapshots;
 mod stall;
 mod tokens;

@@ -63,3 +63,35 @@ fn a_member_that_is_forced_to_go_on_alone_gets_its_vote_back() {
     cluster.ticks(ELECTION_TICKS);
     assert_eq!(cluster.leader(), Some(loser));
 }
+
+#[test]
+fn volume_snapshots_from_different_moments_come_back_with_the_newest_data() {
+    for seed in 0..20 {
+        let mut cluster = Cluster::new(if seed % 2 == 0 { 3 } else { 5 }, seed, 1_000);
+        let mut copies = Vec::new();
+        let mut newest = None;
+        for (request, id) in (1..).zip(cluster.ids()) {
+            cluster.ticks(3 * ELECTION_TICKS);
+            assert!(cluster.put(cluster.leader().unwrap(), request, "k"));
+            cluster.ticks(2);
+            newest = Some(cluster.digest(id));
+            cluster.crash(id, CrashMode::Keep);
+            copies.push((id, cluster.copy(id)));
+            cluster.start(id);
+        }
+
+        cluster.ids().into_iter().for_each(|id| cluster.crash(id, CrashMode::Keep));
+        // The oldest copies start first, and have a majority before the newest one runs.
+        for (id, copy) in copies {
+            cluster.put_back(id, copy);
+            cluster.start(id);
+            cluster.ticks(8);
+        }
+        cluster.ticks(3 * ELECTION_TICKS);
+
+        assert!(cluster.leader().is_some(), "seed {seed}");
+        for id in cluster.ids() {
+            assert_eq!(Some(cluster.digest(id)), newest, "seed {seed}");
+        }
+    }
+}

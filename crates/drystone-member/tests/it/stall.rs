@@ -16,14 +16,19 @@ fn a_leader_with_a_stalled_log_or_apply_side_hands_over_after_an_election_timeou
 }
 
 #[test]
+fn a_stalled_leader_stays_while_no_follower_acknowledges_its_entries() {
+    let mut bench = Bench::leader(&[ME, TWO, THREE]);
+    bench.works = Works::NoLog;
+    bench.acknowledge = false;
+    bench.put();
+    assert_eq!(bench.ticks_until_deposed(30 * ELECTION), None);
+}
+
+#[test]
 fn a_stalled_leader_without_a_successor_steps_down_within_two_election_timeouts() {
-    for (works, acknowledge) in
-        [(Works::NoLog, false), (Works::NoLog, true), (Works::NoApply, true)]
-    {
+    for works in [Works::NoLog, Works::NoApply] {
         let mut bench = Bench::leader(&[ME, TWO, THREE]);
         bench.works = works;
-        // Leadership can be handed only to a follower that has all entries.
-        bench.acknowledge = acknowledge;
         bench.put();
         let led = (0..2 * ELECTION).take_while(|_| {
             bench.tick();
@@ -32,7 +37,7 @@ fn a_stalled_leader_without_a_successor_steps_down_within_two_election_timeouts(
         assert!(led.count() < 2 * ELECTION, "{works:?}");
         let asked = bench.sent.iter().filter(|it| it.kind == MessageKind::TimeoutNow);
         let asked = Vec::from_iter(asked.map(|message| message.to));
-        assert_eq!(asked, if acknowledge { vec![THREE, TWO] } else { Vec::new() }, "{works:?}");
+        assert_eq!(asked, [THREE, TWO], "{works:?}");
         // And it does not come back by itself.
         for _ in 0..10 * ELECTION {
             bench.tick();

@@ -47,6 +47,7 @@ impl Replica {
             // A follower would forward this message, which the core cannot do when it has a term.
             MessageKind::TransferLeader => here && self.leads(),
             MessageKind::ReadIndexResponse => here && raft.leader_id == message.from.0,
+            MessageKind::PreVote if self.is_syncing_vote_slowly() => false,
             // Candidates count this replica as one that does not respond.
             MessageKind::Vote | MessageKind::PreVote => {
                 (!self.has_lost_entries() || mutant!("raft.vote_given_after_loss"))

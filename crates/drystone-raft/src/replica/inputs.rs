@@ -17,7 +17,8 @@ use raft::eraftpb as pb;
 impl Replica {
     /// Advances the clock by one tick.
     pub fn tick(&mut self) {
-        if self.tick_failover() {
+        self.tick_cold_start();
+        if self.tick_vote_timing() || self.tick_failover() {
             return self.settle();
         }
         let raft = &mut self.raw.raft;
@@ -43,6 +44,7 @@ impl Replica {
     /// exit.
     pub fn step(&mut self, message: Message) -> Result<(), StepError> {
         message.check(self.id())?;
+        self.measure_late_vote(&message);
         let term = message.term;
         let admitted = self.admit(message).map_err(|error| self.refused(term, error))?;
         let Some(message) = admitted else {
@@ -57,6 +59,11 @@ impl Replica {
             }
             MessageKind::Propose => self.step_propose(message).map_err(StepError::from),
             MessageKind::Append => self.step_append(message),
+            MessageKind::PreVoteResponse => {
+                self.learn_commit(&message);
+                self.step_pre_vote_response(message);
+                Ok(())
+            }
             _ => {
                 let from = message.from;
                 self.raw.step(message_in(message)).map_err(|_| StepError::UnknownPeer(from))
@@ -68,6 +75,24 @@ impl Replica {
         }
         self.settle();
         outcome
+    }
+
+    /// Learns from a rejected pre-vote that a membership change is committed. Otherwise a replica that
+    /// missed the commit of a removal could wait forever for the vote of the removed member.
+    fn learn_commit(&mut self, response: &Message) {
+        if self.role() != Role::PreCandidate || !response.reject || response.log_term.0 == 0 {
+            return;
+        }
+        // Logs that agree on an entry's index and term agree on all earlier entries (Raft, section 5.3).
+        let is_news = response.commit > self.commit()
+            && self.term_at(response.commit) == Some(response.log_term);
+        let first = self.commit().next();
+        if is_news && self.raw.store().conf_change_in(first.0, response.commit.0).is_some() {
+            let raft = &mut self.raw.raft;
+            raft.raft_log.commit_to(response.commit.0);
+            // No election may run while a committed membership change is not applied.
+            raft.become_follower(raft.term, raft::INVALID_ID);
+        }
     }
 
     /// An append that brings no more than a new commit index gets no response: the leader has had the
@@ -359,6 +384,9 @@ impl Replica {
     /// `messages_after_persist` may be sent from now on. Entries may be committed by this.
     pub fn log_persisted(&mut self, number: u64) {
         debug_assert!(number <= self.last_number, "no Ready has number {number}");
+        if self.in_flight.front().is_some_and(|ready| ready.number <= number) {
+            self.vote_timing.sync_completed();
+        }
         while self.in_flight.front().is_some_and(|ready| ready.number <= number) {
             self.in_flight.pop_front();
         }

@@ -74,6 +74,12 @@ impl Replica {
     /// Enters a new term if the refusal of a message of `term` requires it.
     pub(super) fn refused(&mut self, term: Term, error: StepError) -> StepError {
         match error {
+            // This leader has already recovered everything that the majority has. The follower's extra
+            // entries are from before that majority was restored from older copies, so another election
+            // would not bring them back. The fork check isolates the follower.
+            StepError::AckBeyondLog { .. } if self.acked_entries == AckedEntries::Restored => {
+                return error;
+            }
             // A and B committed entry 10 without C. B restarts from a copy that ends at 7, and a
             // heartbeat of A says 10. If A failed now and B voted, C would win without entry 10.
             StepError::LogLost { commit: index, last }

@@ -1,5 +1,6 @@
 //! The work that a replica returns to its member.
 
+use super::cold_start::HAS_SEEN_LEADER;
 use super::{InFlight, Replica, Role};
 use crate::convert::{entries_out, hard_state_out, message_out, snapshot_out};
 use crate::log::entry_bytes;
@@ -185,6 +186,14 @@ impl Replica {
             if message.kind == MessageKind::ReadIndexResponse {
                 for entry in &mut message.entries {
                     entry.data = strip(std::mem::take(&mut entry.data));
+                }
+            }
+            if message.kind == MessageKind::PreVoteResponse {
+                if message.reject {
+                    // etcd's messages have no field for the term of the commit index.
+                    message.log_term = self.term_at(message.commit).unwrap_or_default();
+                } else if self.has_seen_leader {
+                    message.reject_hint = HAS_SEEN_LEADER;
                 }
             }
             message

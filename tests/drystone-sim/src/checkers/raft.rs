@@ -350,6 +350,11 @@ impl Raft {
         self.members[m].is_put_back = true;
     }
 
+    /// The same while no leader runs. Nobody can tell the member what it has lost, so it may vote.
+    pub(crate) fn put_back_unnoticed(&mut self, m: usize) {
+        self.members[m] = Image::default();
+    }
+
     /// A member has set its files aside, and will start above the term `limit`. `others` have disks.
     pub(crate) fn discarded(
         &mut self,

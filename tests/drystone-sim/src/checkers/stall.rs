@@ -3,7 +3,6 @@
 //! The checker counts a member's own ticks, so that neither a clock that drifts nor a process that
 //! was stopped matters. It counts them while the log or the apply side has work and finishes none.
 
-use crate::checkers::members::MembershipHistory;
 use crate::clock::Micros;
 use crate::host::Process;
 use drystone_judge::Verdict;
@@ -54,11 +53,23 @@ pub(crate) struct Stall {
     pub(crate) verdict: Verdict,
     members: Vec<Sides>,
     election_ticks: usize,
+    /// Whether the followers are known to be healthy. Otherwise a stalled leader may be the best there is.
+    expects_failover: bool,
 }
 
 impl Stall {
     pub(crate) fn new(election_ticks: usize) -> Self {
-        Self { verdict: Verdict::default(), members: Vec::new(), election_ticks }
+        Self {
+            verdict: Verdict::default(),
+            members: Vec::new(),
+            election_ticks,
+            expects_failover: false,
+        }
+    }
+
+    /// From now on, only the leader has a fault.
+    pub(crate) fn expect_failover(&mut self) {
+        self.expects_failover = true;
     }
 
     /// Adds a machine.
@@ -76,14 +87,11 @@ impl Stall {
         &mut self,
         now: Micros,
         m: usize,
-        (process, memberships): (&Process, &MembershipHistory),
+        process: &Process,
         effects: &Effects<R>,
         ticked: bool,
     ) {
         let reported = process.consensus.reported();
-        // A member that votes alone, or did before the newest change, cannot hand leadership over.
-        let by = memberships.before(reported.applied.0 + 1);
-        let alone = by.iter().any(|members| members.voters().count() <= 1);
         let sides = &mut self.members[m];
         // What was reported to the node: the other loops may be further.
         sides.log.done(reported.persisted);
@@ -98,7 +106,7 @@ impl Stall {
         }
         sides.apply.given = process.consensus.node().committed().0;
         let leads = process.consensus.node().leadership().is_leader;
-        if leads && !alone && ticks_without_progress > 2 * self.election_ticks {
+        if leads && self.expects_failover && ticks_without_progress > 2 * self.election_ticks {
             self.verdict.add(
                 CHECKER,
                 "a stalled leader gives up within two election timeouts",

@@ -143,7 +143,6 @@ impl World {
         let Some(opened) = self.open_disks(m).transpose() else { return self.lost(m, true) };
         match opened.and_then(|opened| self.assemble(m, opened)) {
             Ok(process) => {
-                let removed = process.apply.machine().membership().is_removed(self.hosts[m].id);
                 let host = &mut self.hosts[m];
                 host.process = Some(process);
                 host.up_since = self.now;
@@ -160,10 +159,7 @@ impl World {
                 let process = self.hosts[m].process.as_ref();
                 self.checkers.store.started(self.now, m, (process, memberships));
                 self.check_quarantine(m);
-                if removed {
-                    // A server refuses to start then.
-                    self.retire(m);
-                }
+                self.end_if_removed(m);
             }
             Err(error) => {
                 self.trace.record(self.now, format_args!("m{m} cannot start: {error:#}"));

@@ -16,6 +16,7 @@ use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_judge::{MembersRequest, Outcome, Request, Response};
 use drystone_machine::{Change, Member, convert, member_id};
 use drystone_member::NotReady;
+use drystone_member::reconfigure::must_await_confirmation;
 use drystone_member::reconfigure::{Contact, QuorumCheck};
 use drystone_raft::ApplyConfChangeError;
 use drystone_types::{ConfState, LogIndex, MemberId};
@@ -334,13 +335,19 @@ impl World {
         }
     }
 
-    /// A member that applied its own removal ends soon, when others have learned of it.
+    /// A member that has applied its own removal exits soon, unless it must wait for a peer to confirm.
     pub(super) fn end_if_removed(&mut self, m: usize) {
         let host = &self.hosts[m];
         let Some(process) = &host.process else { return };
-        if process.apply.machine().membership().is_removed(host.id) {
+        let membership = process.apply.machine().membership();
+        if !membership.is_removed(host.id) {
+            return;
+        }
+
+        if !must_await_confirmation(membership) {
             self.after(REMOVAL_GRACE, Event::Retire(m, host.incarnation));
         }
+        self.interrupt_last_removal(m);
     }
 
     /// True when a member knows that another was removed, and so refuses its messages.
@@ -414,7 +421,7 @@ impl World {
 
     /// Whether there is, or is to be, a machine with a disk for a member, on which it can vote and
     /// lead.
-    fn can_run(&self, id: MemberId) -> bool {
+    pub(super) fn can_run(&self, id: MemberId) -> bool {
         let host = self.numbers.get(&id).map(|m| &self.hosts[*m]);
         host.is_some_and(|h| (h.disks.is_some() || h.is_awaited) && !h.is_retired)
             && !self.lacks_entries(id)

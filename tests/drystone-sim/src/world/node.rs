@@ -181,7 +181,7 @@ impl World {
             process.leaderless_ticks += 1;
         }
         let seen = (&*process, &self.checkers.raft.memberships);
-        self.checkers.stall.round(self.now, m, seen, &round.effects, round.has_ticked);
+        self.checkers.stall.round(self.now, m, process, &round.effects, round.has_ticked);
         self.checkers.expiry.round(self.now, m, seen, &round.effects);
         for append in &round.effects.append {
             self.checkers.raft.promised(m, promise(append));

@@ -21,18 +21,22 @@ use std::time::Duration;
 impl World {
     /// Copies a member's disks, and puts the copy in their place later.
     pub(super) fn copy_disks(&mut self, m: usize, ms: u64) {
-        let host = &mut self.hosts[m];
-        let Some(disks) = host.disks.as_ref().filter(|it| !host.impaired && !it.is_damaged) else {
-            return;
-        };
+        if let Some(copy) = self.fork_disks(m) {
+            self.hosts[m].copy = Some(copy);
+            self.after(ms * MILLISECOND, Event::PutBack(m));
+        }
+    }
+
+    /// A crash-consistent copy of a member's disks, unless they are faulty.
+    pub(super) fn fork_disks(&mut self, m: usize) -> Option<Disks> {
+        let host = &self.hosts[m];
+        let disks = host.disks.as_ref().filter(|it| !host.impaired && !it.is_damaged)?;
         let log = disks.log.fork(self.disk_rng.random());
         log.crash(CrashMode::Any);
         let received = disks.received.iter().map(|(index, store)| (*index, store.fork()));
         let store = disks.store.fork();
         let terms = disks.terms.clone();
-        let copy = Disks { log, store, received: received.collect(), terms, ..*disks };
-        host.copy = Some(copy);
-        self.after(ms * MILLISECOND, Event::PutBack(m));
+        Some(Disks { log, store, received: received.collect(), terms, ..*disks })
     }
 
     /// Puts the copy in the place of a member's disks, if its leader can reach it.

@@ -21,6 +21,22 @@ impl World {
         self.enqueue(Ask { client: 0, member, retries: 0, op });
     }
 
+    /// Sometimes cuts the power of the members that have not applied the last removal when the removed member
+    /// has. They may then forget that it was committed.
+    pub(super) fn interrupt_last_removal(&mut self, removed: usize) {
+        if !self.settle.is_quiet() || !self.timing.percent(50) {
+            return;
+        }
+        for m in 0..self.hosts.len() {
+            if m != removed && self.hosts[m].process.is_some() && !self.refuses_removed(m, removed)
+            {
+                self.counts.fault("power failure during a removal");
+                self.crash(m, Crash::PowerLose);
+                self.come_back(m, 100);
+            }
+        }
+    }
+
     /// What all running members have applied, if that is the same.
     pub(super) fn applied_by_all(&self) -> Option<u64> {
         let mut applied = self.hosts.iter().filter_map(|host| Some(host.process.as_ref()?.applied));

@@ -1,6 +1,7 @@
 //! The end of a run: the faults are over, and the cluster must recover.
 
 use super::World;
+use super::drill::{STEP_TIMEOUTS_MAX, Step};
 use super::priority::SETTLED_TIMEOUTS_MAX;
 use crate::clock::{Micros, SECOND};
 use crate::plan::{Ask, Op, Put, Range};
@@ -39,6 +40,8 @@ enum Phase {
     Quiet(Option<u64>),
     /// Waiting until a bare majority serves again.
     Majority,
+    /// Waiting until each member has served a write after this step of a drill.
+    Drill(Step),
 }
 
 /// How far the end of a run is.
@@ -54,6 +57,8 @@ pub(super) struct Settle {
     is_quiet: bool,
     /// Members that stay down while a bare majority must serve.
     absent: Vec<usize>,
+    /// The remaining steps of the drill, once it has been planned.
+    drill: Option<std::vec::IntoIter<Step>>,
 }
 
 /// Numbers of the values of these writes; the plan's are far below.
@@ -82,8 +87,7 @@ impl World {
             Phase::Serving | Phase::Majority => {
                 // Stalled streams are read again, so that watchers get everything too.
                 self.unstall_streams();
-                if (0..self.hosts.len()).all(|m| self.settle.served.contains(&m) || !self.serves(m))
-                {
+                if self.have_all_served() {
                     for m in std::mem::take(&mut self.settle.absent) {
                         self.come_back(m, 1);
                     }
@@ -126,11 +130,6 @@ impl World {
             Phase::Quiet(applied) if applied != self.applied_by_all() => {
                 self.enter(Phase::Quiet(self.applied_by_all()));
             }
-            // A write that was set to fail earlier has ended one of two members while the other was removed.
-            // It does not know that the removal is committed, with or without the power failure.
-            Phase::Quiet(Some(_)) if waited > QUIET && !self.can_recover() => {
-                return self.without_majority();
-            }
             Phase::Quiet(Some(_)) if waited > QUIET && self.is_even() => {
                 let Some(absent) = self.restart_a_majority() else { return self.finish_run() };
                 (self.settle.absent, self.settle.served) = (absent, BTreeSet::new());
@@ -142,6 +141,19 @@ impl World {
                 self.settle.is_quiet = true;
                 self.last_change();
                 self.enter(Phase::Quiet(None));
+            }
+            Phase::Even
+                if !self.settle.is_quiet && self.settle.drill.is_none() && self.is_even() =>
+            {
+                self.settle.drill = Some(self.plan_drill().into_iter());
+                self.next_drill_step();
+            }
+            Phase::Drill(_) if self.have_all_served() => self.next_drill_step(),
+            Phase::Drill(step) => {
+                if waited > STEP_TIMEOUTS_MAX * self.knobs.election_ms() * 1_000 {
+                    return self.stuck(step.rule(), format!("served: {:?}", self.settle.served));
+                }
+                self.write_everywhere();
             }
             Phase::Even => {
                 if self.is_even() {
@@ -162,6 +174,26 @@ impl World {
             }
         }
         self.settle_in(PAUSE_MS);
+    }
+
+    fn have_all_served(&self) -> bool {
+        (0..self.hosts.len()).all(|m| self.settle.served.contains(&m) || !self.serves(m))
+    }
+
+    fn next_drill_step(&mut self) {
+        let Some(step) = self.settle.drill.as_mut().and_then(Iterator::next) else {
+            self.hosts.iter_mut().for_each(|host| host.slow_disk = (0, 0));
+            for m in std::mem::take(&mut self.settle.absent) {
+                self.come_back(m, 1);
+            }
+            return self.enter(Phase::Even);
+        };
+
+        let stopped = self.run_drill_step(step);
+        self.settle.absent.extend(stopped);
+        self.settle.served.clear();
+        self.enter(Phase::Drill(step));
+        self.write_everywhere();
     }
 
     fn are_all_voters_quarantined(&self) -> bool {

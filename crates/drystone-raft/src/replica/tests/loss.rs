@@ -109,3 +109,15 @@ fn a_term_with_two_leaders_is_left() {
         assert!(votes(&mut replica, THREE, 3), "it has lost nothing itself");
     }
 }
+
+#[test]
+fn a_recovered_leader_keeps_leading_beside_a_follower_with_a_longer_log() {
+    let mut replica = forgetful();
+    replica.step(append(6, 1, 3, vec![entry(2, 6, "")], 1)).unwrap();
+    settle(&mut replica);
+    elect(&mut replica, &[TWO]);
+
+    let error = StepError::AckBeyondLog { from: THREE, index: LogIndex(9), last: LogIndex(3) };
+    assert_eq!(replica.step(ack(THREE, 7, 9)), Err(error));
+    assert_eq!(replica.role(), Role::Leader);
+}

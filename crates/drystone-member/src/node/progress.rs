@@ -1,0 +1,69 @@
+//! Measures how long work waits for a member's log or apply side.
+
+/// How many times faster than a stalled leader a follower must be. Members on equally slow disks differ by
+/// a factor of two or three, because a write may queue behind other syncs.
+const SPEEDUP_MIN: usize = 5;
+/// How long a follower's past stall counts against it at most, in election timeouts.
+const MEMORY_TIMEOUTS_MAX: usize = 10;
+
+/// The work that one side was given and has completed, as increasing numbers.
+#[derive(Debug, Default)]
+pub(super) struct Progress {
+    given: u64,
+    done: u64,
+    waiting_ticks: usize,
+}
+
+impl Progress {
+    pub(super) fn given(&mut self, number: u64) {
+        self.given = self.given.max(number);
+    }
+
+    pub(super) fn was_given(&self, number: u64) -> bool {
+        number <= self.given
+    }
+
+    /// Completing any part of the work is progress: a slow disk is not a hung one.
+    pub(super) fn done(&mut self, number: u64) {
+        if number > self.done {
+            self.done = number;
+            self.waiting_ticks = 0;
+        }
+    }
+
+    pub(super) fn tick(&mut self) {
+        self.waiting_ticks = if self.given > self.done { self.waiting_ticks + 1 } else { 0 };
+    }
+
+    /// Ticks in which there was work and none of it was completed.
+    pub(super) fn waiting_ticks(&self) -> usize {
+        self.waiting_ticks
+    }
+}
+
+/// How fast one side of a follower has recently been, as its leader sees it.
+#[derive(Debug, Default)]
+pub(super) struct Pace {
+    progress: Progress,
+    /// The follower's longest recent wait times [`SPEEDUP_MIN`]. It decays by one per tick.
+    threshold_ticks: usize,
+}
+
+impl Pace {
+    pub(super) fn tick(&mut self, given: u64, done: u64, election_ticks: usize) {
+        self.progress.given(given);
+        self.progress.done(done);
+        self.progress.tick();
+
+        let remembered =
+            self.threshold_ticks.saturating_sub(1).min(MEMORY_TIMEOUTS_MAX * election_ticks);
+        // The work may have arrived just before the first tick.
+        let waited = self.progress.waiting_ticks.saturating_sub(1);
+        self.threshold_ticks = remembered.max(SPEEDUP_MIN * waited);
+    }
+
+    /// Whether the follower is much faster than a leader that has been stalled for `stalled_ticks`.
+    pub(super) fn beats(&self, stalled_ticks: usize) -> bool {
+        stalled_ticks > self.threshold_ticks
+    }
+}

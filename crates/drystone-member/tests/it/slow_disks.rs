@@ -1,0 +1,183 @@
+//! Clusters whose syncs take longer than an election timeout.
+
+use crate::bench::ELECTION;
+use bytes::Bytes;
+use drystone_member::{Append, Node, NodeConfig, Work};
+use drystone_raft::{Config, Message, Recovered, Replica};
+use drystone_types::{ConfState, LogIndex, MemberId, Term};
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+
+const HUNG: usize = usize::MAX;
+
+struct Member {
+    node: Node<u64>,
+    sync_ticks: usize,
+    applies: bool,
+    /// The batch that is being synced, and for how many ticks.
+    syncing: (Vec<Append>, usize),
+    queued: Vec<Append>,
+}
+
+impl Member {
+    /// Does all work that takes no time. Returns false if there was none.
+    fn work(&mut self, sent: &mut Vec<Message>) -> bool {
+        let effects = self.node.effects();
+        let has_applied = !effects.apply.is_empty();
+        sent.extend(effects.send);
+        self.queued.extend(effects.append);
+        for work in effects.apply {
+            if let (Work::Entries(entries), true) = (work, self.applies) {
+                self.node.applied(entries.last().unwrap().index);
+            }
+        }
+
+        if self.syncing.0.is_empty() {
+            self.syncing = (std::mem::take(&mut self.queued), 0);
+        }
+        let (batch, ticks) = &mut self.syncing;
+        if batch.is_empty() || *ticks < self.sync_ticks && batch.iter().any(|it| it.must_sync) {
+            return has_applied;
+        }
+        self.node.persisted(batch.last().unwrap().number);
+        sent.extend(batch.drain(..).flat_map(|append| append.then_send));
+        true
+    }
+}
+
+struct Cluster(Vec<Member>);
+
+impl Cluster {
+    /// Elects a leader on fast disks, then slows them down. The leader gets the first value.
+    fn slowed(seed: u64, sync_ticks: &[usize]) -> Self {
+        let voters: Vec<_> = (1..=sync_ticks.len() as u64).map(MemberId).collect();
+        let start = |id: &MemberId| {
+            let conf_state = ConfState { voters: voters.clone(), learners: Vec::new() };
+            let recovered = Recovered { conf_state, ..Recovered::default() };
+            let rng = Box::new(StdRng::seed_from_u64(10 * seed + id.0));
+            let mut replica = Replica::new(Config::new(*id), recovered, rng).unwrap();
+            replica.set_fast_failover(seed.is_multiple_of(2));
+            let node = Node::new(NodeConfig::default(), replica, LogIndex(0), LogIndex(0));
+            Member {
+                node,
+                sync_ticks: 0,
+                applies: true,
+                syncing: Default::default(),
+                queued: Vec::new(),
+            }
+        };
+        let mut cluster = Self(voters.iter().map(start).collect());
+        cluster.0[0].node.campaign();
+        cluster.write_for(ELECTION);
+        assert_eq!(cluster.leader(), Some((0, Term(1))));
+
+        for (member, ticks) in cluster.0.iter_mut().zip(sync_ticks) {
+            member.sync_ticks = *ticks;
+        }
+        cluster
+    }
+
+    fn leader(&self) -> Option<(usize, Term)> {
+        let all = self.0.iter().map(|member| member.node.leadership()).enumerate();
+        all.filter(|(_, it)| it.is_leader).map(|(n, it)| (n, it.term)).max_by_key(|(_, term)| *term)
+    }
+
+    fn committed(&self) -> u64 {
+        self.0.iter().map(|member| member.node.committed().0).max().unwrap()
+    }
+
+    /// Proposes one entry per tick. Returns the number of entries committed meanwhile.
+    fn write_for(&mut self, ticks: usize) -> u64 {
+        let before = self.committed();
+        for _ in 0..ticks {
+            if let Some((leader, _)) = self.leader() {
+                let _ = self.0[leader].node.propose(Bytes::from_static(b"x"));
+            }
+            self.settle();
+            for member in &mut self.0 {
+                member.syncing.1 += 1;
+                member.node.tick();
+            }
+            self.settle();
+        }
+        self.committed() - before
+    }
+
+    fn settle(&mut self) {
+        loop {
+            let mut sent = Vec::new();
+            for member in &mut self.0 {
+                while member.work(&mut sent) {}
+            }
+            if sent.is_empty() {
+                return;
+            }
+            for message in sent {
+                if let Some(to) = self.0.iter_mut().find(|it| it.node.status().id == message.to) {
+                    to.node.receive(message).unwrap();
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn a_slow_leader_stays_unless_a_quorum_of_the_others_is_much_faster() {
+    for syncs in [
+        &[13, 13, 13][..],
+        &[40, 40, 40],
+        &[13, 7, 9],
+        &[20, 0, 20],
+        &[20, 0, HUNG],
+        &[20, 0],
+        &[20, 0, 0, 20, 20],
+    ] {
+        let mut cluster = Cluster::slowed(0, syncs);
+        assert!(cluster.write_for(300) >= 200, "{syncs:?}");
+        assert_eq!(cluster.leader(), Some((0, Term(1))), "{syncs:?}");
+    }
+}
+
+#[test]
+fn a_leader_stays_while_every_member_applies_a_long_entry() {
+    let mut cluster = Cluster::slowed(0, &[0, 0, 0]);
+    cluster.0.iter_mut().for_each(|member| member.applies = false);
+    cluster.write_for(10 * ELECTION);
+    assert_eq!(cluster.leader(), Some((0, Term(1))));
+}
+
+#[test]
+fn fast_followers_replace_a_hung_leader_after_one_election_timeout() {
+    for (syncs, applies) in
+        [(&[HUNG, 0, 0][..], true), (&[HUNG, 0, 0, 0, HUNG], true), (&[0, 0, 0], false)]
+    {
+        let mut cluster = Cluster::slowed(0, syncs);
+        cluster.0[0].applies = applies;
+        cluster.write_for(ELECTION + 1);
+        assert!(matches!(cluster.leader(), Some((1..=3, Term(2)))), "{syncs:?}");
+    }
+}
+
+#[test]
+fn slow_followers_replace_a_leader_that_hangs_or_dies() {
+    for syncs in [
+        &[HUNG, 13, 13][..],
+        &[HUNG, 30, 30],
+        &[HUNG, 0, 30],
+        &[HUNG, 0, 0, 30, 30],
+        &[HUNG, 20, 20, 20, 20],
+    ] {
+        for seed in 0..8 {
+            let mut cluster = Cluster::slowed(seed, syncs);
+            if seed < 4 {
+                cluster.0.remove(0);
+            }
+            cluster.write_for(50 * ELECTION);
+
+            let leader = cluster.leader().unwrap_or_else(|| panic!("{syncs:?}, seed {seed}"));
+            assert_ne!(cluster.0[leader.0].sync_ticks, HUNG, "{syncs:?}, seed {seed}");
+            assert!(cluster.write_for(100) >= 60, "{syncs:?}, seed {seed}");
+            assert_eq!(cluster.leader(), Some(leader), "{syncs:?}, seed {seed}");
+        }
+    }
+}
