@@ -7,7 +7,7 @@ use drystone_types::{KeyRange, LeaderPriorities, LeaderPriority, MemberId};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// In [`Table::Meta`], with the eight bytes of a member's id behind it. A restore leaves it out.
+/// In [`Table::Meta`], with the eight bytes of a member's id behind it.
 const RECORD: &[u8] = b"drystoneLeaderPriority/";
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

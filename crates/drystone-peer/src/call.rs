@@ -70,7 +70,7 @@ impl Connection {
         let io = TokioIo::new(WriteDeadline::new(stream, limits.write));
         let (sender, connection) = http1::handshake(io).await.map_err(CallError::http)?;
         let driver = tasks.spawn(async move {
-            if let Err(error) = connection.await {
+            if let Err(error) = connection.with_upgrades().await {
                 tracing::trace!(%error, "connection to a peer ended");
             }
         });

@@ -205,6 +205,28 @@ impl Fetch {
         version.map(Program::Etcd).map_err(|_| CallError::Malformed("a version"))
     }
 
+    /// The members that `member` can call. `None` from etcd and Drystone 0.2, which do not report them.
+    ///
+    /// # Errors
+    /// When the call failed, or a different member responds at `url`.
+    #[doc(hidden)]
+    pub async fn reachable_from(
+        &self,
+        member: MemberId,
+        url: &PeerUrl,
+    ) -> Result<Option<Vec<MemberId>>, CallError> {
+        let (answer, body) = self.send(url, OutgoingRequest::get("/raft/probing")).await?;
+        accept(&answer, &body)?;
+
+        let ids = headers::text(&answer.headers, &headers::REACHABLE).split(',');
+        let mut ids = ids.filter_map(headers::parse_member);
+        match ids.next() {
+            None => Ok(None),
+            Some(id) if id == member => Ok(Some(ids.collect())),
+            Some(_) => Err(CallError::Malformed("a response from the requested member")),
+        }
+    }
+
     /// `GET /downgrade/enabled`: whether a downgrade is in progress.
     ///
     /// # Errors

@@ -28,6 +28,8 @@ pub(crate) const SOUND_MEMBER: HeaderName = HeaderName::from_static("x-drystone-
 pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-drystone-restored-state");
 /// Where a member's data comes from, as its handler writes it.
 pub(crate) const HISTORY: HeaderName = HeaderName::from_static("x-drystone-history");
+/// The responding member's ID, followed by the IDs of the members that it can call, separated by commas.
+pub(crate) const REACHABLE: HeaderName = HeaderName::from_static("x-drystone-reachable");
 /// Marks the responses of a member that belongs to no cluster yet.
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");

@@ -68,6 +68,7 @@ mod io;
 mod outbox;
 mod peer;
 mod renewals;
+mod reverse;
 mod server;
 mod snapshot;
 mod status;
@@ -99,6 +100,8 @@ pub use info::{
 };
 pub use io::{AcceptedStream, Dial, Listen, PendingStream, Stream, TcpDialer};
 pub use renewals::RENEWALS_MAX;
+#[doc(hidden)]
+pub use reverse::ReverseDialer;
 pub use server::serve_as_new;
 pub use status::PeerStatus;
 pub use transport::Transport;

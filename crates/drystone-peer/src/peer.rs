@@ -11,7 +11,7 @@ use crate::codec::message_bytes;
 use crate::error::chain;
 use crate::outbox::{Bounds, Outbox, Refused, Weigh};
 use crate::status::Health;
-use crate::{CallError, Config, Dial, Handler, PeerStatus, PeerUrl};
+use crate::{CallError, Config, Handler, PeerStatus, PeerUrl, ReverseDialer};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use http::HeaderMap;
@@ -28,7 +28,7 @@ use tokio_util::task::TaskTracker;
 pub(crate) struct Shared {
     pub(crate) config: Config,
     pub(crate) handler: Arc<dyn Handler>,
-    pub(crate) dialer: Arc<dyn Dial>,
+    pub(crate) dialer: ReverseDialer,
     pub(crate) headers: HeaderMap,
     pub(crate) runtime: runtime::Handle,
     pub(crate) tasks: TaskTracker,
@@ -73,8 +73,9 @@ impl Shared {
         }
     }
 
+    /// Always dials, because a missing stream is what makes a peer offer reverse connections.
     pub(crate) async fn connect(&self, url: &PeerUrl) -> Result<Connection, CallError> {
-        Connection::open(&*self.dialer, url, self.limits(), &self.tasks).await
+        Connection::open(&*self.dialer.direct, url, self.limits(), &self.tasks).await
     }
 
     /// Raft waits for the result of every snapshot, so a failure is reported for unknown members
@@ -208,6 +209,7 @@ impl Peer {
     /// Ends the tasks; queued messages are dropped. The transport joins the tasks.
     pub(crate) fn close(&self) {
         self.stop.cancel();
+        self.shared.dialer.forget(self.id);
         for outbox in self.streams.iter().chain(&self.lanes) {
             outbox.close();
         }
@@ -254,6 +256,21 @@ impl Peer {
 
     pub(crate) fn stream(&self, kind: StreamKind) -> &Outbox<Message> {
         &self.streams[usize::from(kind == StreamKind::Message)]
+    }
+
+    /// Whether a stream that this member has dialed is open.
+    pub(crate) fn is_dialed(&self) -> bool {
+        self.streams_in.lock().is_some_and(|open| open > 0)
+    }
+
+    /// Whether a connection works in at least one direction.
+    pub(crate) fn is_reachable(&self) -> bool {
+        // A peer that has just opened its stream has not offered a reverse connection yet.
+        let has_dialed = || {
+            self.stream(StreamKind::Message).is_attached()
+                && self.health.was_heard_within(crate::reverse::LIFETIME)
+        };
+        self.health.is_active() || self.shared.dialer.has_offer_from(self.id) || has_dialed()
     }
 
     pub(crate) fn lane(&self, lane: usize) -> &Outbox<Message> {

@@ -31,6 +31,7 @@ pub(crate) async fn answer(
         "/raft" => raft::message(&transport, request).await,
         "/raft/snapshot" => raft::snapshot(&transport, request).await,
         "/raft/probing" => cluster::probing(&transport, request.headers()).await,
+        crate::reverse::PATH => raft::reverse(&transport, request),
         "/members" => cluster::members(&transport, &request),
         "/members/hashkv" => cluster::hash_kv(&transport, request).await,
         "/drystone/digest" => cluster::digest(&transport, request).await,

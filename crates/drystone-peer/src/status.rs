@@ -136,6 +136,14 @@ impl Health {
         Self { id, state: Mutex::default(), counters: Counters::default() }
     }
 
+    pub(crate) fn is_active(&self) -> bool {
+        self.state.lock().active_since.is_some()
+    }
+
+    pub(crate) fn was_heard_within(&self, time: Duration) -> bool {
+        self.state.lock().last_contact.is_some_and(|last| last.elapsed() < time)
+    }
+
     /// A call succeeded.
     pub(crate) fn activate(&self) {
         let mut state = self.state.lock();

@@ -1,11 +1,14 @@
 //! The member's handle to all its peers.
 
 mod inner;
+mod offers;
 
 pub(crate) use inner::Inner;
 
 use crate::peer::{LogPace, Peer, Shared};
-use crate::{Config, ConfigError, Dial, Handler, Listen, PeerStatus, PeerUrl, headers, server};
+use crate::{
+    Config, ConfigError, Dial, Handler, Listen, PeerStatus, PeerUrl, ReverseDialer, headers, server,
+};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
 use inner::KnownPeers;
@@ -44,6 +47,19 @@ impl Transport {
         config: Config,
         handler: Arc<dyn Handler>,
         dialer: Arc<dyn Dial>,
+    ) -> Result<Self, ConfigError> {
+        Self::with_reverse_dialer(config, handler, ReverseDialer::new(dialer))
+    }
+
+    /// [`Transport::new`] with a dialer that the caller also uses for its own requests to peers.
+    ///
+    /// # Errors
+    /// Those of [`Transport::new`].
+    #[doc(hidden)]
+    pub fn with_reverse_dialer(
+        config: Config,
+        handler: Arc<dyn Handler>,
+        dialer: ReverseDialer,
     ) -> Result<Self, ConfigError> {
         config.check()?;
         let runtime = tokio::runtime::Handle::try_current().map_err(|_| ConfigError::NoRuntime)?;
@@ -106,7 +122,9 @@ impl Transport {
         if let Some(remote) = known_peers.remotes.remove(&id) {
             remote.close();
         }
-        known_peers.peers.insert(id, Peer::start(&self.inner.shared, id, urls, true));
+        let peer = Peer::start(&self.inner.shared, id, urls, true);
+        peer.spawn(offers::run(Arc::clone(&self.inner), Arc::clone(&peer)));
+        known_peers.peers.insert(id, peer);
         tracing::info!(peer = %id, "added peer");
     }
 
@@ -147,6 +165,20 @@ impl Transport {
     #[must_use]
     pub fn peer(&self, id: MemberId) -> Option<PeerStatus> {
         self.inner.peer_or_remote(id).map(|peer| peer.status())
+    }
+
+    /// The members that this one can call, directly or over a reverse connection.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn reachable(&self) -> Vec<MemberId> {
+        self.inner.reachable()
+    }
+
+    /// The URL currently used for a peer. The transport moves on to the next one when a call fails.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_url(&self, id: MemberId) -> Option<PeerUrl> {
+        self.inner.peer_or_remote(id)?.url().ok()
     }
 
     /// Serves the connections of a listener until the transport stops or the future is dropped;

@@ -93,6 +93,7 @@ impl Inbox for PeerHandler {
 
     fn removed_from_cluster(&self) {
         if let Ok(services) = self.services() {
+            services.cluster.lifecycle.removal_confirmed.send_replace(true);
             services.cluster.lifecycle.leave();
         }
     }

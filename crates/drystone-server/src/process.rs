@@ -164,8 +164,14 @@ async fn run_until_stopped(
             StopReason::Removed
         }
     };
+    let stop = async {
+        if matches!(ended, StopReason::Signal(_)) {
+            crate::membership::connectivity::wait_until_dispensable(server.cluster()).await;
+        }
+        server.stop().await;
+    };
     tokio::select! {
-        () = server.stop() => {}
+        () = stop => {}
         signal = signals.next() => {
             tracing::warn!("received a second signal; exiting immediately");
             if ended == StopReason::Repair {

@@ -18,7 +18,7 @@ use crate::member::auto_compact::auto_compact;
 use crate::member::directory::{watch_for_moves, yield_to_removal};
 use crate::member::hub::Command;
 use crate::member::inputs::{ApplyInput, Input};
-use crate::membership::{level, version};
+use crate::membership::{level, removal, version};
 use crate::milestones::{self, Started};
 use crate::observe::Observer;
 use crate::services::Services;
@@ -385,8 +385,7 @@ impl Server {
     /// Returns when this member has been removed from its cluster, after a pause in which it can
     /// still forward the removal and answer the request for it. Stop it then and remove its data.
     pub async fn removed(&self) {
-        // The sender lives in what this server holds.
-        let _ = self.services.cluster.lifecycle.left.subscribe().wait_for(|left| *left).await;
+        removal::wait_until_released(&self.services.cluster).await;
         tokio::time::sleep(REMOVED_PAUSE).await;
     }
 

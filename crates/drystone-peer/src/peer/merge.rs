@@ -12,7 +12,10 @@ pub(super) const MERGED_BYTES_MAX: usize = 256 << 10;
 /// Makes `queued` say what `next` says too, if one message can. Both are of one kind and for one peer.
 /// Returns `next` otherwise.
 pub(super) fn merge(queued: &mut Message, next: Message) -> Option<Message> {
-    if (queued.from, queued.term) != (next.from, next.term) || queued.reject || next.reject {
+    // In a heartbeat response, `reject` only says that the follower should not become the leader.
+    let is_rejection =
+        (queued.reject || next.reject) && next.kind != MessageKind::HeartbeatResponse;
+    if (queued.from, queued.term) != (next.from, next.term) || is_rejection {
         return Some(next);
     }
     match next.kind {

@@ -45,6 +45,7 @@ async fn once(peer: &Arc<Peer>, kind: StreamKind) -> Result<(), CallError> {
         }
     };
     peer.health.activate();
+    peer.shared.dialer.forget(peer.id);
     // Start scripts wait for this line of etcd.
     tracing::info!(
         "stream-reader-type" = kind.name(),
@@ -107,7 +108,7 @@ async fn open(
     if !headers::native_snapshot(answer.headers())
         && let Some(reason) = peer.shared.handler.refuses_etcd(version)
         && let Program::Etcd(_) =
-            Fetch::new(peer.shared.dialer.clone(), config.read_timeout).program(url).await?
+            Fetch::new(peer.shared.dialer.direct.clone(), config.read_timeout).program(url).await?
     {
         return Err(CallError::RefusedEtcd(reason));
     }

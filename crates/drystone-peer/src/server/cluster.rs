@@ -46,6 +46,10 @@ pub(crate) async fn probing(transport: &Arc<Inner>, headers: &HeaderMap) -> Answ
     let mut answer = reply::body("text/plain; charset=utf-8", json);
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
     answer.headers_mut().insert(OPEN_TO_ETCD, value(&transport.shared.handler.is_open_to_etcd()));
+
+    let ids = std::iter::once(transport.shared.config.member).chain(transport.reachable());
+    let ids: Vec<String> = ids.map(|id| id.to_string()).collect();
+    answer.headers_mut().insert(crate::headers::REACHABLE, value(&ids.join(",")));
     answer
 }
 

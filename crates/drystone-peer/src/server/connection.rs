@@ -69,7 +69,7 @@ async fn serve_http(transport: Arc<Inner>, opened: AcceptedStream) {
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(config.idle_timeout);
-    let mut connection = std::pin::pin!(http.serve_connection(io, service));
+    let mut connection = std::pin::pin!(http.serve_connection(io, service).with_upgrades());
     tokio::select! {
         outcome = &mut connection => return ended(outcome),
         () = shared.stop.cancelled() => {}

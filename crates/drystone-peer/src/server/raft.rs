@@ -1,7 +1,7 @@
-//! `/raft`, `/raft/snapshot` and the streams.
+//! `/raft`, `/raft/snapshot`, the streams and reverse connections.
 
 use super::{Answer, reply};
-use crate::call::collect;
+use crate::call::{collect, empty};
 use crate::codec::decode_message;
 use crate::headers::{
     HISTORY, MIN_CLUSTER_VERSION, NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1, PEER_URLS, RAFT_TO,
@@ -9,7 +9,7 @@ use crate::headers::{
     native_snapshot, parse_member, text, value, version,
 };
 use crate::peer::deliver::{NotDelivered, admit, deliver};
-use crate::peer::{Shared, StreamKind};
+use crate::peer::{Peer, Shared, StreamKind};
 use crate::snapshot::etcd;
 use crate::snapshot::receive::{ReceiveError, receive};
 use crate::stream_out::StreamBody;
@@ -18,9 +18,11 @@ use crate::url::parse_list;
 use crate::{CallError, Phase, Transfer};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::MemberId;
+use http::header::{CONNECTION, UPGRADE};
 use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use hyper_util::rt::TokioIo;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -150,6 +152,17 @@ fn open_stream(transport: &Arc<Inner>, headers: &HeaderMap, path: &str) -> Resul
     let kind = kind.ok_or_else(|| reply::text(StatusCode::NOT_FOUND, "invalid path"))?;
     let from = parse_member(from);
     let from = from.ok_or_else(|| reply::text(StatusCode::NOT_FOUND, "invalid from"))?;
+    let peer = known_sender(transport, headers, from)?;
+    Ok(Response::new(StreamBody::new(peer, kind).boxed_unsync()))
+}
+
+/// The member `from`, provided that it belongs to the cluster and meant to call this member.
+fn known_sender(
+    transport: &Inner,
+    headers: &HeaderMap,
+    from: MemberId,
+) -> Result<Arc<Peer>, Answer> {
+    let shared = &transport.shared;
     if shared.handler.is_removed(from) {
         return Err(reply::text(StatusCode::GONE, "removed member"));
     }
@@ -161,7 +174,37 @@ fn open_stream(transport: &Arc<Inner>, headers: &HeaderMap, path: &str) -> Resul
     if text(headers, &RAFT_TO) != shared.config.member.to_string() {
         return Err(reply::text(StatusCode::PRECONDITION_FAILED, "to field mismatch"));
     }
-    Ok(Response::new(StreamBody::new(peer, kind).boxed_unsync()))
+    Ok(peer)
+}
+
+/// `POST /drystone/reverse`: keeps the connection for a later call to its sender.
+pub(crate) fn reverse(transport: &Inner, request: Request<Incoming>) -> Answer {
+    let headers = request.headers();
+    let refused = reply::refuse_method(&request, "POST");
+    if let Some(refused) = refused.or_else(|| refuse_stranger(&transport.shared, headers)) {
+        return refused;
+    }
+    let from = parse_member(text(headers, &SERVER_FROM)).unwrap_or_default();
+    let peer = match known_sender(transport, headers, from) {
+        Ok(peer) => peer,
+        Err(refused) => return refused,
+    };
+
+    let sender = Arc::clone(&peer);
+    peer.spawn(async move {
+        // A member that can be dialed is always called at its own address.
+        if let Ok(upgraded) = hyper::upgrade::on(request).await
+            && !sender.is_dialed()
+        {
+            sender.shared.dialer.add(from, sender.status().urls, Box::new(TokioIo::new(upgraded)));
+        }
+    });
+
+    let mut response = Response::new(empty());
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    response.headers_mut().insert(CONNECTION, value(&"upgrade"));
+    response.headers_mut().insert(UPGRADE, value(&crate::reverse::PROTOCOL));
+    response
 }
 
 /// `POST /raft`

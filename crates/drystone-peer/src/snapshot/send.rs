@@ -108,7 +108,7 @@ async fn connect(peer: &Peer, url: &PeerUrl) -> Result<Connection, CallError> {
     let shared = &peer.shared;
     // The receiver may accept nothing as long as its disk hangs.
     let limits = Limits { write: shared.config.snapshot_write_timeout, ..shared.limits() };
-    Connection::open(&*shared.dialer, url, limits, &shared.tasks).await
+    Connection::open(&shared.dialer, url, limits, &shared.tasks).await
 }
 
 async fn send_to_etcd(

@@ -33,6 +33,11 @@ impl Inner {
         known_peers.peers.get(&id).or_else(|| known_peers.remotes.get(&id)).cloned()
     }
 
+    pub(crate) fn reachable(&self) -> Vec<MemberId> {
+        let known_peers = self.known_peers.read();
+        known_peers.peers.values().filter(|peer| peer.is_reachable()).map(|peer| peer.id).collect()
+    }
+
     pub(crate) fn add_remote(&self, id: MemberId, urls: Vec<PeerUrl>) {
         if id.is_none() || id == self.shared.config.member || self.peer_or_remote(id).is_some() {
             return;

@@ -3,6 +3,7 @@
 use super::answers::{self, method_not_allowed, text};
 use crate::member::cluster::FORKED;
 use crate::member::reader::Reader;
+use crate::membership::connectivity::awaited_voter;
 use crate::range::read_error;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
@@ -26,6 +27,9 @@ enum Check {
     LinearizableRead,
     /// This member is a voter.
     NonLearner,
+    /// This member has connected to every running voter since it started. etcd has no such check, so it is
+    /// listed only when it fails.
+    PeerConnections,
 }
 
 /// The checks under one path.
@@ -45,6 +49,7 @@ pub(crate) const READYZ: Checks = Checks {
         Check::SerializableRead,
         Check::LinearizableRead,
         Check::NonLearner,
+        Check::PeerConnections,
     ],
 };
 
@@ -55,6 +60,7 @@ impl Check {
             Self::SerializableRead => "serializable_read",
             Self::LinearizableRead => "linearizable_read",
             Self::NonLearner => "non_learner",
+            Self::PeerConnections => "peer_connections",
         }
     }
 
@@ -79,6 +85,10 @@ impl Check {
                 let membership = reader.cluster.membership();
                 check_voter(membership.member(reader.cluster.member))
             }
+            Self::PeerConnections => match awaited_voter(&reader.cluster).await {
+                Some(voter) => Err(format!("not connected to member {voter} yet")),
+                None => Ok(()),
+            },
         }
     }
 }
@@ -170,6 +180,9 @@ async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) ->
     let outcomes = join_all(checks.iter().map(|check| check.run(reader))).await;
     let mut lines = String::new();
     for (check, outcome) in checks.iter().zip(&outcomes) {
+        if *check == Check::PeerConnections && outcome.is_ok() {
+            continue;
+        }
         let kind = path.trim_start_matches('/');
         reader.cluster.metrics.probes.checked(kind, check.name(), outcome.is_ok());
         // Writing to a string does not fail.
@@ -181,6 +194,9 @@ async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) ->
     if outcomes.iter().any(Result::is_err) {
         tracing::warn!(path, output = lines, "Health check error");
         return text(StatusCode::SERVICE_UNAVAILABLE, lines + "\n");
+    }
+    if checks.contains(&Check::PeerConnections) && reader.cluster.lifecycle.is_ready() {
+        reader.cluster.lifecycle.set_connected();
     }
     text(StatusCode::OK, if verbose { lines + "ok\n" } else { "ok\n".to_owned() })
 }

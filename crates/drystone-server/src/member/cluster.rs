@@ -229,9 +229,16 @@ impl Cluster {
         self.transport.get()?.peer(id)?.active_since
     }
 
-    /// The number of other voters to which this member has no connection.
-    pub(crate) fn unreachable_voters(&self) -> usize {
-        let voters = self.membership().conf_state().voters.into_iter();
-        voters.filter(|id| *id != self.member && self.connected_since(*id).is_none()).count()
+    /// The members that this one can call.
+    pub(crate) fn reachable(&self) -> Vec<MemberId> {
+        self.transport.get().map(Transport::reachable).unwrap_or_default()
+    }
+
+    /// The other voters that this member cannot call.
+    pub(crate) fn unreachable_voters(&self) -> Vec<MemberId> {
+        let reachable = self.reachable();
+        let mut voters = self.membership().conf_state().voters;
+        voters.retain(|id| *id != self.member && !reachable.contains(id));
+        voters
     }
 }

@@ -92,9 +92,14 @@ impl Reconfigurer {
         // it when it contacts them.
         let mut left = self.cluster.lifecycle.left.subscribe();
         tokio::select! {
-            removed = removed => removed,
-            _ = left.wait_for(|left| *left) => Ok(()),
+            removed = removed => removed?,
+            _ = left.wait_for(|left| *left) => {}
         }
+
+        // The caller may shut this machine down as soon as it has the response.
+        let released = super::removal::wait_until_released(&self.cluster);
+        let limit = self.cluster.config.request_timeout();
+        tokio::time::timeout(limit, released).await.map_err(|_| EtcdError::Timeout)
     }
 
     /// Changes the peer URLs of a member. As in etcd they are not checked.

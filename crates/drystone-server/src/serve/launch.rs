@@ -24,7 +24,7 @@ use drystone_limits::memory::MemoryLimitLayer;
 use drystone_machine::Membership;
 use drystone_observability::calls::Observers;
 use drystone_observability::metrics::Metrics;
-use drystone_peer::{Dial, Fetch, Transport};
+use drystone_peer::{Dial, Fetch, ReverseDialer, Transport};
 use drystone_wal::Identity;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
@@ -59,7 +59,8 @@ pub(super) fn launch(
     Network { runtime: peer_runtime, dialer }: Network<'_>,
 ) -> anyhow::Result<(Arc<Services>, Option<Arc<Backup>>, Threads)> {
     let Parts { cluster, member, node, mut log, mut applier, expected, terms, layout } = parts;
-    let fetch = Fetch::new(dialer.clone(), FETCH_TIMEOUT);
+    let dialer = ReverseDialer::new(dialer);
+    let fetch = Fetch::new(Arc::new(dialer.clone()), FETCH_TIMEOUT);
     let machine = applier.machine();
     let resumed = Resumed { machine, expected: &expected, terms };
     let cluster =
@@ -170,7 +171,7 @@ fn spawn(name: &str, body: impl FnOnce() + Send + 'static) -> anyhow::Result<Joi
 fn connect(
     services: &Arc<Services>,
     membership: &Membership,
-    dialer: Arc<dyn Dial>,
+    dialer: ReverseDialer,
 ) -> anyhow::Result<()> {
     let mut config = drystone_peer::Config::new(services.cluster.member, services.cluster.id);
     // The flag only counts until the cluster knows this member: `member update` may have changed its URLs.
@@ -198,7 +199,7 @@ fn connect(
         restored_state: membership.origin().restored_state,
         prover: Prover::default(),
     };
-    let transport = Transport::new(config, Arc::new(handler), dialer)?;
+    let transport = Transport::with_reverse_dialer(config, Arc::new(handler), dialer)?;
     follow(&transport, membership);
     services
         .cluster

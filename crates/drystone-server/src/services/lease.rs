@@ -138,8 +138,7 @@ async fn ask_leader<F: Future>(
     call: impl FnOnce(PeerUrl) -> F,
 ) -> Option<F::Output> {
     let leader = cluster.raft.leader()?;
-    let url =
-        cluster.membership().member(leader)?.peer_urls.iter().find_map(|url| url.parse().ok())?;
+    let url = cluster.transport.get()?.current_url(leader)?;
     tokio::select! {
         biased;
         answer = call(url) => Some(answer),

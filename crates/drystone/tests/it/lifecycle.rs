@@ -11,6 +11,7 @@ mod histories;
 mod joining;
 mod migrating;
 mod site;
+mod stale_addresses;
 
 use site::{Site, run};
 use std::os::unix::fs::FileExt as _;

@@ -11,12 +11,16 @@ pub(crate) struct Lifecycle {
     serves_only_status: AtomicBool,
     /// True once this member is published to the cluster and serves clients.
     pub(crate) ready: watch::Sender<bool>,
+    /// True once `/readyz` has passed, after which missing peer connections no longer fail it.
+    has_connected: AtomicBool,
     /// True once shutdown began: no new connections or long calls, open calls are still answered.
     pub(crate) closing: Arc<watch::Sender<bool>>,
     /// True once this member accepts no proposals any more.
     stopping: AtomicBool,
     /// True once this member is known to have been removed from the cluster.
     pub(crate) left: watch::Sender<bool>,
+    /// True once a peer has reported that it applied the removal.
+    pub(crate) removal_confirmed: watch::Sender<bool>,
 }
 
 impl Lifecycle {
@@ -26,6 +30,14 @@ impl Lifecycle {
 
     pub(crate) fn is_ready(&self) -> bool {
         *self.ready.borrow()
+    }
+
+    pub(crate) fn has_connected(&self) -> bool {
+        self.has_connected.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_connected(&self) {
+        self.has_connected.store(true, Ordering::Release);
     }
 
     pub(crate) fn is_stopping(&self) -> bool {

@@ -92,7 +92,7 @@ impl Rounds {
         let now = consensus.now();
         if now >= self.core.next_tick() {
             self.core.set_priorities(cluster.applied.priorities());
-            self.core.set_unreachable_voters(cluster.unreachable_voters());
+            self.core.set_unreachable_voters(cluster.unreachable_voters().len());
             cluster.raft.set_needs_arbiter(self.core.node().needs_arbiter());
         }
         let is_waiting = |id| consensus.waiters.contains_key(&id);

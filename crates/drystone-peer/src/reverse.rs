@@ -1,0 +1,95 @@
+//! Reverse connections, which let a member call a peer that it cannot dial.
+//!
+//! After a pod restarts, the other members keep dialing its old address until their DNS cache expires. Raft
+//! works anyway, because the restarted member can dial them. Forwarded lease calls and snapshots would not.
+//! So a member that is not being dialed by a peer offers that peer a connection: it dials the peer, upgrades
+//! the connection, and from then on acts as its HTTP server.
+
+use crate::{Dial, PeerUrl, Stream};
+use drystone_types::MemberId;
+use futures::future::BoxFuture;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+pub(crate) const PATH: &str = "/drystone/reverse";
+/// The value of the `Upgrade` header.
+pub(crate) const PROTOCOL: &str = "drystone-reverse";
+/// How often an unused offer is replaced, which shows that its sender is alive.
+pub(crate) const RENEWAL: Duration = Duration::from_secs(1);
+/// The age at which an offer is no longer trusted.
+pub(crate) const LIFETIME: Duration = Duration::from_secs(3);
+
+struct Offer {
+    urls: Vec<PeerUrl>,
+    received: Instant,
+    /// `None` once it is in use. The peer then offers another.
+    stream: Option<Box<dyn Stream>>,
+}
+
+/// A dialer that uses a peer's offered connections while that peer cannot be dialed. Clones share the offers.
+#[derive(Clone)]
+pub struct ReverseDialer {
+    pub(crate) direct: Arc<dyn Dial>,
+    /// At most one per member.
+    offers: Arc<Mutex<BTreeMap<MemberId, Offer>>>,
+    offered: Arc<Notify>,
+}
+
+impl std::fmt::Debug for ReverseDialer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ReverseDialer").finish_non_exhaustive()
+    }
+}
+
+impl ReverseDialer {
+    /// It receives its offers from [`Transport::with_reverse_dialer`](crate::Transport::with_reverse_dialer).
+    #[must_use]
+    pub fn new(direct: Arc<dyn Dial>) -> Self {
+        Self { direct, offers: Arc::default(), offered: Arc::default() }
+    }
+
+    pub(crate) fn add(&self, peer: MemberId, urls: Vec<PeerUrl>, stream: Box<dyn Stream>) {
+        let offer = Offer { urls, received: Instant::now(), stream: Some(stream) };
+        self.offers.lock().insert(peer, offer);
+        self.offered.notify_waiters();
+    }
+
+    pub(crate) fn forget(&self, peer: MemberId) {
+        self.offers.lock().remove(&peer);
+    }
+
+    pub(crate) fn has_offer_from(&self, peer: MemberId) -> bool {
+        self.offers.lock().get(&peer).is_some_and(|offer| offer.received.elapsed() < LIFETIME)
+    }
+
+    /// Takes an offered connection, or waits briefly for the next. `None` if the peer offers none.
+    async fn take(&self, url: &PeerUrl) -> Option<Box<dyn Stream>> {
+        loop {
+            let next = self.offered.notified();
+            let is_usable =
+                |it: &&mut Offer| it.urls.contains(url) && it.received.elapsed() < LIFETIME;
+            let stream = self.offers.lock().values_mut().find(is_usable)?.stream.take();
+            if stream.is_some() {
+                return stream;
+            }
+            timeout(RENEWAL, next).await.ok()?;
+        }
+    }
+}
+
+impl Dial for ReverseDialer {
+    fn dial(&self, url: PeerUrl) -> BoxFuture<'static, io::Result<Box<dyn Stream>>> {
+        let this = self.clone();
+        Box::pin(async move {
+            match this.take(&url).await {
+                Some(stream) => Ok(stream),
+                None => this.direct.dial(url).await,
+            }
+        })
+    }
+}
