@@ -9,8 +9,7 @@
 //! what it writes, so members with different budgets keep identical stores.
 
 use crate::error::Error;
-use crate::state::Pin;
-use crate::view::Values;
+use crate::values::Values;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use drystone_types::Revision;
 use std::sync::Arc;
@@ -113,19 +112,19 @@ pub(crate) fn omitted() -> Bytes {
     Bytes::from_static(&[TAG])
 }
 
-struct Pinned {
+struct Pinned<P> {
     list: Bytes,
-    _pin: Arc<Pin>,
+    _pin: Arc<P>,
 }
 
-impl AsRef<[u8]> for Pinned {
+impl<P> AsRef<[u8]> for Pinned<P> {
     fn as_ref(&self) -> &[u8] {
         &self.list
     }
 }
 
 /// If `element` lists deferred pairs, keeps later compactions from removing them while it exists.
-pub(crate) fn pin(element: Option<&mut Bytes>, pin: &Arc<Pin>) {
+pub(crate) fn pin<P: Send + Sync + 'static>(element: Option<&mut Bytes>, pin: &Arc<P>) {
     if let Some(list) = element.filter(|it| is_placeholder(it)) {
         *list = Bytes::from_owner(Pinned { list: list.clone(), _pin: pin.clone() });
     }

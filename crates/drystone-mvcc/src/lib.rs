@@ -83,6 +83,7 @@ mod summary;
 mod times;
 mod usage;
 pub mod validate;
+mod values;
 mod view;
 
 pub use codec::{DecodeError, KeyValue};

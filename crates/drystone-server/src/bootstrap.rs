@@ -3,7 +3,6 @@
 mod archived;
 pub(crate) mod create;
 pub(crate) mod error;
-pub(crate) mod force;
 pub(crate) mod founding;
 pub(crate) mod join;
 mod leftovers;

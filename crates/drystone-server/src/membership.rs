@@ -2,6 +2,7 @@
 
 pub(crate) mod connectivity;
 pub(crate) mod convert;
+pub(crate) mod force;
 pub(crate) mod level;
 pub(crate) mod priority;
 pub(crate) mod reconfigure;

@@ -100,7 +100,8 @@ fn load_system(file: Option<OsString>, dirs: Option<OsString>) -> CertificateRes
     all
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -1,7 +1,7 @@
 //! Which timeline a member's log continues.
 
 use super::jobs::TIMELINES_MAX;
-use super::position::Position;
+use super::position::{COMPARED_MAX, Position};
 use super::{Source, round::Archiver};
 use crate::chain::Chain;
 use crate::{Archive, Batch, Error, Head, Invalid, Listing, LogName, Point};
@@ -9,15 +9,6 @@ use drystone_machine::{HistoryId, decode_request};
 use drystone_probe::{mark, mutant};
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, Term};
 use std::collections::VecDeque;
-
-/// The newest entries of a timeline, and their batches, that are compared with the log.
-const COMPARED_MAX: usize = 16;
-
-/// The last entry that a log may drop if the archive ends at `archived`. A new leader compares the
-/// entries just before that end.
-pub(super) fn released_by(archived: LogIndex) -> LogIndex {
-    LogIndex(archived.0.saturating_sub(COMPARED_MAX as u64))
-}
 
 /// The newest timeline that is not known to be of another history than `history`, and its head.
 async fn own_timeline(

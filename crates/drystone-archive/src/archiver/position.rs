@@ -9,6 +9,15 @@ use crate::{BaseName, Head, Invalid, LogName, Now, Settings};
 use drystone_machine::HistoryId;
 use drystone_types::LogIndex;
 
+/// The newest entries of a timeline, and their batches, that are compared with the log.
+pub(super) const COMPARED_MAX: usize = 16;
+
+/// The last entry that a log may drop if the archive ends at `archived`. A new leader compares the
+/// entries just before that end.
+pub(super) fn released_by(archived: LogIndex) -> LogIndex {
+    LogIndex(archived.0.saturating_sub(COMPARED_MAX as u64))
+}
+
 /// The most by which the number of a timeline is later than its beginning.
 const SPREAD_MS: u64 = 60_000;
 

@@ -5,10 +5,9 @@
 //! A follower only writes what is left from its time as the leader. Then the jobs begin that are due.
 
 use super::check::{Checked, Cursor};
-use super::find::released_by;
 use super::follower::{Expected, Follower};
 use super::jobs::Job;
-use super::position::Position;
+use super::position::{Position, released_by};
 use super::schedule::Schedule;
 use super::{Config, Report, Source};
 use crate::{Archive, BaseName, Error, Now};

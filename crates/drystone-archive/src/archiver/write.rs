@@ -1,8 +1,7 @@
 //! How batches, images and timelines are begun and written.
 
 use super::check::Cursor;
-use super::find::released_by;
-use super::position::Position;
+use super::position::{Position, released_by};
 use super::recent::BatchEntries;
 use super::round::{Archiver, Done, Occasion};
 use super::{Export, Source};

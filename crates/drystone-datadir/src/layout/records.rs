@@ -16,6 +16,7 @@ const IDENTITY: &str = "identity.json";
 const REJOINING: &str = "rejoining.json";
 const STALE: &str = "stale.json";
 pub(super) const INCOMPLETE: &str = "incomplete.json";
+pub(super) const TERMS: &str = "terms.json";
 pub(super) const QUARANTINE: &str = "quarantine.json";
 /// The field of `identity.json` that tells a damaged id from that of another member.
 const CHECKSUM: &str = "idsChecksum";

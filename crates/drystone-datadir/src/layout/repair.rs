@@ -4,7 +4,7 @@
 //! A marker is synced before the first move and removed last, and no member starts while it exists. So
 //! after a crash the moves are finished, and a member never runs with only one of log and store.
 
-use super::records::{INCOMPLETE, hex, read, remove, write};
+use super::records::{INCOMPLETE, TERMS, hex, read, remove, write};
 use super::sweep::{is_segment, list};
 use super::{LOG_ID, Layout, make_room, move_folder};
 use anyhow::Context as _;
@@ -20,7 +20,6 @@ use std::sync::Arc;
 
 const PEERS: &str = "peers.json";
 const HISTORY: &str = "history.json";
-pub(super) const TERMS: &str = "terms.json";
 const REPAIRS: &str = "repairs.json";
 const REPAIRING: &str = "repairing.json";
 

@@ -1,7 +1,6 @@
 //! Deletes what a member no longer needs. Files with names that Drystone does not create are left alone.
 
-use super::records::{QUARANTINE, remove};
-use super::repair::TERMS;
+use super::records::{QUARANTINE, TERMS, remove};
 use super::{CURRENT, LOG_ID, Layout, REVISION_TIMES, STORE_PREFIX, make_room};
 use anyhow::Context as _;
 use drystone_wal::Wal;

@@ -1,9 +1,10 @@
 //! Selects the rows of an answer without holding the whole range in memory when there is a limit.
 
 use super::page::GROUP_PAIRS;
-use super::{FETCH_KEYS_MAX, Row, View, passes, sort};
+use super::{Row, View, passes, sort};
 use crate::error::{Error, OpError};
 use crate::request::{RangeQuery, SortTarget};
+use crate::values::FETCH_KEYS_MAX;
 use std::ops::ControlFlow;
 
 /// How far a range is read, and how much of it is kept.

@@ -283,7 +283,11 @@ fn check_forced(
 
     let unapplied = log.entries.iter().filter(|entry| entry.index > from.applied);
     let expected = membership.after(unapplied, from.learners_max);
-    super::force::refuse_live_quorum(config, owner, expected.as_ref().unwrap_or(membership))
+    crate::membership::force::refuse_live_quorum(
+        config,
+        owner,
+        expected.as_ref().unwrap_or(membership),
+    )
 }
 
 /// Changes the data directory for a member that starts.

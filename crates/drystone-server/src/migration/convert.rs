@@ -6,7 +6,7 @@
 use super::programs::{program, supported};
 use super::progress::{self, Stoppable};
 use super::snapshots::check_members;
-use crate::bootstrap::force::refuse_live_quorum;
+use crate::membership::force::refuse_live_quorum;
 use anyhow::{Context as _, bail, ensure};
 use drystone_access::tokens::Tokens;
 use drystone_backend::{Backend, Read};

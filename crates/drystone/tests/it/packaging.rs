@@ -101,7 +101,9 @@ fn the_service_can_write_to_the_paths_that_the_manual_suggests() {
         let words: Vec<&str> = text.split([' ', '=', '`', '\n']).collect();
         for pair in words.windows(2) {
             let path = Path::new(pair[1].trim_start_matches("file://"));
-            if path.is_absolute() && SETTINGS.iter().any(|name| pair[0].ends_with(name)) {
+            // `s/^NAME=//p` is a sed command, not a path.
+            let is_path = path.is_absolute() && !pair[1].starts_with("//");
+            if is_path && SETTINGS.iter().any(|name| pair[0].ends_with(name)) {
                 let is_writable = writable.iter().any(|dir| path.starts_with(dir));
                 assert!(is_writable, "{}: {pair:?} is read-only in the unit", page.display());
                 seen += 1;
