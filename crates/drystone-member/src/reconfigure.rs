@@ -101,15 +101,22 @@ fn is_started(member: &Member) -> bool {
     !member.name.is_empty()
 }
 
-/// Whether a member that has applied its own removal must keep answering its peers until one of them
-/// confirms the removal.
+/// Whether a removed member must keep answering its peers until one of them
+/// [confirms](can_confirm_removal) the removal. `membership` may still include the member.
 ///
 /// Going from an even to an odd number of voters lowers the quorum. If the remaining voters crash before
 /// they record the commit, they still need the old quorum, which may include the removed member.
 #[must_use]
-pub fn must_await_confirmation(remaining: &Membership) -> bool {
-    remaining.conf_state().voters.len() % 2 == 1
-        && !drystone_probe::mutant!("member.removed_voter_exits_early")
+pub fn must_await_confirmation(membership: &Membership, removed: MemberId) -> bool {
+    let remaining = membership.conf_state().voters.into_iter().filter(|id| *id != removed);
+    remaining.count() % 2 == 1 && !drystone_probe::mutant!("member.removed_voter_exits_early")
+}
+
+/// Whether it is enough that `peer` has applied a removal. A learner takes no part in elections, so it
+/// would never tell the voters.
+#[must_use]
+pub fn can_confirm_removal(membership: &Membership, peer: MemberId) -> bool {
+    membership.member(peer).is_none_or(|peer| !peer.is_learner)
 }
 
 #[cfg(test)]

@@ -44,6 +44,10 @@ pub trait Inbox: Send + Sync + 'static {
     /// A peer reports that this member was removed from the cluster: it should stop. Called once.
     fn removed_from_cluster(&self);
 
+    /// Called for every such report, with the peer that made it.
+    #[doc(hidden)]
+    fn removal_reported_by(&self, _peer: MemberId) {}
+
     /// Why no raft messages are taken from an etcd of this version; `None` if they are.
     fn refuses_etcd(&self, _version: ApiVersion) -> Option<String> {
         None

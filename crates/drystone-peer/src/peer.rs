@@ -96,6 +96,7 @@ impl Shared {
             }
             return;
         }
+        self.handler.removal_reported_by(by);
         if !self.reported_removed.swap(true, Ordering::Relaxed) {
             tracing::error!(
                 peer = %by,

@@ -91,9 +91,19 @@ impl Inbox for PeerHandler {
         }
     }
 
+    fn removal_reported_by(&self, peer: MemberId) {
+        if let Ok(services) = self.services()
+            && drystone_member::reconfigure::can_confirm_removal(
+                &services.cluster.membership(),
+                peer,
+            )
+        {
+            services.cluster.lifecycle.removal_confirmed.send_replace(true);
+        }
+    }
+
     fn removed_from_cluster(&self) {
         if let Ok(services) = self.services() {
-            services.cluster.lifecycle.removal_confirmed.send_replace(true);
             services.cluster.lifecycle.leave();
         }
     }

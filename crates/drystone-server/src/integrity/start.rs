@@ -37,7 +37,9 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
         return Ok(Some(recheck));
     }
     let mut is_incomplete = found.revision() <= 1;
-    if reader.cluster.membership().members().count() < 2 {
+    // A forced member may not have applied the removal of the others yet, and must not wait for them.
+    if reader.cluster.config.force_new_cluster || reader.cluster.membership().members().count() < 2
+    {
         return Ok(is_incomplete.then_some(recheck));
     }
     tracing::info!("starting initial corruption check");

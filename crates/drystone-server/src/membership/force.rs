@@ -50,7 +50,7 @@ async fn check(config: &Config, owner: Identity, urls: &BTreeSet<String>) -> any
 
     let running = Vec::from_iter(running.iter().map(|member| member.peer_urls.join(",")));
     bail!(
-        "cluster {} has not lost its quorum: this member and the voters running at {} are a majority, \
+        "cluster {} needs no forced recovery: this member and the voters running at {} are a majority, \
          and they may have writes that this member lacks. Remove --force-new-cluster and start again. \
          To give up their data instead, stop them first. To run a copy of this member, give it its own \
          --initial-advertise-peer-urls and --listen-peer-urls",

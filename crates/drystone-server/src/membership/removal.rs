@@ -11,14 +11,14 @@ const LOG_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) async fn wait_until_released(cluster: &Cluster) {
     // The senders live as long as `cluster`.
     let _ = cluster.lifecycle.left.subscribe().wait_for(|left| *left).await;
-    if !must_await_confirmation(&cluster.membership()) {
+    if !must_await_confirmation(&cluster.membership(), cluster.member) {
         return;
     }
 
     let mut confirmed = cluster.lifecycle.removal_confirmed.subscribe();
     while timeout(LOG_PAUSE, confirmed.wait_for(|confirmed| *confirmed)).await.is_err() {
         tracing::warn!(
-            "this member was removed, but no other member has confirmed that yet, so they may still \
+            "this member was removed, but no voter has confirmed that yet, so they may still \
              need its vote. Start the remaining members; this one then exits"
         );
     }

@@ -91,6 +91,9 @@ pub(crate) struct Raft {
     chosen: BTreeMap<u64, Term>,
     /// Entries up to here were committed by `--force-new-cluster`.
     forced_upto: u64,
+    /// Entries up to here were checked when they were first applied. A restore of volume snapshots has
+    /// since taken some of them from a majority.
+    restored_upto: u64,
 }
 
 impl Raft {
@@ -104,6 +107,7 @@ impl Raft {
             votes: BTreeMap::new(),
             chosen: BTreeMap::new(),
             forced_upto: 0,
+            restored_upto: 0,
         }
     }
 
@@ -321,7 +325,7 @@ impl Raft {
             // The founding entries are committed from the start.
             let founding = by[0].voters().next().is_none();
             if !founding
-                && index > self.forced_upto
+                && index > self.forced_upto.max(self.restored_upto)
                 && !by.iter().any(|members| members.majority(holds))
             {
                 let holders: Vec<_> = self.ids.iter().filter(|id| holds(**id)).collect();
@@ -353,6 +357,7 @@ impl Raft {
     /// The same while no leader runs. Nobody can tell the member what it has lost, so it may vote.
     pub(crate) fn put_back_unnoticed(&mut self, m: usize) {
         self.members[m] = Image::default();
+        self.restored_upto = self.chosen.last_key_value().map_or(0, |(index, _)| *index);
     }
 
     /// A member has set its files aside, and will start above the term `limit`. `others` have disks.

@@ -16,8 +16,9 @@ use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_judge::{MembersRequest, Outcome, Request, Response};
 use drystone_machine::{Change, Member, convert, member_id};
 use drystone_member::NotReady;
-use drystone_member::reconfigure::must_await_confirmation;
-use drystone_member::reconfigure::{Contact, QuorumCheck};
+use drystone_member::reconfigure::{
+    Contact, QuorumCheck, can_confirm_removal, must_await_confirmation,
+};
 use drystone_raft::ApplyConfChangeError;
 use drystone_types::{ConfState, LogIndex, MemberId};
 use prost::Message as _;
@@ -344,7 +345,7 @@ impl World {
             return;
         }
 
-        if !must_await_confirmation(membership) {
+        if !must_await_confirmation(membership, host.id) {
             self.after(REMOVAL_GRACE, Event::Retire(m, host.incarnation));
         }
         self.interrupt_last_removal(m);
@@ -360,10 +361,19 @@ impl World {
 
     /// Answers a removed member that still sends with its removal, which ends it.
     pub(super) fn reject_removed(&mut self, from: usize, incarnation: u64, by: usize) {
-        if !self.network.is_cut(by, from, self.now) {
+        if !self.network.is_cut(by, from, self.now) && self.is_released_by(from, by) {
             drystone_probe::mark!("sim.removed_member_was_notified");
             self.after(REMOVAL_GRACE, Event::Retire(from, incarnation));
         }
+    }
+
+    /// Whether a removed member exits when `by` reports the removal.
+    fn is_released_by(&self, m: usize, by: usize) -> bool {
+        self.hosts[m].process.as_ref().is_some_and(|process| {
+            let membership = process.apply.machine().membership();
+            !must_await_confirmation(membership, self.hosts[m].id)
+                || can_confirm_removal(membership, self.hosts[by].id)
+        })
     }
 
     /// Lets a removed member contact the others, as a real transport does when it reconnects, so
@@ -375,7 +385,7 @@ impl World {
         let knows = |other: &usize| {
             let cut = self.network.is_cut(m, *other, self.now)
                 || self.network.is_cut(*other, m, self.now);
-            !cut && self.refuses_removed(*other, m)
+            !cut && self.refuses_removed(*other, m) && self.is_released_by(m, *other)
         };
         if let Some(by) = (0..self.hosts.len()).find(knows) {
             let incarnation = self.hosts[m].incarnation;

@@ -19,7 +19,7 @@ pub(crate) struct Lifecycle {
     stopping: AtomicBool,
     /// True once this member is known to have been removed from the cluster.
     pub(crate) left: watch::Sender<bool>,
-    /// True once a peer has reported that it applied the removal.
+    /// True once a voter has reported that it applied the removal.
     pub(crate) removal_confirmed: watch::Sender<bool>,
 }
 

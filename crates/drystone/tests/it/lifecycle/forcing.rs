@@ -13,7 +13,7 @@ fn a_forgotten_force_flag_does_not_break_up_a_live_quorum() {
     // The advertised URL is outdated, but the member still listens where the others expect it.
     let advertised = format!("--initial-advertise-peer-urls={}", site.peer(3));
     let cluster = format!("--initial-cluster=m0={}", site.peer(3));
-    site.is_advised(0, ALL, &[FORCE, &advertised, &cluster], "has not lost its quorum");
+    site.is_advised(0, ALL, &[FORCE, &advertised, &cluster], "needs no forced recovery");
 
     site.start(0, ALL, &[]);
     ALL.iter().for_each(|n| assert_eq!(site.all_keys(*n, "l"), "new old"));
