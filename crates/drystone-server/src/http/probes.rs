@@ -177,12 +177,26 @@ impl Checks {
 }
 
 async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) -> Response<Body> {
-    let outcomes = join_all(checks.iter().map(|check| check.run(reader))).await;
+    let (last, mut checks): (Vec<Check>, Vec<Check>) =
+        checks.iter().partition(|check| **check == Check::PeerConnections);
+    let mut outcomes = join_all(checks.iter().map(|check| check.run(reader))).await;
+
+    // Peer connections only matter once the member is otherwise ready.
+    if let [check] = last[..]
+        && outcomes.iter().all(Result::is_ok)
+        && reader.cluster.has_leader()
+    {
+        match check.run(reader).await {
+            Ok(()) => reader.cluster.lifecycle.set_connected(),
+            failure => {
+                checks.push(check);
+                outcomes.push(failure);
+            }
+        }
+    }
+
     let mut lines = String::new();
     for (check, outcome) in checks.iter().zip(&outcomes) {
-        if *check == Check::PeerConnections && outcome.is_ok() {
-            continue;
-        }
         let kind = path.trim_start_matches('/');
         reader.cluster.metrics.probes.checked(kind, check.name(), outcome.is_ok());
         // Writing to a string does not fail.
@@ -194,9 +208,6 @@ async fn report(path: &str, reader: &Reader, checks: &[Check], verbose: bool) ->
     if outcomes.iter().any(Result::is_err) {
         tracing::warn!(path, output = lines, "Health check error");
         return text(StatusCode::SERVICE_UNAVAILABLE, lines + "\n");
-    }
-    if checks.contains(&Check::PeerConnections) && reader.cluster.lifecycle.is_ready() {
-        reader.cluster.lifecycle.set_connected();
     }
     text(StatusCode::OK, if verbose { lines + "ok\n" } else { "ok\n".to_owned() })
 }
