@@ -77,7 +77,7 @@ func TestInPlace(t *testing.T) {
 			m.failsToStart(etcd, "--initial-cluster-state=new")
 			refused(errOf(run(drystone, "utl", "snapshot", "status", m.Dir+"/member/snap/db")), "is not a snapshot")
 			// Without the placeholder, etcd creates a database before it fails on the log.
-			must.Do(os.Remove(m.Dir+"/member/snap/db"))
+			must.Do(os.Remove(m.Dir + "/member/snap/db"))
 			m.failsToStart(etcd, "--initial-cluster-state=new")
 			goesOn(m, drystone)
 			m.logs("ignoring an empty database")
