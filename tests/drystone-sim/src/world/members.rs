@@ -387,7 +387,7 @@ impl World {
                 || self.network.is_cut(*other, m, self.now);
             !cut && self.refuses_removed(*other, m) && self.is_released_by(m, *other)
         };
-        if let Some(by) = (0..self.hosts.len()).find(knows) {
+        if let Some(by) = (0..self.hosts.len()).filter(|other| *other != m).find(knows) {
             let incarnation = self.hosts[m].incarnation;
             self.reject_removed(m, incarnation, by);
         }
