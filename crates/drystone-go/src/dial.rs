@@ -4,11 +4,14 @@ use crate::proxy::{Proxies, Proxy};
 use drystone_types::address::Address;
 use drystone_types::text::with_sources;
 use futures::StreamExt as _;
+use futures::future::{Either, select};
 use futures::stream::FuturesUnordered;
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
+use hyper_util::rt::TokioIo;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::time::Duration;
 use std::{env, io};
 use tokio::net::{TcpStream, lookup_host};
@@ -17,6 +20,8 @@ use tower_service::Service as _;
 
 /// How long an address may stay silent before the next one is tried too (RFC 8305).
 const FALLBACK_DELAY: Duration = Duration::from_millis(300);
+/// The same for a proxy. Half of etcdctl's default dial timeout.
+const PROXY_DELAY: Duration = Duration::from_secs(1);
 
 /// Connects to the first address that accepts. A silent one, such as a filtered IPv6 address, does not use
 /// up the caller's deadline.
@@ -40,13 +45,17 @@ pub async fn connect_any(addresses: Vec<SocketAddr>) -> io::Result<TcpStream> {
 
 /// Connects to a gRPC server at `host:port`. With or without TLS, `HTTPS_PROXY` and `NO_PROXY` apply.
 ///
-/// If the proxy fails, it connects directly. The variable may be meant for backups only, and earlier releases
+/// If the proxy fails or stays silent, it connects directly. The variable may be meant for backups only, and earlier releases
 /// ignored it here.
 ///
 /// # Errors
 /// Why the server cannot be reached either way.
 pub async fn connect_grpc(address: String) -> io::Result<TcpStream> {
     let Some((proxy, target)) = proxy_for(&address) else { return direct(&address).await };
+    through_proxy(proxy, target, &address).await
+}
+
+async fn through_proxy(proxy: Proxy, target: Uri, address: &str) -> io::Result<TcpStream> {
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
     let mut tunnel = Tunnel::new(proxy.uri.clone(), connector);
@@ -54,11 +63,24 @@ pub async fn connect_grpc(address: String) -> io::Result<TcpStream> {
         tunnel = tunnel.with_auth(authorization);
     }
 
-    let refusal = match tunnel.call(target).await {
+    let mut tunneled = pin!(tunnel.call(target));
+    let mut direct = pin!(direct(address));
+    let first = match timeout(PROXY_DELAY, &mut tunneled).await {
+        Ok(tunneled) => tunneled,
+        Err(_) => match select(tunneled, &mut direct).await {
+            Either::Left((tunneled, _)) => tunneled,
+            Either::Right((Ok(stream), _)) => return Ok(stream),
+            Either::Right((Err(_), tunneled)) => {
+                return tunneled.await.map(TokioIo::into_inner).map_err(io::Error::other);
+            }
+        },
+    };
+
+    let refusal = match first {
         Ok(stream) => return Ok(stream.into_inner()),
         Err(error) => with_sources(&error),
     };
-    direct(&address).await.map_err(|error| {
+    direct.await.map_err(|error| {
         io::Error::new(error.kind(), format!("{error}; through the proxy {}: {refusal}", proxy.uri))
     })
 }
@@ -83,6 +105,16 @@ fn proxy_for(address: &str) -> Option<(Proxy, Uri)> {
 mod tests {
     use super::*;
     use tokio::net::TcpSocket;
+
+    #[tokio::test]
+    async fn a_silent_proxy_does_not_hide_the_server() {
+        let listeners = [(); 2].map(|()| std::net::TcpListener::bind("127.0.0.1:0").unwrap());
+        let [proxy, server] = listeners.each_ref().map(|it| it.local_addr().unwrap().to_string());
+        let target = format!("https://{server}").parse().unwrap();
+        let stream = through_proxy(Proxy::parse(&proxy).unwrap(), target, &server);
+        let stream = timeout(Duration::from_secs(30), stream).await.unwrap().unwrap();
+        assert_eq!(stream.peer_addr().unwrap().to_string(), server);
+    }
 
     #[tokio::test]
     async fn a_silent_or_closed_address_does_not_hide_the_next() {

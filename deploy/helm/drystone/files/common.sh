@@ -46,14 +46,15 @@ is_ready() { answers_ok "$1" $metrics_port /readyz; }
 reports_no_data() { answers_ok "$1" $no_data_port /livez; }
 
 # Takes an endpoint and the arguments of `drystone ctl`. The timeout includes the login.
-ctl_at() { ETCDCTL_ENDPOINTS=$1 ETCDCTL_COMMAND_TIMEOUT=15s drystone ctl "${@:2}" </dev/null; }
+# An HTTPS_PROXY in `extraEnv` is meant for backups.
+ctl_at() { NO_PROXY='*' ETCDCTL_ENDPOINTS=$1 ETCDCTL_COMMAND_TIMEOUT=15s drystone ctl "${@:2}" </dev/null; }
 ctl() { ctl_at "$service" "$@"; }
 
 # Succeeds if the endpoint has a quorum. The call is linearizable and needs no user, so a wrong
 # password does not look like a lost quorum. Sets `answer`, also to an error, and the ids in it.
 has_quorum() {
     answer=$(ETCDCTL_ENDPOINTS=$1 ETCDCTL_COMMAND_TIMEOUT=3s ETCDCTL_USER='' ETCDCTL_PASSWORD='' \
-        drystone ctl auth status --write-out=json 2>&1) || return
+        NO_PROXY='*' drystone ctl auth status --write-out=json 2>&1) || return
     [[ $answer =~ \"cluster_id\":([0-9]+),\"member_id\":([0-9]+) ]] || return
     printf -v cluster_id %x "${BASH_REMATCH[1]}"
     printf -v member_id %x "${BASH_REMATCH[2]}"
