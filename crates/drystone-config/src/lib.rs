@@ -81,6 +81,8 @@ pub use help::{ETCD_VERSION, arch};
 pub use listeners::{ClientTls, Listeners, certificates, is_secure};
 pub use log::{LogFormat, LogOutput, LogRotation};
 pub use members::{MembersError, check_members, check_unique_urls, format_members, own_urls};
+#[doc(hidden)]
+pub use memory::hard_memory_limit;
 pub use memory::{memory_limit, scaled};
 pub use note::{Note, NoteLevel};
 pub use numbers::{format_nanoseconds, parse_bool, parse_nanoseconds};

@@ -9,10 +9,9 @@ const FULL_BYTES: usize = 2 << 30;
 /// With buffers for less, a request of the usual maximum size would not fit.
 const BYTES_MIN: usize = 128 << 20;
 
-static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
+static HARD_LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
     let Some(text) = std::env::var_os(VARIABLE).filter(|text| !text.is_empty()) else {
-        let cgroup = of_cgroup(|path| std::fs::read_to_string(path).ok());
-        return Ok(cgroup.into_iter().chain(of_go()).min());
+        return Ok(of_cgroup(|path| std::fs::read_to_string(path).ok()));
     };
     let bytes = text.to_str().and_then(|text| {
         usize::try_from(text.trim().parse().or_else(|_| drystone_go::read::size(text)).ok()?).ok()
@@ -25,6 +24,19 @@ static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
     })?;
     Ok((bytes > 0).then_some(bytes))
 });
+
+static LIMIT: LazyLock<Result<Option<usize>, String>> = LazyLock::new(|| {
+    let is_explicit = std::env::var_os(VARIABLE).is_some_and(|text| !text.is_empty());
+    let soft = if is_explicit { None } else { of_go() };
+    Ok(HARD_LIMIT.clone()?.into_iter().chain(soft).min())
+});
+
+/// [`memory_limit`] without `GOMEMLIMIT`, which is only a target, and so no reason to refuse a request.
+#[doc(hidden)]
+#[must_use]
+pub fn hard_memory_limit() -> Option<usize> {
+    HARD_LIMIT.as_ref().ok().copied().flatten()
+}
 
 /// The limit in bytes, if there is one: that of the variable `DRYSTONE_MEMORY_BYTES`, else the lower of
 /// the cgroup's and `GOMEMLIMIT`.

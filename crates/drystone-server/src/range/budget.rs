@@ -1,7 +1,7 @@
 //! The memory that a response may take, and the errors for one that needs more.
 
 use drystone_api::limits::RESPONSE_BYTES_MAX;
-use drystone_config::{memory_limit, scaled};
+use drystone_config::{hard_memory_limit, scaled};
 use drystone_mvcc::deferred::Budget;
 use tonic::Status;
 
@@ -14,8 +14,7 @@ const MEMORY_BYTES_MIN: usize = 128 << 20;
 
 /// For one read, or for one batch of writes.
 pub(crate) fn response_budget() -> Budget {
-    let share =
-        memory_limit().ok().flatten().map(|limit| limit.max(MEMORY_BYTES_MIN) / MEMORY_SHARE);
+    let share = hard_memory_limit().map(|limit| limit.max(MEMORY_BYTES_MIN) / MEMORY_SHARE);
     Budget { pair_bytes: scaled(PAIR_BYTES_MAX), other_bytes: share.unwrap_or(RESPONSE_BYTES_MAX) }
 }
 

@@ -66,6 +66,17 @@ fn gomemlimit_sizes_a_member_and_gomaxprocs_the_worker_threads() {
     let (server, urls) = serve(dir.path(), &[("GOMEMLIMIT", "200MiB")]);
     assert!(server.log().contains(r#""limit_bytes":209715200"#), "{}", server.log());
 
+    // A hard limit of that size would refuse to sort more than 50 MiB.
+    let value = dir.path().join("value");
+    fs::write(&value, vec![b'v'; 1_400_000]).unwrap();
+    for n in 0..40 {
+        let mut put = ctl(&urls.client, &format!("put large/{n}"));
+        assert!(put.stdin(fs::File::open(&value).unwrap()).output().unwrap().status.success());
+    }
+    let words = "get large/ --prefix --sort-by=VALUE --command-timeout=60s";
+    let sorted = ctl(&urls.client, words).output().unwrap();
+    assert!(sorted.stdout.len() > 56_000_000, "{}", String::from_utf8_lossy(&sorted.stderr));
+
     // Unlike a member, the gateway has no threads besides its main thread and its workers.
     let own = Urls::free();
     let mut gateway = Command::new(DRYSTONE);
