@@ -29,6 +29,9 @@ const BYTES_PER_EVENT: usize = 64;
 
 /// One response may hold this fraction of the pairs that all responses of a batch may hold.
 const RESPONSE_SHARE: usize = 32;
+/// It may hold at least this much if as much remains for the others. One value of the usual maximum size then
+/// fits, so the response to a single-key write does not queue behind large lists.
+const RESPONSE_BYTES_MIN: usize = 2 << 20;
 
 /// Changes that share one main revision.
 #[derive(Debug)]
@@ -52,7 +55,9 @@ impl<'s> Change<'s> {
         let records = RecordsDigest::default();
         let all = store.config.response_budget;
         let mut budget = store.staged.response_budget.unwrap_or(all);
-        let spared_bytes = budget.pair_bytes.saturating_sub(all.pair_bytes / RESPONSE_SHARE);
+        let least = all.pair_bytes.saturating_sub(RESPONSE_BYTES_MIN).min(RESPONSE_BYTES_MIN);
+        let share = least.max(all.pair_bytes / RESPONSE_SHARE);
+        let spared_bytes = budget.pair_bytes.saturating_sub(share);
         budget.pair_bytes -= spared_bytes;
         Self {
             store,
