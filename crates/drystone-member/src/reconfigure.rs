@@ -151,6 +151,14 @@ mod tests {
     }
 
     #[test]
+    fn a_learner_cannot_confirm_a_removal() {
+        let membership = members(2, 2);
+        assert!(must_await_confirmation(&membership, MemberId(2)));
+        assert!(can_confirm_removal(&membership, MemberId(1)));
+        assert!(!can_confirm_removal(&membership, MemberId(99)));
+    }
+
+    #[test]
     fn a_voter_needs_a_started_and_connected_quorum_of_one_more() {
         use EtcdError::{MemberNotEnoughStarted, Unhealthy};
         for (voters, started, connected, verdict) in [

@@ -11,7 +11,9 @@ const LOG_PAUSE: Duration = Duration::from_secs(5);
 pub(crate) async fn wait_until_released(cluster: &Cluster) {
     // The senders live as long as `cluster`.
     let _ = cluster.lifecycle.left.subscribe().wait_for(|left| *left).await;
-    if !must_await_confirmation(&cluster.membership(), cluster.member) {
+    if cluster.applied.is_learner()
+        || !must_await_confirmation(&cluster.membership(), cluster.member)
+    {
         return;
     }
 

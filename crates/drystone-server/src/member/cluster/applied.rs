@@ -88,8 +88,10 @@ impl AppliedStatus {
     }
 
     pub(in crate::member) fn set_membership(&self, membership: &Membership, own: MemberId) {
-        let is_learner = membership.member(own).is_some_and(|member| member.is_learner);
-        self.is_learner.store(is_learner, Ordering::Release);
+        // A removed member keeps its last role, which decides when it may exit.
+        if let Some(member) = membership.member(own) {
+            self.is_learner.store(member.is_learner, Ordering::Release);
+        }
         let has_migrated = membership.migration() != Migration::Never;
         self.has_migrated.store(has_migrated, Ordering::Release);
         let has_fast_failover = membership.feature_level() >= FeatureLevel::FAST_FAILOVER;
