@@ -6,9 +6,12 @@
 //! delays are bounded, and the member serves clients throughout.
 
 use crate::member::cluster::Cluster;
+use drystone_peer::CallError;
 use drystone_types::MemberId;
 use futures::future::join_all;
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -43,6 +46,12 @@ impl Survey {
         };
         let asked = cluster.reachable().into_iter().filter(|id| voters.contains(id));
         Self(join_all(asked.map(ask)).await.into_iter().flatten().collect())
+    }
+
+    /// Keeps the last report of a voter that is still connected: one late response must not hide a split.
+    fn update(&mut self, newer: Self, reachable: &[MemberId]) {
+        self.0.retain(|id, _| reachable.contains(id));
+        self.0.extend(newer.0);
     }
 
     /// Whether some voter reports on its connections, and none of those can call `member`.
@@ -80,18 +89,41 @@ pub(crate) async fn awaited_voter(cluster: &Cluster) -> Option<MemberId> {
     }
 
     let survey = Survey::take(cluster, &cluster.membership().conf_state().voters).await;
-    cluster.unreachable_voters().into_iter().find(|id| !survey.shows_down(*id))
+    let has_reports = survey.0.values().any(Option::is_some);
+    for id in cluster.unreachable_voters() {
+        let is_down =
+            if has_reports { survey.shows_down(id) } else { seems_down(cluster, id).await };
+        if !is_down {
+            return Some(id);
+        }
+    }
+    None
+}
+
+/// etcd and Drystone 0.2 do not report their connections. Without a report, a stale DNS record is ruled out if the
+/// voter has no DNS name, or if its host refuses the connection.
+async fn seems_down(cluster: &Cluster, id: MemberId) -> bool {
+    let Some(url) = cluster.transport.get().and_then(|it| it.current_url(id)) else { return true };
+    if url.authority().parse::<SocketAddr>().is_ok() {
+        return true;
+    }
+    let dialed = timeout(SURVEY_PAUSE, cluster.fetch.reachable_from(id, &url)).await;
+    matches!(dialed, Ok(Err(CallError::Dial { source, .. })) if source.kind() == ErrorKind::ConnectionRefused)
 }
 
 /// Waits while this member is the only link between the other voters.
 pub(crate) async fn wait_until_dispensable(cluster: &Cluster) {
-    let is_needed = || async {
-        let voters = cluster.membership().conf_state().voters;
-        voters.contains(&cluster.member)
-            && Survey::take(cluster, &voters).await.shows_split_quorum(voters.len())
-    };
+    let voters = cluster.membership().conf_state().voters;
+    if !cluster.has_leader() || !voters.contains(&cluster.member) {
+        return;
+    }
+
     let deadline = Instant::now() + STOP_DELAY_MAX;
-    if !cluster.has_leader() || !is_needed().await {
+    let mut survey = Survey::take(cluster, &voters).await;
+    if cluster.reachable().iter().any(|id| voters.contains(id) && !survey.0.contains_key(id)) {
+        survey.update(Survey::take(cluster, &voters).await, &cluster.reachable());
+    }
+    if !survey.shows_split_quorum(voters.len()) {
         return;
     }
 
@@ -100,12 +132,13 @@ pub(crate) async fn wait_until_dispensable(cluster: &Cluster) {
         "delaying shutdown: the other voters cannot reach each other, so the cluster would lose quorum. \
          Send the signal again to exit now"
     );
-    while is_needed().await {
+    while survey.shows_split_quorum(voters.len()) {
         if Instant::now() >= deadline {
             tracing::warn!("the other voters still cannot reach each other; shutting down anyway");
             return;
         }
         sleep(SURVEY_PAUSE).await;
+        survey.update(Survey::take(cluster, &voters).await, &cluster.reachable());
     }
 }
 
@@ -129,6 +162,15 @@ mod tests {
         assert!(!survey(&[(2, Some(&[1]))]).shows_split_quorum(3), "a member is already down");
         assert!(!survey(&[(2, None), (3, None)]).shows_split_quorum(3), "etcd");
         assert!(!survey(&[]).shows_split_quorum(1));
+    }
+
+    #[test]
+    fn a_late_response_does_not_end_the_wait_but_a_stopped_voter_does() {
+        let mut split = survey(&[(2, Some(&[1])), (3, Some(&[1]))]);
+        split.update(survey(&[(2, Some(&[1]))]), &[MemberId(2), MemberId(3)]);
+        assert!(split.shows_split_quorum(3));
+        split.update(survey(&[(2, Some(&[1]))]), &[MemberId(2)]);
+        assert!(!split.shows_split_quorum(3));
     }
 
     #[test]
