@@ -18,6 +18,7 @@ const STALE: &str = "stale.json";
 pub(super) const INCOMPLETE: &str = "incomplete.json";
 pub(super) const TERMS: &str = "terms.json";
 pub(super) const QUARANTINE: &str = "quarantine.json";
+const FORCED: &str = "forced.json";
 /// The field of `identity.json` that tells a damaged id from that of another member.
 const CHECKSUM: &str = "idsChecksum";
 
@@ -193,6 +194,19 @@ impl Layout {
     /// Stores that `leader` has shown it, durably.
     pub fn set_stale(&self, leader: MemberId) -> anyhow::Result<()> {
         write(self.own_member()?, STALE, &json!({"leader": leader.to_string()}))
+    }
+
+    /// The file that exists if the last start had `--force-new-cluster`.
+    #[doc(hidden)]
+    pub fn forced_path(&self) -> PathBuf {
+        self.member.join(FORCED)
+    }
+
+    /// Durably records whether this start has `--force-new-cluster`.
+    #[doc(hidden)]
+    pub fn set_forced(&self, is_forced: bool) -> anyhow::Result<()> {
+        let member = self.own_member()?;
+        if is_forced { write(member, FORCED, &json!({})) } else { remove(member, FORCED) }
     }
 
     /// The stored quarantine, which may be that of a store that was replaced since.

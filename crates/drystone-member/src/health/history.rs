@@ -112,6 +112,13 @@ impl History {
         (is_first_other || has_ids && self.id != peer.id).then_some(Mismatch::StartedTwice)
     }
 
+    /// Whether both come from the same bootstrap or restore. `--force-new-cluster` does not change that.
+    #[must_use]
+    pub fn began_as(&self, other: &Self) -> bool {
+        let origin = |it: &Self| (it.restored_state, it.first_request, it.is_restored_by_etcd);
+        origin(self) == origin(other)
+    }
+
     /// While both are open, the other one may have run etcd since the same restore.
     fn is_restored_by_etcd_without(&self, other: &Self) -> bool {
         self.is_restored_by_etcd && self.is_open && !other.is_restored_by_etcd && !other.is_open

@@ -249,7 +249,8 @@ fn load(
     layout.check_records()?;
     if config.force_new_cluster {
         layout.refuse_quarantined("--force-new-cluster")?;
-        check_forced(config, owner, log, &store, &membership).context("--force-new-cluster")?;
+        check_forced(config, layout, owner, log, &store, &membership)
+            .context("--force-new-cluster")?;
     } else {
         for_raft(log.clone(), &membership, store.applied()).check().context(MISMATCH)?;
     }
@@ -264,6 +265,7 @@ fn load(
 /// Fails if the member cannot be made a cluster of its own.
 fn check_forced(
     config: &Config,
+    layout: &Layout,
     owner: Identity,
     log: &drystone_wal::Recovered,
     store: &DeferredStore,
@@ -283,11 +285,9 @@ fn check_forced(
 
     let unapplied = log.entries.iter().filter(|entry| entry.index > from.applied);
     let expected = membership.after(unapplied, from.learners_max);
-    crate::membership::force::refuse_live_quorum(
-        config,
-        owner,
-        expected.as_ref().unwrap_or(membership),
-    )
+    let expected = expected.as_ref().unwrap_or(membership);
+    crate::membership::force::refuse_live_quorum(config, owner, expected)?;
+    crate::membership::force::refuse_leftover_flag(config, layout, owner.member, expected)
 }
 
 /// Changes the data directory for a member that starts.
@@ -328,6 +328,8 @@ fn begin(
              --force-new-cluster from now on"
         );
     }
+    layout.set_forced(config.force_new_cluster)?;
+
     let term = recovered.hard_state.term.max(recovered.last.term);
     let limit = TermLimit::open(&*layout.log_disk(), layout.wal(), identity.owner, term)?;
     let log = LogWriter::new(wal).with_term_limit(limit);

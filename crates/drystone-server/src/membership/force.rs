@@ -1,10 +1,12 @@
-//! Keeps `--force-new-cluster` from breaking up a cluster that still has a quorum.
+//! Keeps `--force-new-cluster` from breaking up a cluster that still has a quorum, or splitting it in two.
 //!
 //! The flag exists for clusters whose members are gone, so a peer that does not respond counts as down.
 
+use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use anyhow::bail;
 use drystone_config::Config;
+use drystone_datadir::Layout;
 use drystone_machine::Membership;
 use drystone_peer::{Fetch, MemberInfo, PeerUrl};
 use drystone_types::MemberId;
@@ -16,6 +18,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+const RECHECK_PAUSE: Duration = Duration::from_secs(2);
 
 /// The member list of each peer that still counts this member in, by peer URL.
 type Responses = BTreeMap<String, Vec<MemberInfo>>;
@@ -31,20 +34,86 @@ pub(crate) fn refuse_live_quorum(
     if urls.is_empty() {
         return Ok(());
     }
-    Handle::current().block_on(check(config, owner, &urls))
+    Handle::current().block_on(check(&fetch(config)?, config, owner, &urls))
 }
 
-async fn check(config: &Config, owner: Identity, urls: &BTreeSet<String>) -> anyhow::Result<()> {
-    let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
-    let mut responses = ask(&fetch, owner, urls).await;
+fn fetch(config: &Config) -> anyhow::Result<Fetch> {
+    Ok(Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT))
+}
+
+/// Fails if the flag is left over from an earlier recovery. After a power failure, this member may simply be the first
+/// one to come back. Call it from a blocking task.
+pub(crate) fn refuse_leftover_flag(
+    config: &Config,
+    layout: &Layout,
+    own: MemberId,
+    membership: &Membership,
+) -> anyhow::Result<()> {
+    let marker = layout.forced_path();
+    if !marker.exists() || membership.conf_state().voters.iter().all(|id| *id == own) {
+        return Ok(());
+    }
+
+    let own_urls = membership.member(own).map_or(&[][..], |own| &own.peer_urls);
+    if !Handle::current().block_on(is_copy(&fetch(config)?, config, own_urls)) {
+        bail!(
+            "the previous start had this flag too, and the cluster has gained voters since, which may have \
+             writes that this member lacks. Remove --force-new-cluster and start again. If those members \
+             are lost for good, delete {} and start again with the flag",
+            marker.display()
+        );
+    }
+    Ok(())
+}
+
+/// Waits while a member of this cluster runs as a forced cluster without this one. A majority that returns after it
+/// was given up would otherwise accept writes behind the same endpoints. Its data stays, so either side can be kept.
+pub(crate) async fn wait_while_superseded(cluster: &Cluster) {
+    while let Some(url) = forced_peer(cluster).await {
+        tracing::error!(
+            peer = %url,
+            "not serving clients: this peer was restarted with --force-new-cluster and now runs the cluster \
+             without this member. To keep the peer's data, stop this member and add it again with an empty \
+             data directory. To keep this member's data instead, stop the peer"
+        );
+        tokio::time::sleep(RECHECK_PAUSE).await;
+    }
+}
+
+async fn forced_peer(cluster: &Cluster) -> Option<PeerUrl> {
+    // A founder that was wiped and bootstrapped again also runs alone, but nobody chose its data.
+    let own = cluster.history();
+    let has_same_origin = |id| cluster.histories.peers.get(id).is_some_and(|it| it.began_as(&own));
+    let mut peers = cluster.members();
+    peers.retain(|it| has_same_origin(it.member_id()) && cluster.refuses(it.member_id()).is_some());
+
+    for url in peers.iter().flat_map(|peer| parse_urls(&peer.peer_urls)).collect::<Vec<_>>() {
+        let fetch = cluster.fetch.with_timeout(ASK_TIMEOUT);
+        if let Ok(info) = fetch.members(&url).await
+            && info.cluster == cluster.id
+            && info.members.iter().all(|member| member.member() != cluster.member)
+        {
+            return Some(url);
+        }
+    }
+    None
+}
+
+async fn check(
+    fetch: &Fetch,
+    config: &Config,
+    owner: Identity,
+    urls: &BTreeSet<String>,
+) -> anyhow::Result<()> {
+    let mut responses = ask(fetch, owner, urls).await;
 
     // Members may have been added or moved while this one was down.
     let listed = responses.values().flatten().filter(|member| member.member() != owner.member);
     let listed: BTreeSet<String> = listed.flat_map(|member| member.peer_urls.clone()).collect();
-    responses.extend(ask(&fetch, owner, &(&listed - urls)).await);
+    responses.extend(ask(fetch, owner, &(&listed - urls)).await);
 
     let Some((own, running)) = live_quorum(owner.member, &responses) else { return Ok(()) };
-    if is_copy(&fetch, config, own).await {
+    if is_copy(fetch, config, &own.peer_urls).await {
         return Ok(());
     }
 
@@ -83,11 +152,10 @@ fn live_quorum(own: MemberId, responses: &Responses) -> Option<(&MemberInfo, Vec
     })
 }
 
-/// Whether this process runs at another address than the member `own`, so the cluster never talks to it.
-async fn is_copy(fetch: &Fetch, config: &Config, own: &MemberInfo) -> bool {
-    let urls = parse_urls(&own.peer_urls);
-    let is_advertised =
-        own.peer_urls.iter().any(|url| config.initial_advertise_peer_urls.contains(url));
+/// Whether this process runs at another address than its member, so the cluster never talks to it.
+async fn is_copy(fetch: &Fetch, config: &Config, own_urls: &[String]) -> bool {
+    let urls = parse_urls(own_urls);
+    let is_advertised = own_urls.iter().any(|url| config.initial_advertise_peer_urls.contains(url));
     if !is_advertised && !listens_at(config, &urls).await {
         return true;
     }

@@ -57,14 +57,50 @@ fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down
     [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
     ALL.iter().for_each(|n| site.wait_for_log(*n, "restored or forced twice"));
 
-    // It is alone now, so the flag does no more harm.
-    site.terminate(0);
-    site.start(0, ALL, &[FORCE]);
+    for n in [1, 2] {
+        site.wait_for_log(n, "To keep this member's data instead, stop the peer");
+    }
+    assert!(site.ctl(1, "put split v --command-timeout=1s").is_err());
     assert_eq!(site.all_keys(0, "l"), "old");
+
+    site.terminate(0);
     for n in [1, 2] {
         assert_eq!(site.all_keys(n, "l"), "new old");
         assert!(!site.log(n).contains("must be removed"), "{}", site.log(n));
     }
+
+    // A lone member restarts with the flag, and a quorum that is serving is not stopped by it.
+    site.start(0, ALL, &[FORCE]);
+    assert_eq!(site.all_keys(0, "l"), "old");
+    assert_eq!(site.all_keys(1, "l"), "new old");
+}
+
+#[test]
+fn a_forgotten_force_flag_does_not_drop_members_that_start_later() {
+    let mut site = Site::new();
+    site.start(0, &[0], &[]);
+    site.ask(0, "put old v");
+    site.terminate(0);
+    site.start(0, &[0], &[FORCE]);
+    site.add_learner(1);
+    site.start(1, &[0, 1], &["--initial-cluster-state=existing"]);
+    site.promote(1);
+    site.ask(0, "put new v");
+    [0, 1].into_iter().for_each(|n| site.kill(n));
+
+    site.is_advised(0, &[0], &[FORCE], "Remove --force-new-cluster and start again");
+    site.copy("m0", "copy");
+    [0, 1].into_iter().for_each(|n| site.start(n, &[0, 1], &[]));
+    assert_eq!(site.all_keys(0, "l"), "new old");
+    assert!(!site.path("m0/member/forced.json").exists());
+
+    site.kill(1);
+    site.lose_disk(0);
+    site.copy("copy", "m0");
+    site.is_advised(0, &[0], &[FORCE], "member/forced.json and start again with the flag");
+    std::fs::remove_file(site.path("m0/member/forced.json")).unwrap();
+    site.start(0, &[0], &[FORCE]);
+    site.serves_old_key(0);
 }
 
 #[test]
