@@ -12,7 +12,7 @@ pub use export::{Database, write_data_dir};
 pub use import::{Import, of_snapshot};
 pub use in_place::InPlace;
 #[doc(hidden)]
-pub use restored::{Restored, dropped_tenancy};
+pub use restored::{Restored, dropped_tenancy, refuse_log_beside_restore};
 pub use stray::is_unused_database;
 
 /// More than either log adds to the data of an entry.

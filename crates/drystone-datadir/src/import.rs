@@ -3,10 +3,9 @@
 use crate::new_data_dir::NewDataDir;
 use drystone_backend::Backend;
 use drystone_member::start::Origin;
-use drystone_wal::{FsDisk, Identity, Wal};
+use drystone_wal::{Identity, Wal};
 use rand::Rng;
 use std::path::Path;
-use std::sync::Arc;
 
 /// Creates the data directory of the member `identity`. `fill_store` writes its store with the place
 /// in the log, and `fill_log` the log from there on, with term and vote.
@@ -34,7 +33,7 @@ impl NewDataDir {
         fill_store: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
         fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        self.fill_store(fill_store)?;
+        self.fill_store(|store| fill_store(&*store))?;
         self.finish_with_log(identity, fill_log)
     }
 
@@ -44,12 +43,12 @@ impl NewDataDir {
         identity: Identity,
         fill_log: impl FnOnce(&mut Wal) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let layout = &self.layout;
-        layout.set_identity(identity, Origin::Unknown)?;
-        let wal_config = crate::log::wal_config(rand::rng().random());
-        let mut wal = Wal::create(Arc::new(FsDisk), layout.wal(), wal_config, identity)?;
-        fill_log(&mut wal)?;
-        wal.close()?;
-        self.finish()
+        self.finish(|layout| {
+            layout.set_identity(identity, Origin::Unknown)?;
+            let wal_config = crate::log::wal_config(rand::rng().random());
+            let mut wal = Wal::create(layout.log_disk(), layout.wal(), wal_config, identity)?;
+            fill_log(&mut wal)?;
+            Ok(wal.close()?)
+        })
     }
 }

@@ -24,6 +24,7 @@
 //! member/snapshots/             checkpoints on their way to or from other members
 //! ```
 
+mod fingerprint;
 mod pairing;
 mod pin;
 mod placeholder;
@@ -31,10 +32,12 @@ mod records;
 mod repair;
 mod sweep;
 
-pub use pin::Fingerprint;
+pub use fingerprint::Fingerprint;
+pub use pin::PinnedDir;
 pub(crate) use pin::leads_to;
 pub use placeholder::is_placeholder;
 pub use records::{RecordError, StoredIdentity};
+pub(crate) use sweep::list;
 
 use crate::locked_disk::LockedDisk;
 use crate::storage::{Storage, open_offline};
@@ -46,7 +49,7 @@ use std::fs::{self, File, TryLockError};
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 const UNFINISHED: &str = "unfinished";
 const CURRENT: &str = "CURRENT";
@@ -69,7 +72,9 @@ pub struct Layout {
     stores: PathBuf,
     snapshots: PathBuf,
     /// Keep the four paths above valid in a pinned layout.
-    pins: Vec<pin::Pin>,
+    pins: Vec<PinnedDir>,
+    /// The store in use, in a pinned layout and its clones.
+    store: Arc<Mutex<Option<PinnedDir>>>,
     /// What takes the place of the log's files and of RocksDB.
     pub storage: Option<Arc<dyn Storage>>,
 }
@@ -88,6 +93,7 @@ impl Layout {
             member,
             wal,
             pins: Vec::new(),
+            store: Arc::default(),
             storage: None,
         }
     }
@@ -218,6 +224,15 @@ impl Layout {
             let wal = wal.unwrap_or_default();
             bail!("{dir} is a data directory of etcd; convert it with {import}{wal}");
         }
+        let default = self.member.join("wal");
+        if Wal::exists(&FsDisk, &default)? {
+            bail!(
+                "{dir} has a database of etcd, but there is no log in {}. If etcd used that \
+                 directory, mount its disk. If etcd used the log in {}, omit --wal-dir",
+                self.wal.display(),
+                default.display()
+            );
+        }
         bail!(
             "{dir} has a database of etcd, but no log. Restore it as a new cluster with `drystone \
              utl snapshot restore {} --data-dir NEW`, with --skip-hash-check if it was copied from \
@@ -232,6 +247,14 @@ impl Layout {
         let names = FsDisk.list(&self.wal).unwrap_or_default();
         let mut segments = names.iter().filter(|name| name.ends_with(".wal"));
         if segments.any(|name| is_etcd_segment(&self.wal.join(name))) {
+            if let Some(own) = self.own_log_elsewhere()? {
+                bail!(
+                    "{} has a log of etcd, but the store in {} is Drystone's. {}",
+                    self.wal.display(),
+                    self.data_dir().display(),
+                    self.advise_own_log(&own, "--wal-dir")
+                );
+            }
             bail!(
                 "{} has a log of etcd, but {} is not a data directory of etcd. To convert that \
                  member, give the --data-dir that etcd used with this log; its database is \
@@ -323,6 +346,10 @@ impl Layout {
     /// Makes `store` the current one, durably and atomically.
     pub fn set_current_store(&self, store: &Path) -> anyhow::Result<()> {
         let name = store.file_name().context("a store has a name")?.to_string_lossy();
+        // The previous store may be deleted before this one is opened.
+        if self.is_pinned() {
+            self.pin_store(store)?;
+        }
         replace(&self.stores(), CURRENT, &format!("{name}\n"))
     }
 }
@@ -379,7 +406,6 @@ mod tests {
     use super::*;
     use drystone_wal::{DirLock, DiskFile};
     use std::io;
-    use std::sync::Mutex;
 
     #[test]
     fn a_store_is_replaced_at_once_and_the_rest_swept() {

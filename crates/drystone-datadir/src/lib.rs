@@ -21,7 +21,7 @@ pub mod version;
 
 pub use import::import;
 #[doc(hidden)]
-pub use layout::{Fingerprint, RecordError, is_placeholder};
+pub use layout::{Fingerprint, PinnedDir, RecordError, is_placeholder};
 pub use layout::{Layout, StoredIdentity, make_room, move_folder};
 pub use log::{OpenLog, SEGMENT_BYTES, founding_log, wal_config};
 pub use new_data_dir::{NewDataDir, check_unused};
@@ -30,3 +30,6 @@ pub use offline::{DataDir, storage_version};
 pub use restore::complete_restore;
 pub use restore::{restore, restored_state};
 pub use storage::Storage;
+
+#[cfg(all(test, feature = "rocksdb", target_os = "linux"))]
+mod tests;

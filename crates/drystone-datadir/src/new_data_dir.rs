@@ -2,15 +2,17 @@
 //!
 //! It is marked as unfinished before any data is written, and the mark is removed after the store and the log
 //! are synced. So no member starts from a part of it. Only a directory that is empty or has that mark
-//! is used, under its lock, so clearing it cannot remove the data of a member.
+//! is used, under its lock, so clearing it cannot remove the data of a member. Its directories are pinned,
+//! so the same applies to data that takes their place.
 
-use crate::layout::Layout;
-use anyhow::{Context, bail};
+use crate::layout::{LOG_ID, Layout, list};
+use anyhow::{Context, bail, ensure};
 use drystone_backend::Backend;
-use drystone_wal::{Disk as _, FsDisk};
+use drystone_wal::{Disk as _, FsDisk, Wal};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Folders that file systems keep at the root of a new volume: ext4, and NFS servers.
 const OF_THE_VOLUME: [&str; 2] = ["lost+found", ".snapshot"];
@@ -60,10 +62,17 @@ impl NewDataDir {
         } else {
             clear(&layout)?;
         }
-        let dir =
+
+        let mut dir =
             Self { layout, is_resumed, is_finished: false, had_log_dir, had_data_dir, _lock: lock };
         dir.layout.create()?;
         dir.layout.set_unfinished(source.unwrap_or_default())?;
+        if let Some(wal) = wal_dir {
+            FsDisk
+                .create_dir_all(wal)
+                .with_context(|| format!("cannot create {}", wal.display()))?;
+        }
+        dir.layout = dir.layout.pin()?;
         Ok(dir)
     }
 
@@ -73,51 +82,90 @@ impl NewDataDir {
         self.is_resumed
     }
 
-    /// A folder for temporary files, on the same disk. It is emptied at the end.
+    /// A folder for temporary files, on the same disk. It is emptied at the end, and the path is valid
+    /// only in this process until then.
     #[must_use]
     pub fn scratch(&self) -> PathBuf {
         self.layout.snapshots()
     }
 
+    /// Rewrites an error about [`NewDataDir::scratch`] to name the directory as the user did.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        self.layout.explain(error)
+    }
+
     /// Creates the first store, or opens the incomplete one, and lets `fill` write it.
     pub(crate) fn fill_store(
         &self,
-        fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
+        fill: impl FnOnce(Arc<dyn Backend>) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        let dir = self.layout.current_store()?;
-        let store = crate::storage::open_offline(&dir)
-            .with_context(|| format!("cannot create the store in {}", dir.display()))?;
-        fill(&*store)?;
-        drop(store);
-        self.layout.set_current_store(&dir)?;
-        self.layout.sync_stores()
+        let write = || {
+            self.layout.refuse_moved()?;
+            let dir = self.layout.current_store()?;
+            let pinned = self.layout.pin_store(&dir)?;
+            let store = crate::storage::open_offline(pinned.path())
+                .with_context(|| format!("cannot create the store in {}", dir.display()))?;
+            fill(store)?;
+
+            self.layout.refuse_moved()?;
+            self.layout.set_current_store(&dir)?;
+            self.layout.sync_stores()
+        };
+        write().map_err(|error| self.explain(error))
     }
 
-    /// Allows a member to start from the directory.
-    pub(crate) fn finish(mut self) -> anyhow::Result<()> {
-        self.layout.pair_log_and_store()?;
-        self.layout.clear_unfinished()?;
+    /// Lets `write_log` create the identity and the log, and allows a member to start from the directory.
+    pub(crate) fn finish(
+        mut self,
+        write_log: impl FnOnce(&Layout) -> anyhow::Result<()>,
+    ) -> anyhow::Result<()> {
+        let layout = &self.layout;
+        let write = || {
+            // Once the identity exists, a failure deletes the log in this directory.
+            refuse_arrived_log(layout.wal())?;
+            write_log(layout)?;
+
+            layout.refuse_moved()?;
+            layout.pair_log_and_store()?;
+            layout.clear_unfinished()
+        };
+        write().map_err(|error| self.explain(error))?;
         self.is_finished = true;
 
         self.layout.write_placeholder();
-        remove(&self.scratch())?;
-        Ok(FsDisk.create_dir_all(&self.scratch())?)
+        empty(&self.scratch()).map_err(|error| self.explain(error))
     }
 }
 
 impl Drop for NewDataDir {
     fn drop(&mut self) {
-        if !self.is_finished {
-            // The error that ended the attempt is the one to report.
-            let _ = clear(&self.layout);
-            if !self.had_log_dir {
-                let _ = fs::remove_dir(self.layout.wal());
-            }
-            if !self.had_data_dir {
-                let _ = fs::remove_dir(self.layout.data_dir());
-            }
+        // What was moved is still marked as unfinished, and its place may have other data now.
+        if self.is_finished || self.layout.refuse_moved().is_err() {
+            return;
+        }
+
+        // The error that ended the attempt is the one to report.
+        let _ = clear(&self.layout);
+        let _ = fs::remove_dir(self.layout.data_dir().join("member"));
+        if let Some(wal) = self.layout.separate_wal().filter(|_| !self.had_log_dir) {
+            let _ = fs::remove_dir(wal);
+        }
+        if !self.had_data_dir {
+            let _ = fs::remove_dir(self.layout.data_dir());
         }
     }
+}
+
+/// Fails if there is a log in a directory that was empty when the command began.
+pub(crate) fn refuse_arrived_log(dir: &Path) -> anyhow::Result<()> {
+    ensure!(
+        !Wal::exists(&FsDisk, dir)?,
+        "another log has appeared in {}. Run the command again with an empty directory",
+        dir.display()
+    );
+    Ok(())
 }
 
 /// Checks that a new member can use these directories. Commands that take long call this first.
@@ -148,15 +196,17 @@ fn remove_log(layout: &Layout) -> anyhow::Result<()> {
         return Ok(());
     }
     let remove = || {
-        for entry in fs::read_dir(layout.wal())? {
-            let entry = entry?;
-            if entry.file_type()?.is_file() {
-                fs::remove_file(entry.path())?;
-            }
-        }
-        io::Result::Ok(())
+        let names = FsDisk.list(layout.wal())?;
+        let mut own = names.iter().filter(|name| is_log_file(name));
+        own.try_for_each(|name| fs::remove_file(layout.wal().join(name)))
     };
     remove().with_context(|| format!("cannot remove the log in {}", layout.wal().display()))
+}
+
+fn is_log_file(name: &str) -> bool {
+    name == FsDisk::LOCK_NAME
+        || name.starts_with(LOG_ID)
+        || matches!(name.rsplit_once('.'), Some((_, "wal" | "free")))
 }
 
 /// Removes what an attempt wrote.
@@ -167,7 +217,17 @@ fn clear(layout: &Layout) -> anyhow::Result<()> {
         let _ = layout.set_unfinished("");
     }
     remove_log(layout)?;
-    [&layout.stores(), &layout.snapshots(), layout.member()].into_iter().try_for_each(remove)
+    [&layout.stores(), &layout.snapshots(), layout.member()].into_iter().try_for_each(empty)
+}
+
+/// Removes the contents of a directory, if it exists. A pinned path cannot remove the directory itself.
+fn empty(dir: &Path) -> anyhow::Result<()> {
+    for path in list(dir, |_| true)? {
+        let removed =
+            if path.is_dir() { fs::remove_dir_all(&path) } else { fs::remove_file(&path) };
+        removed.with_context(|| format!("cannot remove {}", path.display()))?;
+    }
+    Ok(())
 }
 
 fn remove(dir: &Path) -> anyhow::Result<()> {
@@ -191,7 +251,7 @@ mod tests {
     /// Leaves a directory as a process does that is killed, with a file in its scratch folder.
     fn interrupt(data_dir: &Path, source: Option<&str>) -> PathBuf {
         let mut dir = NewDataDir::begin(data_dir, None, source).unwrap();
-        let file = dir.scratch().join("written");
+        let file = dir.scratch().canonicalize().unwrap().join("written");
         fs::write(&file, "").unwrap();
         dir.is_finished = true;
         file
@@ -240,7 +300,7 @@ mod tests {
     fn the_log_may_be_in_the_new_data_directory() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("new");
-        NewDataDir::begin(&dir, Some(&dir), None).unwrap().finish().unwrap();
+        NewDataDir::begin(&dir, Some(&dir), None).unwrap().finish(|_| Ok(())).unwrap();
     }
 
     #[test]
@@ -251,7 +311,7 @@ mod tests {
         let error = begin().unwrap_err().to_string();
         assert!(error.starts_with("another restore or import is writing"), "{error}");
         fs::create_dir(first.layout.wal()).unwrap();
-        first.finish().unwrap();
+        first.finish(|_| Ok(())).unwrap();
         let error = begin().unwrap_err().to_string();
         assert!(error.contains("not empty"), "{error}");
         assert!(folder.path().join("member").exists());

@@ -1,7 +1,7 @@
 //! The data directory of a stopped member.
 
-use crate::layout::{Layout, StoredIdentity};
-use anyhow::{Context, bail};
+use crate::layout::{Fingerprint, Layout, PinnedDir, StoredIdentity};
+use anyhow::{Context, bail, ensure};
 use drystone_backend::{Backend, Read};
 use drystone_machine::Membership;
 use drystone_member::start;
@@ -21,6 +21,7 @@ const ENTRIES_MAX: usize = 1_000;
 pub struct DataDir {
     layout: Layout,
     identity: Identity,
+    fingerprint: Fingerprint,
     /// `None` if the log is lost.
     log_lock: Option<Box<dyn DirLock>>,
 }
@@ -58,13 +59,18 @@ impl DataDir {
         let wal = layout.wal();
         if !Wal::exists(&ReadOnlyDisk, wal)? {
             layout.refuse_log_elsewhere()?;
-            return Ok(Self { layout, identity, log_lock: None });
+            return Ok(Self {
+                fingerprint: layout.fingerprint(),
+                layout,
+                identity,
+                log_lock: None,
+            });
         }
         let lock = ReadOnlyDisk.lock(wal).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => anyhow::anyhow!("a server uses {dir}: stop it first"),
             _ => anyhow::Error::new(error).context(format!("cannot lock {}", wal.display())),
         })?;
-        Ok(Self { layout, identity, log_lock: Some(lock) })
+        Ok(Self { fingerprint: layout.fingerprint(), layout, identity, log_lock: Some(lock) })
     }
 
     /// Whether the log is there.
@@ -99,12 +105,39 @@ impl DataDir {
         self.layout.current_store()
     }
 
+    /// The store in use, for a tool that writes to it.
+    ///
+    /// # Errors
+    /// When it is missing, or the directory was replaced since it was opened.
+    #[doc(hidden)]
+    pub fn pin_store(&self) -> anyhow::Result<PinnedDir> {
+        self.unless_replaced(|| PinnedDir::open(&self.store_path()?))
+    }
+
+    /// Runs `read`, and fails if it may have seen other data than the locked one.
+    fn unless_replaced<T>(&self, read: impl FnOnce() -> anyhow::Result<T>) -> anyhow::Result<T> {
+        let check = || {
+            ensure!(
+                !self.layout.is_replaced(&self.fingerprint),
+                "the data in {} was moved or replaced while it was in use. Run the command again",
+                self.layout.data_dir().display()
+            );
+            Ok(())
+        };
+
+        check()?;
+        let result = read();
+        check().and(result)
+    }
+
     /// Checks the whole log, and returns the entries from `from` on.
     ///
     /// # Errors
     /// When it is damaged.
     pub fn log(&self, from: LogIndex) -> anyhow::Result<Recovered> {
-        Ok(Wal::inspect(&ReadOnlyDisk, self.log_path(), self.identity, from)?)
+        self.unless_replaced(|| {
+            Ok(Wal::inspect(&ReadOnlyDisk, self.log_path(), self.identity, from)?)
+        })
     }
 
     /// Reads entries from the log piece by piece.
@@ -121,7 +154,7 @@ impl DataDir {
     pub fn copy_store(&self, log: &Recovered, to: &Path) -> anyhow::Result<Arc<dyn Backend>> {
         let start = log.start.index;
         let current = self.store_path()?;
-        let store = copy_and_open(&current, to)?;
+        let store = self.unless_replaced(|| copy_and_open(&current, to))?;
         self.layout.refuse_unrelated_log(log, store.applied().index)?;
         if store.applied().index >= start {
             return Ok(store);
@@ -133,7 +166,7 @@ impl DataDir {
             bail!("the store in {} ends before the log begins", current.display());
         }
         fs::remove_dir_all(to)?;
-        copy_and_open(&received, to)
+        self.unless_replaced(|| copy_and_open(&received, to))
     }
 
     /// As [`DataDir::copy_store`], and applies all entries that are known to be committed.
@@ -153,7 +186,7 @@ impl DataDir {
     pub fn copy_acknowledged(&self, to: &Path) -> anyhow::Result<(Arc<dyn Backend>, usize)> {
         self.layout.refuse_quarantined("copying the data")?;
         if !self.has_log() {
-            return Ok((copy_and_open(&self.store_path()?, to)?, 0));
+            return Ok((self.unless_replaced(|| copy_and_open(&self.store_path()?, to))?, 0));
         }
         let store = self.copy_store(&self.log(LogIndex(u64::MAX))?, to)?;
         let log = self.log(store.applied().index.next())?;
@@ -169,10 +202,12 @@ impl DataDir {
     #[doc(hidden)]
     pub fn copy_salvaged(&self, to: &Path) -> anyhow::Result<(Arc<dyn Backend>, Option<usize>)> {
         self.layout.refuse_quarantined("copying the data")?;
-        let store = copy_and_open(&self.store_path()?, to)?;
+        let store = self.unless_replaced(|| copy_and_open(&self.store_path()?, to))?;
         let applied = store.applied();
 
-        let found = Wal::salvage(&ReadOnlyDisk, self.log_path(), self.identity, applied.into())?;
+        let found = self.unless_replaced(|| {
+            Ok(Wal::salvage(&ReadOnlyDisk, self.log_path(), self.identity, applied.into())?)
+        })?;
         self.layout.refuse_unrelated_log(&found.log, applied.index)?;
 
         let left_out = self.apply_committed(&store, &found.log)?;

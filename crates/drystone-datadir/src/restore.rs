@@ -8,7 +8,6 @@ use drystone_discovery::find_members;
 use drystone_machine::{Auth, ClusterOrigin, FeatureLevel};
 use drystone_member::start::Origin;
 use drystone_types::MemberId;
-use drystone_wal::FsDisk;
 use rand::Rng;
 use std::sync::Arc;
 
@@ -53,8 +52,9 @@ impl NewDataDir {
     ) -> anyhow::Result<()> {
         self.fill_restored_store(fill)?;
         let wal_config = crate::log::wal_config(rand::rng().random());
-        founding_log(config, &self.layout, Origin::Unknown, (Arc::new(FsDisk), wal_config))?;
-        self.finish()
+        self.finish(|layout| {
+            founding_log(config, layout, Origin::Unknown, (layout.log_disk(), wal_config)).map(drop)
+        })
     }
 
     /// Lets `fill` write the store, and records which data the cluster begins with.
@@ -62,8 +62,8 @@ impl NewDataDir {
         &self,
         fill: impl FnOnce(&dyn Backend) -> anyhow::Result<()>,
     ) -> anyhow::Result<()> {
-        self.fill_store(fill)?;
-        record_state(crate::storage::open_offline(&self.layout.current_store()?)?)
+        self.fill_store(|store| fill(&*store))?;
+        self.fill_store(record_state)
     }
 }
 

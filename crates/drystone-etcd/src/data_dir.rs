@@ -40,7 +40,8 @@ impl DataDir {
         let lock = lock(&path)?;
         let log = Log::open(&wal_dir.map_or_else(|| member.join("wal"), Path::to_path_buf))?;
         refuse_log_in_use(log.last_segment())?;
-        let owner = log.owner().ok_or_else(|| Error::Missing { path: member.join("wal") })?;
+        let owner =
+            log.owner().ok_or_else(|| Error::UnknownLog { file: log.last_segment().to_owned() })?;
         let mut database = SnapshotFile::open(&path)?;
         // A crash interrupted the installation of a received snapshot.
         let snapshot = log.snapshot();

@@ -128,6 +128,16 @@ pub enum Error {
     /// The database cannot be read.
     #[error(transparent)]
     Backend(#[from] drystone_backend::BackendError),
+    /// The log does not name its member, as every log of etcd does.
+    #[error(
+        "{} is not part of an etcd log; Drystone may have written it before a restore. Use the log \
+         directory that etcd or etcdutl wrote with this database",
+        file.display()
+    )]
+    UnknownLog {
+        /// The last segment.
+        file: PathBuf,
+    },
 }
 
 impl Error {

@@ -34,12 +34,16 @@ pub(crate) fn run(args: &Defrag, timeout: Option<Duration>) -> anyhow::Result<()
     let defragment = || {
         let dir = open_within(timeout, &args.data_dir, args.wal_dir.as_deref())?;
         let path = dir.store_path()?;
+        let store = dir.pin_store()?;
         let bytes = bytes_below(&path);
         // The old files are removed only when the new ones are complete.
         check_space(&path, bytes)?;
         let shown = path.to_string_lossy();
         log("defragmenting", &json!({"path": shown, "current-db-size-bytes": bytes}));
-        reading("rewriting the store", bytes, || open_store(&path)?.rewrite())?;
+        reading("rewriting the store", bytes, || open_store(store.path())?.rewrite())
+            .map_err(|error| store.explain(error))?;
+        store.refuse_moved()?;
+
         let fields = json!({"path": shown, "current-db-size-bytes": bytes_below(&path)});
         log("finished defragmenting directory", &fields);
         anyhow::Ok(())

@@ -5,7 +5,7 @@ use crate::print::{copying, progress};
 use crate::resume::{announce, identify};
 use anyhow::{Context, anyhow};
 use clap::Args;
-use drystone_datadir::etcd::{Restored, dropped_tenancy};
+use drystone_datadir::etcd::{Restored, dropped_tenancy, refuse_log_beside_restore};
 use drystone_datadir::{Layout, NewDataDir};
 use drystone_etcd::{DataDir, Error};
 use drystone_snapshot::RestoreOptions;
@@ -34,6 +34,7 @@ pub(crate) struct Import {
 
 pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
     drystone_datadir::check_unused(&args.data_dir, args.wal_dir.as_deref())?;
+    refuse_log_beside_restore(&args.from_data_dir, args.from_wal_dir.as_deref(), "--from-wal-dir")?;
     let found = DataDir::open(&args.from_data_dir, args.from_wal_dir.as_deref())?;
     let database = found.database();
     let path = found.database_path();

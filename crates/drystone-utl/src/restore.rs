@@ -36,7 +36,7 @@ pub(crate) fn run(args: &Restore) -> anyhow::Result<()> {
         "snap-dir": member.join("snap").to_string_lossy(),
     });
     log("restoring snapshot", &places);
-    let store = snapshot.open(&dir.scratch())?;
+    let store = snapshot.open(&dir.scratch()).map_err(|error| dir.explain(error))?;
     finish(dir, &config, store, &options)?;
     log_members(&config);
     log("restored snapshot", &places);

@@ -5,7 +5,8 @@
 
 use super::ENTRY_OVERHEAD_BYTES;
 use super::overlay::{CONF_STATE, Overlay};
-use crate::layout::{Layout, make_room};
+use crate::layout::{Layout, PinnedDir, make_room};
+use crate::new_data_dir::refuse_arrived_log;
 use crate::offline::DataDir;
 use crate::space::check_room;
 use anyhow::{Context as _, ensure};
@@ -114,18 +115,25 @@ pub fn write_data_dir(
     let new_dirs: Vec<&Path> =
         wal_dir.into_iter().chain([data_dir]).filter(|dir| !dir.exists()).collect();
     let _lock = layout.lock()?.context("another process is writing there")?;
+    let target = PinnedDir::open(data_dir)?;
+
     // The folder gets its name when all is written.
-    let part = data_dir.join("member.part");
+    let part = target.path().join("member.part");
     let wal = match absolute(layout.wal())?.strip_prefix(absolute(layout.member())?) {
         Ok(inside) => part.join(inside),
         Err(_) => layout.wal().to_owned(),
     };
-    let segment = wal.join(LogWriter::<File>::NAME);
+    let segment = |dir: &PinnedDir| dir.path().join(LogWriter::<File>::NAME);
+    let mut own_log = None;
     let written = (|| {
         create(&part.join("snap").join("db"), write)?;
+        target.refuse_moved()?;
         let (name, content) = snap_file(at, membership);
         create(&part.join("snap").join(name), |out| Ok(out.write_all(&content)?))?;
-        create(&segment, |out| {
+
+        refuse_arrived_log(&wal)?;
+        FsDisk.create_dir_all(&wal).with_context(|| format!("cannot create {}", wal.display()))?;
+        create(&segment(own_log.insert(PinnedDir::open(&wal)?)), |out| {
             let owner = (from.cluster(), from.member());
             let mut writer = LogWriter::new(out, owner, at, &membership.conf_state())?;
             let mut entries = log.entries.into_iter().filter(|entry| entry.index > at.index);
@@ -133,17 +141,20 @@ pub fn write_data_dir(
             Ok(writer.finish(HardState { commit: at.index, ..log.hard_state })?)
         })?;
         // This fails if the log is in that folder by another path.
-        fs::rename(&part, layout.member()).context("cannot create the folder member")?;
-        anyhow::Ok(FsDisk.sync_dir(layout.data_dir())?)
+        fs::rename(&part, target.path().join("member"))
+            .context("cannot create the folder member")?;
+        anyhow::Ok(FsDisk.sync_dir(target.path())?)
     })();
     if written.is_err() {
         // The first error is the one to report.
-        let _ = (fs::remove_file(segment), make_room(&part));
+        let _ = (own_log.as_ref().map(segment).map(fs::remove_file), make_room(&part));
         for dir in new_dirs {
             let _ = fs::remove_dir(dir);
         }
     }
-    written
+    written.map_err(|error| {
+        own_log.iter().chain([&target]).fold(error, |error, dir| dir.explain(error))
+    })
 }
 
 /// Creates a file and its folder, durably and for the owner only.

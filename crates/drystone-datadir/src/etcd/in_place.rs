@@ -7,7 +7,7 @@
 //! each folder may be a mount point.
 
 use super::Import;
-use crate::layout::{LOG_ID, Layout, make_room, move_folder};
+use crate::layout::{Fingerprint, LOG_ID, Layout, make_room, move_folder};
 use crate::new_data_dir::NewDataDir;
 use crate::space::{bytes_below, check_writable};
 use anyhow::{Context as _, ensure};
@@ -31,6 +31,7 @@ const GUARD: &str = "ffffffffffffffff-ffffffffffffffff.wal";
 pub struct InPlace<'a> {
     layout: &'a Layout,
     stage: Layout,
+    fingerprint: Fingerprint,
 }
 
 impl<'a> InPlace<'a> {
@@ -41,7 +42,7 @@ impl<'a> InPlace<'a> {
     /// Those of the disk.
     pub fn find(layout: &'a Layout) -> anyhow::Result<Option<Self>> {
         let stage = Layout::new(&layout.member().join(STAGE), Some(&layout.wal().join(STAGED_LOG)));
-        let found = Self { layout, stage };
+        let found = Self { layout, stage, fingerprint: layout.fingerprint() };
         if layout.wal().join(GUARD).exists() {
             found.switch()?;
         } else if layout.identity()?.is_some() {
@@ -69,6 +70,7 @@ impl<'a> InPlace<'a> {
 
     /// Checks the folders in which files will change places.
     fn check_places(&self) -> anyhow::Result<()> {
+        self.layout.refuse_replaced(&self.fingerprint)?;
         for kept in self.kept() {
             ensure!(
                 !kept.exists(),
@@ -107,7 +109,11 @@ impl<'a> InPlace<'a> {
     /// # Errors
     /// Those of the disk.
     pub fn switch(&self) -> anyhow::Result<()> {
-        let switched = Self::STEPS.iter().try_for_each(|step| step(self));
+        self.layout.refuse_replaced(&self.fingerprint)?;
+
+        let switched = Self::STEPS
+            .iter()
+            .try_for_each(|step| self.layout.refuse_moved().and_then(|()| step(self)));
         let shown = self.layout.data_dir().display();
         switched.with_context(|| format!("cannot finish the conversion of {shown}; start again"))
     }

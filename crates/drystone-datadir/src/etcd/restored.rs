@@ -5,15 +5,18 @@
 //! quotas and leader priorities, outside mixed mode.
 
 use super::members::Members;
+use crate::layout::Layout;
 use crate::new_data_dir::NewDataDir;
 use crate::restore::{TENANCY, complete_restore};
+use anyhow::ensure;
 use drystone_backend::{Backend, Read};
-use drystone_etcd::DataDir;
+use drystone_etcd::{DataDir, Log};
 use drystone_machine::{Member, Membership};
 use drystone_member::Founding;
 use drystone_mvcc::meta_records;
 use drystone_types::etcd::MINOR_MIN;
 use drystone_wal::Identity;
+use std::path::Path;
 
 /// An unused restore by etcdutl.
 #[derive(Debug)]
@@ -83,6 +86,41 @@ impl<'a> Restored<'a> {
         })?;
         Ok(notes)
     }
+}
+
+/// Fails if etcdutl has restored `data_dir` without `--wal-dir`, and `wal_dir` has no copy of the
+/// restored log. A log from before the restore has the same IDs, and replaying it would undo the
+/// restore. `flag` is the flag that names `wal_dir`.
+///
+/// # Errors
+/// Also when the member's identity cannot be read.
+pub fn refuse_log_beside_restore(
+    data_dir: &Path,
+    wal_dir: Option<&Path>,
+    flag: &str,
+) -> anyhow::Result<()> {
+    let layout = Layout::new(data_dir, wal_dir);
+    if layout.separate_wal().is_none() || layout.identity()?.is_some() {
+        return Ok(());
+    }
+
+    // Otherwise `member/wal` is at most an outdated copy, from before the log moved.
+    let is_unused = |own: &DataDir| matches!(Restored::find(own), Ok(Some(_)));
+    let Some(own) = DataDir::open(data_dir, None).ok().filter(is_unused) else { return Ok(()) };
+
+    let is_copy = Log::open(layout.wal()).is_ok_and(|given| {
+        given.owner() == own.log().owner()
+            && given.snapshot() == own.log().snapshot()
+            && given.hard_state().commit <= own.last()
+    });
+    ensure!(
+        is_copy,
+        "etcdutl restored {} without --wal-dir, so {} does not have the restored log. {}",
+        data_dir.display(),
+        layout.wal().display(),
+        layout.advise_own_log(&layout.member().join("wal"), flag)
+    );
+    Ok(())
 }
 
 fn has_tenancy(database: &dyn Read) -> anyhow::Result<bool> {

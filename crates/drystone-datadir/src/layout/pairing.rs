@@ -8,7 +8,7 @@ use super::{LOG_ID, Layout};
 use anyhow::bail;
 use drystone_member::start::Origin;
 use drystone_types::LogIndex;
-use drystone_wal::{FsDisk, Recovered, Wal};
+use drystone_wal::{FsDisk, ReadOnlyDisk, Recovered, Wal};
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
@@ -39,9 +39,24 @@ fn is_pair(store: Label, log: Label) -> Option<bool> {
     match (store, log) {
         (Label::Id(store), Label::Id(log)) => Some(store == log),
         // A log is labeled before its store.
-        (Label::Id(_), Label::Missing) => Some(false),
+        (Label::Id(_) | Label::Corrupted, Label::Missing) => Some(false),
         _ => None,
     }
+}
+
+/// Whether the log may be applied to the store. `has_other_log` is whether the store is an unused
+/// restore whose own log is elsewhere, which is the only evidence without labels.
+fn accepts(store: Label, log: Label, has_other_log: bool) -> bool {
+    is_pair(store, log).unwrap_or(!has_other_log)
+}
+
+/// The indexes in `[log, store]` of the labels to write, in order, and their ID.
+fn relabel(labels: [Label; 2], unused_id: u64) -> impl Iterator<Item = (usize, u64)> {
+    let id = match labels {
+        [Label::Id(id), _] | [_, Label::Id(id)] => id,
+        _ => unused_id,
+    };
+    (0..labels.len()).filter(move |at| labels[*at] != Label::Id(id)).map(move |at| (at, id))
 }
 
 impl Layout {
@@ -52,18 +67,10 @@ impl Layout {
             return Ok(());
         }
 
-        let labels = [Label::read(&self.wal)?, Label::read(&self.stores)?];
-        let id = match labels {
-            [Label::Id(id), _] | [_, Label::Id(id)] => id,
-            _ => rand::random(),
-        };
-
-        for (dir, label) in [&self.wal, &self.stores].into_iter().zip(labels) {
-            if label != Label::Id(id) {
-                write(dir, LOG_ID, &record(id))?;
-            }
-        }
-        Ok(())
+        let dirs = [self.wal(), self.own_stores()?];
+        let labels = [Label::read(dirs[0])?, Label::read(dirs[1])?];
+        relabel(labels, rand::random())
+            .try_for_each(|(at, id)| write(dirs[at], LOG_ID, &record(id)))
     }
 
     /// Fails if `log` is not the log of the store, which has applied the entries up to `applied`.
@@ -73,26 +80,14 @@ impl Layout {
             return Ok(());
         }
 
-        let store = Label::read(&self.stores)?;
-        let previous = self.previous_log()?;
-        let belongs = match (is_pair(store, Label::read(&self.wal)?), &previous) {
-            (Some(belongs), _) => belongs,
-            (None, Some(previous)) if applied.0 == 0 => !self.was_restored_with(previous, log)?,
-            (None, _) => true,
-        };
-        if belongs {
+        let has_other_log = applied.0 == 0 && self.was_restored_with_other_log(log)?;
+        if accepts(Label::read(&self.stores)?, Label::read(&self.wal)?, has_other_log) {
             return Ok(());
         }
 
         let wal = self.wal.display();
-        let is_own =
-            |dir: &PathBuf| Label::read(dir).is_ok_and(|log| is_pair(store, log) != Some(false));
-        let advice = match previous.filter(is_own) {
-            Some(own) => format!(
-                "The store's own log is in {0}. Move the files in {wal} elsewhere and replace them with \
-                 the files in {0}, or use --wal-dir={0}",
-                own.display()
-            ),
+        let advice = match self.own_log_elsewhere()? {
+            Some(own) => self.advise_own_log(&own, "--wal-dir"),
             None => format!(
                 "Put the store's own log into {wal}, including its {LOG_ID}, or repeat the restore with \
                  empty directories. If the cluster is still running, replace this member instead, with \
@@ -106,6 +101,24 @@ impl Layout {
         )
     }
 
+    /// Tells the operator how to use the log in `own` instead of the one that `flag` names.
+    pub(crate) fn advise_own_log(&self, own: &Path, flag: &str) -> String {
+        let (own, wal) = (own.display(), self.wal.display());
+        let step = if Wal::exists(&FsDisk, &self.wal).unwrap_or(true) {
+            format!("Move the files in {wal} elsewhere and replace them")
+        } else {
+            format!("Fill {wal}")
+        };
+        format!("The matching log is in {own}. {step} with the files in {own}, or use {flag}={own}")
+    }
+
+    /// [`Layout::previous_log`], unless it is labeled for another store.
+    pub(super) fn own_log_elsewhere(&self) -> anyhow::Result<Option<PathBuf>> {
+        let store = Label::read(&self.stores)?;
+        let is_own = |dir: &PathBuf| Label::read(dir).is_ok_and(|log| accepts(store, log, false));
+        Ok(self.previous_log()?.filter(is_own))
+    }
+
     /// The log directory of the last start or of the restore, if it is another one and still has a log.
     fn previous_log(&self) -> anyhow::Result<Option<PathBuf>> {
         let moved = self.identity()?.map(|it| it.wal_dir).filter(|dir| *dir != self.separate_wal());
@@ -113,12 +126,50 @@ impl Layout {
         Ok(dir.filter(|dir| Wal::exists(&FsDisk, dir).unwrap_or(false)))
     }
 
-    /// Whether an earlier release restored the store with the log in `dir`, and `given` is no copy of it.
-    fn was_restored_with(&self, dir: &Path, given: &Recovered) -> anyhow::Result<bool> {
-        let Some(identity) = self.identity()?.filter(|it| it.origin == Origin::Unknown) else {
-            return Ok(false);
-        };
-        let own = Wal::inspect(&FsDisk, dir, identity.owner, LogIndex(u64::MAX));
-        Ok(own.is_ok_and(|own| own.last != given.last))
+    /// Whether the store was restored with a log elsewhere, and `given` is not known to be a copy of it.
+    fn was_restored_with_other_log(&self, given: &Recovered) -> anyhow::Result<bool> {
+        let identity = self.identity()?.filter(|it| it.origin == Origin::Unknown);
+        let Some((identity, dir)) = identity.zip(self.previous_log()?) else { return Ok(false) };
+
+        let own = Wal::inspect(&ReadOnlyDisk, &dir, identity.owner, LogIndex(u64::MAX));
+        Ok(!own.is_ok_and(|own| own.last == given.last))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LABELS: [Label; 4] = [Label::Missing, Label::Corrupted, Label::Id(1), Label::Id(2)];
+
+    #[test]
+    fn every_combination_of_labels_is_decided() {
+        const ALWAYS: [bool; 2] = [true, true];
+        const NEVER: [bool; 2] = [false, false];
+        const IF_ONLY_LOG: [bool; 2] = [true, false];
+
+        // One row per store, and one column per log.
+        let expected = [
+            [IF_ONLY_LOG, IF_ONLY_LOG, IF_ONLY_LOG, IF_ONLY_LOG],
+            [NEVER, IF_ONLY_LOG, IF_ONLY_LOG, IF_ONLY_LOG],
+            [NEVER, IF_ONLY_LOG, ALWAYS, NEVER],
+            [NEVER, IF_ONLY_LOG, NEVER, ALWAYS],
+        ];
+        let row = |store| LABELS.map(|log| [false, true].map(|other| accepts(store, log, other)));
+        assert_eq!(LABELS.map(row), expected);
+    }
+
+    #[test]
+    fn a_crash_after_any_label_write_leaves_an_accepted_pair() {
+        let all = LABELS.into_iter().flat_map(|log| LABELS.map(|store| [log, store]));
+        for before in all.filter(|[log, store]| accepts(*store, *log, false)) {
+            let mut labels = before;
+            for (at, id) in relabel(before, 3) {
+                assert!(!matches!(labels[at], Label::Id(_)), "{before:?}: an ID never changes");
+                labels[at] = Label::Id(id);
+                assert!(accepts(labels[1], labels[0], false), "{before:?}");
+            }
+            assert_eq!(is_pair(labels[1], labels[0]), Some(true), "{before:?}");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! Keeps a running member in the directories that it opened, wherever they are moved.
+//! Keeps a member or a tool in the directories that it opened, wherever they are moved.
 //!
 //! Restore procedures often swap `member` before the old process has exited. RocksDB only accepts
 //! paths, so a pinned [`Layout`] addresses each directory as `/proc/self/fd/N`. Without `/proc` it
@@ -6,15 +6,19 @@
 //!
 //! Descriptor numbers are reused: keep a clone of the layout for as long as you use one of its paths.
 
-use super::{CURRENT, Layout};
-use anyhow::{Context as _, ensure};
-use drystone_wal::Wal;
+use super::{CURRENT, LOG_ID, Layout};
+use anyhow::{Context as _, anyhow, ensure};
 use std::fs::{self, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+const DESCRIPTORS: &str = "/proc/self/fd";
+
+/// The files that an open RocksDB always has.
+const STORE_FILES: [&str; 4] = ["CURRENT", "FLUSHED", "IDENTITY", "LOCK"];
 
 /// All pinned directories of this process. RocksDB detects a second user in the same process by the
 /// store's path, so a directory must have only one descriptor.
@@ -22,7 +26,7 @@ static OPEN_DIRS: Mutex<Vec<Weak<File>>> = Mutex::new(Vec::new());
 
 /// An open directory.
 #[derive(Clone, Debug)]
-pub(super) struct Pin {
+pub struct PinnedDir {
     dir: Arc<File>,
     /// Where it was when it was opened.
     configured: PathBuf,
@@ -30,13 +34,52 @@ pub(super) struct Pin {
     path: PathBuf,
 }
 
-impl Pin {
-    fn open(path: &Path, configured: &Path, descriptors: &Path) -> io::Result<Self> {
+impl PinnedDir {
+    pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
+        Self::open_through(path, path, Path::new(DESCRIPTORS))
+            .with_context(|| format!("cannot open {}", path.display()))
+    }
+
+    fn open_through(path: &Path, configured: &Path, descriptors: &Path) -> io::Result<Self> {
         let dir = share(File::open(path)?)?;
         let link = descriptors.join(dir.as_raw_fd().to_string());
         let follows = leads_to(&link.join("."), &dir).unwrap_or(false);
         let path = if follows { link } else { configured.to_owned() };
         Ok(Self { dir, configured: configured.to_owned(), path })
+    }
+
+    /// The path to use. It is valid while this value or a clone exists.
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Rewrites `error` to name the directory as the user did.
+    #[must_use]
+    pub fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        let text = format!("{error:#}");
+        let [link, name] = [&self.path, &self.configured].map(|path| path.to_string_lossy());
+
+        let mut parts = text.split(&*link);
+        let mut named = parts.next().unwrap_or_default().to_owned();
+        for part in parts {
+            let is_other_descriptor = part.starts_with(|next: char| next.is_ascii_digit());
+            named.push_str(if is_other_descriptor { &link } else { &name });
+            named.push_str(part);
+        }
+
+        // An unchanged error keeps its type.
+        if named == text { error } else { anyhow!(named) }
+    }
+
+    /// Fails if the directory is no longer where it was opened.
+    pub fn refuse_moved(&self) -> anyhow::Result<()> {
+        ensure!(
+            !self.has_left(&self.configured),
+            "{} was moved or deleted while it was in use. Run the command again",
+            self.configured.display()
+        );
+        Ok(())
     }
 
     /// A transient error, such as a timeout of a network disk, is no evidence of a move.
@@ -73,13 +116,12 @@ pub(crate) fn leads_to(path: &Path, file: &File) -> io::Result<bool> {
     }
 }
 
-/// Identifies the data in a directory that is not pinned yet. See [`Layout::refuse_replaced`].
-#[doc(hidden)]
-#[derive(Debug, PartialEq, Eq)]
-pub struct Fingerprint {
-    identity: Option<(u64, u64)>,
-    log_id: Option<Vec<u8>>,
-    has_log: bool,
+/// Which directories a layout pins.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    All,
+    /// The others can then be renamed, which a pinned path does not allow.
+    MemberAndLog,
 }
 
 impl Layout {
@@ -87,10 +129,25 @@ impl Layout {
     /// through its parent.
     #[doc(hidden)]
     pub fn pin(&self) -> anyhow::Result<Self> {
-        self.pin_through(Path::new("/proc/self/fd"))
+        self.pin_through(Path::new(DESCRIPTORS), Scope::All)
     }
 
-    fn pin_through(&self, descriptors: &Path) -> anyhow::Result<Self> {
+    /// Runs `work`, which moves or deletes stores, with `member` and the log directory pinned.
+    #[doc(hidden)]
+    pub fn with_pinned<T>(
+        &self,
+        work: impl FnOnce(&Self) -> anyhow::Result<T>,
+    ) -> anyhow::Result<T> {
+        let pinned = self.pin_through(Path::new(DESCRIPTORS), Scope::MemberAndLog)?;
+        work(&pinned).map_err(|error| pinned.explain(error))
+    }
+
+    /// Rewrites `error` to name the directories as the user did.
+    pub(crate) fn explain(&self, error: anyhow::Error) -> anyhow::Error {
+        self.pinned_store().iter().chain(&self.pins).fold(error, |error, pin| pin.explain(error))
+    }
+
+    fn pin_through(&self, descriptors: &Path, scope: Scope) -> anyhow::Result<Self> {
         assert!(!self.is_pinned(), "a layout is pinned once");
         // An embedding program finds its log and its stores by their paths.
         if self.storage.is_some() {
@@ -98,24 +155,48 @@ impl Layout {
         }
 
         let mut pins = Vec::new();
-        let mut pin =
-            |path: PathBuf, configured: &Path| match Pin::open(&path, configured, descriptors) {
-                Ok(pin) => {
-                    pins.push(pin.clone());
-                    Ok(pin.path)
-                }
-                Err(error) if error.kind() == ErrorKind::NotFound => Ok(path),
-                Err(error) => {
-                    Err(error).with_context(|| format!("cannot open {}", configured.display()))
-                }
-            };
+        let mut pin = |path: PathBuf, configured: &Path| match PinnedDir::open_through(
+            &path,
+            configured,
+            descriptors,
+        ) {
+            Ok(pin) => {
+                pins.push(pin.clone());
+                Ok(pin.path)
+            }
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(path),
+            Err(error) => {
+                Err(error).with_context(|| format!("cannot open {}", configured.display()))
+            }
+        };
 
         // Each directory gets its own pin, because some procedures replace only the contents of `member`.
         let member = pin(self.member.clone(), &self.member)?;
         let wal = pin(self.wal_dir.clone().unwrap_or_else(|| member.join("wal")), &self.wal)?;
-        let stores = pin(member.join("store"), &self.stores)?;
-        let snapshots = pin(member.join("snapshots"), &self.snapshots)?;
-        Ok(Self { member, wal, stores, snapshots, pins, ..self.clone() })
+        let [mut stores, mut snapshots] = ["store", "snapshots"].map(|name| member.join(name));
+        if scope == Scope::All {
+            stores = pin(stores, &self.stores)?;
+            snapshots = pin(snapshots, &self.snapshots)?;
+        }
+        Ok(Self { member, wal, stores, snapshots, pins, store: Arc::default(), ..self.clone() })
+    }
+
+    /// Pins the store in `dir`, and creates that directory if it is missing. From now on this store
+    /// shows whether the other files in `member/store` are still this member's.
+    #[doc(hidden)]
+    pub fn pin_store(&self, dir: &Path) -> anyhow::Result<PinnedDir> {
+        self.own_stores()?;
+        fs::create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+
+        let pin = PinnedDir::open(dir)?;
+        if self.is_pinned() {
+            *self.pinned_store() = Some(pin.clone());
+        }
+        Ok(pin)
+    }
+
+    fn pinned_store(&self) -> MutexGuard<'_, Option<PinnedDir>> {
+        self.store.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether this layout comes from [`Layout::pin`], and its member keeps its data in files.
@@ -136,11 +217,47 @@ impl Layout {
         self.pins.iter().find(|pin| pin.has_left(&pin.configured)).map(|pin| &*pin.configured)
     }
 
-    /// Whether optional files may be written. They would get in the way of a removal in progress.
+    /// Fails if a pinned directory is no longer in its place.
+    #[doc(hidden)]
+    pub fn refuse_moved(&self) -> anyhow::Result<()> {
+        self.pins.iter().chain(self.pinned_store().iter()).try_for_each(PinnedDir::refuse_moved)
+    }
+
+    /// Whether optional files may be written. They would get in the way of a removal in progress,
+    /// which can begin with any file. The log does not count: without it, a flush saves the only copy.
     #[doc(hidden)]
     pub fn accepts_new_files(&self) -> bool {
-        let is_whole = || self.identity_path().exists() && self.stores.join(CURRENT).exists();
-        !self.is_pinned() || (is_whole() && (self.follows_moves() || self.moved().is_none()))
+        if !self.is_pinned() {
+            return true;
+        }
+
+        let has_all = |dir: &Path, names: &[&str]| names.iter().all(|name| dir.join(name).exists());
+        let store = self.pinned_store().clone();
+        self.identity_path().exists()
+            && self.own_stores().is_ok_and(|stores| has_all(stores, &[CURRENT, LOG_ID]))
+            && store.is_none_or(|store| has_all(store.path(), &STORE_FILES))
+            && (self.follows_moves() || self.moved().is_none())
+    }
+
+    /// The directory `member/store`, for a write. Fails if its contents were replaced.
+    #[doc(hidden)]
+    pub fn own_stores(&self) -> anyhow::Result<&Path> {
+        let is_own = self.pinned_store().as_ref().is_none_or(|store| {
+            let path = &store.configured;
+            // A member that has lost only its store must still be able to quarantine itself.
+            let is_lost = || {
+                !path.exists()
+                    && self.stores.join(CURRENT).exists()
+                    && self.current_store().is_ok_and(|current| current == *path)
+            };
+            !store.has_left(path) || is_lost()
+        });
+        ensure!(
+            is_own,
+            "the contents of {} were moved or replaced while they were in use. Start the member again",
+            self.stores.display()
+        );
+        Ok(&self.stores)
     }
 
     /// The directory `member`, for a write. Fails if it now contains another store.
@@ -152,28 +269,6 @@ impl Layout {
             self.member.display()
         );
         Ok(&self.member)
-    }
-
-    /// Take it before you read the directory.
-    #[doc(hidden)]
-    pub fn fingerprint(&self) -> Fingerprint {
-        Fingerprint {
-            identity: fs::metadata(self.identity_path()).ok().map(|file| file_id(&file)),
-            log_id: fs::read(self.wal.join(super::LOG_ID)).ok(),
-            has_log: Wal::exists(&*self.log_disk(), &self.wal).unwrap_or(false),
-        }
-    }
-
-    /// Fails if other data has arrived since `before`. A start can wait for its peers for a long time,
-    /// and its decision to discard data applies only to the data that it has read.
-    #[doc(hidden)]
-    pub fn refuse_replaced(&self, before: &Fingerprint) -> anyhow::Result<()> {
-        ensure!(
-            self.fingerprint() == *before,
-            "the data in {} was replaced while the member was starting. Start the member again",
-            self.data_dir().display()
-        );
-        Ok(())
     }
 }
 
@@ -190,9 +285,10 @@ mod tests {
             layout.create().unwrap();
             layout.set_current_store(&layout.store_at(LogIndex(0))).unwrap();
             fs::write(layout.identity_path(), "").unwrap();
+            fs::write(layout.stores.join(LOG_ID), "").unwrap();
         };
         populate();
-        let pinned = layout.pin_through(&dir.path().join("no-proc")).unwrap();
+        let pinned = layout.pin_through(&dir.path().join("no-proc"), Scope::All).unwrap();
         assert!(!pinned.follows_moves() && pinned.accepts_new_files());
         assert_eq!(pinned.moved(), None);
         let before = layout.fingerprint();
@@ -205,6 +301,25 @@ mod tests {
         assert!(!pinned.accepts_new_files());
         pinned.set_peer_urls(&[]).unwrap_err();
         layout.refuse_replaced(&before).unwrap_err();
+    }
+
+    #[test]
+    fn a_lost_store_can_be_quarantined_but_its_replacement_is_not_touched() {
+        let dir = tempfile::tempdir().unwrap();
+        let layout = Layout::new(dir.path(), None);
+        layout.create().unwrap();
+        let pinned = layout.pin().unwrap();
+        let [first, next] = [0, 9].map(|index| pinned.store_at(LogIndex(index)));
+        pinned.set_current_store(&first).unwrap();
+
+        fs::remove_dir(&first).unwrap();
+        pinned.set_quarantine(None).unwrap();
+
+        fs::create_dir(&first).unwrap();
+        pinned.set_quarantine(None).unwrap_err();
+        pinned.set_current_store(&next).unwrap_err();
+        pinned.sweep_stores(&next).unwrap_err();
+        assert!(first.exists() && !next.exists());
     }
 
     #[test]

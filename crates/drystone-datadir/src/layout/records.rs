@@ -211,10 +211,10 @@ impl Layout {
     /// Stores or removes the quarantine, durably.
     pub fn set_quarantine(&self, record: Option<QuarantineRecord>) -> anyhow::Result<()> {
         let Some(QuarantineRecord { store, revision }) = record else {
-            return remove(&self.stores(), QUARANTINE);
+            return remove(self.own_stores()?, QUARANTINE);
         };
         let json = json!({"store": format!("{:016x}", store.0), "revision": revision});
-        write(&self.stores(), QUARANTINE, &json)
+        write(self.own_stores()?, QUARANTINE, &json)
     }
 
     /// Where a repair puts the stores and the log, which may be on another disk.

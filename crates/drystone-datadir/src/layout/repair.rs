@@ -70,7 +70,7 @@ impl Layout {
         history: HistoryId,
         terms: &CommittedTerms,
     ) -> anyhow::Result<()> {
-        write(&self.stores(), TERMS, &terms_record(history, terms))
+        write(self.own_stores()?, TERMS, &terms_record(history, terms))
     }
 
     /// The file with [`Layout::repairs`].
@@ -124,7 +124,10 @@ impl Layout {
             FsDisk.create_dir_all(&dir)?;
             for file in &files {
                 let kept = dir.join(file.file_name().unwrap_or_default());
-                if !kept.exists() && fs::hard_link(file, &kept).is_err() {
+                // A crash may have interrupted the copy.
+                let bytes = file.metadata()?.len();
+                let is_kept = kept.metadata().is_ok_and(|kept| kept.len() >= bytes);
+                if !is_kept && fs::hard_link(file, &kept).is_err() {
                     fs::copy(file, &kept)?;
                     fs::File::open(&kept)?.sync_all()?;
                 }
@@ -137,10 +140,14 @@ impl Layout {
 
     /// Removes what an earlier repair has moved away, and decides for [`Layout::finish_repair`], durably.
     pub fn begin_repair(&self, repairs: &[u64]) -> anyhow::Result<()> {
+        let before = self.fingerprint();
         for folder in self.damaged() {
             make_room(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
         }
         FsDisk.sync_dir(&self.wal)?;
+
+        // Deleting a large store takes a while.
+        self.refuse_replaced(&before)?;
         write(self.own_member()?, REPAIRS, &json!(repairs))?;
         write(self.own_member()?, REPAIRING, &json!({}))
     }
@@ -216,6 +223,31 @@ mod tests {
         let path = layout.stores().join(TERMS);
         fs::write(&path, fs::read_to_string(&path).unwrap().replace(":9", ":8")).unwrap();
         assert_eq!(layout.committed_terms(HistoryId(1)), CommittedTerms::default());
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_repair_finishes_in_the_directory_where_it_began() {
+        let dir = tempfile::tempdir().unwrap();
+        let [layout, aside] = ["data", "aside"].map(|it| Layout::new(&dir.path().join(it), None));
+        let owner = Identity { cluster: ClusterId(1), member: MemberId(2) };
+        let populate = |name| {
+            fs::create_dir_all(layout.wal())?;
+            fs::write(layout.wal().join(name), "")
+        };
+        populate("old.wal").unwrap();
+
+        let repair = |pinned: &Layout| {
+            pinned.begin_repair(&[])?;
+            fs::rename(layout.data_dir(), aside.data_dir())?;
+            populate("restored.wal")?;
+            pinned.finish_repair(owner, HardState::default(), crate::wal_config(0))
+        };
+        layout.with_pinned(repair).unwrap();
+
+        assert_eq!(FsDisk.list(&aside.damaged()[1]).unwrap(), ["old.wal"]);
+        assert_eq!(FsDisk.list(layout.wal()).unwrap(), ["restored.wal"]);
+        assert_eq!(fs::read_dir(layout.member()).unwrap().count(), 1);
     }
 
     #[test]

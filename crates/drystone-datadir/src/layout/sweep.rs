@@ -4,6 +4,7 @@ use super::records::{QUARANTINE, TERMS, remove};
 use super::{CURRENT, LOG_ID, Layout, REVISION_TIMES, STORE_PREFIX, make_room};
 use anyhow::Context as _;
 use drystone_wal::Wal;
+use std::cmp::Ordering;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -26,18 +27,39 @@ const TEMPORARY_DIRS: [&str; 11] = [
     "drystone-utl-#-#",
 ];
 
+/// What a cleanup does with a store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Cleanup {
+    Keep,
+    SetAside,
+    Delete,
+}
+
+/// When a cleanup runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Startup,
+    Running,
+}
+
+impl Cleanup {
+    /// `order` compares the store's index with that of the store in use. `was_opened` is `None` if
+    /// the disk does not tell.
+    fn decide(phase: Phase, order: Ordering, was_opened: Option<bool>) -> Self {
+        match (order, phase, was_opened) {
+            // A snapshot that was received but never opened is only a copy of the leader's data.
+            (Ordering::Less, ..) | (Ordering::Greater, Phase::Startup, Some(false)) => Self::Delete,
+            (Ordering::Greater, Phase::Startup, _) => Self::SetAside,
+            (Ordering::Equal, ..) | (Ordering::Greater, Phase::Running, _) => Self::Keep,
+        }
+    }
+}
+
 impl Layout {
     /// Removes the stores that `keep` has replaced, and the remains of snapshot transfers. Only at
     /// startup, when no snapshot is being transferred.
     pub fn sweep(&self, keep: &Path) -> anyhow::Result<()> {
-        self.sweep_stores(keep)?;
-
-        for store in self.all_stores()?.iter().filter(|store| store.file_name() > keep.file_name())
-        {
-            // A snapshot that was received but never opened is only a copy of the leader's data.
-            let was_opened = ["LOCK", "FLUSHED"].iter().any(|name| store.join(name).exists());
-            if was_opened { set_aside(store)? } else { remove_dir(store)? }
-        }
+        self.clean_stores(keep, Phase::Startup)?;
 
         // RocksDB builds a checkpoint under the suffix `.tmp`.
         let is_temporary = |name: &str| {
@@ -50,15 +72,32 @@ impl Layout {
     /// Removes all stores older than `keep`, by the index in their names. A newer one may be a
     /// snapshot that is being received.
     pub fn sweep_stores(&self, keep: &Path) -> anyhow::Result<()> {
-        let stores = self.all_stores()?;
-        let mut older = stores.iter().filter(|store| store.file_name() < keep.file_name());
-        older.try_for_each(|store| remove_dir(store))
+        self.clean_stores(keep, Phase::Running)
+    }
+
+    fn clean_stores(&self, keep: &Path, phase: Phase) -> anyhow::Result<()> {
+        for store in self.all_stores()? {
+            self.own_stores()?;
+            let order = store.file_name().cmp(&keep.file_name());
+            match Cleanup::decide(phase, order, was_opened(&store)) {
+                Cleanup::Keep => {}
+                Cleanup::SetAside => set_aside(&store)?,
+                Cleanup::Delete => remove_dir(&store)?,
+            }
+        }
+        Ok(())
     }
 
     /// Removes what is left of a member that starts again without its data. The log goes last: its
     /// files name their owner, so that the next start can finish an interrupted removal.
     pub fn discard_data(&self) -> anyhow::Result<()> {
-        self.all_stores()?.iter().try_for_each(|store| remove_dir(store))?;
+        let before = self.fingerprint();
+        for store in self.all_stores()? {
+            remove_dir(&store)?;
+            // Deleting a large store takes a while.
+            self.refuse_replaced(&before)?;
+        }
+
         STORE_RECORDS.iter().try_for_each(|name| remove(&self.stores, name))?;
         self.remove_placeholder()?;
         self.clear_identity()?;
@@ -96,6 +135,11 @@ impl Layout {
     }
 }
 
+fn was_opened(store: &Path) -> Option<bool> {
+    let has = |name| store.join(name).try_exists().ok();
+    Some(has("LOCK")? || has("FLUSHED")?)
+}
+
 /// Renames a store that may have the only copy of some writes.
 fn set_aside(store: &Path) -> anyhow::Result<()> {
     let kept = store.with_extension(format!("kept-{:08x}", rand::random::<u32>()));
@@ -124,7 +168,7 @@ fn has_form(name: &str, form: &str) -> bool {
 }
 
 /// The sorted entries of `dir` whose names match. A missing directory is empty.
-pub(super) fn list(dir: &Path, matches: impl Fn(&str) -> bool) -> anyhow::Result<Vec<PathBuf>> {
+pub(crate) fn list(dir: &Path, matches: impl Fn(&str) -> bool) -> anyhow::Result<Vec<PathBuf>> {
     let cannot_list = || format!("cannot list {}", dir.display());
     let entries = match fs::read_dir(dir) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -156,6 +200,22 @@ mod tests {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, "").unwrap();
         path
+    }
+
+    #[test]
+    fn a_store_is_deleted_only_if_it_is_superseded_or_known_to_be_unused() {
+        use Cleanup::{Delete, Keep, SetAside};
+        for (phase, order, expected) in [
+            (Phase::Startup, Ordering::Less, [Delete; 3]),
+            (Phase::Startup, Ordering::Equal, [Keep; 3]),
+            (Phase::Startup, Ordering::Greater, [Delete, SetAside, SetAside]),
+            (Phase::Running, Ordering::Less, [Delete; 3]),
+            (Phase::Running, Ordering::Equal, [Keep; 3]),
+            (Phase::Running, Ordering::Greater, [Keep; 3]),
+        ] {
+            let found = [Some(false), Some(true), None].map(|it| Cleanup::decide(phase, order, it));
+            assert_eq!(found, expected, "{phase:?} {order:?}");
+        }
     }
 
     #[test]

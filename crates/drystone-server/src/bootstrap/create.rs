@@ -21,7 +21,7 @@ pub(crate) fn create(
     seed: u64,
     start_mode: &StartMode,
 ) -> anyhow::Result<Parts> {
-    layout.discard_data()?;
+    layout.with_pinned(|pinned| pinned.discard_data().and_then(|()| pinned.refuse_moved()))?;
     let wal = layout.wal();
     layout
         .log_disk()

@@ -74,6 +74,7 @@ pub(crate) async fn open(
             let mut joining = None;
             if lost.may_rejoin(config.auto_join && !config.force_new_cluster) {
                 find_members(config).await?;
+                layout.refuse_replaced(&fingerprint)?;
                 joining = rejoin(config, layout, lost.owner).await?;
             }
             let Some(joining) = joining else { return Err(lost.into_error(config, layout)) };

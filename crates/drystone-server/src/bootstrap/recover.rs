@@ -133,7 +133,10 @@ pub(crate) fn recover(
     seed: u64,
 ) -> Result<Found, StartError> {
     let pinned = layout.pin()?;
-    recover_pinned(config, &pinned, metrics, seed).map_err(StartError::with_real_paths)
+    recover_pinned(config, &pinned, metrics, seed).map_err(|error| {
+        // Corruption in data that was moved away must not cause a repair of its replacement.
+        pinned.refuse_moved().map_or_else(StartError::from, |()| error).with_real_paths()
+    })
 }
 
 fn recover_pinned(

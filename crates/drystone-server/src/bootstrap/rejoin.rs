@@ -62,6 +62,7 @@ pub(crate) async fn rejoin(
     if !config.auto_join || config.initial_cluster.len() < 2 {
         return Ok(None);
     }
+    let fingerprint = layout.fingerprint();
     let note = layout.rejoining()?;
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
     let until = Instant::now() + REPLACE_MAX;
@@ -115,6 +116,7 @@ pub(crate) async fn rejoin(
         Some(owner) => Some((owner, leftovers::compare(&fetch, config, layout, owner).await?)),
         None => None,
     };
+    layout.refuse_replaced(&fingerprint)?;
     layout.create()?;
     layout.set_rejoining(&note)?;
     tracing::warn!(
@@ -123,10 +125,13 @@ pub(crate) async fn rejoin(
         "this member lost its data: rejoining the cluster as a new member"
     );
     let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
-    if let Some((owner, Leftovers::NotCompared)) = leftovers {
-        leftovers::keep(layout, owner)?;
-    }
-    layout.set_rejoining(&Note { stage: Stage::Learning, ..note })?;
+    layout.with_pinned(|layout| {
+        layout.refuse_replaced(&fingerprint)?;
+        if let Some((owner, Leftovers::NotCompared)) = leftovers {
+            leftovers::keep(layout, owner)?;
+        }
+        layout.set_rejoining(&Note { stage: Stage::Learning, ..note })
+    })?;
     Ok(Some(Joining::new(&ClusterInfo { cluster: note.cluster, members }, note.new, &programs)))
 }
 

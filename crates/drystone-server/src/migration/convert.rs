@@ -12,7 +12,9 @@ use drystone_access::tokens::Tokens;
 use drystone_backend::{Backend, Read};
 use drystone_config::Config;
 use drystone_datadir::Layout;
-use drystone_datadir::etcd::{Import, InPlace, Restored, dropped_tenancy, is_unused_database};
+use drystone_datadir::etcd::{
+    Import, InPlace, Restored, dropped_tenancy, is_unused_database, refuse_log_beside_restore,
+};
 use drystone_etcd::DataDir;
 use drystone_machine::{Alarms, Auth, Membership};
 use drystone_observability::calls::Observers;
@@ -45,8 +47,10 @@ pub(crate) async fn in_place(
     let layout = layout.clone();
     let metrics = metrics.clone();
     let (_waiting, stop) = watch::channel(false);
-    let convert = move || {
-        let Some(conversion) = InPlace::find(&layout)? else {
+    let convert = move |pinned: &Layout| {
+        let conversion = InPlace::find(pinned)?;
+        refuse_log_beside_restore(&config.data_dir, config.wal_dir.as_deref(), "--wal-dir")?;
+        let Some(conversion) = conversion else {
             return refuse_moved_data_dir(&config.data_dir);
         };
         let dir = config.data_dir.display();
@@ -64,7 +68,7 @@ pub(crate) async fn in_place(
         );
         Ok(())
     };
-    tokio::task::spawn_blocking(convert).await?
+    tokio::task::spawn_blocking(move || layout.with_pinned(convert)).await?
 }
 
 /// The working directory of etcd's container image, and of Drystone's image `etcd`.

@@ -7,7 +7,7 @@ use crate::bootstrap::error::StartError;
 use crate::tls;
 use anyhow::{Context as _, bail};
 use drystone_config::{Config, RepairConfig};
-use drystone_datadir::{Layout, RecordError, wal_config};
+use drystone_datadir::{Fingerprint, Layout, RecordError, wal_config};
 use drystone_member::health::{Findings, Health, Obstacle, Step};
 use drystone_member::{Quarantine, TermLimit};
 use drystone_peer::Fetch;
@@ -61,6 +61,7 @@ struct Stopped<'a> {
     config: &'a Config,
     repair: RepairConfig,
     layout: Layout,
+    fingerprint: Fingerprint,
     owner: Identity,
     term_limit: Term,
     _lock: File,
@@ -76,6 +77,7 @@ impl<'a> Stopped<'a> {
         let _lock = layout.lock().ok()??;
         // A member that runs holds only this one.
         drop(FsDisk.lock(layout.wal()).ok()?);
+        let fingerprint = layout.fingerprint();
         let (owner, term_limit) = TermLimit::read(&FsDisk, layout.wal())?;
         let is_own = match layout.check_records() {
             Ok(named) => named.is_none_or(|named| named == owner),
@@ -86,7 +88,7 @@ impl<'a> Stopped<'a> {
         if !is_own || layout.is_stale() {
             return None;
         }
-        Some(Self { config, repair, layout, owner, term_limit, _lock })
+        Some(Self { config, repair, layout, fingerprint, owner, term_limit, _lock })
     }
 
     /// False if a record cannot be read: then the start fails, and says why.
@@ -109,7 +111,6 @@ impl<'a> Stopped<'a> {
             return Ok(None);
         }
         let layout = &self.layout;
-        let fingerprint = layout.fingerprint();
         let mut config = self.config.clone();
         tls::prepare(&mut config)?;
         let fetch = Fetch::new(tls::dialer(&config)?, ANSWER_MAX);
@@ -126,12 +127,17 @@ impl<'a> Stopped<'a> {
         loop {
             let terms = layout.committed_terms(layout.history(self.owner));
             let obstacle = match survey.next_step(health, terms).await {
-                Step::BeginRepair => {
-                    layout.refuse_replaced(&fingerprint)?;
-                    layout.begin_repair(&[recent_repairs(layout), vec![now_seconds()]].concat())?;
-                    return self.finish().map(|()| None);
+                step @ (Step::BeginRepair | Step::FinishRepair) => {
+                    return layout.with_pinned(|layout| {
+                        layout.refuse_replaced(&self.fingerprint)?;
+                        if step == Step::BeginRepair {
+                            layout.begin_repair(
+                                &[recent_repairs(layout), vec![now_seconds()]].concat(),
+                            )?;
+                        }
+                        self.finish(layout).map(|()| None)
+                    });
                 }
-                Step::FinishRepair => return self.finish().map(|()| None),
                 Step::Exit => bail!("{damage}: {}", explain_exit(layout)),
                 Step::Keep(obstacle) => obstacle,
                 // Another process leads under this member's id.
@@ -151,10 +157,10 @@ impl<'a> Stopped<'a> {
         }
     }
 
-    fn finish(&self) -> anyhow::Result<()> {
-        assert!(self.layout.is_repairing(), "files are moved only after that is decided on disk");
+    fn finish(&self, pinned: &Layout) -> anyhow::Result<()> {
+        assert!(pinned.is_repairing(), "files are moved only after that is decided on disk");
         let [store, log] = self.layout.damaged().map(|folder| folder.display().to_string());
-        self.layout
+        pinned
             .finish_repair(
                 self.owner,
                 hard_state_after_loss(self.term_limit),

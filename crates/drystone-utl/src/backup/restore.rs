@@ -39,7 +39,8 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
         source += &format!(", above revision {highest}");
     }
     let dir = crate::restore::begin(&mut config, &source, &options)?;
-    let (store, reached) = replay(&opened, args.moment.plans(&choice), target, &dir.scratch())?;
+    let (store, reached) = replay(&opened, args.moment.plans(&choice), target, &dir.scratch())
+        .map_err(|error| dir.explain(error))?;
     // Clients may have seen any revision of the archive, also one that an earlier restore has raised.
     let behind = u64::try_from(highest - reached.revision).unwrap_or_default();
     if (1..=behind).contains(&options.bump_revision) {

@@ -64,6 +64,8 @@ pub(super) fn read(
         let keeps_summaries = store.keeps_summaries();
         return Ok(Some(DeferredStore::new(store, applied, keeps_summaries, open)));
     }
+    // Loading the keys takes a while, and only the store that they come from may be opened.
+    layout.pin_store(dir)?;
     let found = read_rocksdb(dir).map_err(|error| error.context(cannot_open(dir)))?;
     let open = open_later(config, layout, metrics, dir);
     Ok(found.map(|(store, applied)| DeferredStore::new(store, applied, true, open)))
@@ -137,8 +139,12 @@ fn open_rocksdb(
         open_files_max: store_files(descriptors()).min(defaults.open_files_max),
         ..defaults
     };
-    let store =
-        Arc::new(drystone_rocks::RocksBackend::open_holding(dir, settings, layout.clone())?);
+    let pinned = layout.pin_store(dir)?;
+    let store = Arc::new(drystone_rocks::RocksBackend::open_holding(
+        pinned.path(),
+        settings,
+        pinned.clone(),
+    )?);
     *metrics.current.lock() = Arc::downgrade(&store);
     Ok(Arc::new(drystone_rocks::BufferedBackend::new(store)?))
 }

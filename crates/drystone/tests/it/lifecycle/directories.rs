@@ -2,7 +2,7 @@
 
 use super::site::{Site, run};
 use super::{EXISTING, founded, has_old_key};
-use drystone_process::Signal;
+use drystone_process::{Process, Signal};
 use std::fs;
 use std::process::Command;
 
@@ -42,7 +42,7 @@ impl Site {
         color.trim().to_owned()
     }
 
-    fn checksums(&self, dirs: &str) -> String {
+    pub(super) fn checksums(&self, dirs: &str) -> String {
         self.shell(&format!("find {dirs} -type f -exec cksum {{}} + | sort"))
     }
 }
@@ -96,14 +96,67 @@ fn a_member_whose_directories_are_deleted_does_not_touch_their_replacements() {
 }
 
 #[test]
-fn a_stopping_member_creates_no_files_in_a_directory_that_is_being_deleted() {
-    let mut site = founded(&[]);
-    let list = "find m0 -name '*.sst' -o -name revision-times";
-    let before = site.shell(list);
+#[cfg(target_os = "linux")]
+fn swapping_the_contents_of_the_store_directory_harms_neither_store() {
+    let mut site = Site::new();
+    site.start_and_save(&["--snapshot-count=2"]);
+    site.restore_into("restored", "");
 
-    site.shell("rm m0/member/identity.json");
+    site.signal(Signal::STOP, &[0]);
+    site.shell(
+        "mkdir aside; mv m0/member/store/* aside; mv restored/member/store/* m0/member/store",
+    );
+    let restored = site.checksums("m0/member/store");
+    site.signal(Signal::CONT, &[0]);
+    for color in ["red", "green", "newest"] {
+        site.ask(0, &format!("put color {color}"));
+    }
     site.terminate(0);
-    assert_eq!(site.shell(list), before);
+    assert_eq!(site.checksums("m0/member/store"), restored);
+
+    site.shell("mv m0/member/store/* restored/member/store; mv aside/* m0/member/store");
+    assert_eq!(site.served_color(&[]), "newest");
+    site.shell("rm -r m0; mv restored m0");
+    assert_eq!(site.served_color(&[]), "saved");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn defrag_rewrites_only_the_store_that_it_has_locked() {
+    let mut site = Site::new();
+    site.start_and_save(&[]);
+    site.restore_into("restored", "");
+
+    // With a copy of the log, the command waits until the server has closed the store.
+    site.signal(Signal::STOP, &[0]);
+    site.copy("m0/member/wal", "wal");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
+    command.args(["utl", "defrag", "--data-dir=m0", "--wal-dir=wal"]).current_dir(site.path(""));
+    let mut defrag = Process::start(&mut command, &site.path("log1")).unwrap();
+    site.wait_for_log(1, "defragmenting");
+
+    let restored = site.checksums("restored").replace("restored/", "m0/");
+    site.shell("mv m0 aside; mv restored m0");
+    site.kill(0);
+    assert!(!defrag.wait_for_end().success());
+    assert!(site.log(1).contains("was moved or deleted"), "{}", site.log(1));
+    assert_eq!(site.checksums("m0"), restored);
+
+    site.shell("rm -r m0; mv aside m0");
+    assert_eq!(site.served_color(&[]), "newer");
+}
+
+#[test]
+fn a_stopping_member_creates_no_files_in_a_directory_that_is_being_deleted() {
+    for first in ["identity.json", "store/log-id.json", "store/db-*/LOCK"] {
+        let mut site = founded(&[]);
+        let list = "find m0 -name '*.sst' -o -name revision-times";
+        let before = site.shell(list);
+
+        site.shell(&format!("rm m0/member/{first}"));
+        site.terminate(0);
+        assert_eq!(site.shell(list), before, "{first}");
+    }
 }
 
 #[test]

@@ -9,7 +9,7 @@ const ROOT: &str = "--user=root:pw";
 
 impl Site {
     /// Gives member `n` a new data directory from the snapshot `s.db`.
-    fn restore_by(&self, mut utl: Command, n: usize, cluster: &[usize], flags: &[&str]) {
+    pub(super) fn restore_by(&self, mut utl: Command, n: usize, cluster: &[usize], flags: &[&str]) {
         if self.path(&format!("m{n}")).exists() {
             self.remove(&format!("m{n}"));
         }

@@ -1,8 +1,11 @@
 //! Refusals to start that come from a member's files. Each test follows the printed advice.
 
-use super::site::Site;
+use super::site::{Site, etcd_program};
 use super::{ALL, EXISTING, has_old_key};
+use drystone_process::Signal;
 use std::fs;
+use std::net::TcpListener;
+use std::process::Command;
 
 /// The part of `text` after the last `before`, up to the next `after`.
 fn between<'a>(text: &'a str, before: &str, after: &str) -> &'a str {
@@ -23,6 +26,16 @@ impl Site {
     fn export_as_advised(&self, refusal: &str) -> String {
         let flags = between(refusal, "`drystone utl export", "FILE`");
         self.shell(&format!("rm -f s.db; $DRYSTONE utl export {flags} s.db 2>&1"))
+    }
+
+    fn replace_log_as_advised(&self, refusal: &str) {
+        let own = between(refusal, "with the files in ", ",");
+        self.shell(&if refusal.contains("Fill ") {
+            format!("cp -R {own}/. {}", between(refusal, "Fill ", " with"))
+        } else {
+            let old = between(refusal, "Move the files in ", " elsewhere");
+            format!("mv {old}/* $(mktemp -d aside.XXXXXX); cp {own}/* {old}")
+        });
     }
 
     /// Corrupts the first occurrence of `text` in the first segment in `dir`.
@@ -66,10 +79,95 @@ fn a_restored_store_refuses_the_old_log_and_starts_with_its_own() {
         assert!(error.contains("written for another store"), "{error}");
         let refusal = site.advised_to(&[&wal_dir], "written for another store");
 
-        let old = between(&refusal, "Move the files in ", " elsewhere");
-        let own = between(&refusal, "with the files in ", ",");
-        site.shell(&format!("mkdir aside; mv {old}/* aside; cp {own}/* {old}"));
+        site.replace_log_as_advised(&refusal);
         assert_eq!(site.served_color(&[&wal_dir]), "saved");
+    }
+}
+
+#[test]
+fn a_restore_that_omitted_the_wal_dir_starts_with_its_own_log() {
+    let Some(etcdutl) = etcd_program("etcdutl") else { return };
+    let mut site = Site::new();
+    let wal_dir = format!("--wal-dir={}", site.text("wal"));
+    site.start_and_save(&[&wal_dir]);
+    site.kill(0);
+    site.shell("mv wal drystone-log");
+
+    // This log continues the same snapshot, so nothing else would keep it from being replayed.
+    site.restore_by(Command::new(&etcdutl), 0, &[0], &[]);
+    site.shell("cp -R m0/member/wal wal");
+    site.start_program(&etcdutl.with_file_name("etcd"), 0, &[0], &[&wal_dir]);
+    site.ask(0, "put color newer");
+    site.terminate(0);
+    site.copy("wal", "etcd-log");
+
+    // Once etcd has run, the outdated copy in `member/wal` is neither recommended nor in the way.
+    site.advised_to(&[&format!("--wal-dir={}", site.text("unmounted"))], "mount its disk");
+    site.advised_to(
+        &[&format!("--wal-dir={}", site.text("drystone-log"))],
+        "not part of an etcd log",
+    );
+    assert_eq!(site.served_color(&[&wal_dir]), "newer");
+
+    for old_log in ["", "mkdir wal", "cp -R drystone-log wal", "cp -R etcd-log wal"] {
+        site.shell(&format!("rm -r wal; {old_log}"));
+        site.restore_by(Command::new(&etcdutl), 0, &[0], &[]);
+        let refusal = site.advised_to(&[&wal_dir], "does not have the restored log");
+        site.replace_log_as_advised(&refusal);
+        assert_eq!(site.served_color(&[&wal_dir]), "saved", "{old_log}");
+    }
+
+    site.shell("rm -r wal; mv etcd-log wal");
+    site.restore_by(Command::new(&etcdutl), 0, &[0], &[]);
+    let import = "$DRYSTONE utl import --from-data-dir m0 --data-dir imported";
+    let error = site.shell(&format!("! {import} --from-wal-dir wal 2>&1"));
+    site.shell(&format!("{import} {}; rm -r m0; mv imported m0", between(&error, "or use ", "\n")));
+
+    let refusal = site.advised_to(&[&wal_dir], "has a log of etcd");
+    site.replace_log_as_advised(&refusal);
+    assert_eq!(site.served_color(&[&wal_dir]), "saved");
+}
+
+#[test]
+fn a_log_of_etcd_is_converted_once_its_data_directory_is_given() {
+    let Some(etcd) = etcd_program("etcd") else { return };
+    let mut site = Site::new();
+    let wal_dir = format!("--wal-dir={}", site.text("wal"));
+    site.start_program(&etcd, 0, &[0], &[&wal_dir]);
+    site.ask(0, "put color old");
+    site.terminate(0);
+
+    site.advised_to(&[], "If etcd had a --wal-dir, give the server that flag");
+    let wrong = format!("--data-dir={}", site.text("wrong"));
+    site.advised_to(&[&wal_dir, &wrong], "give the --data-dir that etcd used");
+    assert_eq!(site.served_color(&[&wal_dir]), "old");
+}
+
+#[test]
+fn a_directory_that_is_replaced_during_startup_is_served_by_the_next_start() {
+    let Some(etcdutl) = etcd_program("etcdutl") else { return };
+    let mut site = stopped();
+    for is_converting in [false, true] {
+        site.remove("m0");
+        if is_converting {
+            site.restore_by(Command::new(&etcdutl), 0, &[0, 1], &[]);
+        }
+
+        // The member contacts its peer after reading its directory, and before changing it.
+        let peer = TcpListener::bind(site.peer(1).trim_start_matches("http://")).unwrap();
+        peer.set_nonblocking(true).unwrap();
+        site.start(0, &[0, 1], &[]);
+        let request = site.awaited(|| peer.accept().map_err(|error| error.to_string()));
+        site.signal(Signal::STOP, &[0]);
+        site.shell("rm -rf aside; mv m0 aside; cp -a good m0");
+        let replacement = site.checksums("m0");
+        drop((request, peer));
+        site.signal(Signal::CONT, &[0]);
+
+        let refusal = site.refusal(0);
+        assert!(refusal.contains("was starting. Start the member again"), "{refusal}");
+        assert_eq!(site.checksums("m0"), replacement);
+        assert_eq!(site.served_color(&[]), "newer");
     }
 }
 
