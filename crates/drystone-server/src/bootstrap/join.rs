@@ -228,7 +228,9 @@ pub(crate) async fn check_versions(
     tracing::error!(
         versions = clusters.join(","),
         own = %OWN,
-        "the cluster's version is unknown or not supported by this member"
+        "the cluster's version is unknown or not supported by this member. If it is unknown, make the \
+         peer URLs of `etcdctl member list` reachable, or correct them with `etcdctl member update`. If \
+         it is newer, upgrade this member"
     );
     bail!("incompatible with current running cluster")
 }

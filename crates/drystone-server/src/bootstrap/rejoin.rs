@@ -13,7 +13,7 @@
 
 use crate::bootstrap::join::{Joining, check_versions, other_urls};
 use crate::bootstrap::leftovers::{self, Leftovers};
-use crate::bootstrap::lost::{WITHOUT_QUORUM, how_to_add, lost_its_data, was_started};
+use crate::bootstrap::lost::{WITHOUT_QUORUM, how_to_add, was_started};
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use crate::membership::convert::member_of;
@@ -32,8 +32,9 @@ use drystone_types::MemberId;
 use drystone_wal::Identity;
 use futures::future::join_all;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// Timeout for a request to another member.
 const ASK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -274,22 +275,27 @@ async fn request_replacement(
     }
     urls.sort_by_key(ToString::to_string);
     urls.dedup();
-    let mut last = format!(
+
+    let no_leader = format!(
         "the other members have no leader; a majority of them must run. {WITHOUT_QUORUM}. Then stop \
          this member, run {}",
         how_to_add(config)
     );
+    let mut last = no_leader.clone();
     let mut next_log = Instant::now() + WAITING_LOG_PAUSE;
     while Instant::now() < until {
         if Instant::now() > next_log {
             next_log += WAITING_LOG_PAUSE;
             tracing::warn!(reason = last, "this member is not replaced yet; retrying");
         }
+
+        let mut has_leader = false;
         for url in &urls {
             match fetch.replace_member(url, note.cluster, &replacement).await {
                 Ok(members) => return Ok(members),
                 Err(FetchError::Refused(ReplaceRefused::NotLeader)) => {}
                 Err(FetchError::Refused(ReplaceRefused::Later(reason))) => {
+                    has_leader = true;
                     if reason != last {
                         tracing::warn!(%url, reason, "this member is not replaced yet; retrying");
                         last = reason;
@@ -297,14 +303,26 @@ async fn request_replacement(
                 }
                 Err(FetchError::Refused(ReplaceRefused::Never(reason))) => {
                     layout.clear_rejoining()?;
-                    bail!("the cluster refuses: {reason}. {}", lost_its_data(note.old, config));
+                    bail!(
+                        "the cluster refuses: {reason}. The member list has changed since this member \
+                         began to rejoin. Start this member again, so that it uses the current list"
+                    );
                 }
                 Err(error) => tracing::debug!(%url, %error, "failed to query a member; retrying"),
             }
         }
+
+        // A leader without a quorum steps down, and its last reason would hide the remedy.
+        if !has_leader && last != no_leader {
+            last.clone_from(&no_leader);
+            next_log = Instant::now();
+        }
         tokio::time::sleep(PAUSE).await;
     }
-    bail!("not replaced within {REPLACE_MAX:?} ({last}); restart the member to continue")
+    bail!(
+        "not replaced within {REPLACE_MAX:?} ({last}); fix the cause, and restart the member to \
+         continue"
+    )
 }
 
 /// Asks the leader to promote this member until it is a voter, if it rejoined automatically.

@@ -72,11 +72,12 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
         return Ok(None);
     }
     if verdict.refuses() {
+        let member = reader.cluster.member;
         anyhow::bail!(
-            "{} found data inconsistency with peers: its store differs at revision {} from {} of \
-             {} members that could be asked; stop it, remove it from the cluster, and let it join \
-             again with an empty data directory",
-            reader.cluster.member,
+            "{member} found data inconsistency with peers: its store differs at revision {} from {} of \
+             {} members that could be asked; run `etcdctl member remove {member}` and `etcdctl member \
+             add`, then start it with an empty data directory and --initial-cluster-state=existing. If \
+             the others have no quorum, start one that has the right data with --force-new-cluster first",
             own.revision,
             verdict.differ.len(),
             others.len()
