@@ -3,15 +3,18 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use super::{READY_MAX, config, find, put, three_with};
+use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_api::etcdserverpb::{
-    AlarmMember, AlarmRequest, AlarmType, CompactionRequest, Compare, HashRequest, RangeRequest,
-    RequestOp, SnapshotRequest, StatusRequest, TxnRequest,
+    AlarmMember, AlarmRequest, AlarmType, CompactionRequest, Compare, HashRequest,
+    MemberAddRequest, MemberRemoveRequest, RangeRequest, RequestOp, SnapshotRequest, StatusRequest,
+    TxnRequest,
 };
 use drystone_backend::{Backend, Batch, Read as _, Table};
+use drystone_config::ClusterState;
 use drystone_rocks::RocksBackend;
 use drystone_server::{Config, Server};
 use std::future::Future;
@@ -67,7 +70,7 @@ async fn catch_up(server: &Server) {
     eventually(|| async { KvClient::new(channel.clone()).range(range.clone()).await.ok() }).await;
 }
 
-fn store_of_stopped(folder: &Path) -> RocksBackend {
+pub(crate) fn store_of_stopped(folder: &Path) -> RocksBackend {
     let stores = folder.join("member/store");
     let current = std::fs::read_to_string(stores.join("CURRENT")).unwrap();
     let dir = stores.join(current.trim());
@@ -100,7 +103,7 @@ fn folders() -> [TempDir; 3] {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_whose_store_was_altered_on_disk_does_not_start() {
     let folders = folders();
-    let configs = three_with(&folders, &[]);
+    let configs = three_with(&folders, &["--strict-reconfig-check=false"]);
     let [a, b, c] = start(&configs).await;
     let channel = connect(&c).await;
     write(&channel, "a", "what-was-written").await;
@@ -114,7 +117,21 @@ async fn a_member_whose_store_was_altered_on_disk_does_not_start() {
     b.stop().await;
     let b = Server::start(configs[1].clone()).await.unwrap();
     write(&connect(&b).await, "a", "again").await;
-    stop([a, b]).await;
+
+    let (_, rest) = refused.split_once("`etcdctl member remove ").unwrap();
+    let id = u64::from_str_radix(rest.split_once('`').unwrap().0, 16).unwrap();
+    let mut cluster = ClusterClient::new(connect(&b).await);
+    cluster.member_remove(MemberRemoveRequest { id }).await.unwrap();
+    let peer_ur_ls = configs[2].initial_advertise_peer_urls.clone();
+    cluster.member_add(MemberAddRequest { peer_ur_ls, is_learner: false }).await.unwrap();
+    catch_up(&a).await;
+
+    std::fs::remove_dir_all(folders[2].path()).unwrap();
+    let [.., mut joining] = configs;
+    joining.initial_cluster_state = ClusterState::Existing;
+    let c = Server::start(joining).await.unwrap();
+    catch_up(&c).await;
+    stop([a, b, c]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

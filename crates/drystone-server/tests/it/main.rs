@@ -15,6 +15,7 @@ mod ledger;
 mod members;
 mod metrics;
 mod quota;
+mod refusals;
 mod rounds;
 mod secure;
 mod space;

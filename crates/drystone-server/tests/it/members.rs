@@ -502,3 +502,48 @@ async fn every_member_answers_many_renewals_of_one_stream_in_order() {
     }
     join_all(members.into_iter().filter_map(|member| member.server).map(Server::stop)).await;
 }
+
+/// The error of a start whose clock skips all waiting once the member has begun to rejoin.
+async fn rejoin_timeout(config: Config) -> String {
+    let layout = drystone_datadir::Layout::new(&config.data_dir, None);
+    let skip_waiting = async move {
+        while layout.rejoining().unwrap().is_none() {
+            tokio::time::sleep(PAUSE).await;
+        }
+        tokio::time::pause();
+    };
+
+    // The other members keep the real clock.
+    let start = move || {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.spawn(skip_waiting);
+        runtime.block_on(Server::start(config)).unwrap_err().to_string()
+    };
+    tokio::task::spawn_blocking(start).await.unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn auto_join_continues_after_a_timeout_once_the_others_run() {
+    const AUTO_JOIN: &[&str] = &["--auto-join"];
+    let mut members = three().await;
+    let cluster = initial(&members);
+    for member in &mut members[1..] {
+        member.server.take().unwrap().stop().await;
+    }
+    members[2].folder = tempfile::tempdir().unwrap();
+
+    let refusal = rejoin_timeout(members[2].config(&cluster, AUTO_JOIN)).await;
+    assert!(refusal.ends_with("restart the member to continue"), "{refusal}");
+
+    members[0].server.take().unwrap().stop().await;
+    let refusal = rejoin_timeout(members[2].config(&cluster, AUTO_JOIN)).await;
+    assert!(refusal.ends_with("Start them, then restart this member"), "{refusal}");
+
+    for member in &mut members {
+        member.start(&cluster, AUTO_JOIN).await;
+    }
+    let read = pb::RangeRequest { key: "a".into(), serializable: true, ..Default::default() };
+    let found = members[2].kv().await.range(read).await.unwrap().into_inner();
+    assert_eq!(found.kvs[0].value, "1");
+    stop_all(members).await;
+}

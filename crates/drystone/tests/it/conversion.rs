@@ -8,18 +8,18 @@ use std::process::Command;
 const ETCD: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
 
 /// A file system in memory. Dropping it unmounts it.
-struct Disk(PathBuf);
+pub(crate) struct Disk(PathBuf);
 
 impl Disk {
     /// `None` without root.
-    fn mount(at: PathBuf) -> Option<Self> {
+    pub(crate) fn mount(at: PathBuf) -> Option<Self> {
         fs::create_dir(&at).unwrap();
         let mounted =
             Command::new("mount").args(["-t", "tmpfs", "drystone-test"]).arg(&at).output();
         mounted.is_ok_and(|output| output.status.success()).then(|| Self(at))
     }
 
-    fn remount(&self, options: &str) {
+    pub(crate) fn remount(&self, options: &str) {
         let mut mount = Command::new("mount");
         mount.args(["-o", &format!("remount,{options}")]).arg(&self.0);
         assert!(mount.status().unwrap().success());

@@ -10,6 +10,7 @@ mod forks;
 mod histories;
 mod joining;
 mod migrating;
+mod obstacles;
 mod site;
 mod stale_addresses;
 
@@ -328,6 +329,9 @@ fn a_start_changes_nothing_in_a_directory_that_another_start_has_locked() {
     site.start(0, &[0], &[]);
     assert!(site.refusal(0).contains("in use by another process"));
     assert!(!site.path("m0/member").exists());
+
+    dir.unlock().unwrap();
+    assert_eq!(site.served_color(&[]), "");
 }
 
 #[test]

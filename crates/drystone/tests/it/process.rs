@@ -1,6 +1,6 @@
 //! What Go's runtime gives etcd and its tools: signals and standard environment variables.
 
-use drystone_process::{Process, Urls, skip};
+use drystone_process::{Process, Urls, awaited, skip};
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
@@ -28,10 +28,40 @@ fn serve(dir: &Path, variables: &[(&str, &str)]) -> (Process, Urls) {
     (server, urls)
 }
 
+/// Reports the test as skipped if this is false.
+pub(crate) fn has_namespaces() -> bool {
+    let works =
+        Command::new("unshare").args(["-rmpf", "true"]).status().is_ok_and(|it| it.success());
+    if !works {
+        skip("unshare with user namespaces");
+    }
+    works
+}
+
+/// Drystone, in the process of a shell that has run `setup`.
+fn after(setup: &str) -> Command {
+    let mut shell = Command::new("sh");
+    shell.env_clear().args(["-ec", &format!(r#"{setup}; exec "$0" "$@""#), DRYSTONE]);
+    shell
+}
+
+/// Like [`after`], with mounts that no other process sees.
+pub(crate) fn with_private_mounts(setup: &str) -> Command {
+    let mut command = Command::new("unshare");
+    command.env_clear().args(["-rm", "sh"]).args(after(setup).get_args());
+    command
+}
+
+fn stdout_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
 #[test]
 fn signals_end_a_command_that_is_the_first_process_of_a_container() {
-    if !Command::new("unshare").args(["-rpf", "true"]).status().is_ok_and(|it| it.success()) {
-        return skip("unshare with user namespaces");
+    if !has_namespaces() {
+        return;
     }
     let dir = tempfile::tempdir().unwrap();
     let (_server, urls) = serve(dir.path(), &[]);
@@ -123,5 +153,78 @@ fn a_local_time_is_refused_if_tz_cannot_be_loaded() {
             !output.status.success() && error.contains("TZ=No/Where cannot be loaded"),
             "{error}"
         );
+    }
+}
+
+#[test]
+fn a_name_has_the_addresses_of_all_its_lines_in_the_hosts_file() {
+    if !has_namespaces() {
+        return;
+    }
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[]);
+    fs::write(dir.path().join("hosts"), "127.0.0.2 member.test\n127.0.0.1 member.test\n").unwrap();
+    let endpoint = urls.client.replace("127.0.0.1", "member.test");
+
+    // Most images have no /etc/host.conf.
+    let mut command = with_private_mounts("mount --bind hosts /etc/hosts");
+    command.current_dir(dir.path()).env("RESOLV_HOST_CONF", "/dev/null");
+    assert_eq!(stdout_of(command.args(ctl(&endpoint, "get key").get_args())), "key\nvalue\n");
+}
+
+#[test]
+fn an_empty_tmpdir_does_not_mean_the_working_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[("ETCD_NATIVE_SNAPSHOT", "true")]);
+    let snapshot = dir.path().join("s.db");
+    stdout_of(ctl(&urls.client, "snapshot save").arg(&snapshot));
+
+    // A native snapshot is unpacked to be read, and not even root can write to /proc.
+    let mut status = Command::new(DRYSTONE);
+    status.current_dir("/proc").args(["utl", "snapshot", "status"]).arg(snapshot);
+    assert!(!status.env("TMPDIR", ".").output().unwrap().status.success());
+    stdout_of(status.env("TMPDIR", ""));
+}
+
+#[test]
+fn tools_raise_their_open_files_limit_but_not_that_of_their_children() {
+    let dir = tempfile::tempdir().unwrap();
+    let (_server, urls) = serve(dir.path(), &[]);
+    stdout_of(ctl(&urls.client, "snapshot save s.db").current_dir(dir.path()));
+    let limited = |words: &str| {
+        let mut command = after("ulimit -Sn 6");
+        command.current_dir(dir.path()).args(words.split(' '));
+        command
+    };
+
+    let endpoints = format!("--endpoints={}", urls.client);
+    stdout_of(&mut limited("utl snapshot restore s.db --data-dir=a"));
+    stdout_of(&mut limited("ctl snapshot restore s.db --data-dir=b"));
+    stdout_of(&mut limited(&format!(
+        "bench put {endpoints} --connections=8 --clients=8 --total=8"
+    )));
+
+    let mut lock = after("ulimit -Sn 64");
+    lock.args(ctl(&urls.client, "lock name -- /bin/sh -c").get_args()).arg("ulimit -Sn");
+    assert_eq!(stdout_of(&mut lock), "64\n");
+}
+
+#[test]
+fn either_ssl_cert_variable_alone_replaces_all_system_cas() {
+    let dir = tempfile::tempdir().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let endpoint = format!("https://{}", listener.local_addr().unwrap());
+
+    for (name, no_cas) in [("SSL_CERT_FILE", Path::new("/dev/null")), ("SSL_CERT_DIR", dir.path())]
+    {
+        // `ctl` retries until its timeout, and then reports the last error.
+        awaited(|| {
+            let output = ctl(&endpoint, "get key --command-timeout=300ms")
+                .env(name, no_cas)
+                .output()
+                .unwrap();
+            let error = String::from_utf8(output.stderr).unwrap();
+            error.contains("there is no trusted certificate authority").then_some(()).ok_or(error)
+        });
     }
 }

@@ -3,6 +3,8 @@
 use super::site::Site;
 use super::{ALL, FORCE};
 
+const HASH_CHECK: &str = "starting initial corruption check";
+
 #[test]
 fn a_forgotten_force_flag_does_not_break_up_a_live_quorum() {
     let mut site = Site::of_three();
@@ -17,12 +19,15 @@ fn a_forgotten_force_flag_does_not_break_up_a_live_quorum() {
 
     site.start(0, ALL, &[]);
     ALL.iter().for_each(|n| assert_eq!(site.all_keys(*n, "l"), "new old"));
+    site.wait_for_log(0, HASH_CHECK);
 
     site.terminate_all(&[0, 2]);
     site.is_advised(0, ALL, &[FORCE], "stop them first");
     site.terminate(1);
     site.start(0, ALL, &[FORCE]);
     site.serves_old_key(0);
+    // The check would wait ten seconds for the hash of a lost machine.
+    assert!(!site.log(0).contains(HASH_CHECK), "{}", site.log(0));
 }
 
 #[test]

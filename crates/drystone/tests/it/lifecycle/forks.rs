@@ -83,6 +83,12 @@ fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies
     site.start(2, ALL, &["--auto-join"]);
     assert!(site.refusal(2).contains(FORKED));
     assert_eq!(site.exported_keys("m2"), "2");
+
+    COPIED.iter().for_each(|n| site.kill(*n));
+    site.copy("exported.db", "s.db");
+    site.restore_by_drystone(2, &[2], &[]);
+    site.start(2, &[2], &[]);
+    assert_eq!(site.all_keys(2, "l"), "current0 old");
 }
 
 #[test]

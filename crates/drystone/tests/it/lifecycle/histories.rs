@@ -86,6 +86,8 @@ fn a_damaged_member_keeps_the_only_copy_after_the_others_were_restored() {
     site.start(2, ALL, &[]);
     assert!(site.refusal(2).contains("may have the only copy of its data"));
     assert!(!site.path("m2/member/damaged").exists());
+
+    site.replace_as_advised(0, 2, &site.log(2));
 }
 
 #[test]

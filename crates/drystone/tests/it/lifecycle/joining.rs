@@ -134,16 +134,27 @@ fn an_emptied_member_is_replaced_as_advised() {
 #[test]
 fn an_emptied_majority_returns_as_advised() {
     let mut site = Site::of_three();
-    [1, 2].into_iter().for_each(|n| site.lose_disk(n));
-    let refused = site.is_advised(1, ALL, &[EXISTING], "once with --force-new-cluster");
+    site.add_learner(3);
+    site.lose_disk(2);
     site.start(2, ALL, &[EXISTING, "--auto-join"]);
+    site.wait_for_log(2, "too many learner members");
+
+    // The former leader's reason must not hide the advice.
+    site.lose_disk(1);
     site.wait_for_log(2, "once with --force-new-cluster");
+    site.kill(2);
+    let refused = site.is_advised(1, ALL, &[EXISTING], "once with --force-new-cluster");
 
     site.terminate(0);
     site.start(0, ALL, &[FORCE]);
-    site.kill(2);
     site.add_as_advised(0, 1, &refused);
-    site.add_as_advised(0, 2, &site.log(2));
+
+    // The operator forgets to empty the directory, so the member asks to replace an ID that is gone.
+    site.run_printed(0, &site.log(2), "add");
+    site.serves_old_key(1);
+    site.is_advised(2, ALL, &[EXISTING, "--auto-join"], "Start this member again");
+    site.start(2, ALL, &[EXISTING, "--auto-join"]);
+    site.serves_old_key(2);
 }
 
 #[test]
@@ -162,6 +173,11 @@ fn a_member_that_was_rejoining_another_cluster_joins_as_advised() {
     site.add_learner(1);
     site.is_advised(1, &[0, 1], &["--auto-join"], "move the data directory away");
     site.remove("m1");
+
+    let (id, _) = site.entry(0, 0).unwrap();
+    site.ask(0, &format!("member update {id} --peer-urls={}", site.peer(3)));
+    site.is_advised(1, &[0, 1], &["--auto-join"], "correct them with `etcdctl member update`");
+    site.ask(0, &format!("member update {id} --peer-urls={}", site.peer(0)));
     site.start(1, &[0, 1], &["--auto-join"]);
     assert_eq!(site.ask(1, "get old --consistency=s"), "old\nv\n");
 }

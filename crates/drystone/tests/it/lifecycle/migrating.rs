@@ -7,7 +7,7 @@ use std::path::Path;
 
 impl Site {
     /// Running members of etcd with the key `old`.
-    fn of_etcd(etcd: &Path, members: &[usize]) -> Self {
+    pub(super) fn of_etcd(etcd: &Path, members: &[usize]) -> Self {
         let mut site = Self::new();
         members.iter().for_each(|n| site.start_program(etcd, *n, members, &[]));
         site.ask(0, "put old v");
@@ -31,6 +31,7 @@ impl Site {
 fn a_conversion_succeeds_once_each_obstacle_is_removed_as_advised() {
     let Some(etcd) = etcd_program("etcd") else { return };
     let mut site = Site::of_etcd(&etcd, &[0]);
+    site.is_advised(1, &[1], &[&format!("--data-dir={}", site.text("m0"))], "stop it first");
     site.add_learner(1);
     site.ask(0, "downgrade enable 3.6");
     site.is_advised(1, &[0, 1], &[EXISTING], "cancel its downgrade");
@@ -104,6 +105,71 @@ fn a_member_that_was_bootstrapped_together_with_etcd_joins_as_advised() {
     site.wait_for_log(2, "move the data directory of this Drystone away");
     site.lose_disk(2);
     site.start(2, ALL, &[EXISTING]);
+    site.serves_old_key(2);
+}
+
+#[test]
+fn a_minority_of_etcd_that_was_bootstrapped_with_drystone_joins_as_advised() {
+    let Some(etcd) = etcd_program("etcd") else { return };
+    let mut site = Site::new();
+    [0, 1].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    site.ask(0, "put old v");
+    site.start_program(&etcd, 2, ALL, &[]);
+    site.wait_for_log(0, "remove the members that run etcd, run `drystone ctl migrate reopen`");
+
+    site.remove_member(2);
+    site.lose_disk(2);
+    site.ask(0, "migrate reopen --to 3.7");
+    site.ask(0, &format!("member add m2 --peer-urls={}", site.peer(2)));
+    site.serves_old_key(1);
+    site.start_program(&etcd, 2, ALL, &[EXISTING]);
+    site.serves_old_key(2);
+}
+
+#[test]
+fn an_unsupported_patch_release_of_etcd_is_joined_after_its_upgrade() {
+    let Some(etcd) = etcd_program("etcd-3.5") else { return };
+    let mut site = Site::new();
+    // Only the version that etcd reports matters, so a relabeled copy saves building another release.
+    std::fs::copy(&etcd, site.path("old")).unwrap();
+    site.shell(r"LC_ALL=C sed -i 's/3\.5\.[3-9][0-9]/3.5.25/g' old");
+    site.start_program(&site.path("old"), 0, &[0], &[]);
+    site.ask(0, "put old v");
+    site.add_learner(1);
+    site.is_advised(1, &[0, 1], &[EXISTING], "upgrade it to 3.5.26 or later");
+
+    site.terminate(0);
+    site.start_program(&etcd, 0, &[0], &[]);
+    site.serves_old_key(0);
+    site.start(1, &[0, 1], &[EXISTING]);
+    assert_eq!(site.ask(1, "get old --consistency=s"), "old\nv\n");
+}
+
+#[test]
+fn a_database_of_etcd_that_disagrees_with_its_log_is_fixed_as_advised() {
+    let Some(etcd) = etcd_program("etcd-3.6") else { return };
+    let mut site = Site::of_etcd(&etcd, &[0]);
+    site.wait_for_status(0, "\"storageVersion\":\"3.6.0\"");
+    site.ask(0, &format!("snapshot save {}", site.text("s.db")));
+    site.shell("mkdir early; cp m0/member/wal/*.wal early");
+    site.add_learner(1);
+    let (id, _) = site.entry(0, 1).unwrap();
+    site.terminate(0);
+    site.shell("mkdir -p m2/member; cp -r m0/member/snap m2/member; mv early m2/member/wal");
+
+    // Before 3.6.12, `member update` drops this field.
+    site.shell("LC_ALL=C sed -i s/isLearner/isIgnored/g m0/member/snap/db");
+    site.is_advised(0, &[0], &[], &format!("member {id}: remove that member with etcd"));
+    site.start_program(&etcd, 0, &[0], &[]);
+    site.remove_member(1);
+    site.terminate(0);
+    site.start(0, &[0], &[]);
+    site.serves_old_key(0);
+
+    // This copy has the log from before the learner.
+    site.is_advised(2, &[2], &[], "or restore a snapshot");
+    site.restore_by_drystone(2, &[2], &[]);
+    site.start(2, &[2], &[]);
     site.serves_old_key(2);
 }
 

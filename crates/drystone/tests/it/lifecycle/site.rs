@@ -90,10 +90,19 @@ impl Site {
         cluster: &[usize],
         flags: &[&str],
     ) {
+        self.start_command(Command::new(program), n, cluster, flags);
+    }
+
+    pub(super) fn start_command(
+        &mut self,
+        mut server: Command,
+        n: usize,
+        cluster: &[usize],
+        flags: &[&str],
+    ) {
         assert!(self.running[n].is_none());
         let log = self.path(&format!("log{n}"));
         File::create(&log).unwrap();
-        let mut server = Command::new(program);
         server.env_clear().args(self.member_flags(n, cluster)).args(self.urls[n].flags());
         server.arg("--strict-reconfig-check=false").args(flags);
         self.running[n] = Some(Process::start(&mut server, &log).unwrap());

@@ -36,6 +36,14 @@ fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
     TxnRequest { success, ..Default::default() }
 }
 
+fn post(cluster: &Cluster, method: &str, body: &str) -> serde_json::Value {
+    let url = format!("http://{}/v3/kv/{method}", cluster.members()[0].client_address());
+    let output =
+        Command::new("curl").args(["-sS", "--noproxy", "*", "-d", body, &url]).output().unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    serde_json::from_slice(&output.stdout).unwrap()
+}
+
 #[tokio::test]
 async fn a_transaction_returns_more_than_the_member_could_hold() {
     let (cluster, client, pairs) = filled(8).await;
@@ -78,11 +86,17 @@ async fn only_what_cannot_be_paged_is_refused_and_then_nothing_is_written() {
 
     assert!(client.put(put("k00")).await.unwrap().prev_kv.unwrap() == pairs[0]);
     // JSON takes the path through the generated service. The key is k01.
-    let url = format!("http://{}/v3/kv/put", cluster.members()[0].client_address());
-    let request = ["-s", "--noproxy", "*", "-d", r#"{"key":"azAx","prev_kv":true}"#, &url];
-    let json = Command::new("curl").args(request).output().unwrap().stdout;
-    let json: serde_json::Value = serde_json::from_slice(&json).unwrap();
+    let json = post(&cluster, "put", r#"{"key":"azAx","prev_kv":true}"#);
     assert!(json["prev_kv"]["value"] == "AQEB".repeat(333_333) + "AQ==");
+
+    // JSON holds one operation of a transaction at a time, but only one pair of a list. This is k02 to k10.
+    let range = r#"{"key":"azAy","range_end":"azEx"}"#;
+    let never = r#"{"key":"azAy","target":"VERSION","version":0}"#;
+    let request = format!(r#"{{"compare":[{never}],"failure":[{{"request_range":{range}}}]}}"#);
+    let json = post(&cluster, "txn", &request);
+    let message = json["message"].as_str().unwrap();
+    assert!(message.contains("more than 8388608 bytes: request less at a time"), "{message}");
+    assert_eq!(post(&cluster, "range", range)["kvs"].as_array().unwrap().len(), 9);
 
     let rest = DeleteRangeRequest { key: "k02".into(), range_end: "l".into(), prev_kv: true };
     let deleted = client.delete_range(rest).await.unwrap();
