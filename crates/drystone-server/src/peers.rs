@@ -159,6 +159,8 @@ impl Snapshots for PeerHandler {
         if services.received.lock().contains_key(&index) {
             return Err(StepRefused::Full);
         }
+
+        self.layout.own_stores().map_err(|_| StepRefused::Stopped)?;
         move_folder(&dir, &store).map_err(|error| {
             tracing::error!(%error, "failed to store a received snapshot");
             StepRefused::Stopped
