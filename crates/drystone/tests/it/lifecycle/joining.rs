@@ -143,7 +143,7 @@ fn an_emptied_majority_returns_as_advised() {
     site.lose_disk(1);
     site.wait_for_log(2, "once with --force-new-cluster");
     site.kill(2);
-    let refused = site.is_advised(1, ALL, &[EXISTING], "once with --force-new-cluster");
+    let refused = site.is_advised(1, &[0, 1, 2, 3], &[EXISTING], "once with --force-new-cluster");
 
     site.terminate(0);
     site.start(0, ALL, &[FORCE]);
