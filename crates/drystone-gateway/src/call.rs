@@ -24,6 +24,8 @@ pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 
 /// The beginning of tonic's error for a larger one.
 const TOO_LARGE: &str = "Error, decoded message length too large";
+/// The beginning of the error that replaces it.
+const OVER_LIMIT: &str = "the response has more than";
 
 /// The requests of a call, which end with the body.
 pub(crate) type Requests = BoxStream<'static, DynamicMessage>;
@@ -107,10 +109,19 @@ async fn next(answers: &mut Answers) -> Result<Option<DynamicMessage>, Status> {
             return status;
         }
         Status::resource_exhausted(format!(
-            "the response has more than {bytes_max} bytes: request less at a time \
+            "{OVER_LIMIT} {bytes_max} bytes: request less at a time \
              (`limit`), or over gRPC"
         ))
     })
+}
+
+/// A response is only found to be too large after its write was applied, and clients retry on status 429.
+pub(crate) fn after_write(status: Status) -> Status {
+    let cause = status.message();
+    if !cause.starts_with(OVER_LIMIT) {
+        return status;
+    }
+    Status::unknown(format!("the request was applied, but its response cannot be sent: {cause}"))
 }
 
 /// The response of a unary call: its one message, once the service has reported success. A long one

@@ -16,6 +16,7 @@ use http_body::Body as HttpBody;
 use http_body_util::Full;
 use percent_encoding::percent_decode_str;
 use prost_reflect::DynamicMessage;
+use prost_reflect::ReflectMessage as _;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -116,6 +117,7 @@ where
     let deadline = Deadline(timeout.and_then(|timeout| Instant::now().checked_add(timeout)));
 
     let mut values = Values::new(Box::pin(body), value_bytes_max);
+    let mut may_write = false;
     let requests = if binding.requests_stream {
         let first = next_request(binding, &mut values).await?;
         stream_of(binding, first, values)
@@ -127,13 +129,25 @@ where
         let only = only?;
         // An empty body is treated like an empty object.
         let only = only.unwrap_or_else(|| DynamicMessage::new(binding.input.clone()));
+        may_write = has_write(&only);
         stream::iter([only]).boxed()
     };
     let mut request = tonic::Request::from_parts(metadata, parts.extensions, requests);
     if let Some(timeout) = timeout {
         request.set_timeout(timeout);
     }
-    call::call(grpc, binding, request, deadline, field_bytes_max).await
+
+    let answer = call::call(grpc, binding, request, deadline, field_bytes_max).await;
+    answer.map_err(|status| if may_write { call::after_write(status) } else { status })
+}
+
+/// Whether a request is a put or a delete, or a transaction that contains one.
+fn has_write(request: &DynamicMessage) -> bool {
+    let is_write = |value: &prost_reflect::Value| value.as_message().is_some_and(has_write);
+    matches!(request.descriptor().name(), "PutRequest" | "DeleteRangeRequest")
+        || request.fields().any(|(_, it)| {
+            is_write(it) || it.as_list().is_some_and(|list| list.iter().any(is_write))
+        })
 }
 
 /// The requests after the first one. An invalid one ends them, as in etcd: earlier requests are

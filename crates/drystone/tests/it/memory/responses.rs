@@ -98,6 +98,12 @@ async fn only_what_cannot_be_paged_is_refused_and_then_nothing_is_written() {
     assert!(message.contains("more than 8388608 bytes: request less at a time"), "{message}");
     assert_eq!(post(&cluster, "range", range)["kvs"].as_array().unwrap().len(), 9);
 
+    // With a write, the same error must not look like a refusal. The key is z.
+    let json =
+        post(&cluster, "txn", &request.replace("}}]}", r#"}},{"request_put":{"key":"eg=="}}]}"#));
+    assert!(json["code"] == 2 && json.to_string().contains("was applied"), "{json}");
+    assert_eq!(post(&cluster, "deleterange", r#"{"key":"eg=="}"#)["deleted"], "1");
+
     let rest = DeleteRangeRequest { key: "k02".into(), range_end: "l".into(), prev_kv: true };
     let deleted = client.delete_range(rest).await.unwrap();
     assert!(deleted.deleted == 38 && deleted.prev_kvs == pairs[2..]);
