@@ -73,7 +73,7 @@ fn check_disk(dir: &Path, store_bytes: u64, log_bytes: u64) -> anyhow::Result<()
     ensure!(
         needed <= free,
         "{needed} bytes are needed, but only {free} bytes are free for {}: {store_bytes} for the \
-         database, {log_bytes} for the log and {RESERVE_BYTES} in reserve",
+         database, {log_bytes} for the log and {RESERVE_BYTES} in reserve. Free some space, or enlarge the disk",
         dir.display()
     );
     Ok(())

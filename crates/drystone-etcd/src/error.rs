@@ -4,6 +4,8 @@ use drystone_types::{LogIndex, Term};
 use std::io;
 use std::path::{Path, PathBuf};
 
+const REMEDY: &str = "Import another member's directory, or restore a snapshot";
+
 /// Why a data directory cannot be read.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -30,7 +32,7 @@ pub enum Error {
         path: PathBuf,
     },
     /// The log is damaged.
-    #[error("the log is damaged: {} at byte {offset}: {reason}", file.display())]
+    #[error("the log is damaged: {} at byte {offset}: {reason}. {REMEDY}", file.display())]
     Log {
         /// The segment.
         file: PathBuf,
@@ -40,7 +42,7 @@ pub enum Error {
         reason: &'static str,
     },
     /// Some segments are missing.
-    #[error("the segment before {} is missing", file.display())]
+    #[error("the segment before {} is missing. {REMEDY}", file.display())]
     Segment {
         /// The segment after the gap.
         file: PathBuf,
@@ -48,7 +50,7 @@ pub enum Error {
     /// The log does not continue the database.
     #[error(
         "the database ends at entry {applied}, but the log begins at entry {first}: the entries \
-         between are lost. Import another member's directory, or restore a snapshot"
+         between are lost. {REMEDY}"
     )]
     Gap {
         /// The last entry in the database.
@@ -59,7 +61,7 @@ pub enum Error {
     /// The database and the log have different entries at one place.
     #[error(
         "the database has entry {index} of term {database}, the log has it of term {log}: they do \
-         not belong together"
+         not belong together. {REMEDY}"
     )]
     Foreign {
         /// The entry.
@@ -72,7 +74,7 @@ pub enum Error {
     /// A snapshot was received whose database is missing.
     #[error(
         "the database ends at entry {applied}, but the log continues a snapshot of entry {snapshot}, \
-         which is missing: {}",
+         which is missing: {}. {REMEDY}",
         path.display()
     )]
     NoSnapshot {
@@ -85,8 +87,7 @@ pub enum Error {
     },
     /// The file with the members is missing or damaged.
     #[error(
-        "cannot read the members from {}: {reason}. Import another member's directory, or restore \
-         a snapshot",
+        "cannot read the members from {}: {reason}. {REMEDY}",
         path.display()
     )]
     Members {
@@ -96,7 +97,7 @@ pub enum Error {
         reason: String,
     },
     /// An entry is of no known kind.
-    #[error("entry {index} cannot be read: {reason}")]
+    #[error("entry {index} cannot be read: {reason}. {REMEDY}")]
     Entry {
         /// The entry.
         index: LogIndex,

@@ -46,7 +46,10 @@ pub(crate) async fn open(
         layout.refuse_etcd()?;
     }
     // Held until there is a log, which has a lock of its own.
-    let is_used = || format!("{} is in use by another process", config.data_dir.display());
+    let is_used = || {
+        let dir = config.data_dir.display();
+        format!("{dir} is in use by another process. Stop that process, or use another --data-dir")
+    };
     let _lock = layout.lock()?.with_context(is_used)?;
     if Wal::exists(&*layout.log_disk(), layout.wal())? {
         layout.check_records().map_err(|error| advise_on_damage(error.into(), config, layout))?;

@@ -123,7 +123,7 @@ pub(super) fn check_members(
         ensure!(
             is_learner(&stored) == is_learner(&actual),
             "etcd's database and its raft disagree about member {id}: remove that member with \
-             etcd, and add it again if you need it"
+             etcd, and add it again if you need it. If it is the only voter, restore a snapshot"
         );
     }
     Ok(())

@@ -201,7 +201,8 @@ pub(super) fn explain(obstacle: Obstacle, layout: &Layout) -> String {
         Obstacle::Forked => crate::member::cluster::FORKED,
         Obstacle::NoAgreement => {
             "the hashes of the other members differ, or cannot be compared. Compare them with `endpoint \
-             hashkv`"
+             hashkv`. If they differ, stop all members, start one that has the right data with \
+             --force-new-cluster, and add the others again"
         }
         Obstacle::NoRoom { needed_bytes } => return super::room::explain(needed_bytes, layout),
     };

@@ -129,6 +129,23 @@ fn a_restore_that_omitted_the_wal_dir_starts_with_its_own_log() {
 }
 
 #[test]
+fn a_corrupted_log_of_etcd_is_replaced_by_a_restore() {
+    let Some(etcd) = etcd_program("etcd") else { return };
+    let mut site = Site::new();
+    site.start_program(&etcd, 0, &[0], &[]);
+    site.ask(0, "put color first");
+    site.ask(0, "put color saved");
+    site.ask(0, &format!("snapshot save {}", site.text("s.db")));
+    site.terminate(0);
+    site.shell("LC_ALL=C sed -i s/first/wrong/ m0/member/wal/*.wal");
+
+    site.advised_to(&[], "or restore a snapshot");
+    site.remove("m0");
+    site.restore_into("m0", "");
+    assert_eq!(site.served_color(&[]), "saved");
+}
+
+#[test]
 fn a_log_of_etcd_is_converted_once_its_data_directory_is_given() {
     let Some(etcd) = etcd_program("etcd") else { return };
     let mut site = Site::new();
