@@ -1,6 +1,6 @@
 //! One call of the gRPC service, from decoded requests to encoded answers.
 
-use crate::codec::DynamicCodec;
+use crate::codec::{DynamicCodec, Part};
 use crate::encode;
 use crate::metadata;
 use crate::routes::Binding;
@@ -24,8 +24,6 @@ pub(crate) const JSON: HeaderValue = HeaderValue::from_static("application/json"
 
 /// The beginning of tonic's error for a larger one.
 const TOO_LARGE: &str = "Error, decoded message length too large";
-/// The beginning of the error that replaces it.
-const OVER_LIMIT: &str = "the response has more than";
 
 /// The requests of a call, which end with the body.
 pub(crate) type Requests = BoxStream<'static, DynamicMessage>;
@@ -53,7 +51,6 @@ pub(crate) async fn call<S>(
     binding: &'static Binding,
     request: Request<Requests>,
     deadline: Deadline,
-    field_bytes_max: usize,
 ) -> Result<Response<Body>, Status>
 where
     S: GrpcService<Body>,
@@ -61,67 +58,63 @@ where
     <S::ResponseBody as http_body::Body>::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     if binding.answers_stream {
-        lines(deadline.hold(open(grpc, binding, request, ANSWER_BYTES_MAX)).await, deadline).await
+        lines(deadline.hold(open(grpc, binding, request)).await, deadline).await
     } else {
-        let grpc = Splitting { grpc, field_bytes_max };
-        single(deadline.hold(open(grpc, binding, request, field_bytes_max)).await?, deadline).await
+        let grpc = Splitting(grpc, binding.output.clone());
+        single(deadline.hold(open(grpc, binding, request)).await?, deadline).await
     }
 }
 
 /// A response whose head has been received.
 struct Opened {
     headers: HeaderMap,
-    answers: Answers,
-}
-
-/// The messages of a response, and the largest that is accepted.
-struct Answers {
-    messages: Streaming<DynamicMessage>,
-    bytes_max: usize,
+    answers: Streaming<Part>,
 }
 
 async fn open<S>(
     grpc: S,
     binding: &'static Binding,
     request: Request<Requests>,
-    bytes_max: usize,
 ) -> Result<Opened, Status>
 where
     S: GrpcService<Body>,
     S::ResponseBody: http_body::Body<Data = Bytes> + Send + 'static,
     <S::ResponseBody as http_body::Body>::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    let mut client = Grpc::new(grpc).max_decoding_message_size(bytes_max);
+    let mut client = Grpc::new(grpc).max_decoding_message_size(ANSWER_BYTES_MAX);
     client.ready().await.map_err(|error| Status::from_error(error.into()))?;
-    let codec = DynamicCodec { output: binding.output.clone() };
+    let codec = DynamicCodec::new(binding.output.clone());
     let path = PathAndQuery::from_static(binding.method);
     let answer = client.streaming(request, path, codec).await?;
-    let (metadata, messages, _) = answer.into_parts();
-    let answers = Answers { messages, bytes_max };
+    let (metadata, answers, _) = answer.into_parts();
     Ok(Opened { headers: metadata::of_answer(metadata), answers })
 }
 
 /// The next message. For one that is too large, the error explains what to do.
-async fn next(answers: &mut Answers) -> Result<Option<DynamicMessage>, Status> {
-    let bytes_max = answers.bytes_max;
-    answers.messages.message().await.map_err(|status| {
+async fn next(answers: &mut Streaming<Part>) -> Result<Option<Part>, Status> {
+    answers.message().await.map_err(|status| {
         if status.code() != Code::OutOfRange || !status.message().starts_with(TOO_LARGE) {
             return status;
         }
         Status::resource_exhausted(format!(
-            "{OVER_LIMIT} {bytes_max} bytes: request less at a time \
+            "the response has more than {ANSWER_BYTES_MAX} bytes: request less at a time \
              (`limit`), or over gRPC"
         ))
     })
 }
 
-/// A response is only found to be too large after its write was applied, and clients retry on status 429.
-pub(crate) fn after_write(status: Status) -> Status {
-    let cause = status.message();
-    if !cause.starts_with(OVER_LIMIT) {
-        return status;
+/// A response that was not split.
+fn whole(part: Part) -> Result<DynamicMessage, Status> {
+    match part {
+        Part::Fields(message) => Ok(message),
+        Part::Open(_) | Part::Close => {
+            Err(Status::internal("the service sent an invalid response"))
+        }
     }
-    Status::unknown(format!("the request was applied, but its response cannot be sent: {cause}"))
+}
+
+async fn next_whole(answers: &mut Streaming<Part>) -> Result<Option<DynamicMessage>, Status> {
+    next(answers).await?.map(whole).transpose()
 }
 
 /// The response of a unary call: its one message, once the service has reported success. A long one
@@ -131,7 +124,7 @@ async fn single(opened: Opened, deadline: Deadline) -> Result<Response<Body>, St
     let first = deadline.hold(next(&mut answers)).await?;
     let first = first.ok_or_else(|| Status::internal("the service ended without an answer"))?;
     let body = match deadline.hold(next(&mut answers)).await? {
-        None => Body::new(Full::new(Bytes::from(encode::message(&first)))),
+        None => Body::new(Full::new(Bytes::from(encode::message(&whole(first)?)))),
         Some(second) => Body::new(StreamBody::new(joined([first, second], answers, deadline))),
     };
     Ok(answer(StatusCode::OK, headers, Some(JSON), body))
@@ -140,8 +133,8 @@ async fn single(opened: Opened, deadline: Deadline) -> Result<Response<Body>, St
 /// Joins the parts of one message to one object. When the service fails meanwhile, the body is
 /// aborted.
 fn joined(
-    first: [DynamicMessage; 2],
-    answers: Answers,
+    first: [Part; 2],
+    answers: Streaming<Part>,
     deadline: Deadline,
 ) -> impl stream::Stream<Item = Result<Frame<Bytes>, Status>> + Send {
     let rest = stream::try_unfold(answers, move |mut answers| async move {
@@ -149,13 +142,14 @@ fn joined(
         Ok(part.map(|part| (part, answers)))
     });
     // The end of the object follows the last part.
-    let parts = stream::iter(first).map(Ok).chain(rest).map_ok(Some);
-    let parts = parts.chain(stream::iter([Ok(None)]));
+    let parts = stream::iter(first).map(Ok).chain(rest);
+    let parts = parts.chain(stream::iter([Ok(Part::Close)]));
     let mut object = encode::Parts::default();
     parts.map_ok(move |part| {
         Frame::data(match part {
-            Some(part) => object.next(&part),
-            None => object.end(),
+            Part::Fields(fields) => object.next(&fields),
+            Part::Open(field) => object.open(&field),
+            Part::Close => object.end(),
         })
     })
 }
@@ -174,7 +168,7 @@ async fn lines(
         Ok(opened) => opened,
         Err(status) => return Ok(refusal(HeaderMap::new(), &status)),
     };
-    match deadline.hold(next(&mut answers)).await {
+    match deadline.hold(next_whole(&mut answers)).await {
         Err(status) => Ok(refusal(headers, &status)),
         // Like Go's library, drop the metadata of a stream without a message.
         Ok(None) => Ok(answer(StatusCode::OK, HeaderMap::new(), None, Body::empty())),
@@ -188,10 +182,13 @@ async fn lines(
 }
 
 /// The lines after the first. An error is the last one.
-fn more_lines(answers: Answers, deadline: Deadline) -> impl stream::Stream<Item = Bytes> + Send {
+fn more_lines(
+    answers: Streaming<Part>,
+    deadline: Deadline,
+) -> impl stream::Stream<Item = Bytes> + Send {
     stream::unfold(Some(answers), move |answers| async move {
         let mut answers = answers?;
-        match deadline.hold(next(&mut answers)).await {
+        match deadline.hold(next_whole(&mut answers)).await {
             Ok(Some(message)) => Some((encode::result_line(&message), Some(answers))),
             Ok(None) => None,
             Err(status) => Some((encode::error_line(&status), None)),

@@ -2,7 +2,7 @@
 //! as strings.
 
 use bytes::Bytes;
-use prost_reflect::{DynamicMessage, SerializeOptions};
+use prost_reflect::{DynamicMessage, FieldDescriptor, SerializeOptions};
 use serde::Serialize;
 use tonic::{Code, Status};
 
@@ -28,6 +28,8 @@ pub(crate) struct Parts {
     has_begun: bool,
     /// The field number of the list that is still open.
     list: Option<u32>,
+    /// The same for each object around the current one.
+    outer_lists: Vec<Option<u32>>,
 }
 
 impl Parts {
@@ -40,34 +42,45 @@ impl Parts {
         let Some((field, _)) = part.fields().next() else {
             return Bytes::new();
         };
-        let mut piece = Vec::with_capacity(json.len() + 2);
-        let goes_on = self.list == Some(field.number());
-        if goes_on {
-            piece.push(b',');
-        } else {
-            piece.extend(self.list.take().map(|_| b']'));
-            piece.push(if self.has_begun { b',' } else { b'{' });
-        }
-        self.has_begun = true;
-        // Without the braces; of a list without its end, and without its name if that was written
-        // before.
-        if field.is_list() {
-            let before = if goes_on { "{\"\":[".len() + field.name().len() } else { 1 };
-            piece.extend_from_slice(&json[before..json.len() - 2]);
-            self.list = Some(field.number());
-        } else {
-            piece.extend_from_slice(&json[1..json.len() - 1]);
-        }
+
+        // Only the value, or the elements of a list.
+        let brackets = usize::from(field.is_list());
+        let start = "{\"\":".len() + field.name().len() + brackets;
+        [&self.before_value(&field), &json[start..json.len() - 1 - brackets]].concat().into()
+    }
+
+    /// Begins a nested object, which lasts until [`Parts::end`].
+    pub(crate) fn open(&mut self, field: &FieldDescriptor) -> Bytes {
+        let piece = self.before_value(field);
+        self.outer_lists.push(self.list.take());
+        self.has_begun = false;
         piece.into()
     }
 
-    /// The end of the object.
+    fn before_value(&mut self, field: &FieldDescriptor) -> Vec<u8> {
+        if self.list == Some(field.number()) {
+            return b",".to_vec();
+        }
+
+        let mut piece = Vec::from_iter(self.list.map(|_| b']'));
+        piece.push(if self.has_begun { b',' } else { b'{' });
+        piece.extend(format!("\"{}\":", field.name()).bytes());
+        self.has_begun = true;
+        self.list = field.is_list().then(|| field.number());
+        piece.extend(self.list.map(|_| b'['));
+        piece
+    }
+
+    /// The end of the innermost object.
     pub(crate) fn end(&mut self) -> Bytes {
-        Bytes::from_static(match (self.has_begun, self.list) {
+        let piece = Bytes::from_static(match (self.has_begun, self.list) {
             (false, _) => b"{}",
             (true, None) => b"}",
             (true, Some(_)) => b"]}",
-        })
+        });
+        self.has_begun = true;
+        self.list = self.outer_lists.pop().flatten();
+        piece
     }
 }
 

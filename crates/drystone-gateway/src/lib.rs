@@ -26,7 +26,7 @@
 //!   through the gateway.
 //! * Nesting is bounded by [`JSON_DEPTH_MAX`] and a body by [`Config::message_bytes_max`]; etcd
 //!   reads bodies of any size into memory. A message of a stream is bounded by
-//!   [`ANSWER_BYTES_MAX`], and so is each field of another response.
+//!   [`ANSWER_BYTES_MAX`], and so is each key-value pair of another response.
 //!
 //! # Example
 //! ```

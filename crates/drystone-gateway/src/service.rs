@@ -6,7 +6,6 @@ use crate::decode::decode;
 use crate::encode;
 use crate::metadata;
 use crate::routes::{self, Binding};
-use crate::split::ANSWER_BYTES_MAX;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::{self, StreamExt};
@@ -16,7 +15,6 @@ use http_body::Body as HttpBody;
 use http_body_util::Full;
 use percent_encoding::percent_decode_str;
 use prost_reflect::DynamicMessage;
-use prost_reflect::ReflectMessage as _;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -40,20 +38,12 @@ pub struct Config {
 pub struct Gateway<S> {
     grpc: S,
     config: Config,
-    field_bytes_max: usize,
 }
 
 impl<S> Gateway<S> {
     /// A gateway to `grpc`, which is cloned for each call.
     pub fn new(grpc: S, config: Config) -> Self {
-        Self { grpc, config, field_bytes_max: ANSWER_BYTES_MAX }
-    }
-
-    /// Lowers the limit on one field of a unary response, such as one operation of a transaction.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn with_field_bytes_max(self, bytes: usize) -> Self {
-        Self { field_bytes_max: bytes.min(ANSWER_BYTES_MAX), ..self }
+        Self { grpc, config }
     }
 }
 
@@ -80,7 +70,6 @@ where
     fn call(&mut self, request: Request<B>) -> Self::Future {
         let grpc = self.grpc.clone();
         let value_bytes_max = self.config.message_bytes_max.saturating_mul(BODY_GROWTH);
-        let field_bytes_max = self.field_bytes_max;
         Box::pin(async move {
             let path = percent_decode_str(request.uri().path()).decode_utf8_lossy();
             let Some(binding) = routes::find(&path) else {
@@ -89,7 +78,7 @@ where
             if request.method() != Method::POST {
                 return Ok(refusal(&Status::unimplemented("Method Not Allowed")));
             }
-            let answer = transcode(grpc, binding, request, value_bytes_max, field_bytes_max).await;
+            let answer = transcode(grpc, binding, request, value_bytes_max).await;
             Ok(answer.unwrap_or_else(|status| refusal(&status)))
         })
     }
@@ -100,7 +89,6 @@ async fn transcode<S, B>(
     binding: &'static Binding,
     request: Request<B>,
     value_bytes_max: usize,
-    field_bytes_max: usize,
 ) -> Result<Response<Body>, Status>
 where
     S: GrpcService<Body>,
@@ -117,7 +105,6 @@ where
     let deadline = Deadline(timeout.and_then(|timeout| Instant::now().checked_add(timeout)));
 
     let mut values = Values::new(Box::pin(body), value_bytes_max);
-    let mut may_write = false;
     let requests = if binding.requests_stream {
         let first = next_request(binding, &mut values).await?;
         stream_of(binding, first, values)
@@ -129,25 +116,13 @@ where
         let only = only?;
         // An empty body is treated like an empty object.
         let only = only.unwrap_or_else(|| DynamicMessage::new(binding.input.clone()));
-        may_write = has_write(&only);
         stream::iter([only]).boxed()
     };
     let mut request = tonic::Request::from_parts(metadata, parts.extensions, requests);
     if let Some(timeout) = timeout {
         request.set_timeout(timeout);
     }
-
-    let answer = call::call(grpc, binding, request, deadline, field_bytes_max).await;
-    answer.map_err(|status| if may_write { call::after_write(status) } else { status })
-}
-
-/// Whether a request is a put or a delete, or a transaction that contains one.
-fn has_write(request: &DynamicMessage) -> bool {
-    let is_write = |value: &prost_reflect::Value| value.as_message().is_some_and(has_write);
-    matches!(request.descriptor().name(), "PutRequest" | "DeleteRangeRequest")
-        || request.fields().any(|(_, it)| {
-            is_write(it) || it.as_list().is_some_and(|list| list.iter().any(is_write))
-        })
+    call::call(grpc, binding, request, deadline).await
 }
 
 /// The requests after the first one. An invalid one ends them, as in etcd: earlier requests are

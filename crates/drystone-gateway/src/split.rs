@@ -1,6 +1,9 @@
 //! Splits long responses: a message that is too long to be held in memory is split between its
 //! fields, and each part is a message of the same type. So a list of any length can be converted to
 //! JSON as it is received.
+//!
+//! A long nested message, such as an operation of a transaction, is split in the same way. Its parts come between
+//! two markers: [`MARKER`] with its field number, and [`MARKER`] alone.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use futures::TryFutureExt as _;
@@ -8,6 +11,7 @@ use futures::future::MapOk;
 use http::{Request, Response};
 use http_body::{Body as HttpBody, Frame};
 use prost::encoding::{WireType, decode_key, decode_varint};
+use prost_reflect::MessageDescriptor;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tonic::body::Body;
@@ -18,6 +22,8 @@ use tower::Service;
 /// response, such as a pair of a list, in bytes. Each is held in memory as a whole, a few times.
 pub const ANSWER_BYTES_MAX: usize = 64 << 20;
 
+/// No message begins with this byte.
+pub(crate) const MARKER: u8 = 0;
 /// Length of the prefix of a message: a flag and the message's length.
 const HEAD_BYTES: usize = 5;
 /// Messages up to this size are not split.
@@ -25,12 +31,9 @@ const WHOLE_BYTES_MAX: usize = 1 << 20;
 /// Approximate size of a part with short fields.
 const PART_BYTES: usize = 64 << 10;
 
-/// A service with split responses.
+/// A service with split responses of the given type.
 #[derive(Clone, Debug)]
-pub(crate) struct Splitting<S> {
-    pub(crate) grpc: S,
-    pub(crate) field_bytes_max: usize,
-}
+pub(crate) struct Splitting<S>(pub(crate) S, pub(crate) MessageDescriptor);
 
 type Mapping<B> = Box<dyn FnOnce(Response<B>) -> Response<Split<B>> + Send>;
 
@@ -40,14 +43,14 @@ impl<S: GrpcService<Body>> Service<Request<Body>> for Splitting<S> {
     type Future = MapOk<S::Future, Mapping<S::ResponseBody>>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.grpc.poll_ready(context)
+        self.0.poll_ready(context)
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let bytes_max = self.field_bytes_max;
+        let output = self.1.clone();
         let split: Mapping<S::ResponseBody> =
-            Box::new(move |answer| answer.map(|body| Split::new(body, bytes_max)));
-        self.grpc.call(request).map_ok(split)
+            Box::new(|answer| answer.map(|body| Split::new(body, output)));
+        self.0.call(request).map_ok(split)
     }
 }
 
@@ -70,14 +73,24 @@ pub(crate) struct Split<B> {
     /// The next part, including its prefix, and the number of its one field.
     part: BytesMut,
     field: u32,
-    field_bytes_max: usize,
+    /// The type of the message that is being split, and the messages around it with their remaining bytes.
+    message: MessageDescriptor,
+    outer: Vec<(MessageDescriptor, usize)>,
 }
 
 impl<B> Split<B> {
-    fn new(body: B, field_bytes_max: usize) -> Self {
+    fn new(body: B, message: MessageDescriptor) -> Self {
         let held = BytesMut::new();
         let part = BytesMut::new();
-        Self { body: Box::pin(body), held, at: At::Head, part, field: 0, field_bytes_max }
+        Self {
+            body: Box::pin(body),
+            held,
+            at: At::Head,
+            part,
+            field: 0,
+            message,
+            outer: Vec::new(),
+        }
     }
 
     /// The next piece that can be passed on.
@@ -100,26 +113,39 @@ impl<B> Split<B> {
                     self.at = At::Whole(left - bytes);
                     return (bytes > 0).then(|| self.held.split_to(bytes).freeze());
                 }
+                At::Fields(0) if !self.part.is_empty() => return Some(self.take_part()),
                 At::Fields(0) => {
                     self.at = At::Head;
-                    if !self.part.is_empty() {
-                        return Some(self.take_part());
+                    if let Some((message, left)) = self.outer.pop() {
+                        (self.message, self.at) = (message, At::Fields(left));
+                        return Some(marker(&[]));
                     }
                 }
                 At::Fields(left) => {
-                    let (field, bytes) = measure(&self.held)?;
+                    let (field, bytes, content) = measure(&self.held)?;
                     let is_full = self.part.len() + bytes > PART_BYTES;
                     if !self.part.is_empty() && (field != self.field || is_full) {
                         return Some(self.take_part());
                     }
-                    if self.held.len() < bytes && bytes <= self.field_bytes_max {
+
+                    if content > WHOLE_BYTES_MAX
+                        && let Some(inner) = self.splittable(field)
+                    {
+                        let outer = std::mem::replace(&mut self.message, inner);
+                        self.outer.push((outer, left.saturating_sub(bytes)));
+                        self.held.advance(bytes - content);
+                        self.at = At::Fields(content);
+                        return Some(marker(&field.to_be_bytes()));
+                    }
+
+                    if self.held.len() < bytes && bytes <= ANSWER_BYTES_MAX {
                         return None;
                     }
                     if self.part.is_empty() {
                         self.part.put_bytes(0, HEAD_BYTES);
                         self.field = field;
                     }
-                    if bytes > self.field_bytes_max {
+                    if bytes > ANSWER_BYTES_MAX {
                         // Only its prefix, because of which the reader refuses it.
                         self.at = At::Whole(left);
                         return Some(head_of(bytes));
@@ -131,12 +157,23 @@ impl<B> Split<B> {
         }
     }
 
+    /// The type of a field that can contain a list. A key-value pair cannot.
+    fn splittable(&self, field: u32) -> Option<MessageDescriptor> {
+        let inner = self.message.get_field(field)?.kind().as_message()?.clone();
+        let has_messages = inner.fields().any(|field| field.kind().as_message().is_some());
+        has_messages.then_some(inner)
+    }
+
     fn take_part(&mut self) -> Bytes {
         let mut part = std::mem::take(&mut self.part);
         let head = head_of(part.len() - HEAD_BYTES);
         part[..HEAD_BYTES].copy_from_slice(&head);
         part.freeze()
     }
+}
+
+fn marker(content: &[u8]) -> Bytes {
+    [&head_of(1 + content.len())[..], &[MARKER], content].concat().into()
 }
 
 /// The prefix of a message of this many bytes.
@@ -147,9 +184,9 @@ fn head_of(bytes: usize) -> Bytes {
     head.freeze()
 }
 
-/// The number of the field that begins here, and its length, once they are known. Invalid data
-/// never yields one.
-fn measure(held: &[u8]) -> Option<(u32, usize)> {
+/// The number of the field that begins here, its length, and that of its content, once they are known.
+/// Invalid data never yields one.
+fn measure(held: &[u8]) -> Option<(u32, usize, usize)> {
     let mut rest = held;
     let (field, kind) = decode_key(&mut rest).ok()?;
     let content = match kind {
@@ -162,7 +199,7 @@ fn measure(held: &[u8]) -> Option<(u32, usize)> {
         WireType::LengthDelimited => usize::try_from(decode_varint(&mut rest).ok()?).ok()?,
         WireType::StartGroup | WireType::EndGroup => return None,
     };
-    Some((field, (held.len() - rest.len()).checked_add(content)?))
+    Some((field, (held.len() - rest.len()).checked_add(content)?, content))
 }
 
 impl<B: HttpBody<Data = Bytes>> HttpBody for Split<B> {
@@ -213,7 +250,8 @@ mod tests {
     async fn parts(body: &[u8], size: usize) -> Vec<RangeResponse> {
         let pieces: Vec<_> = body.chunks(size).map(Bytes::copy_from_slice).collect();
         let frames = pieces.into_iter().map(|piece| Ok::<_, Infallible>(Frame::data(piece)));
-        let split = Split::new(StreamBody::new(stream::iter(frames)), ANSWER_BYTES_MAX);
+        let output = crate::routes::find("/v3/kv/range").unwrap().output.clone();
+        let split = Split::new(StreamBody::new(stream::iter(frames)), output);
         let mut bytes = split.collect().await.unwrap().to_bytes();
         let mut parts = Vec::new();
         while bytes.has_remaining() {

@@ -1,6 +1,5 @@
 //! The JSON gateway under `/v3/`, in front of the gRPC services.
 
-use crate::range::budget::response_budget;
 use crate::services::Services;
 use crate::services::stack::Grpc;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
@@ -10,8 +9,6 @@ use tower::Layer as _;
 
 /// Prefix of its paths.
 pub(crate) const PREFIX: &str = "/v3/";
-/// Converting a field of a response to JSON holds it about this many times.
-const COPIES: usize = 4;
 
 /// The gateway with a memory limit: requests count as JSON, and again as the message made from it.
 pub(crate) type JsonGateway = MemoryLimit<Gateway<Grpc>>;
@@ -20,7 +17,5 @@ pub(crate) type JsonGateway = MemoryLimit<Gateway<Grpc>>;
 pub(crate) fn gateway(services: &Services, grpc: &Grpc) -> Option<JsonGateway> {
     let message_bytes_max = services.cluster.config.max_request_bytes + TRANSPORT_OVERHEAD_BYTES;
     let gateway = Gateway::new(grpc.clone(), Config { message_bytes_max });
-    let field_bytes_max = (response_budget().other_bytes / COPIES).max(message_bytes_max);
-    let gateway = gateway.with_field_bytes_max(field_bytes_max);
     services.cluster.config.grpc_gateway.then(|| services.memory_limit.layer(gateway))
 }

@@ -89,20 +89,18 @@ async fn only_what_cannot_be_paged_is_refused_and_then_nothing_is_written() {
     let json = post(&cluster, "put", r#"{"key":"azAx","prev_kv":true}"#);
     assert!(json["prev_kv"]["value"] == "AQEB".repeat(333_333) + "AQ==");
 
-    // JSON holds one operation of a transaction at a time, but only one pair of a list. This is k02 to k10.
+    // JSON is converted pair by pair, at any depth. This is k02 to k10.
     let range = r#"{"key":"azAy","range_end":"azEx"}"#;
-    let never = r#"{"key":"azAy","target":"VERSION","version":0}"#;
-    let request = format!(r#"{{"compare":[{never}],"failure":[{{"request_range":{range}}}]}}"#);
-    let json = post(&cluster, "txn", &request);
-    let message = json["message"].as_str().unwrap();
-    assert!(message.contains("more than 8388608 bytes: request less at a time"), "{message}");
-    assert_eq!(post(&cluster, "range", range)["kvs"].as_array().unwrap().len(), 9);
-
-    // With a write, the same error must not look like a refusal. The key is z.
-    let json =
-        post(&cluster, "txn", &request.replace("}}]}", r#"}},{"request_put":{"key":"eg=="}}]}"#));
-    assert!(json["code"] == 2 && json.to_string().contains("was applied"), "{json}");
-    assert_eq!(post(&cluster, "deleterange", r#"{"key":"eg=="}"#)["deleted"], "1");
+    let large = format!(r#"{{"request_range":{range}}}"#);
+    let small = r#"{"request_delete_range":{"key":"eg=="}}"#;
+    let nested = format!(r#"{{"request_txn":{{"success":[{large},{small}]}}}}"#);
+    let json = post(&cluster, "txn", &format!(r#"{{"success":[{small},{large},{nested}]}}"#));
+    let [first, list, nested] = &json["responses"].as_array().unwrap()[..] else { panic!() };
+    let expected = post(&cluster, "range", range);
+    assert_eq!(expected["kvs"].as_array().unwrap().len(), 9);
+    assert!(list["response_range"]["kvs"] == expected["kvs"]);
+    assert_eq!(list["response_range"]["count"], "9");
+    assert!(nested["response_txn"]["responses"] == serde_json::json!([list, first]));
 
     let rest = DeleteRangeRequest { key: "k02".into(), range_end: "l".into(), prev_kv: true };
     let deleted = client.delete_range(rest).await.unwrap();
