@@ -229,12 +229,16 @@ impl<S: Source> Archiver<S> {
             Occasion::Flush | Occasion::Stop => is_confirmed || before.is_some(),
         };
         if is_head_due {
-            let mut head = position.head(self.source.history(), self.archive.key_id());
-            head.period_ms = self.schedule.check_period_ms();
-            self.archive.put_head(self.config.cluster, position.timeline, &head).await?;
+            self.write_head(&position).await?;
             self.schedule.head_written(now);
         }
         Ok(())
+    }
+
+    pub(super) async fn write_head(&self, position: &Position) -> Result<(), Error> {
+        let mut head = position.head(self.source.history(), self.archive.key_id());
+        head.period_ms = self.schedule.check_period_ms();
+        self.archive.put_head(self.config.cluster, position.timeline, &head).await
     }
 
     /// Everything is archived that was committed at `confirmed`.

@@ -100,6 +100,12 @@ impl<S: Source> Archiver<S> {
         let mut position = Position::begin(last, self.config.seed, view.0, began);
         let request = self.last_request(view.0.index, view.0.term).await;
         position.anchor = request.map(|request| Anchor { chain: position.chain, request });
+        // An empty archive may be the mount point of a share that is not mounted yet. Unless it accepts a write, keep
+        // the log and look again: the real archive has a timeline to continue.
+        if newest.is_none() {
+            self.write_head(&position).await?;
+        }
+
         let timeline = format!("{:016x}", position.timeline);
         let revision = position.revision;
         tracing::info!(timeline, revision, "began a new timeline of the backup");

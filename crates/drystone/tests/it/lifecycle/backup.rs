@@ -404,6 +404,24 @@ fn an_outage_of_the_archive_costs_no_revision_even_across_a_restart() {
 }
 
 #[test]
+fn an_archive_that_is_mounted_late_is_continued() {
+    let mut site = with_three_keys(&[]);
+    site.terminate(0);
+    // Like an unmounted share, a dangling link looks empty and accepts no write, not even from root.
+    let cluster = fs::read_dir(site.path("archive")).unwrap().next().unwrap().unwrap().path();
+    fs::rename(&cluster, site.path("unmounted")).unwrap();
+    std::os::unix::fs::symlink(site.path("mounted"), &cluster).unwrap();
+
+    site.start_archiving(0, &[0], &[]);
+    site.wait_for_log(0, "the backup failed");
+    (0..3).for_each(|_| drop(site.ask(0, "put late v")));
+    fs::rename(site.path("unmounted"), site.path("mounted")).unwrap();
+
+    site.archived(1, 7);
+    assert_eq!(site.revision_at(&["--to-revision=5"]), Ok(5));
+}
+
+#[test]
 fn verify_finds_a_gap_between_timelines() {
     let mut site = with_three_keys(&[]);
     site.terminate(0);
