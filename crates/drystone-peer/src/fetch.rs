@@ -227,6 +227,15 @@ impl Fetch {
         }
     }
 
+    /// Whether the member at `url` confirms that it has removed `member`.
+    #[doc(hidden)]
+    pub async fn has_removed(&self, url: &PeerUrl, member: MemberId) -> bool {
+        let mut request = OutgoingRequest::get("/members");
+        request.headers.insert(headers::SERVER_FROM, headers::value(&member));
+        let response = self.send(url, request).await;
+        response.is_ok_and(|(head, _)| head.headers.contains_key(headers::SENDER_REMOVED))
+    }
+
     /// `GET /downgrade/enabled`: whether a downgrade is in progress.
     ///
     /// # Errors

@@ -30,6 +30,8 @@ pub(crate) const RESTORED_STATE: HeaderName = HeaderName::from_static("x-dryston
 pub(crate) const HISTORY: HeaderName = HeaderName::from_static("x-drystone-history");
 /// The responding member's ID, followed by the IDs of the members that it can call, separated by commas.
 pub(crate) const REACHABLE: HeaderName = HeaderName::from_static("x-drystone-reachable");
+/// Present if the responding member has removed the sender of the request.
+pub(crate) const SENDER_REMOVED: HeaderName = HeaderName::from_static("x-drystone-sender-removed");
 /// Marks the responses of a member that belongs to no cluster yet.
 pub(crate) const NEW_MEMBER: HeaderName = HeaderName::from_static("x-drystone-new-member");
 pub(crate) const NEW_MEMBER_1: HeaderValue = HeaderValue::from_static("1");

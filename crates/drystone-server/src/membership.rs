@@ -8,4 +8,5 @@ pub(crate) mod priority;
 pub(crate) mod reconfigure;
 pub(crate) mod removal;
 pub(crate) mod replace;
+pub(crate) mod superseded;
 pub(crate) mod version;

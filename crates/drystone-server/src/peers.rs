@@ -104,6 +104,13 @@ impl Inbox for PeerHandler {
 
     fn removed_from_cluster(&self) {
         if let Ok(services) = self.services() {
+            // Lineages cannot be compared in mixed mode, or before a new cluster's log is replayed.
+            if !services.cluster.lifecycle.is_ready() || services.cluster.is_open_to_etcd() {
+                tracing::warn!(
+                    "if --force-new-cluster has removed this member, keep a copy of its data directory: \
+                     it may have writes that the cluster lacks"
+                );
+            }
             services.cluster.lifecycle.leave();
         }
     }

@@ -19,6 +19,8 @@ pub(super) const INCOMPLETE: &str = "incomplete.json";
 pub(super) const TERMS: &str = "terms.json";
 pub(super) const QUARANTINE: &str = "quarantine.json";
 const FORCED: &str = "forced.json";
+const SUPERSEDED: &str = "superseded.json";
+const FORCED_PEER: &str = "forced-peer.json";
 /// The field of `identity.json` that tells a damaged id from that of another member.
 const CHECKSUM: &str = "idsChecksum";
 
@@ -136,9 +138,10 @@ impl Layout {
         Ok(())
     }
 
-    /// Removes the identity, and the mark that its data is stale.
+    /// Removes the identity, and the marks that its data is stale or superseded.
     pub(super) fn clear_identity(&self) -> anyhow::Result<()> {
         remove(self.own_member()?, IDENTITY)?;
+        remove(self.own_member()?, SUPERSEDED)?;
         remove(self.own_member()?, STALE)
     }
 
@@ -207,6 +210,34 @@ impl Layout {
     pub fn set_forced(&self, is_forced: bool) -> anyhow::Result<()> {
         let member = self.own_member()?;
         if is_forced { write(member, FORCED, &json!({})) } else { remove(member, FORCED) }
+    }
+
+    /// Durably records that the member at `peer_url` was forced into a cluster without this one. That happens
+    /// once for each peer, so an operator who deletes the record has the last word.
+    #[doc(hidden)]
+    pub fn set_superseded(&self, peer: MemberId, peer_url: &str) -> anyhow::Result<()> {
+        let member = self.own_member()?;
+        if read(&member.join(FORCED_PEER), |json| hex(json, "member"))? == Some(peer.0) {
+            return Ok(());
+        }
+        write(member, SUPERSEDED, &json!({"peer": peer_url}))?;
+        write(member, FORCED_PEER, &json!({"member": peer.to_string()}))
+    }
+
+    /// Fails after [`Layout::set_superseded`].
+    #[doc(hidden)]
+    pub fn refuse_superseded(&self) -> anyhow::Result<()> {
+        let path = self.member.join(SUPERSEDED);
+        if let Some(peer) = read(&path, |json| json["peer"].as_str().map(str::to_owned))? {
+            bail!(
+                "the member at {peer} was restarted with --force-new-cluster and runs the cluster without \
+                 this one, which may have writes that it lacks. To join it, move this data directory away \
+                 and use `member add`. To go back to this member's data instead, stop that cluster and \
+                 delete {}",
+                path.display()
+            );
+        }
+        Ok(())
     }
 
     /// The stored quarantine, which may be that of a store that was replaced since.

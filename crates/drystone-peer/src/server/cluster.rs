@@ -88,6 +88,11 @@ pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Answer {
     if shared.handler.is_sound() {
         answer.headers_mut().insert(SOUND_MEMBER, value(&shared.config.member));
     }
+    let sender =
+        crate::headers::parse_member(text(request.headers(), &crate::headers::SERVER_FROM));
+    if sender.is_some_and(|id| shared.handler.is_removed(id)) {
+        answer.headers_mut().insert(crate::headers::SENDER_REMOVED, value(&true));
+    }
     if let Some(hash) = shared.config.token_hash {
         answer.headers_mut().insert(TOKEN_HASH, value(&hash));
     }

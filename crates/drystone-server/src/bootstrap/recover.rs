@@ -250,6 +250,7 @@ fn load(
     drystone_datadir::version::refuse_newer(&membership).map_err(anyhow::Error::from)?;
     // The member reads its quarantine later, and ends if that file is damaged.
     layout.check_records()?;
+    layout.refuse_superseded()?;
     if config.force_new_cluster {
         layout.refuse_quarantined("--force-new-cluster")?;
         check_forced(config, layout, owner, log, &store, &membership)

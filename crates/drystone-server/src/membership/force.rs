@@ -1,8 +1,7 @@
-//! Keeps `--force-new-cluster` from breaking up a cluster that still has a quorum, or splitting it in two.
+//! Keeps `--force-new-cluster` from breaking up a cluster that still has a quorum.
 //!
 //! The flag exists for clusters whose members are gone, so a peer that does not respond counts as down.
 
-use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
 use anyhow::bail;
 use drystone_config::Config;
@@ -18,7 +17,6 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
-const RECHECK_PAUSE: Duration = Duration::from_secs(2);
 
 /// The member list of each peer that still counts this member in, by peer URL.
 type Responses = BTreeMap<String, Vec<MemberInfo>>;
@@ -64,39 +62,6 @@ pub(crate) fn refuse_leftover_flag(
         );
     }
     Ok(())
-}
-
-/// Waits while a member of this cluster runs as a forced cluster without this one. A majority that returns after it
-/// was given up would otherwise accept writes behind the same endpoints. Its data stays, so either side can be kept.
-pub(crate) async fn wait_while_superseded(cluster: &Cluster) {
-    while let Some(url) = forced_peer(cluster).await {
-        tracing::error!(
-            peer = %url,
-            "not serving clients: this peer was restarted with --force-new-cluster and now runs the cluster \
-             without this member. To keep the peer's data, stop this member and add it again with an empty \
-             data directory. To keep this member's data instead, stop the peer"
-        );
-        tokio::time::sleep(RECHECK_PAUSE).await;
-    }
-}
-
-async fn forced_peer(cluster: &Cluster) -> Option<PeerUrl> {
-    // A founder that was wiped and bootstrapped again also runs alone, but nobody chose its data.
-    let own = cluster.history();
-    let has_same_origin = |id| cluster.histories.peers.get(id).is_some_and(|it| it.began_as(&own));
-    let mut peers = cluster.members();
-    peers.retain(|it| has_same_origin(it.member_id()) && cluster.refuses(it.member_id()).is_some());
-
-    for url in peers.iter().flat_map(|peer| parse_urls(&peer.peer_urls)).collect::<Vec<_>>() {
-        let fetch = cluster.fetch.with_timeout(ASK_TIMEOUT);
-        if let Ok(info) = fetch.members(&url).await
-            && info.cluster == cluster.id
-            && info.members.iter().all(|member| member.member() != cluster.member)
-        {
-            return Some(url);
-        }
-    }
-    None
 }
 
 async fn check(

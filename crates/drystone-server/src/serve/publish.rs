@@ -40,7 +40,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;
-        crate::membership::force::wait_while_superseded(&services.cluster).await;
+        crate::membership::superseded::exit_if_superseded(&services.cluster).await;
     };
     // A set aborts its tasks when it is dropped: aborting this task aborts them too.
     let mut served = JoinSet::new();

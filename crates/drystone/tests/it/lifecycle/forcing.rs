@@ -60,24 +60,43 @@ fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down
     site.serves_old_key(0);
 
     [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
-    ALL.iter().for_each(|n| site.wait_for_log(*n, "restored or forced twice"));
+    let both_stop = |site: &mut Site| {
+        for log in [1, 2].map(|n| site.refusal(n)) {
+            assert!(log.contains("stop that cluster and delete"), "{log}");
+            assert!(!log.contains("must be removed") && !log.contains("/proc/self"), "{log}");
+        }
+    };
+    both_stop(&mut site);
+    assert!(!site.log(1).contains("ready to serve"));
 
-    for n in [1, 2] {
-        site.wait_for_log(n, "To keep this member's data instead, stop the peer");
-    }
-    assert!(site.ctl(1, "put split v --command-timeout=1s").is_err());
-    assert_eq!(site.all_keys(0, "l"), "old");
-
+    // A supervisor restarts them, also while the forced member is down.
     site.terminate(0);
-    for n in [1, 2] {
-        assert_eq!(site.all_keys(n, "l"), "new old");
-        assert!(!site.log(n).contains("must be removed"), "{}", site.log(n));
-    }
+    [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    both_stop(&mut site);
 
-    // A lone member restarts with the flag, and a quorum that is serving is not stopped by it.
+    site.shell("rm m1/member/superseded.json m2/member/superseded.json");
+    [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    [1, 2].into_iter().for_each(|n| assert_eq!(site.all_keys(n, "l"), "new old"));
+
+    // A lone member restarts with the flag, and does not stop the side that the operator has chosen.
     site.start(0, ALL, &[FORCE]);
     assert_eq!(site.all_keys(0, "l"), "old");
+    site.terminate(1);
+    site.start(1, ALL, &[]);
     assert_eq!(site.all_keys(1, "l"), "new old");
+}
+
+#[test]
+fn a_majority_that_was_only_unreachable_does_not_serve_next_to_the_forced_member() {
+    let mut site = Site::of_three();
+    ALL.iter().for_each(|n| site.wait_for_history_id(*n));
+    site.terminate(0);
+    site.signal(drystone_process::Signal::STOP, &[1, 2]);
+    site.start(0, ALL, &[FORCE]);
+    site.serves_old_key(0);
+
+    site.signal(drystone_process::Signal::CONT, &[1, 2]);
+    [1, 2].into_iter().for_each(|n| assert!(site.refusal(n).contains("superseded.json")));
 }
 
 #[test]

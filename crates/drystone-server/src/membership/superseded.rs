@@ -1,0 +1,44 @@
+//! Stops a member that `--force-new-cluster` has left out.
+//!
+//! A majority that returns after it was given up would accept writes behind the same endpoints as the forced member.
+//! So it stops, as in etcd. But it may have the only copy of some writes, so it does not count as removed: a file
+//! keeps it from starting, also while the forced member restarts, until an operator has chosen a side.
+
+use crate::member::cluster::Cluster;
+use crate::member::threads::fatal;
+use crate::member::transport::parse_urls;
+use crate::periodic::sleep_unless_stopped;
+use drystone_member::health::Mismatch;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const ASK_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(crate) async fn watch(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    while sleep_unless_stopped(CHECK_INTERVAL, &mut stop).await {
+        exit_if_superseded(&cluster).await;
+    }
+}
+
+pub(crate) async fn exit_if_superseded(cluster: &Cluster) {
+    for peer in cluster.members() {
+        let Some(history) = cluster.histories.peers.get(peer.member_id()) else { continue };
+        // Only a forced start changes the history ID of the same data.
+        let has_new_id = cluster.refuses(peer.member_id()) == Some(Mismatch::StartedTwice);
+        if !has_new_id || !history.began_as(&cluster.history()) {
+            continue;
+        }
+
+        for url in parse_urls(&peer.peer_urls) {
+            // A copy from before a forced recovery has another ID too, but never knew this member.
+            if cluster.fetch.with_timeout(ASK_TIMEOUT).has_removed(&url, cluster.member).await {
+                let recorded = cluster.layout.set_superseded(peer.member_id(), &url.to_string());
+                if let Err(error) = recorded.and_then(|()| cluster.layout.refuse_superseded()) {
+                    fatal("another member has taken over the cluster", &*error);
+                }
+            }
+        }
+    }
+}
