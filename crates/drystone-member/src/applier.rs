@@ -64,6 +64,8 @@ pub struct Applier<R> {
     fallback: EntrySettings,
     reads: BTreeMap<LogIndex, Vec<R>>,
     leadership: Leadership,
+    /// Whether this member has started the lease clocks in its current term as leader.
+    is_promoted: bool,
     flush_asked: LogIndex,
     /// Bytes of entries since then.
     unflushed_bytes: u64,
@@ -89,6 +91,7 @@ impl<R> Applier<R> {
             machine,
             reads: BTreeMap::new(),
             leadership: Leadership::default(),
+            is_promoted: false,
             flush_asked,
             unflushed_bytes: 0,
             ending: BTreeMap::new(),
@@ -190,6 +193,7 @@ impl<R> Applier<R> {
         let ceases = !leadership.is_leader || leadership.term != self.leadership.term;
         if ceases {
             self.machine.demote();
+            self.is_promoted = false;
             self.ending.clear();
         }
         self.leadership = leadership;
@@ -241,7 +245,9 @@ impl<R> Applier<R> {
 
     /// A leader's first entry was applied: from here on, if it is this member, it times leases.
     fn first_entry_of(&mut self, term: Term, now: Duration) {
-        if self.leadership.is_leader && self.leadership.term == term {
+        // Later entries can be empty too. Restarting the clocks would revive leases whose revocation is under way.
+        if self.leadership.is_leader && self.leadership.term == term && !self.is_promoted {
+            self.is_promoted = true;
             mark!("member.lease_timing_began");
             self.machine.promote(now, self.config.lease_extend);
         }

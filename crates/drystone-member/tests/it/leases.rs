@@ -233,6 +233,30 @@ fn an_end_that_is_lost_on_its_way_is_asked_for_again_and_frees_its_place() {
 }
 
 #[test]
+fn a_later_empty_entry_does_not_revive_an_expired_lease() {
+    let config = ApplierConfig {
+        machine: MachineConfig::default(),
+        flush_entries: u64::MAX,
+        flush_bytes: u64::MAX,
+        lease_extend: Duration::from_secs(1),
+        expiries_max: 1,
+        checkpoints_max: 1,
+    };
+    let mut applier: Applier<u64> = Applier::open(Arc::new(MemBackend::new()), config).unwrap();
+    let mut log = Log(0);
+    applier.lead(Leadership { leader: ME, term: Term(1), is_leader: true });
+    applier.apply(&[log.entry(Bytes::new())], Duration::ZERO).unwrap();
+    let lease_grant = Some(LeaseGrantRequest { ttl: 2, id: 1 });
+    let grant = log.request(InternalRaftRequest { lease_grant, ..Default::default() });
+    applier.apply(&[grant], Duration::ZERO).unwrap();
+
+    let now = Duration::from_secs(3);
+    assert_eq!(applier.lease_commands(now)[0].decision, Decision::Revoke(LeaseId(1)));
+    applier.apply(&[log.entry(Bytes::new())], now).unwrap();
+    assert_eq!(applier.renew(LeaseId(1), now), Ok(None));
+}
+
+#[test]
 fn what_is_left_of_a_lease_survives_a_change_of_leader() {
     const TTL: i64 = 1_000;
     let mut cluster = Cluster::new(3, 4, 1_000);
