@@ -1,5 +1,7 @@
 //! Directories are replaced in the middle of an import, a conversion or an export.
 
+#![cfg(test)]
+
 use crate::etcd::{Database, Import, InPlace, write_data_dir};
 use crate::layout::Layout;
 use crate::new_data_dir::NewDataDir;
