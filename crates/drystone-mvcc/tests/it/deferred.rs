@@ -83,7 +83,7 @@ fn a_budget_never_changes_what_is_written() {
 #[test]
 fn one_large_value_is_not_deferred_under_the_smallest_memory_limit() {
     let (mut rig, _) = run(Budget { pair_bytes: 4 << 20, ..Budget::UNLIMITED });
-    rig.put("large", &"v".repeat(1_500_000));
+    rig.put("large", "v".repeat(1_500_000).leak());
     let found = elements(rig.txn(&then(vec![get("large", 0), put("large", "new")])).unwrap());
     assert!(found[0].len() > 1_500_000);
 }
