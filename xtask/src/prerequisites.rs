@@ -5,7 +5,17 @@ use crate::etcd;
 use crate::process::{Step, is_ci, is_there};
 use crate::{rocksdb, unpacked};
 use anyhow::{bail, ensure};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
+use std::time::{Duration, Instant};
+
+const APT_LOCKS: [&str; 4] = [
+    "/var/lib/apt/lists/lock",
+    "/var/cache/apt/archives/lock",
+    "/var/lib/dpkg/lock-frontend",
+    "/var/lib/dpkg/lock",
+];
+const APT_WAIT_MAX: Duration = Duration::from_secs(20 * 60);
 
 /// One thing the build or the tests need.
 struct Need {
@@ -308,15 +318,37 @@ fn install(root: &Path, packages: &str) -> anyhow::Result<()> {
         "" => Step::new(root, "apt-get").args(args),
         sudo => Step::new(root, sudo).args("-n apt-get").args(args),
     };
-    apt("update -qq").run()?;
+    run_apt(|| apt("update -qq"))?;
     if packages.is_empty() {
         return Ok(());
     }
     eprintln!("installing Debian packages: {packages}");
-    apt("install -y -qq --no-install-recommends")
-        .args(packages)
-        .env("DEBIAN_FRONTEND", "noninteractive")
-        .run()
+    let install = || apt("install -y -qq --no-install-recommends").args(packages);
+    run_apt(|| install().env("DEBIAN_FRONTEND", "noninteractive"))
+}
+
+/// Runs apt once no other package manager does. A new cloud machine updates itself in its first minutes, and
+/// apt's own `DPkg::Lock::Timeout` does not cover the package lists.
+fn run_apt(step: impl Fn() -> Step) -> anyhow::Result<()> {
+    let deadline = Instant::now() + APT_WAIT_MAX;
+    loop {
+        match APT_LOCKS.into_iter().find(|path| is_locked(Path::new(path))) {
+            Some(lock) => eprintln!("waiting for another package manager to release {lock}"),
+            None => match step().run() {
+                // Another one may have started just before this one.
+                Err(_) if APT_LOCKS.iter().any(|path| is_locked(Path::new(path))) => {}
+                outcome => return outcome,
+            },
+        }
+        ensure!(Instant::now() < deadline, "apt is still in use; run this again when it is done");
+        std::thread::sleep(Duration::from_secs(5));
+    }
+}
+
+/// Unlike opening the file, this needs no root. A lock is listed as `MAJOR:MINOR:INODE`.
+fn is_locked(path: &Path) -> bool {
+    let locks = std::fs::read_to_string("/proc/locks").unwrap_or_default();
+    path.metadata().is_ok_and(|file| locks.contains(&format!(":{} ", file.ino())))
 }
 
 /// How to become root: not at all, by `sudo` without a question, or there is no way.
@@ -396,4 +428,13 @@ fn libclang_found() -> bool {
             })
         })
     })
+}
+
+#[cfg(all(test, target_os = "linux"))]
+#[test]
+fn a_held_lock_is_seen() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    assert!(!is_locked(file.path()));
+    file.as_file().lock().unwrap();
+    assert!(is_locked(file.path()));
 }
