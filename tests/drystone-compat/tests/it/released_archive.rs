@@ -1,19 +1,8 @@
 //! The continuous backup that d6815dc wrote. `tests/data/README.md` says what it holds.
 
-use crate::released_data::unpack;
-use crate::server::{Server, command};
-use std::path::Path;
+use crate::released_data::{backup, unpack};
+use crate::server::Server;
 use std::time::{Duration, Instant};
-
-/// Runs a command of `utl backup` on the archive; what it prints.
-fn backup(folder: &Path, words: &str) -> Result<String, String> {
-    let (verb, rest) = words.split_once(' ').unwrap_or((words, ""));
-    let url = format!("file://{}/archive", folder.display());
-    let mut command = command(&["utl", "backup", verb, &url, "--key-file=key"]);
-    let output = command.args(rest.split_whitespace()).current_dir(folder).output().unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    if output.status.success() { Ok(text) } else { Err(text) }
-}
 
 #[test]
 fn the_first_archive_restores_and_is_continued_without_a_gap() {

@@ -1,6 +1,6 @@
 //! Data directories that earlier releases wrote. `tests/data/README.md` says what they hold.
 
-use crate::server::Server;
+use crate::server::{Server, command};
 use serde_json::{Value, json};
 use std::fs::File;
 use std::path::Path;
@@ -17,8 +17,32 @@ pub(crate) fn unpack(name: &str, folder: &Path) {
     tar::Archive::new(flate2::read::GzDecoder::new(file)).unpack(folder).unwrap();
 }
 
-fn expected(name: &str) -> Value {
-    serde_json::from_reader(File::open(data(name)).unwrap()).unwrap()
+/// Runs a command of `utl backup` on the archive; what it prints.
+pub(crate) fn backup(folder: &Path, words: &str) -> Result<String, String> {
+    let (verb, rest) = words.split_once(' ').unwrap_or((words, ""));
+    let url = format!("file://{}/archive", folder.display());
+    let mut command = command(&["utl", "backup", verb, &url, "--key-file=key"]);
+    let output = command.args(rest.split_whitespace()).current_dir(folder).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    if output.status.success() { Ok(text) } else { Err(text) }
+}
+
+/// What the data of a release holds.
+struct Release {
+    commit: &'static str,
+    revision: i64,
+    hash: u32,
+    lease: &'static str,
+    users: &'static str,
+}
+
+impl Release {
+    /// The larger files are in the archive, and so in `folder`.
+    fn expected(&self, folder: &Path, name: &str) -> Value {
+        let file =
+            File::open(folder.join(name)).or_else(|_| File::open(data(self.commit).join(name)));
+        serde_json::from_reader(std::io::BufReader::new(file.unwrap())).unwrap()
+    }
 }
 
 fn start(folder: &Path) -> Server {
@@ -29,28 +53,28 @@ fn start(folder: &Path) -> Server {
     server
 }
 
-/// Everything that `4f8531d/data.tar.gz` holds.
-fn check_whole(server: &Server) {
-    let all = expected("4f8531d/all.json");
-    let now = server.ask_json(&["get", "", "--prefix", "--rev=158", ROOT]);
+fn check_whole(server: &Server, release: &Release, folder: &Path) {
+    let all = release.expected(folder, "all.json");
+    let revision = format!("--rev={}", release.revision);
+    let now = server.ask_json(&["get", "", "--prefix", &revision, ROOT]);
     assert_eq!(now["kvs"], all["kvs"]);
     assert_eq!(now["header"]["cluster_id"], all["header"]["cluster_id"]);
     assert_eq!(now["header"]["member_id"], all["header"]["member_id"]);
 
     let old = server.ask_json(&["get", "k/", "--prefix", "--rev=100", ROOT]);
-    assert_eq!(old["kvs"], expected("4f8531d/rev100.json")["kvs"]);
+    assert_eq!(old["kvs"], release.expected(folder, "rev100.json")["kvs"]);
     let compacted = server.ctl(&["get", "k/1", "--rev=59", ROOT]).output().unwrap();
     let error = String::from_utf8(compacted.stderr).unwrap();
     assert!(error.contains("required revision has been compacted"), "{error}");
 
-    let hash = &server.ask_json(&["endpoint", "hashkv", "--rev=158", ROOT])[0]["HashKV"];
-    assert_eq!((&hash["hash"], &hash["compact_revision"]), (&json!(3222906516_u32), &json!(60)));
+    let hash = &server.ask_json(&["endpoint", "hashkv", &revision, ROOT])[0]["HashKV"];
+    assert_eq!((&hash["hash"], &hash["compact_revision"]), (&json!(release.hash), &json!(60)));
 
-    let lease = server.ask_json(&["lease", "timetolive", "05eaa289d8706f7a", "--keys", ROOT]);
+    let lease = server.ask_json(&["lease", "timetolive", release.lease, "--keys", ROOT]);
     assert_eq!(lease["keys"], json!(["bGVhc2VkL2E=", "bGVhc2VkL2I="]), "leased/a, leased/b");
     assert!(lease["ttl"].as_i64().unwrap() > 0, "{lease}");
 
-    assert_eq!(server.ask(&["user", "list", ROOT]), "bob\nroot\n");
+    assert_eq!(server.ask(&["user", "list", ROOT]), release.users);
     assert_eq!(server.ask(&["get", "k/2", "--user=bob:bob"]), "k/2\nvalue-82\n");
     for words in [["get", "bin/1"].as_slice(), &["put", "k/2", "x"]] {
         let refused = server.ctl(words).arg("--user=bob:bob").output().unwrap();
@@ -67,14 +91,13 @@ fn check_whole(server: &Server) {
     assert_eq!(server.ask(&["alarm", "list", ROOT]), "");
 }
 
-#[test]
-fn the_first_format_opens_whole_and_goes_on() {
+fn opens_whole_and_goes_on(release: &Release) -> (Server, tempfile::TempDir) {
     let folder = tempfile::tempdir().unwrap();
-    unpack("4f8531d/data.tar.gz", folder.path());
+    unpack(&format!("{}/data.tar.gz", release.commit), folder.path());
     let server = start(folder.path());
-    check_whole(&server);
+    check_whole(&server, release, folder.path());
     let now = server.ask_json(&["get", "k/1", ROOT]);
-    assert_eq!(now["header"]["revision"], 158);
+    assert_eq!(now["header"]["revision"], release.revision);
 
     assert_eq!(server.ask(&["put", "k/new", "first", ROOT]), "OK\n");
     server.stop();
@@ -83,7 +106,58 @@ fn the_first_format_opens_whole_and_goes_on() {
     // Killed, so that the log has to give back what the store did not keep.
     drop(server);
     let server = start(folder.path());
-    check_whole(&server);
+    check_whole(&server, release, folder.path());
     assert_eq!(server.ask(&["get", "k/new", ROOT]), "k/new\nsecond\n");
-    assert_eq!(server.ask(&["get", "k/new", "--rev=159", ROOT]), "k/new\nfirst\n");
+    let next = format!("--rev={}", release.revision + 1);
+    assert_eq!(server.ask(&["get", "k/new", &next, ROOT]), "k/new\nfirst\n");
+    (server, folder)
+}
+
+#[test]
+fn the_first_format_opens_whole_and_goes_on() {
+    opens_whole_and_goes_on(&Release {
+        commit: "4f8531d",
+        revision: 158,
+        hash: 3222906516,
+        lease: "05eaa289d8706f7a",
+        users: "bob\nroot\n",
+    });
+}
+
+#[test]
+fn a_store_with_summaries_and_its_backup_open_whole() {
+    let (_server, folder) = opens_whole_and_goes_on(&Release {
+        commit: "ebe9da6",
+        revision: 156,
+        hash: 2564915857,
+        lease: "05eaa2c4212b5202",
+        users: "bob\nroot\n",
+    });
+    let verified = backup(folder.path(), "verify --all").unwrap();
+    assert!(verified.contains("complete: revision 156, hash 2564915857\n"), "{verified}");
+}
+
+#[test]
+fn the_tenants_priorities_and_backup_of_0_2_open_whole() {
+    let (server, folder) = opens_whole_and_goes_on(&Release {
+        commit: "9ffcc0a",
+        revision: 157,
+        hash: 2944028791,
+        lease: "05eaa2cbd8250802",
+        users: "bob\ncold\nroot\nshop\n",
+    });
+    let verified = backup(folder.path(), "verify --all").unwrap();
+    assert!(verified.contains("complete: revision 157, hash 2944028791\n"), "{verified}");
+
+    let own = server.ask(&["get", "", "--prefix", "--keys-only", "--user=shop:shop"]);
+    assert_eq!(own.trim(), "/registry/color");
+    for (command, name, value) in [
+        (["tenant", "list"], "cold", "frozen"),
+        (["tenant", "list"], "shop", "active"),
+        (["quota", "list"], "many/", "32 MB"),
+        (["member", "priorities"], "m1", " 70"),
+    ] {
+        let list = server.ask(&[command[0], command[1], ROOT]);
+        assert!(list.lines().any(|line| line.contains(name) && line.contains(value)), "{list}");
+    }
 }
