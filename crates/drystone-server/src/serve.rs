@@ -51,12 +51,13 @@ const GRACE_MAX: Duration = Duration::from_secs(2);
 /// How long a removed member runs on before it ends (etcd: 1 s).
 const REMOVED_PAUSE: Duration = Duration::from_secs(1);
 
-/// A running member. Dropping it without [`Server::stop`] leaves its threads running.
+/// A running member. Dropping it ends it as [`Server::abort`] does; [`Server::stop`] is the graceful way.
 #[derive(Debug)]
 pub struct Server {
     services: Arc<Services>,
     backup: Option<Arc<Backup>>,
-    threads: Threads,
+    /// `None` once they are being ended.
+    threads: Option<Threads>,
     stop: watch::Sender<bool>,
     /// Serves clients.
     client_task: Option<tokio::task::JoinHandle<()>>,
@@ -283,7 +284,7 @@ impl Server {
         Self {
             services,
             backup,
-            threads,
+            threads: Some(threads),
             stop: watch::Sender::new(false),
             client_task: None,
             tasks: Vec::new(),
@@ -408,13 +409,14 @@ impl Server {
     /// Ends the member's threads without answering open calls or transferring leadership. Blocks. Shut
     /// its runtime down first, which closes its connections.
     pub fn abort(self) {
-        end_threads(&self.services, self.threads);
+        drop(self);
     }
 
     /// Answers open calls, transfers leadership, flushes the store and ends all threads.
     pub async fn stop(mut self) {
         milestones::shutdown(&self.services.cluster.config, "closing");
         let began = std::time::SystemTime::now();
+
         // Clients first, while this member can still serve them: etcd's client does not repeat a
         // write that was refused.
         self.services.cluster.lifecycle.closing.send_replace(true);
@@ -422,6 +424,7 @@ impl Server {
         let limit =
             if removed { GRACE_MAX } else { self.services.cluster.config.request_timeout() };
         end(self.client_task.take().into_iter(), limit).await;
+
         if let Some(backup) = &self.backup
             && self.is_leader()
         {
@@ -430,6 +433,7 @@ impl Server {
         self.services.cluster.lifecycle.refuse_proposals();
         self.hand_over().await;
         yield_to_removal(self.services.cluster.layout.clone(), began).await;
+
         let _ = self.stop.send(true);
         end(self.tasks.drain(..), GRACE_MAX).await;
         let _ = self.stop_probes.send(true);
@@ -438,12 +442,13 @@ impl Server {
             transport.stop().await;
         }
         end(self.peer_tasks.drain(..), GRACE_MAX).await;
-        let Self { services, threads, .. } = self;
-        let ending = services.clone();
+
+        let threads = self.threads.take().expect("only `stop` and `drop` take them");
+        let ending = self.services.clone();
         if tokio::task::spawn_blocking(move || end_threads(&ending, threads)).await.is_err() {
             tracing::error!("shutdown failed: a task panicked");
         }
-        milestones::shutdown(&services.cluster.config, "closed");
+        milestones::shutdown(&self.services.cluster.config, "closed");
     }
 
     /// Transfers leadership, so that the other members need not wait for an election timeout.
@@ -466,6 +471,25 @@ impl Server {
             .await;
         // Other members send proposals here until they know the new leader. They are forwarded.
         tokio::time::sleep(cluster.config.heartbeat_interval).await;
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        let Some(threads) = self.threads.take() else { return };
+        let cluster = &self.services.cluster;
+        cluster.lifecycle.closing.send_replace(true);
+        cluster.lifecycle.refuse_proposals();
+
+        // The tasks hold the listeners and the data directory's lock until their runtime drops them.
+        let tasks = [&self.tasks, &self.peer_tasks, &self.probe_tasks].into_iter().flatten();
+        tasks.chain(&self.client_task).for_each(tokio::task::JoinHandle::abort);
+        if let Some(transport) = cluster.transport.get() {
+            // The first poll cancels its tasks, and nothing here can wait for them.
+            let _ = futures::FutureExt::now_or_never(transport.stop());
+        }
+
+        end_threads(&self.services, threads);
     }
 }
 

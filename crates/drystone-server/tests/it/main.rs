@@ -147,6 +147,22 @@ async fn a_new_watch_receives_no_event_that_was_acknowledged_before_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_dropped_server_releases_its_data_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    let (server, _connection) = start(folder.path()).await;
+    drop(server);
+
+    // Each of the member's threads keeps the directory locked.
+    let runtime = tokio::runtime::Handle::current();
+    let restart = || runtime.block_on(Server::start(config(folder.path())));
+    let server = tokio::task::block_in_place(|| {
+        drystone_process::awaited(|| restart().map_err(|error| format!("{error:#}")))
+    });
+    server.ready().await;
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_second_server_on_the_same_data_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     let (server, _) = start(folder.path()).await;
