@@ -1,14 +1,15 @@
 //! Authenticates a caller, and checks its permissions.
 
 use crate::caller::Caller;
-use crate::request::ClientRequest;
+use crate::request::{Access, ClientRequest};
 use crate::tokens::TokenOwner;
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_auth::{Auth, Identity, Need};
+use drystone_go::origin::Origin;
 use drystone_limits::fair::ClientId;
-use drystone_machine::tenancy::{Tenant, ToTenant, needs_of, tenant_of};
-use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert, needs};
+use drystone_machine::tenancy::{Tenant, ToTenant, tenant_of};
+use drystone_machine::{Attachments, Author, AuthorKind, Call, NoAttachments, convert};
 use drystone_observability::calls::Record;
 use drystone_types::LeaseId;
 use std::borrow::Cow;
@@ -32,7 +33,7 @@ pub struct Authority {
     record: Option<Arc<Record>>,
     /// The client of the call's connection.
     client: ClientId,
-    /// Set if the member proposes in its own name what a client has asked for.
+    /// Set if the author is not simply the user and the connection of the call.
     on_behalf: Option<Box<OnBehalf>>,
 }
 
@@ -40,6 +41,8 @@ pub struct Authority {
 struct OnBehalf {
     user: String,
     kind: AuthorKind,
+    /// Set for a call that another member has forwarded.
+    origin: Option<Origin>,
 }
 
 /// Does not print the hash.
@@ -75,21 +78,32 @@ impl Authority {
 
     /// For the entry that records a caller's login as `user`.
     pub fn of_login(caller: &Caller, user: &str, kind: AuthorKind) -> Self {
-        let on_behalf = Some(Box::new(OnBehalf { user: user.to_owned(), kind }));
+        let on_behalf = Some(Box::new(OnBehalf { user: user.to_owned(), kind, origin: None }));
         Self { record: caller.record.clone(), on_behalf, ..Self::of_this_member() }
     }
 
     /// What an entry with a header says of its author. The header has the user.
     pub fn author(&self, time_ms: u64) -> Author<'_> {
-        let (address, common_name) =
-            self.record.as_deref().map(Record::connection).unwrap_or_default();
-        let (name, kind) = match (&self.on_behalf, &self.who) {
-            (Some(on_behalf), _) => (on_behalf.user.as_str(), on_behalf.kind),
+        let forwarded = self.on_behalf.as_ref().and_then(|it| it.origin.as_ref());
+        let origin = forwarded.or(self.record.as_ref().map(|record| &record.origin));
+        let common_name = origin.and_then(|it| it.common_name.as_deref()).unwrap_or_default();
+
+        let (name, kind) = match (self.on_behalf.as_deref(), &self.who) {
+            (Some(it), _) if it.kind != AuthorKind::Client || !it.user.is_empty() => {
+                (it.user.as_str(), it.kind)
+            }
             _ if matches!(self.auth_state, AuthState::ThisMember) => ("", AuthorKind::Member),
-            (None, Some(_)) => ("", AuthorKind::Client),
-            (None, None) => (common_name, AuthorKind::Client),
+            (None, Some(who)) if !who.user.is_empty() => ("", AuthorKind::Client),
+            _ => (common_name, AuthorKind::Client),
         };
-        Author { time_ms, address, name: name.as_bytes(), kind }
+        let (address, proxy) = origin.map(|it| (it.address, it.proxy)).unwrap_or_default();
+        Author { time_ms, address, proxy, name: name.as_bytes(), kind }
+    }
+
+    /// The same permission for a call that another member has received from `origin`.
+    pub fn forwarded_from(self, origin: Option<Origin>) -> Self {
+        let on_behalf = OnBehalf { user: String::new(), kind: AuthorKind::Client, origin };
+        Self { on_behalf: Some(Box::new(on_behalf)), ..self }
     }
 
     /// The same for a change of membership, which has no header.
@@ -116,7 +130,7 @@ impl Authority {
     /// The same permission, but acting as the member itself.
     pub fn in_own_name(self) -> Self {
         let user = self.who.map(|who| who.user).unwrap_or_default();
-        let on_behalf = Some(Box::new(OnBehalf { user, kind: AuthorKind::Client }));
+        let on_behalf = Some(Box::new(OnBehalf { user, kind: AuthorKind::Client, origin: None }));
         Self { who: Some(Identity::server()), on_behalf, ..self }
     }
 
@@ -214,33 +228,33 @@ impl Attachments for AttachedKeys<'_> {
     }
 }
 
-/// Whether `who` has the permissions that `call` needs.
+/// Whether `who` has the permissions that `access` needs.
 pub fn decide(
     auth: &Auth,
     who: Option<&Identity>,
-    call: &Call<'_>,
+    access: &Access<'_>,
     attachments: &dyn Attachments,
 ) -> Result<(), EtcdError> {
     if auth.is_open_to(who) {
         return Ok(());
     }
     let tenant = tenant_of(auth, who).map(|tenant| &**tenant);
-    auth.decide(who, &needs_of(tenant, call, attachments)?).map_err(convert::denial)
+    auth.decide(who, &access.needs(tenant, attachments)?).map_err(convert::denial)
 }
 
 /// Refuses a JWT from before its user's password was changed, or before the user was added again,
 /// for all calls that a name without a user could not make too. The state machine refuses it for
 /// keys only, and must stay so to apply entries as etcd does. Other changes do not end the token, so
 /// that a script can manage users with one login.
-fn check_login(auth: &Auth, who: &Identity, call: &Call<'_>) -> Result<(), EtcdError> {
+fn check_login(auth: &Auth, who: &Identity, access: &Access<'_>) -> Result<(), EtcdError> {
     if who.revision >= auth.revision() || !has_ended(auth, &who.user, who.revision) {
         return Ok(());
     }
     // A tenant's leases and size are its own, and the token may be of an earlier tenant of that name.
     let is_tenant = auth.tenant(&who.user).is_some();
     // The keys of a lease are not known here, and etcd lets root delete them at any revision.
-    let needs_user = matches!(call, Call::LeaseRevoke(_))
-        || needs(call, &NoAttachments).iter().any(|need| is_tenant || *need != Need::User);
+    let needs_user = matches!(access, Access::Etcd(Call::LeaseRevoke(_)))
+        || access.needs(None, &NoAttachments)?.iter().any(|need| is_tenant || *need != Need::User);
     if needs_user { Err(EtcdError::AuthOldRevision) } else { Ok(()) }
 }
 
@@ -301,6 +315,8 @@ pub fn check(
     {
         record.authenticated(&who.user);
     }
+
+    // A tenant's permissions apply to the keys in the store, so its request is translated first.
     let tenant = tenant_of(auth, who.as_ref());
     let mut in_store = None;
     let auth_state = if !auth.is_enabled() {
@@ -312,8 +328,8 @@ pub fn check(
             caller.record.iter().for_each(|record| record.confined_to(&tenant.prefix));
             in_store = request.in_store(tenant)?;
         }
-        let call = in_store.as_ref().unwrap_or(request).call();
-        let needs = needs_of(tenant.map(|tenant| &**tenant), &call, &NoAttachments)?;
+        let access = in_store.as_ref().unwrap_or(request).access();
+        let needs = access.needs(tenant.map(|tenant| &**tenant), &NoAttachments)?;
         auth.decide(who.as_ref(), &needs).map_err(convert::denial)?;
         // In etcd a certificate needs no user for leases and the status. A purged tenant still has its
         // certificate, and would have neither limits nor a confined view.
@@ -323,16 +339,20 @@ pub fn check(
         }
         AuthState::Revision(auth.revision(), needs.into())
     };
+
+    // A token ends with its password, and so do the watches that it has opened.
     let mut password_hash = None;
     if caller.token.is_some()
         && let Some(who) = &who
     {
-        check_login(auth, who, &request.call())?;
-        if let Call::WatchCreate(_) = request.call() {
+        check_login(auth, who, &request.access())?;
+        if let Access::Etcd(Call::WatchCreate(_)) = request.access() {
             let user = auth.user(&who.user);
             password_hash = user.map(|user| Bytes::copy_from_slice(user.password_hash()));
         }
     }
+
+    // The request changes only on success, because a refused one may be checked again.
     if let Some(in_store) = in_store {
         *request = in_store;
     }

@@ -19,4 +19,4 @@ pub mod tokens;
 
 pub use authority::{AttachedKeys, Authority, Authorized, cancel_reason, check, decide};
 pub use caller::{Caller, split};
-pub use request::ClientRequest;
+pub use request::{Access, ClientRequest};

@@ -1,14 +1,39 @@
 //! The messages of clients, as the permission check takes them.
 
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb as pb;
-use drystone_machine::Call;
-use drystone_machine::tenancy::{Tenant, ToStore as _};
+use drystone_api::{activitypb, drystonepb, etcdserverpb as pb};
+use drystone_auth::Need;
+use drystone_machine::tenancy::{Tenant, ToStore as _, needs_of};
+use drystone_machine::{Attachments, Call};
+
+/// What a request asks for.
+#[derive(Clone, Debug)]
+pub enum Access<'a> {
+    Etcd(Call<'a>),
+    /// A call or page of Drystone's own, whose permission does not depend on its message.
+    Drystone(Need),
+}
+
+impl Access<'_> {
+    /// The required permissions. Fails if the state of the caller's tenant forbids the request.
+    pub(crate) fn needs(
+        &self,
+        tenant: Option<&Tenant>,
+        attachments: &dyn Attachments,
+    ) -> Result<Vec<Need>, EtcdError> {
+        let is_removed = tenant.is_some_and(|tenant| tenant.state.is_removed());
+        match self {
+            Self::Etcd(call) => needs_of(tenant, call, attachments),
+            Self::Drystone(_) if is_removed => Err(EtcdError::PermissionDenied),
+            Self::Drystone(need) => Ok(vec![need.clone()]),
+        }
+    }
+}
 
 /// A request whose required permissions follow from its message.
 pub trait ClientRequest: Sized {
     /// The request as the permission check takes it.
-    fn call(&self) -> Call<'_>;
+    fn access(&self) -> Access<'_>;
 
     /// What a tenant means by it in the store. `None` if it names no key and no lease.
     fn in_store(&self, _: &Tenant) -> Result<Option<Self>, EtcdError> {
@@ -19,8 +44,8 @@ pub trait ClientRequest: Sized {
 macro_rules! with_keys_or_leases {
     ($($message:ident as $call:ident),* $(,)?) => {
         $(impl ClientRequest for pb::$message {
-            fn call(&self) -> Call<'_> {
-                Call::$call(self)
+            fn access(&self) -> Access<'_> {
+                Access::Etcd(Call::$call(self))
             }
 
             fn in_store(&self, tenant: &Tenant) -> Result<Option<Self>, EtcdError> {
@@ -47,8 +72,8 @@ with_keys_or_leases! {
 macro_rules! client_requests {
     ($($message:ident as $call:ident),* $(,)?) => {
         $(impl ClientRequest for pb::$message {
-            fn call(&self) -> Call<'_> {
-                Call::$call(self)
+            fn access(&self) -> Access<'_> {
+                Access::Etcd(Call::$call(self))
             }
         })*
     };
@@ -87,4 +112,31 @@ client_requests! {
     AuthRoleDeleteRequest as RoleDelete,
     AuthRoleGrantPermissionRequest as RoleGrantPermission,
     AuthRoleRevokePermissionRequest as RoleRevokePermission,
+}
+
+/// For HTTP pages, which have no message.
+impl ClientRequest for Need {
+    fn access(&self) -> Access<'_> {
+        Access::Drystone(self.clone())
+    }
+}
+
+macro_rules! drystone_requests {
+    ($($need:ident: $package:ident::{$($message:ident),*};)*) => {
+        $($(impl ClientRequest for $package::$message {
+            fn access(&self) -> Access<'_> {
+                Access::Drystone(Need::$need)
+            }
+        })*)*
+    };
+}
+
+drystone_requests! {
+    Root: drystonepb::{TenancyListRequest, TenantName, TenancyChange};
+    Root: drystonepb::{MigrationStatusRequest, FinishRequest, ReopenRequest};
+    Root: drystonepb::{LoadRequest, TimesRequest, UsageRequest, VersionsRequest, NextChangeRequest};
+    Root: drystonepb::{SetPriorityRequest};
+    User: drystonepb::{PrioritiesRequest};
+    Root: activitypb::{RecentRequest, AuthorsRequest};
+    User: activitypb::{IdentifyRequest};
 }

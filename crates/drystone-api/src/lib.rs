@@ -128,6 +128,8 @@ generated!(
 mod accessors;
 pub mod errors;
 pub mod limits;
+#[doc(hidden)]
+pub mod methods;
 pub mod raw;
 mod secrets;
 

@@ -1,7 +1,6 @@
 //! What is known about the times at which entries were applied.
 
-use time::OffsetDateTime;
-use time::format_description::well_known::Rfc3339;
+use chrono::{DateTime, Datelike as _};
 
 /// The wall clock has jumped if it differs from the steady clock by more than this.
 const JUMP_MS: u64 = 1_000;
@@ -67,6 +66,8 @@ impl Idle {
 /// A time in milliseconds since 1970 in the format of RFC 3339.
 #[must_use]
 pub fn format_time(time_ms: u64) -> String {
-    let time = OffsetDateTime::from_unix_timestamp_nanos(i128::from(time_ms) * 1_000_000);
-    time.ok().and_then(|time| time.format(&Rfc3339).ok()).unwrap_or_default()
+    let time = i64::try_from(time_ms).ok().and_then(DateTime::from_timestamp_millis);
+    let Some(time) = time.filter(|time| time.year() <= 9999) else { return String::new() };
+    let text = time.format("%Y-%m-%dT%H:%M:%S%.3f").to_string();
+    format!("{}Z", text.trim_end_matches('0').trim_end_matches('.'))
 }

@@ -6,10 +6,10 @@ use crate::plan::Target;
 use crate::{Error, ImageHeader, Invalid};
 use drystone_api::drystonepb::tenancy_change::Change;
 use drystone_backend::{Backend, Read};
-use drystone_machine::tenancy::change_in;
+use drystone_machine::command::{ClusterChange, Command, Proposal};
 use drystone_machine::{Auditor, EntrySettings, Machine, MachineConfig};
 use drystone_mvcc::DigestMark;
-use drystone_types::{Entry, EntryKind, LogIndex, Term};
+use drystone_types::{Entry, LogIndex, Term};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -136,6 +136,7 @@ impl Replay {
                 self.machine.audit_with(observer.clone());
             }
         }
+
         let mut waiting: Vec<Entry> = Vec::new();
         let mut waiting_bytes = 0;
         let applied_before = self.machine.applied().index;
@@ -153,6 +154,8 @@ impl Replay {
                 }
                 link.chain = link.chain.after(&entry);
             }
+
+            // Batches overlap after a change of leader.
             if entry.index < next {
                 self.compare(&entry)?;
                 self.time_ms = self.time_ms.max(time_ms);
@@ -165,6 +168,7 @@ impl Replay {
                 self.is_done = true;
                 break;
             }
+
             if self.terms.last().is_none_or(|(_, term)| *term != entry.term) {
                 self.terms.push((entry.index, entry.term));
             }
@@ -173,7 +177,10 @@ impl Replay {
                 observer.archived_at(entry.index, time_ms);
             }
             waiting_bytes += entry.data.len();
-            let raises = matches!(self.target, Target::Revision(_)) && writes_for_tenant(&entry);
+
+            // `is_behind_target` counts one revision for each waiting entry.
+            let raises =
+                matches!(self.target, Target::Revision(_)) && effect(&entry) == Effect::Jumps;
             waiting.push(entry);
             if raises || waiting.len() == ENTRIES_MAX || waiting_bytes >= ENTRIES_BYTES_MAX {
                 self.write(&mut waiting)?;
@@ -181,6 +188,8 @@ impl Replay {
             }
         }
         self.write(&mut waiting)?;
+
+        // A batch that was applied to its end must give the state that it gave in the cluster.
         if self.machine.applied().index > applied_before && !self.is_done {
             self.link = link.unwrap_or_default();
             let mark_before = if batch.first == applied_before.next() { mark_before } else { None };
@@ -189,6 +198,7 @@ impl Replay {
                 return Err(Error::OtherState { object: object.to_owned() });
             }
         }
+
         while self.machine.is_sweeping() && self.machine.sweep(SWEEP_REVISIONS)? {}
         Ok(())
     }
@@ -220,7 +230,7 @@ impl Replay {
                     return Ok(false);
                 }
                 self.write(waiting)?;
-                Ok(self.revision() >= target && writes(entry))
+                Ok(self.revision() >= target && effect(entry) != Effect::None)
             }
         }
     }
@@ -252,35 +262,67 @@ fn open(store: &Arc<dyn Backend>, settings: Settings) -> Result<Machine, Error> 
     Ok(Machine::open(store.clone(), MachineConfig::default())?)
 }
 
-/// Whether an entry may change keys or their history.
-fn writes(entry: &Entry) -> bool {
-    if entry.kind != EntryKind::Normal {
-        return false;
-    }
-    // What cannot be decoded here is a deep transaction, or gets its error when it is applied.
-    drystone_machine::decode_request(&entry.data).ok().is_none_or(|request| {
-        request.put.is_some()
-            || request.txn.is_some()
-            || request.delete_range.is_some()
-            || request.lease_revoke.is_some()
-            || request.compaction.is_some()
-            || writes_for_tenant(entry)
-    })
+/// What an entry can do to keys and their history.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Effect {
+    None,
+    /// It can compact, or create one revision.
+    Writes,
+    /// It can raise the revision by more than one.
+    Jumps,
 }
 
-/// Whether an entry may change the keys or the history of a tenant. It may raise the revision by more than one.
-fn writes_for_tenant(entry: &Entry) -> bool {
-    let Ok(Some(change)) = change_in(&entry.data) else { return false };
-    matches!(
-        change,
-        Change::AddTenant(_)
+#[deny(clippy::wildcard_enum_match_arm)]
+fn effect(entry: &Entry) -> Effect {
+    // An invalid entry gets its error when it is applied.
+    let Ok(proposal) = Proposal::decode(entry) else { return Effect::Writes };
+    let of_cluster = |change: &ClusterChange| match change {
+        // It compacts all keys as far as any tenant was compacted.
+        ClusterChange::ReopenMigration { discards_tenancy: true, .. } => Effect::Writes,
+        ClusterChange::ReopenMigration { .. }
+        | ClusterChange::FinishMigration { .. }
+        | ClusterChange::RaiseLevel { .. }
+        | ClusterChange::InitHistory(_)
+        | ClusterChange::ReplaceHistory(_)
+        | ClusterChange::SetPriority(_) => Effect::None,
+    };
+    match proposal.command {
+        Command::Put(_)
+        | Command::Txn(_)
+        | Command::DeepTxn { .. }
+        | Command::DeleteRange(_)
+        | Command::LeaseRevoke(_)
+        | Command::Compact(_) => Effect::Writes,
+        Command::Publish(_, it) => it.iter().map(of_cluster).max().unwrap_or(Effect::None),
+        Command::Tenancy(change) => match change {
+            Change::AddTenant(_)
             | Change::BeginImport(_)
             | Change::ClearTenant(_)
             | Change::ImportKeys(_)
             | Change::FinishImport(_)
             | Change::PurgeTenant(_)
-            | Change::CompactTenant(_)
-    )
+            | Change::CompactTenant(_) => Effect::Jumps,
+            Change::SetQuota(_)
+            | Change::RemoveQuota(_)
+            | Change::UpdateTenant(_)
+            | Change::FreezeTenant(_)
+            | Change::RemoveTenant(_)
+            | Change::ResumeTenant(_)
+            | Change::BeginPurge(_)
+            | Change::CancelImport(_) => Effect::None,
+        },
+        Command::NewLeader
+        | Command::Membership(..)
+        | Command::Range(_)
+        | Command::LeaseGrant(..)
+        | Command::LeaseCheckpoint(_)
+        | Command::Alarm(_)
+        | Command::Auth(_)
+        | Command::LoginAttempt
+        | Command::ClusterVersion(_)
+        | Command::Downgrade(_)
+        | Command::DowngradeTest(_) => Effect::None,
+    }
 }
 
 /// A checksum of everything but the keys, their history, the place in the log, and the remaining times

@@ -123,6 +123,10 @@ pub(crate) fn write_author(out: &mut Vec<u8>, author: &Author<'_>) {
         out.extend_from_slice(b",\"user\":");
         write_text(out, author.name);
     }
+    if let Some(proxy) = author.proxy {
+        write!(out, r#","proxy":"{proxy}""#).expect("a vector takes all bytes");
+    }
+
     let Some(address) = author.address else { return };
     out.extend_from_slice(b",\"address\":\"");
     if let SocketAddr::V4(address) = address {

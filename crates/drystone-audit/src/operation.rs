@@ -1,14 +1,14 @@
 //! What an entry has done, in the trail's words. Only what is named here reaches a line.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use drystone_api::activitypb::Authorship;
 use drystone_api::authpb::permission::Type;
 use drystone_api::drystonepb::{TenantSettings, tenancy_change};
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
-use drystone_api::etcdserverpb::{AlarmRequest, AlarmResponse, AlarmType};
-use drystone_machine::{
-    Answer, AppliedEntry, Author, AuthorKind, Call, Change, decode_request, tenancy,
-};
-use drystone_types::EntryKind;
+use drystone_api::etcdserverpb::{AlarmRequest, AlarmType};
+use drystone_machine::command::{AuthCommand, ClusterChange, Command};
+use drystone_machine::{Answer, AppliedEntry, Author, AuthorKind, Change};
 use drystone_types::text::escape;
 use serde_json::{Value, json};
 
@@ -31,40 +31,47 @@ fn with(name: &'static str, details: Value) -> Option<Operation> {
 impl Operation {
     /// `None` if the entry has changed nothing, or only what members tell each other.
     pub(crate) fn of(applied: &AppliedEntry<'_>, author: &Author<'_>) -> Option<Self> {
-        let data = &applied.entry.data;
-        if matches!(applied.answer, Some(Answer::Empty | Answer::Compaction(_)))
-            && applied.entry.kind == EntryKind::Normal
-            && let Ok(Some(change)) = tenancy::change_in(data)
-        {
-            return of_tenancy(change);
+        // In mixed mode, a transaction can write although it has no answer.
+        if applied.answer.is_none() && !applied.has_changed_keys {
+            return None;
         }
-        if matches!(applied.answer, Some(Answer::Empty))
-            && applied.entry.kind == EntryKind::Normal
-            && let Some(set) = drystone_machine::SetPriority::of(data)
-        {
-            return with(
-                "member_priority",
-                json!({"member": hex(set.member), "priority": set.priority}),
-            );
-        }
-        match (applied.answer, applied.has_changed_keys) {
-            (Some(Answer::Put(_)), true) => plain("put"),
-            (Some(Answer::DeleteRange(_)), true) => plain("delete"),
-            // With members of etcd, a transaction can write although it has no answer.
-            (Some(Answer::Txn(_) | Answer::Empty) | None, true) => plain("txn"),
-            (
-                Some(Answer::DeleteRange(_) | Answer::Txn(_) | Answer::LeaseCheckpoint(_)) | None,
-                false,
-            ) => None,
-            _ if applied.entry.kind != EntryKind::Normal => {
-                of_change(&Change::decode(data).ok()?.1)
+
+        let write = |name| if applied.has_changed_keys { plain(name) } else { None };
+        match applied.command {
+            Command::Put(_) => write("put"),
+            Command::DeleteRange(_) => write("delete"),
+            Command::Txn(_) | Command::DeepTxn { .. } => write("txn"),
+            Command::Compact(it) => with("compact", json!({"compact_revision": it.revision})),
+            Command::LeaseGrant(..) => {
+                let Answer::LeaseGrant(granted) = applied.answer? else { return None };
+                with("lease_grant", json!({"lease": hex(granted.id), "ttl": granted.ttl}))
             }
-            _ if author.kind == AuthorKind::Login => plain("login"),
-            _ if author.kind == AuthorKind::FailedLogin => plain("login_failed"),
-            (Some(answer), _) => {
-                let request = decode_request(data).ok()?;
-                of_call(Call::of(&request)?, answer, author)
+            Command::LeaseRevoke(request) => {
+                let name =
+                    if author.kind == AuthorKind::Member { "lease_expire" } else { "lease_revoke" };
+                with(name, json!({"lease": hex(request.id)}))
             }
+            Command::Alarm(request) => of_alarm(request, applied.answer?),
+            Command::Auth(command) => of_auth(command, author),
+            Command::LoginAttempt if author.kind == AuthorKind::Login => plain("login"),
+            Command::LoginAttempt => plain("login_failed"),
+            Command::Tenancy(change) => of_tenancy(change),
+            Command::Membership(change, _) => of_change(change),
+            Command::Publish(_, changes) if !changes.is_empty() => of_cluster(&changes[0]),
+            Command::Publish(request, _) => {
+                let attributes = request.member_attributes.as_ref()?;
+                with(
+                    "member_publish",
+                    json!({"member": hex(request.member_id), "name": text(&attributes.name), "client_urls": attributes.client_urls}),
+                )
+            }
+            Command::ClusterVersion(set) => with("cluster_version", json!({"version": set.ver})),
+            Command::Downgrade(set) if !set.enabled => plain("downgrade_end"),
+            Command::Downgrade(set) => with("downgrade_enable", json!({"version": set.ver})),
+            Command::NewLeader
+            | Command::Range(_)
+            | Command::LeaseCheckpoint(_)
+            | Command::DowngradeTest(_) => None,
         }
     }
 }
@@ -104,43 +111,26 @@ fn of_change(change: &Change) -> Option<Operation> {
     }
 }
 
-fn of_call(call: Call<'_>, answer: &Answer, author: &Author<'_>) -> Option<Operation> {
-    match (call, answer) {
-        (Call::Compact(request), _) => {
-            with("compact", json!({"compact_revision": request.revision}))
+fn of_cluster(change: &ClusterChange) -> Option<Operation> {
+    match change {
+        ClusterChange::FinishMigration { .. } => plain("migration_finish"),
+        ClusterChange::ReopenMigration { discards_tenancy, .. } => {
+            with("migration_reopen", json!({"discard_tenants": discards_tenancy}))
         }
-        (Call::LeaseGrant(_), Answer::LeaseGrant(granted)) => {
-            with("lease_grant", json!({"lease": hex(granted.id), "ttl": granted.ttl}))
+        ClusterChange::RaiseLevel { level, .. } => with("feature_level", json!({"level": level.0})),
+        ClusterChange::InitHistory(_) => None,
+        ClusterChange::ReplaceHistory(_) => plain("force_new_cluster"),
+        ClusterChange::SetPriority(set) => {
+            with("member_priority", json!({"member": hex(set.member), "priority": set.priority}))
         }
-        (Call::LeaseRevoke(request), _) => {
-            let name =
-                if author.kind == AuthorKind::Member { "lease_expire" } else { "lease_revoke" };
-            with(name, json!({"lease": hex(request.id)}))
-        }
-        (Call::Alarm(request), Answer::Alarm(response)) => of_alarm(request, response),
-        (Call::ClusterMemberAttrSet(request), _) => {
-            let attributes = request.member_attributes.as_ref()?;
-            with(
-                "member_publish",
-                json!({"member": hex(request.member_id), "name": text(&attributes.name), "client_urls": attributes.client_urls}),
-            )
-        }
-        (Call::ClusterVersionSet(request), _) => {
-            with("cluster_version", json!({"version": request.ver}))
-        }
-        (Call::DowngradeInfoSet(request), _) if request.enabled => {
-            with("downgrade_enable", json!({"version": request.ver}))
-        }
-        (Call::DowngradeInfoSet(_), _) => plain("downgrade_end"),
-        (call, _) => of_auth(call),
     }
 }
 
-fn of_tenancy(change: tenancy_change::Change) -> Option<Operation> {
+fn of_tenancy(change: &tenancy_change::Change) -> Option<Operation> {
     use tenancy_change::Change;
     let of_tenant = |name, tenant: &str| with(name, json!({"tenant": text(tenant)}));
-    let with_settings = |name, settings: TenantSettings| {
-        let tenant = settings.tenant?;
+    let with_settings = |name, settings: &TenantSettings| {
+        let tenant = settings.tenant.as_ref()?;
         with(
             name,
             json!({"tenant": text(&tenant.name), "prefix": text(&tenant.prefix), "quota_bytes": settings.quota_bytes, "max_leases": tenant.max_leases, "max_watches": tenant.max_watches, "max_write_rate": tenant.max_write_rate, "max_read_rate": tenant.max_read_rate}),
@@ -151,7 +141,7 @@ fn of_tenancy(change: tenancy_change::Change) -> Option<Operation> {
             "quota_set",
             json!({"prefix": escape(&quota.prefix), "quota_bytes": quota.bytes, "per_folder": quota.per_folder}),
         ),
-        Change::RemoveQuota(prefix) => with("quota_remove", json!({"prefix": escape(&prefix)})),
+        Change::RemoveQuota(prefix) => with("quota_remove", json!({"prefix": escape(prefix)})),
         Change::AddTenant(settings) => with_settings("tenant_add", settings),
         Change::UpdateTenant(settings) => with_settings("tenant_update", settings),
         Change::FreezeTenant(tenant) => of_tenant("tenant_freeze", &tenant.name),
@@ -170,7 +160,8 @@ fn of_tenancy(change: tenancy_change::Change) -> Option<Operation> {
     }
 }
 
-fn of_alarm(request: &AlarmRequest, response: &AlarmResponse) -> Option<Operation> {
+fn of_alarm(request: &AlarmRequest, answer: &Answer) -> Option<Operation> {
+    let Answer::Alarm(response) = answer else { return None };
     let name = match request.action() {
         AlarmAction::Activate => "alarm_activate",
         AlarmAction::Deactivate => "alarm_deactivate",
@@ -183,31 +174,34 @@ fn of_alarm(request: &AlarmRequest, response: &AlarmResponse) -> Option<Operatio
     with(name, json!({"alarm": alarm, "member": hex(changed.member_id)}))
 }
 
-fn of_auth(call: Call<'_>) -> Option<Operation> {
-    match call {
-        Call::AuthEnable(_) => plain("auth_enable"),
-        Call::AuthDisable(_) => plain("auth_disable"),
+fn of_auth(command: &AuthCommand, author: &Author<'_>) -> Option<Operation> {
+    match command {
+        AuthCommand::AuthEnable(_) => plain("auth_enable"),
+        AuthCommand::AuthDisable(_) => plain("auth_disable"),
+        AuthCommand::Login(_) if author.kind == AuthorKind::Login => plain("login"),
         // From etcd or an earlier release, which name no author.
-        Call::Login(login) => with("login", json!({"user": text(&login.name)})),
-        Call::UserAdd(user) => {
+        AuthCommand::Login(login) => with("login", json!({"user": text(&login.name)})),
+        AuthCommand::UserAdd(user) => {
             let no_password = user.options.is_some_and(|options| options.no_password);
             with("user_add", json!({"target_user": text(&user.name), "no_password": no_password}))
         }
-        Call::UserDelete(user) => with("user_delete", json!({"target_user": text(&user.name)})),
-        Call::UserChangePassword(user) => {
+        AuthCommand::UserDelete(user) => {
+            with("user_delete", json!({"target_user": text(&user.name)}))
+        }
+        AuthCommand::UserChangePassword(user) => {
             with("user_change_password", json!({"target_user": text(&user.name)}))
         }
-        Call::UserGrantRole(grant) => with(
+        AuthCommand::UserGrantRole(grant) => with(
             "user_grant_role",
             json!({"target_user": text(&grant.user), "role": text(&grant.role)}),
         ),
-        Call::UserRevokeRole(revoke) => with(
+        AuthCommand::UserRevokeRole(revoke) => with(
             "user_revoke_role",
             json!({"target_user": text(&revoke.name), "role": text(&revoke.role)}),
         ),
-        Call::RoleAdd(role) => with("role_add", json!({"role": text(&role.name)})),
-        Call::RoleDelete(role) => with("role_delete", json!({"role": text(&role.role)})),
-        Call::RoleGrantPermission(grant) => {
+        AuthCommand::RoleAdd(role) => with("role_add", json!({"role": text(&role.name)})),
+        AuthCommand::RoleDelete(role) => with("role_delete", json!({"role": text(&role.role)})),
+        AuthCommand::RoleGrantPermission(grant) => {
             let given = grant.perm.as_ref()?;
             let permission = match Type::try_from(given.perm_type) {
                 Ok(Type::Read) => "read",
@@ -220,10 +214,14 @@ fn of_auth(call: Call<'_>) -> Option<Operation> {
                 json!({"role": text(&grant.name), "permission": permission, "key": escape(&given.key), "range_end": escape(&given.range_end)}),
             )
         }
-        Call::RoleRevokePermission(revoke) => with(
+        AuthCommand::RoleRevokePermission(revoke) => with(
             "role_revoke_permission",
             json!({"role": text(&revoke.role), "key": escape(&revoke.key), "range_end": escape(&revoke.range_end)}),
         ),
-        _ => None,
+        AuthCommand::AuthStatus(_)
+        | AuthCommand::UserGet(_)
+        | AuthCommand::UserList(_)
+        | AuthCommand::RoleGet(_)
+        | AuthCommand::RoleList(_) => None,
     }
 }

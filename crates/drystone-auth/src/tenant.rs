@@ -1,15 +1,20 @@
 //! Tenants: users for whom one prefix is the whole store (`docs/internals/formats/tenants.md`).
 
+mod state;
+
+pub use state::TenantState;
+
 use crate::corrupt::corrupt;
+use bytes::Bytes;
+use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::{KeyRange, LeaseId};
 use serde::{Deserialize, Serialize};
-use std::ops::ControlFlow;
 
 /// In [`Table::Meta`], with the name behind it.
-const RECORD: &str = "drystoneTenancy/tenant/";
+const RECORD: &[u8] = OwnRecord::Tenant.key();
 /// In [`Table::Meta`], with the eight bytes of a lease behind it: the id of the tenant that has granted it.
-const LEASE_RECORD: &[u8] = b"drystoneTenancy/lease/";
+const LEASE_RECORD: &[u8] = OwnRecord::LeaseOwner.key();
 
 /// A tenant. Its user has the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,12 +34,9 @@ pub struct Tenant {
     pub write_rate_max: u32,
     /// The most bytes of large reads a second on one member.
     pub read_rate_max: u32,
-    /// Its writes are refused.
-    pub is_frozen: bool,
-    /// All its calls are refused.
-    pub is_removed: bool,
-    /// The id of the import or purge that has begun to replace its keys, and has not finished.
-    pub import: Option<u64>,
+    /// What its clients may do.
+    #[serde(flatten)]
+    pub state: TenantState,
     /// The auth revision before its last change.
     pub version: u64,
 }
@@ -56,7 +58,7 @@ impl Tenant {
     /// Whether its user may use its keys at all.
     #[must_use]
     pub fn is_online(&self) -> bool {
-        !self.is_removed && self.import.is_none()
+        matches!(self.state, TenantState::Active | TenantState::Frozen)
     }
 
     /// All tenants of a store.
@@ -64,19 +66,12 @@ impl Tenant {
     /// # Errors
     /// When the store cannot be read, or a record is damaged.
     pub fn load_all(store: &dyn Read) -> Result<Vec<Self>, BackendError> {
-        let mut records = Vec::new();
-        store.scan(
-            Table::Meta,
-            KeyRange::prefix(RECORD.as_bytes()).bounds(),
-            &mut |key, value| {
-                let tenant = serde_json::from_slice::<Self>(value).ok();
-                let tenant =
-                    tenant.filter(|it| key == it.key().as_bytes() && it.prefix.ends_with('/'));
-                records.push(tenant.ok_or_else(|| corrupt(Table::Meta, key, "no tenant")));
-                ControlFlow::Continue(())
-            },
-        )?;
-        records.into_iter().collect()
+        let decode = |(name, json): (Bytes, Bytes)| {
+            let tenant = serde_json::from_slice::<Self>(&json).ok();
+            let tenant = tenant.filter(|it| name == it.name && it.prefix.ends_with('/'));
+            tenant.ok_or_else(|| corrupt(Table::Meta, &[RECORD, &name].concat(), "no tenant"))
+        };
+        meta_records(store, RECORD)?.into_iter().map(decode).collect()
     }
 
     pub(crate) fn store(&self, out: &mut Batch) {
@@ -87,8 +82,8 @@ impl Tenant {
         out.delete(Table::Meta, self.key());
     }
 
-    fn key(&self) -> String {
-        format!("{RECORD}{}", self.name)
+    fn key(&self) -> Vec<u8> {
+        [RECORD, self.name.as_bytes()].concat()
     }
 }
 
@@ -97,15 +92,13 @@ impl Tenant {
 /// # Errors
 /// When the store cannot be read, or a record is damaged.
 pub fn lease_owners(store: &dyn Read) -> Result<Vec<(LeaseId, i64)>, BackendError> {
-    let mut records = Vec::new();
-    store.scan(Table::Meta, KeyRange::prefix(LEASE_RECORD).bounds(), &mut |key, value| {
-        let [lease, tenant] = [&key[LEASE_RECORD.len()..], value]
-            .map(|id| id.try_into().map(i64::from_be_bytes).ok());
+    let decode = |(key, value): (Bytes, Bytes)| {
+        let [lease, tenant] =
+            [&key, &value].map(|id| id[..].try_into().map(i64::from_be_bytes).ok());
         let record = lease.map(LeaseId).zip(tenant);
-        records.push(record.ok_or_else(|| corrupt(Table::Meta, key, "no two ids")));
-        ControlFlow::Continue(())
-    })?;
-    records.into_iter().collect()
+        record.ok_or_else(|| corrupt(Table::Meta, &[LEASE_RECORD, &key].concat(), "no two ids"))
+    };
+    meta_records(store, LEASE_RECORD)?.into_iter().map(decode).collect()
 }
 
 /// Stores which tenant has a lease, or that none has.

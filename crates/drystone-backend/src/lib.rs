@@ -57,6 +57,8 @@ mod error;
 mod garbage;
 mod marks;
 mod mem;
+#[doc(hidden)]
+pub mod own;
 mod store;
 mod table;
 #[cfg(any(test, feature = "testing"))]

@@ -2,6 +2,7 @@
 
 use crate::log::founding_log;
 use crate::new_data_dir::NewDataDir;
+use drystone_backend::own::{OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
 use drystone_backend::{Backend, Batch, Read, Table};
 use drystone_config::Config;
 use drystone_discovery::find_members;
@@ -10,11 +11,6 @@ use drystone_member::start::Origin;
 use drystone_types::MemberId;
 use rand::Rng;
 use std::sync::Arc;
-
-/// The prefix of the records of quotas and tenants in [`Table::Meta`].
-pub(crate) const TENANCY: &[u8] = b"drystoneTenancy/";
-/// The same for leader priorities, which are followed by a member's ID.
-const LEADER_PRIORITY: &[u8] = b"drystoneLeaderPriority/";
 
 /// Creates the data directory of one member of the new cluster that `config` describes. `fill`
 /// writes the data into its store. All members of the cluster must be created from the same data,
@@ -79,12 +75,15 @@ pub fn complete_restore(
     members: impl IntoIterator<Item = MemberId>,
 ) -> anyhow::Result<Vec<String>> {
     let mut batch = Batch::new();
+    let kinds = OwnRecord::ALL.iter().filter(|it| it.on_restore() == OnRestore::KeepIfMemberStays);
     for member in members {
-        let key = [LEADER_PRIORITY, &member.0.to_be_bytes()].concat();
-        if let Some(priority) = snapshot.get(Table::Meta, &key)? {
-            batch.put(Table::Meta, key, priority);
+        for key in kinds.clone().map(|kind| [kind.key(), &member.0.to_be_bytes()].concat()) {
+            if let Some(value) = snapshot.get(Table::Meta, &key)? {
+                batch.put(Table::Meta, key, value);
+            }
         }
     }
+
     let broken = Auth::delete_broken_tenants(store, &mut batch)?;
     store.write(&batch)?;
     store.flush()?;
@@ -106,7 +105,7 @@ fn record_state(store: Arc<dyn Backend>) -> anyhow::Result<()> {
     let others = drystone_machine::checksum_of_tables(&*store)?;
     let mut others = crc32c::crc32c_append(others, &keys.revision.to_be_bytes());
     let mut batch = Batch::new();
-    let tenancy = drystone_mvcc::meta_records(&*store, TENANCY)?;
+    let tenancy = meta_records(&*store, TENANCY_PREFIX)?;
     if !tenancy.is_empty() {
         FeatureLevel::store_initial_with_tenants(&mut batch);
     }

@@ -31,6 +31,8 @@ pub mod half_close;
 pub mod net;
 mod number;
 #[doc(hidden)]
+pub mod origin;
+#[doc(hidden)]
 pub mod process;
 #[doc(hidden)]
 pub mod proxy;

@@ -55,16 +55,14 @@ impl Tenancy {
     }
 }
 
-/// The state of a tenant in a word.
+pub use drystone_auth::TenantState;
+
+/// The state of a listed tenant. The list has no import IDs, so they are 0.
 #[must_use]
-pub fn state(tenant: &pb::Tenant) -> &'static str {
-    match tenant {
-        pb::Tenant { removed: true, importing: true, .. } => "partly deleted",
-        pb::Tenant { removed: true, .. } => "removed",
-        pb::Tenant { importing: true, .. } => "importing",
-        pb::Tenant { frozen: true, .. } => "frozen",
-        _ => "active",
-    }
+pub fn state(tenant: &pb::Tenant) -> TenantState {
+    let state = TenantState::Active.frozen(tenant.frozen);
+    let state = if tenant.importing { state.incomplete(0) } else { state };
+    if tenant.removed { state.removed() } else { state }
 }
 
 fn service(transport: Transport) -> TenancyClient<Transport> {

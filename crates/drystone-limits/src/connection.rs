@@ -4,6 +4,7 @@
 //! pending writes. So both have timeouts here, on the byte stream.
 
 use crate::fair::ClientId;
+use drystone_go::origin::Origin;
 use drystone_http2::PREFACE;
 use futures::Stream;
 use std::io;
@@ -39,6 +40,20 @@ impl PeerIdentity {
     #[must_use]
     pub fn plaintext(address: Option<SocketAddr>) -> Self {
         Self { address, is_secure: false, common_name: None }
+    }
+
+    /// The client behind a call on this connection.
+    ///
+    /// The gRPC proxy must have a certificate without a common name, so only such a peer may speak for another
+    /// client. Its own address is kept too, so it cannot hide behind that client.
+    pub fn origin(&self, headers: &http::HeaderMap) -> Origin {
+        if self.common_name.as_deref().is_some_and(str::is_empty)
+            && self.address.is_some()
+            && let Some(client) = Origin::from_headers(headers)
+        {
+            return Origin { proxy: self.address, ..client };
+        }
+        Origin { address: self.address, common_name: self.common_name.clone(), proxy: None }
     }
 }
 

@@ -2,11 +2,11 @@
 
 use super::level::Level;
 use super::paths::with_real_paths;
+use chrono::{DateTime, SecondsFormat, Utc};
 use drystone_config::LogFormat;
 use std::fmt::{self, Write as _};
 use std::ops::Range;
 use std::time::SystemTime;
-use time::OffsetDateTime;
 use tracing::field::{Field, Visit};
 
 /// Maximum length of a text in a line; longer ones are truncated.
@@ -102,14 +102,7 @@ pub fn timestamp(time: SystemTime) -> String {
 
 /// `2026-01-02T03:04:05.000000Z`.
 fn write_timestamp(out: &mut String, time: SystemTime) {
-    let t = OffsetDateTime::from(time);
-    let (year, month, day) = t.to_calendar_date();
-    let (hour, minute, second, micro) = t.to_hms_micro();
-    let _ = write!(
-        out,
-        "{year:04}-{:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micro:06}Z",
-        u8::from(month)
-    );
+    out.push_str(&DateTime::<Utc>::from(time).to_rfc3339_opts(SecondsFormat::Micros, true));
 }
 
 /// Writes the last two parts of a file's path, without the `src` that all have, and the line.

@@ -3,6 +3,7 @@
 //! Names, sizes and ages are those of the library that etcd uses, so that tools which gather
 //! its backups find these.
 
+use chrono::{DateTime, NaiveDateTime, Utc};
 use drystone_config::LogRotation;
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -14,7 +15,6 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime};
-use time::{Date, Month, OffsetDateTime, PrimitiveDateTime, Time};
 
 /// Mode of a file that only its owner may read. Files with rotation always have it, as in etcd.
 pub(crate) const PRIVATE_MODE: u32 = 0o600;
@@ -104,14 +104,11 @@ impl LogFile {
     }
 }
 
+const STAMP: &str = "%Y-%m-%dT%H-%M-%S.%3f";
+
 /// `dir/name-2026-01-02T03-04-05.000.ext`.
 fn backup_path(path: &Path, now: SystemTime) -> PathBuf {
-    let t = OffsetDateTime::from(now);
-    let (year, month, day) = t.to_calendar_date();
-    let (hour, minute, second, milli) = t.to_hms_milli();
-    let month = u8::from(month);
-    let stamp =
-        format!("-{year:04}-{month:02}-{day:02}T{hour:02}-{minute:02}-{second:02}.{milli:03}");
+    let stamp = format!("-{}", DateTime::<Utc>::from(now).format(STAMP));
     let mut name = OsString::from(path.file_stem().unwrap_or_default());
     name.push(stamp);
     if let Some(extension) = path.extension() {
@@ -129,19 +126,7 @@ fn backup_time(path: &Path, name: &str) -> Option<SystemTime> {
     if let Some(extension) = path.extension() {
         stamp = stamp.strip_suffix(extension.to_str()?)?.strip_suffix('.')?;
     }
-    let (date, rest) = stamp.split_once('T')?;
-    let (rest, milli) = rest.split_once('.')?;
-    let mut date = date.split('-');
-    let mut time = rest.split('-');
-    let year = date.next()?.parse().ok()?;
-    let month: u8 = date.next()?.parse().ok()?;
-    let day = date.next()?.parse().ok()?;
-    let date = Date::from_calendar_date(year, Month::try_from(month).ok()?, day).ok()?;
-    let hour = time.next()?.parse().ok()?;
-    let minute = time.next()?.parse().ok()?;
-    let second = time.next()?.parse().ok()?;
-    let time = Time::from_hms_milli(hour, minute, second, milli.parse().ok()?).ok()?;
-    Some(PrimitiveDateTime::new(date, time).assume_utc().into())
+    Some(NaiveDateTime::parse_from_str(stamp, STAMP).ok()?.and_utc().into())
 }
 
 /// Removes backups that are too many or too old, and compresses the others if configured.

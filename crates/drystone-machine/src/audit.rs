@@ -5,6 +5,7 @@ use drystone_backend::Barrier;
 use drystone_mvcc::Store;
 use drystone_types::{Entry, EventKind, LogIndex};
 
+use crate::command::Command;
 use crate::outcome::Answer;
 
 /// Sees each entry before the store has its changes. As a [`Barrier`] it can so keep the store from
@@ -22,6 +23,9 @@ pub trait Auditor: Barrier {
 pub struct AppliedEntry<'a> {
     /// The entry.
     pub entry: &'a Entry,
+    /// Its keys and values have moved into the store: see [`AppliedEntry::for_each_key`]. Cluster changes that
+    /// had no effect are left out.
+    pub command: &'a Command,
     /// `None` if the entry was refused or is empty.
     pub answer: Option<&'a Answer>,
     /// Whether it made [`AppliedEntry::revision`].

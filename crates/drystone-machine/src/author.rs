@@ -17,6 +17,7 @@ const TIME: u64 = 1;
 const ADDRESS: u64 = 2;
 const NAME: u64 = 3;
 const KIND: u64 = 4;
+const PROXY: u64 = 5;
 /// A longer name is cut, so that a failed login cannot make a large entry.
 const NAME_BYTES_MAX: usize = 256;
 
@@ -41,6 +42,8 @@ pub struct Author<'a> {
     pub time_ms: u64,
     /// The client's address.
     pub address: Option<SocketAddr>,
+    /// The address of the gRPC proxy that has reported the client.
+    pub proxy: Option<SocketAddr>,
     /// The user, or else the name in the client's certificate. An entry need not repeat the user of its header.
     pub name: &'a [u8],
     /// On whose behalf.
@@ -49,27 +52,23 @@ pub struct Author<'a> {
 
 impl<'a> Author<'a> {
     /// More than [`Author::append_to`] adds without the name.
-    pub const OTHER_BYTES_MAX: usize = 48;
+    pub const OTHER_BYTES_MAX: usize = 68;
 
     /// Adds the field to an encoded request or change of membership.
     pub fn append_to(&self, data: &mut Vec<u8>) {
-        let mut address = [0; 18];
-        let address_bytes = self.address.map_or(0, address_bytes);
-        if let Some(from) = self.address {
-            address[..2].copy_from_slice(&from.port().to_be_bytes());
-            match from.ip().to_canonical() {
-                IpAddr::V4(ip) => address[2..6].copy_from_slice(&ip.octets()),
-                IpAddr::V6(ip) => address[2..].copy_from_slice(&ip.octets()),
-            }
-        }
+        let [address, proxy] = &mut [[0; 18]; 2];
+        let address = self.address.map_or(&[][..], |it| encode_address(it, address));
+        let proxy = self.proxy.map_or(&[][..], |it| encode_address(it, proxy));
         let name = &self.name[..self.name.len().min(NAME_BYTES_MAX)];
+
         let numbers = [(TIME, self.time_ms), (KIND, self.kind as u64)];
         let numbers = numbers.iter().filter(|(_, number)| *number != 0);
-        let texts = [(ADDRESS, &address[..address_bytes]), (NAME, name)];
+        let texts = [(ADDRESS, address), (NAME, name), (PROXY, proxy)];
         let texts = texts.iter().filter(|(_, text)| !text.is_empty());
         let number_bytes: usize = numbers.clone().map(|(_, it)| 1 + varint::length(*it)).sum();
         let text_bytes: usize =
             texts.clone().map(|(_, it)| 1 + varint::length(it.len() as u64) + it.len()).sum();
+
         varint::put(data, AUTHOR << 3 | 2);
         varint::put(data, (number_bytes + text_bytes) as u64);
         for (field, number) in numbers {
@@ -124,6 +123,7 @@ impl<'a> Author<'a> {
             match field {
                 (TIME, Value::Number(time_ms)) => author.time_ms = time_ms,
                 (ADDRESS, Value::Bytes(address)) => author.address = decode_address(address),
+                (PROXY, Value::Bytes(address)) => author.proxy = decode_address(address),
                 (NAME, Value::Bytes(name)) => author.name = name,
                 (KIND, Value::Number(1)) => author.kind = AuthorKind::Member,
                 (KIND, Value::Number(2)) => author.kind = AuthorKind::Login,
@@ -135,8 +135,14 @@ impl<'a> Author<'a> {
     }
 }
 
-fn address_bytes(address: SocketAddr) -> usize {
-    if address.ip().to_canonical().is_ipv4() { 6 } else { 18 }
+fn encode_address(address: SocketAddr, buffer: &mut [u8; 18]) -> &[u8] {
+    let ip: &[u8] = match address.ip().to_canonical() {
+        IpAddr::V4(ip) => &ip.octets(),
+        IpAddr::V6(ip) => &ip.octets(),
+    };
+    buffer[..2].copy_from_slice(&address.port().to_be_bytes());
+    buffer[2..2 + ip.len()].copy_from_slice(ip);
+    &buffer[..2 + ip.len()]
 }
 
 /// The port, and then 4 or 16 bytes.
@@ -182,7 +188,7 @@ mod tests {
         #[test]
         fn it_is_read_back_and_changes_nothing_else(time_ms in 1u64.., ip: IpAddr, port: u16, name: Vec<u8>) {
             let address = Some(SocketAddr::new(ip.to_canonical(), port));
-            let author = Author { time_ms, address, name: &name, kind: AuthorKind::FailedLogin };
+            let author = Author { time_ms, address, proxy: address, name: &name, kind: AuthorKind::FailedLogin };
             let mut data = request(None).encode_to_vec();
             let before = data.len();
             author.append_to(&mut data);

@@ -3,8 +3,7 @@
 //! They are appended to the encoded request. etcd and earlier releases skip fields that they do not
 //! know, but stop at a request in which they know nothing, so these never stand alone.
 
-use bytes::Bytes;
-use prost::Message as _;
+use drystone_api::drystonepb::TenancyChange;
 
 /// The fields. Their numbers are far above etcd's.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -30,6 +29,9 @@ pub(crate) struct Extension {
     /// With `is_open`: the proposer's limit of learners.
     #[prost(uint64, tag = "60007")]
     pub(crate) learners_max: u64,
+    /// With `auth_status`: a change of quotas or tenants.
+    #[prost(message, optional, tag = "60008")]
+    pub(crate) tenancy: Option<TenancyChange>,
     /// With `is_open`: the cluster is opened even if it has quotas or tenants.
     #[prost(bool, tag = "60009")]
     pub(crate) discards_tenancy: bool,
@@ -38,7 +40,7 @@ pub(crate) struct Extension {
     pub(crate) priority: Option<SetPriority>,
 }
 
-/// Sets the leader priority of a member. It rides on a `cluster_member_attr_set`.
+/// Sets the leader priority of a member.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
 pub struct SetPriority {
     /// The member.
@@ -50,18 +52,4 @@ pub struct SetPriority {
     /// Whether it is the value of the member's flag.
     #[prost(bool, tag = "3")]
     pub is_flag: bool,
-}
-
-impl SetPriority {
-    /// The bytes that go behind the encoded request.
-    #[must_use]
-    pub fn extension(self) -> Vec<u8> {
-        Extension { priority: Some(self), ..Extension::default() }.encode_to_vec()
-    }
-
-    /// That of an entry, if it has one.
-    #[must_use]
-    pub fn of(data: &Bytes) -> Option<Self> {
-        Extension::decode(data.clone()).ok()?.priority
-    }
 }

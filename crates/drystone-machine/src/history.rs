@@ -2,12 +2,13 @@
 
 use crate::corrupt::corrupt;
 use crate::extension::Extension;
+use drystone_backend::own::OwnRecord;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use prost::Message as _;
 use std::fmt;
 
 /// Key of the id in [`Table::Meta`]. A restore leaves it out, so a restored cluster gets its own.
-const KEY: &[u8] = b"drystoneHistory";
+const KEY: &[u8] = OwnRecord::HistoryId.key();
 
 /// A random number that distinguishes clusters with equal cluster ids, which depend on the flags alone.
 /// A cluster gets one when it is founded, restored, or started with `--force-new-cluster`.
@@ -40,12 +41,6 @@ impl HistoryId {
     #[must_use]
     pub fn replace(self) -> Vec<u8> {
         Extension { new_history: self.0, ..Extension::default() }.encode_to_vec()
-    }
-
-    /// The id after an entry with these fields.
-    pub(crate) fn after(self, extension: &Extension) -> Self {
-        let ids = [extension.new_history, self.0, extension.first_history];
-        Self(ids.into_iter().find(|id| *id != 0).unwrap_or_default())
     }
 
     pub(crate) fn store(self, out: &mut Batch) {

@@ -3,13 +3,14 @@
 
 use crate::corrupt::corrupt;
 use crate::extension::Extension;
+use drystone_backend::own::OwnRecord;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::MemberId;
 use prost::Message as _;
 use std::fmt;
 
 /// Key of the level in [`Table::Meta`]. A restore leaves it out, so a new cluster begins at 0.
-const KEY: &[u8] = b"drystoneFeatureLevel";
+const KEY: &[u8] = OwnRecord::FeatureLevel.key();
 /// Level 0 in a store that was restored with quotas or tenants. Programs that know neither read it as the number 5,
 /// and so refuse the store. They would serve the tenants unconfined.
 const INITIAL_WITH_TENANTS: &str = "+5";

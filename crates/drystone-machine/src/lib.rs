@@ -63,6 +63,8 @@ mod author;
 mod call;
 mod change;
 mod checksum;
+#[doc(hidden)]
+pub mod command;
 pub mod convert;
 mod corrupt;
 mod decode;

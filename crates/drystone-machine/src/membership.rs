@@ -414,10 +414,7 @@ impl Membership {
     }
 
     pub(crate) fn set_priority(&mut self, set: SetPriority, out: &mut Batch) {
-        let is_member = self.members.contains_key(&MemberId(set.member));
-        if is_member && self.feature_level >= FeatureLevel::LEADER_PRIORITIES {
-            self.priorities.set(set, out);
-        }
+        self.priorities.set(set, out);
     }
 
     pub(crate) fn clear_priorities(&mut self, out: &mut Batch) {

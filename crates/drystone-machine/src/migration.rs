@@ -35,12 +35,13 @@ use crate::corrupt::corrupt;
 use crate::extension::Extension;
 use crate::level::FeatureLevel;
 use crate::settings::EntrySettings;
+use drystone_backend::own::OwnRecord;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_types::MemberId;
 use prost::Message as _;
 
 /// Key of the state in [`Table::Meta`]. A restore leaves it out, so a restored cluster is closed.
-const KEY: &[u8] = b"drystoneMigration";
+const KEY: &[u8] = OwnRecord::Migration.key();
 
 /// Whether a cluster is open to members of etcd.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -94,13 +95,6 @@ impl Migration {
             ..Extension::default()
         };
         extension.encode_to_vec()
-    }
-
-    /// The bytes that let [`Migration::reopen`] open a cluster with quotas or tenants, and discard those.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn discard_tenancy() -> Vec<u8> {
-        Extension { discards_tenancy: true, ..Extension::default() }.encode_to_vec()
     }
 
     pub(crate) fn store(self, out: &mut Batch) {

@@ -4,6 +4,7 @@
 //! restored again with the same flags has the same ids, and its entries have the same indexes and
 //! terms as other entries had before. These records tell such clusters apart.
 
+use drystone_backend::own::OwnRecord;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use sha1::{Digest as _, Sha1};
 
@@ -21,13 +22,13 @@ pub struct ClusterOrigin {
 }
 
 /// Key of [`ClusterOrigin::is_restored_by_etcd`] in [`Table::Meta`].
-const RESTORED_BY_ETCD: &[u8] = b"drystoneRestoredByEtcd";
+const RESTORED_BY_ETCD: &[u8] = OwnRecord::RestoredByEtcd.key();
 
 impl ClusterOrigin {
     /// Key of [`Self::restored_state`] in [`Table::Meta`].
-    pub const RESTORED_STATE: &[u8] = b"drystoneRestoredState";
+    pub const RESTORED_STATE: &[u8] = OwnRecord::RestoredState.key();
     /// Key of [`Self::first_request`] in [`Table::Meta`].
-    pub const FIRST_REQUEST: &[u8] = b"drystoneFirstRequest";
+    pub const FIRST_REQUEST: &[u8] = OwnRecord::FirstRequest.key();
 
     /// The records of a store.
     ///

@@ -2,13 +2,13 @@
 
 use crate::corrupt::corrupt;
 use crate::extension::SetPriority;
+use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{BackendError, Batch, Read, Table};
-use drystone_types::{KeyRange, LeaderPriorities, LeaderPriority, MemberId};
+use drystone_types::{LeaderPriorities, LeaderPriority, MemberId};
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
 
 /// In [`Table::Meta`], with the eight bytes of a member's id behind it.
-const RECORD: &[u8] = b"drystoneLeaderPriority/";
+const RECORD: &[u8] = OwnRecord::LeaderPriority.key();
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Setting {
@@ -23,13 +23,11 @@ pub struct Priorities(BTreeMap<MemberId, Setting>);
 
 impl Priorities {
     pub(crate) fn load(store: &dyn Read) -> Result<Self, BackendError> {
-        let mut records = Vec::new();
-        store.scan(Table::Meta, KeyRange::prefix(RECORD).bounds(), &mut |key, value| {
-            let record = decode(&key[RECORD.len()..], value);
-            records.push(record.ok_or_else(|| corrupt(Table::Meta, key, "no leader priority")));
-            ControlFlow::Continue(())
-        })?;
-        records.into_iter().collect::<Result<_, _>>().map(Self)
+        let damaged =
+            |id: &[u8]| corrupt(Table::Meta, &[RECORD, id].concat(), "no leader priority");
+        let records = meta_records(store, RECORD)?;
+        let decoded = records.iter().map(|(id, it)| decode(id, it).ok_or_else(|| damaged(id)));
+        decoded.collect::<Result<_, _>>().map(Self)
     }
 
     /// Those that count in elections.

@@ -154,7 +154,7 @@ fn put_cost(put: &PutRequest) -> u64 {
 }
 
 /// The larger branch counts; nested transactions count too (since etcd 3.7.1).
-fn txn_cost(txn: &TxnRequest) -> u64 {
+pub(crate) fn txn_cost(txn: &TxnRequest) -> u64 {
     ops_cost(&txn.success).max(ops_cost(&txn.failure))
 }
 

@@ -7,12 +7,13 @@
 use crate::corrupt::corrupt;
 use crate::extension::Extension;
 use drystone_api::etcdserverpb::InternalRaftRequest;
+use drystone_backend::own::OwnRecord;
 use drystone_backend::{Backend, BackendError, Batch, Read, Table};
 use prost::Message as _;
 use serde::{Deserialize, Serialize};
 
 /// Key of the fallback settings in [`Table::Meta`].
-const FALLBACK: &[u8] = b"drystoneFallbackSettings";
+const FALLBACK: &[u8] = OwnRecord::FallbackSettings.key();
 
 /// The settings that decide what an entry does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

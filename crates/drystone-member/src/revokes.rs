@@ -1,9 +1,10 @@
 //! Revokes of leases that are in the log and not applied yet.
 
 use crate::lead::{Decision, LeaderCommand};
+use drystone_machine::command::{Command, Proposal};
 use drystone_probe::mark;
 use drystone_raft::Replica;
-use drystone_types::{Entry, EntryKind, LeaseId, LogIndex};
+use drystone_types::{Entry, LeaseId, LogIndex};
 use std::collections::BTreeMap;
 
 /// The revokes at the end of a leader's log. Each entry is looked at once.
@@ -48,12 +49,8 @@ impl PendingRevokes {
     fn look(&mut self, entries: &[Entry]) {
         for entry in entries {
             self.seen = entry.index;
-            if entry.kind != EntryKind::Normal || entry.data.is_empty() {
-                continue;
-            }
             // What cannot be decoded ends the member when it is applied, not here.
-            let request = drystone_machine::decode_request(&entry.data);
-            if let Some(revoke) = request.ok().and_then(|request| request.lease_revoke) {
+            if let Ok(Command::LeaseRevoke(revoke)) = Proposal::decode(entry).map(|it| it.command) {
                 self.revoked.insert(LeaseId(revoke.id), entry.index);
             }
         }

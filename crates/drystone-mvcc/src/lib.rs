@@ -95,8 +95,6 @@ pub use outcome::{
     RangeResult, TxnOutcome,
 };
 #[doc(hidden)]
-pub use prefixes::meta_records;
-#[doc(hidden)]
 pub use quota::{PrefixQuota, PrefixUse, QuotaError, put_cost};
 pub use request::{
     Compare, CompareResult, CompareTarget, DeleteRange, Op, Put, RangeQuery, SortOrder, SortTarget,

@@ -10,14 +10,15 @@
 
 use crate::error::Error;
 use bytes::Bytes;
+use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{Batch, Read, Table};
 use drystone_types::{KeyRange, Revision};
 use rpds::RedBlackTreeMapSync;
-use std::ops::{Bound, ControlFlow};
+use std::ops::Bound;
 use std::sync::Arc;
 
 /// In [`Table::Meta`], with the prefix behind it: its compacted revision. The empty prefix has that of the store.
-const COMPACTED: &[u8] = b"drystoneCompactRev/";
+const COMPACTED: &[u8] = OwnRecord::PrefixCompaction.key();
 
 /// The compacted revisions of prefixes. All are above that of the store. A clone costs a reference count at most.
 #[derive(Clone, Debug, Default)]
@@ -118,19 +119,6 @@ impl CompactedPrefixes {
 
 fn record(prefix: &[u8]) -> Vec<u8> {
     [COMPACTED, prefix].concat()
-}
-
-/// The records of [`Table::Meta`] whose keys begin with `kind`, without that beginning.
-///
-/// # Errors
-/// When the backend fails.
-pub fn meta_records(store: &dyn Read, kind: &[u8]) -> Result<Vec<(Bytes, Bytes)>, Error> {
-    let mut records = Vec::new();
-    store.scan(Table::Meta, KeyRange::prefix(kind).bounds(), &mut |key, value| {
-        records.push((Bytes::copy_from_slice(&key[kind.len()..]), Bytes::copy_from_slice(value)));
-        ControlFlow::Continue(())
-    })?;
-    Ok(records)
 }
 
 /// The entries of a sorted map whose keys are prefixes of `key`, the longest first. `last_up_to` returns the last

@@ -7,9 +7,10 @@
 use crate::codec;
 use crate::error::Error;
 use crate::index::{Span, Version};
-use crate::prefixes::{meta_records, prefixes_of};
+use crate::prefixes::prefixes_of;
 use crate::view::View;
 use bytes::Bytes;
+use drystone_backend::own::{OwnRecord, meta_records};
 use drystone_backend::{Batch, Read, Table};
 use drystone_types::KeyRange;
 use drystone_types::text::escape;
@@ -17,7 +18,7 @@ use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
 /// In [`Table::Meta`], with the prefix behind it: the limit as eight bytes, and 1 if it is for each folder.
-const RECORD: &[u8] = b"drystoneTenancy/quota/";
+const RECORD: &[u8] = OwnRecord::Quota.key();
 /// The longest prefix that can get a quota.
 const PREFIX_BYTES_MAX: usize = 512;
 /// Longer folders share a quota if they begin alike. Their names become keys of records, and etcd's

@@ -74,7 +74,8 @@ impl Observers {
     ) -> CallEnd {
         // A stream may outlast the start of the sampler.
         let needs_user = self.access.is_some() || message.is_none() || self.sampler.is_on();
-        let mut record = Record::new(counters.begin(), peer, needs_user);
+        let origin = peer.map(|peer| peer.origin(headers)).unwrap_or_default();
+        let mut record = Record::new(counters.begin(), origin, needs_user);
         if let Some(message) = message {
             record.received_message(message);
         }
@@ -184,7 +185,7 @@ impl CallEnd {
         let record = &self.record;
         let took = self.took.unwrap_or_else(|| record.began.elapsed());
         record.series.ended(code, record.began);
-        if record.series.method.form.is_unary() {
+        if record.series.method.is_unary() {
             let seen = Seen { messages: 1, bytes: record.received_bytes() + self.summary.bytes };
             self.observers.sampler.offer(record, seen, took, &[]);
         }
@@ -262,7 +263,7 @@ impl HttpBody for Sent {
                     let seen = self.frames.see(data);
                     self.end.record.series.sent(seen);
                     self.end.summary.see(seen, data);
-                    if !self.end.record.series.method.form.is_unary() {
+                    if !self.end.record.series.method.is_unary() {
                         self.end.observers.sampler.offer(
                             &self.end.record,
                             seen,

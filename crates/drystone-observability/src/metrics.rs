@@ -16,9 +16,10 @@ mod store;
 mod watches;
 
 pub use apply::Batch;
+pub(crate) use grpc::shows_latency;
 pub(crate) use grpc::{CANCELED, CODES, Series};
 pub use grpc::{CallCounters, Calls, UNKNOWN};
-pub use kinds::{Kind, kind_of};
+pub use kinds::Kind;
 pub use log_disk::LogDisk;
 pub use recent::INTERVAL_MS;
 pub use store::{MeasuredStore, StoreMetrics};

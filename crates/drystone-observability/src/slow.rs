@@ -2,8 +2,8 @@
 //!
 //! Requests are logged with their kind and size, but without keys and values.
 
-use crate::metrics::kind_of;
 use drystone_go::format_duration;
+use drystone_machine::command::Proposal;
 use drystone_types::Entry;
 use std::time::Duration;
 
@@ -38,7 +38,7 @@ pub fn apply<'a>(
         }
     }
     let request = largest.map(|entry| {
-        let kind = kind_of(&entry.data).name();
+        let kind = Proposal::decode(entry).map_or("unknown", |it| it.command.label());
         let bytes = entry.data.len();
         format!("index:{} kind:{kind} size:{bytes}", entry.index)
     });

@@ -16,6 +16,7 @@ use crate::{
     MemberInfo, PeerUrl, PromoteRefused, ReplaceRefused, Replacement, VersionInfo, headers,
 };
 use bytes::Bytes;
+use drystone_go::origin::{self, Origin};
 use drystone_types::{ClusterId, MemberId};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
@@ -349,6 +350,18 @@ impl Fetch {
         id: MemberId,
         caller: &ForwardedClient,
     ) -> Result<Vec<MemberInfo>, FetchError<PromoteRefused>> {
+        self.promote_member_for(url, id, caller, None).await
+    }
+
+    /// [`Fetch::promote_member`] with the client that the audit log names.
+    #[doc(hidden)]
+    pub async fn promote_member_for(
+        &self,
+        url: &PeerUrl,
+        id: MemberId,
+        caller: &ForwardedClient,
+        origin: Option<&Origin>,
+    ) -> Result<Vec<MemberInfo>, FetchError<PromoteRefused>> {
         let path = format!("/members/promote/{}", id.0);
         let body = caller.common_name.as_deref().map(common_name_to_json).unwrap_or_default();
         let mut outgoing = OutgoingRequest::post(&path, "application/json", body.into());
@@ -358,6 +371,10 @@ impl Fetch {
             token.set_sensitive(true);
             outgoing.headers.insert(AUTHORIZATION, token);
         }
+        if let Some(origin) = origin {
+            outgoing.headers.insert(origin::HEADER, origin.to_header());
+        }
+
         let (answer, body) = self.send(url, outgoing).await?;
         let text = String::from_utf8_lossy(&body);
         let known = [PromoteRefused::NotLearner, PromoteRefused::NotReady];

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
 };
+use drystone_go::origin::Origin;
 use drystone_raft::Message;
 use drystone_types::MemberId;
 use futures::future::BoxFuture;
@@ -275,6 +276,17 @@ pub trait Answers: Send + Sync + 'static {
         id: MemberId,
         caller: ForwardedClient,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>>;
+
+    /// [`Answers::promote_member`] with the client that the audit log names.
+    #[doc(hidden)]
+    fn promote_member_for(
+        &self,
+        id: MemberId,
+        caller: ForwardedClient,
+        _: Option<Origin>,
+    ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
+        self.promote_member(id, caller)
+    }
 
     /// Replaces a member that lost its data by a new learner, if this member leads. Idempotent.
     fn replace_member(

@@ -1,9 +1,9 @@
 //! The log of a proxy: one JSON object per line on standard error, with etcd's names.
 
+use chrono::{SecondsFormat, Utc};
 use serde_json::{Map, Value, json};
 use std::fmt;
 use std::io::Write as _;
-use time::OffsetDateTime;
 use tracing::field::{Field, Visit};
 use tracing::level_filters::LevelFilter;
 use tracing::{Event, Level, Subscriber};
@@ -12,26 +12,17 @@ use tracing_subscriber::layer::{Context, Layer, SubscriberExt as _};
 /// Starts logging for this process. `debug` includes details.
 pub(crate) fn start(debug: bool) {
     let level = if debug { LevelFilter::DEBUG } else { LevelFilter::INFO };
-    let subscriber = tracing_subscriber::registry().with(Lines.with_filter_of(level));
+    let subscriber = tracing_subscriber::registry().with(Lines { max: level });
     // Only fails if there is a logger already, which then is used.
     let _ = tracing::subscriber::set_global_default(subscriber);
 }
 
-struct Lines;
-
-impl Lines {
-    fn with_filter_of(self, max: LevelFilter) -> Limited {
-        Limited { lines: self, max }
-    }
-}
-
 /// Lines up to a level. Other crates' details are left out.
-struct Limited {
-    lines: Lines,
+struct Lines {
     max: LevelFilter,
 }
 
-impl<S: Subscriber> Layer<S> for Limited {
+impl<S: Subscriber> Layer<S> for Lines {
     fn enabled(&self, metadata: &tracing::Metadata<'_>, _: Context<'_, S>) -> bool {
         let is_own = metadata.target().starts_with("drystone");
         *metadata.level() <= self.max && (is_own || *metadata.level() <= Level::WARN)
@@ -42,34 +33,20 @@ impl<S: Subscriber> Layer<S> for Limited {
     }
 
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        self.lines.write(event);
-    }
-}
-
-impl Lines {
-    fn write(&self, event: &Event<'_>) {
         let mut fields = Fields(Map::new());
         event.record(&mut fields);
         let mut line = Map::new();
         let level = event.metadata().level().as_str().to_lowercase();
         line.insert("level".to_owned(), Value::String(level));
-        line.insert("ts".to_owned(), Value::String(timestamp(OffsetDateTime::now_utc())));
+        line.insert(
+            "ts".to_owned(),
+            Utc::now().to_rfc3339_opts(SecondsFormat::Micros, true).into(),
+        );
         let message = fields.0.remove("message").unwrap_or_default();
         line.insert("msg".to_owned(), message);
         line.extend(fields.0);
         let _ = writeln!(std::io::stderr().lock(), "{}", Value::Object(line));
     }
-}
-
-fn timestamp(at: OffsetDateTime) -> String {
-    let year = at.year();
-    let month = u8::from(at.month());
-    let day = at.day();
-    let hour = at.hour();
-    let minute = at.minute();
-    let second = at.second();
-    let micros = at.microsecond();
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
 }
 
 struct Fields(Map<String, Value>);
@@ -93,16 +70,5 @@ impl Visit for Fields {
 
     fn record_bool(&mut self, field: &Field, value: bool) {
         self.0.insert(field.name().replace('_', "-"), json!(value));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn timestamps_are_etcds() {
-        let at = OffsetDateTime::from_unix_timestamp(1_700_000_000).unwrap();
-        assert_eq!(timestamp(at), "2023-11-14T22:13:20.000000Z");
     }
 }

@@ -17,6 +17,7 @@ use drystone_api::etcdserverpb::{
     MemberPromoteRequest,
 };
 use drystone_datadir::{Layout, move_folder};
+use drystone_go::origin::Origin;
 use drystone_mvcc::OpError;
 use drystone_peer::{
     Answers, ApiVersion, CommitProof, DigestMark, EtcdSnapshots, ForwardedClient, HashKv,
@@ -325,6 +326,15 @@ impl Answers for PeerHandler {
         id: MemberId,
         caller: ForwardedClient,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
+        self.promote_member_for(id, caller, None)
+    }
+
+    fn promote_member_for(
+        &self,
+        id: MemberId,
+        caller: ForwardedClient,
+        origin: Option<Origin>,
+    ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
         let services = self.services();
         Box::pin(async move {
             let services = services.map_err(|error| PromoteRefused::Other(error.to_string()))?;
@@ -333,7 +343,7 @@ impl Answers for PeerHandler {
             let request = MemberPromoteRequest { id: id.0 };
             let allowed = services.authorizer.authorize_change(&caller, request).await;
             let allowed = allowed.map_err(|error| PromoteRefused::Other(error.to_string()))?;
-            let (_, authority) = allowed.into_parts();
+            let authority = allowed.into_parts().1.forwarded_from(origin);
             match services.reconfigurer.promote_here(&authority, id).await {
                 Ok(()) => Ok(services.cluster.members().into_iter().map(member_info).collect()),
                 Err(EtcdError::MemberNotFound) => Err(PromoteRefused::NotFound),

@@ -3,8 +3,9 @@
 use crate::Error;
 use crate::export::{STORAGE_VERSION, without_checkpoint};
 use bytes::Bytes;
+use drystone_backend::own::{OWN_PREFIX, OnRestore, OwnRecord, meta_records};
 use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
-use drystone_types::{Applied, KeyRange, Revision};
+use drystone_types::{Applied, Revision};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
 
@@ -14,9 +15,6 @@ const BATCH_BYTES: usize = 4 << 20;
 const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 /// The mark of the last completed compaction.
 const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
-/// What the records of quotas and tenants begin with, and those among them that name the tenant of a lease.
-const TENANCY: &[u8] = b"drystoneTenancy/";
-const TENANT_OF_LEASE: &[u8] = b"drystoneTenancy/lease/";
 
 /// The tables that a restored store takes over. The members are those of the new cluster.
 const TABLES: [Table; 8] = [
@@ -83,18 +81,16 @@ pub fn restore(
             bumped = Some(revision);
         }
     }
-    for (key, value) in marks(snapshot, bumped)? {
-        target.put(Table::Meta, &key, &value)?;
+
+    let marks = marks(snapshot, bumped)?;
+    for (key, value) in &marks {
+        target.put(Table::Meta, key, value)?;
     }
     target.write()?;
     store.flush()?;
 
     // A store has marks of its own.
-    let is_restored = |table, key: &[u8]| {
-        table != Table::Meta
-            || [FINISHED_COMPACT, SCHEDULED_COMPACT].contains(&key)
-            || key.starts_with(TENANCY)
-    };
+    let is_restored = |table, key: &[u8]| table != Table::Meta || marks.contains_key(key);
     target.compare(&TABLES, is_restored, |bytes| {
         done.compared_bytes += bytes;
         progress(done);
@@ -144,22 +140,23 @@ fn bump(revision: i64, by: u64) -> Result<Revision, Error> {
 }
 
 /// The marks of compactions, quotas and tenants. The other entries of `meta` are about the old cluster's log.
-///
-/// Without the marks of single prefixes, all keys are compacted as far as any was.
 fn marks(snapshot: &dyn Read, bumped: Option<Revision>) -> Result<BTreeMap<Bytes, Bytes>, Error> {
-    let mut tenancy = Vec::new();
-    snapshot.scan(Table::Meta, KeyRange::prefix(TENANCY).bounds(), &mut |key, value| {
-        tenancy.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
-        ControlFlow::Continue(())
-    })?;
     let mut marks = BTreeMap::new();
-    for (key, value) in tenancy {
-        // An etcd that has run on this data has kept the records of leases that it has revoked.
-        let lease = key.strip_prefix(TENANT_OF_LEASE).map(|id| snapshot.get(Table::Lease, id));
-        if lease.transpose()?.is_none_or(|lease| lease.is_some()) {
+    for (name, value) in meta_records(snapshot, OWN_PREFIX)? {
+        let key = Bytes::from([OWN_PREFIX, &name].concat());
+        // Restoring a snapshot is the way back from a newer release, whose records would mean nothing here.
+        let Some((kind, id)) = OwnRecord::of(&key) else { continue };
+        let is_kept = match kind.on_restore() {
+            OnRestore::Keep => true,
+            OnRestore::KeepIfLeaseExists => snapshot.get(Table::Lease, id)?.is_some(),
+            // The caller knows the new members, and adds their records.
+            OnRestore::KeepIfMemberStays | OnRestore::Drop => false,
+        };
+        if is_kept {
             marks.insert(key, value);
         }
     }
+
     for key in [FINISHED_COMPACT, SCHEDULED_COMPACT] {
         if let Some(value) = snapshot.get(Table::Meta, key)? {
             marks.insert(Bytes::from_static(key), value);

@@ -78,7 +78,7 @@ fn quotas(tenancy: &Tenancy, prefix: &[u8]) -> Markup {
             tr {
                 td.wide { (key("space", &used.prefix, 0)) }
                 td { (tenant.map_or("", |it| &it.name)) }
-                td { (tenant.map_or("", |it| state(it))) }
+                td { (tenant.map_or("", |it| state(it).name())) }
                 @for bytes in [used.live_bytes, used.used_bytes.saturating_sub(used.live_bytes), used.quota_bytes] {
                     td.number { (format_bytes(bytes)) }
                 }

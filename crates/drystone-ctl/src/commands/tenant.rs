@@ -101,7 +101,7 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     for tenant in &tenancy.0.tenants {
         let mut fields =
-            vec![Field::new("tenant", &*tenant.name), Field::new("state", state(tenant))];
+            vec![Field::new("tenant", &*tenant.name), Field::new("state", state(tenant).name())];
         fields.extend(use_fields(&tenancy.use_of(tenant.prefix.as_bytes())));
         fields.extend([
             Field::without_column("max_leases", tenant.max_leases),

@@ -8,6 +8,7 @@
 use anyhow::{Context as _, anyhow, ensure};
 use drystone_backend::{Backend as _, Batch, MemBackend};
 use drystone_etcd::{DataDir, SnapshotMembers};
+use drystone_machine::command::{Command, Proposal};
 use drystone_machine::{Change, ChangeError, Member, Membership};
 use drystone_types::{Entry, EntryKind, MemberId};
 use std::collections::BTreeSet;
@@ -126,8 +127,7 @@ impl Members {
 
     /// Takes the name and the client URLs from an entry that has them.
     fn publish(&mut self, entry: &Entry) {
-        let request = drystone_machine::decode_request(&entry.data).ok();
-        if let Some(set) = request.and_then(|request| request.cluster_member_attr_set) {
+        if let Ok(Command::Publish(set, _)) = Proposal::decode(entry).map(|it| it.command) {
             let id = MemberId(set.member_id);
             let to = set.member_attributes.unwrap_or_default();
             self.actual.set_attributes(id, to.name, to.client_urls, &mut self.batch);

@@ -1,6 +1,7 @@
 //! A store with other records in its small tables.
 
 use bytes::Bytes;
+use drystone_backend::own::OWN_PREFIX;
 use drystone_backend::{
     Backend as _, BackendError, Batch, KeyBounds, MemBackend, Read, Table, Visit,
 };
@@ -9,9 +10,6 @@ use std::sync::Arc;
 
 /// The tables in which the records of etcd and Drystone can differ.
 const REPLACED: [Table; 4] = [Table::Cluster, Table::Members, Table::MembersRemoved, Table::Meta];
-/// Drystone's own records in `meta` begin with this. etcd keeps them when it restores a snapshot of
-/// Drystone, but they do not apply in mixed mode. [`Restored`](super::Restored) converts such a restore.
-pub(super) const OWN_PREFIX: &[u8] = b"drystone";
 /// Raft's configuration in `meta`, which only etcd keeps up to date.
 pub(super) const CONF_STATE: &[u8] = b"confState";
 

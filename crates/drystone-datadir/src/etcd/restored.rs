@@ -7,13 +7,13 @@
 use super::members::Members;
 use crate::layout::Layout;
 use crate::new_data_dir::NewDataDir;
-use crate::restore::{TENANCY, complete_restore};
+use crate::restore::complete_restore;
 use anyhow::ensure;
+use drystone_backend::own::{OWN_PREFIX, TENANCY_PREFIX, meta_records};
 use drystone_backend::{Backend, Read};
 use drystone_etcd::{DataDir, Log};
 use drystone_machine::{Member, Membership};
 use drystone_member::Founding;
-use drystone_mvcc::meta_records;
 use drystone_types::etcd::MINOR_MIN;
 use drystone_wal::Identity;
 use std::path::Path;
@@ -55,7 +55,7 @@ impl<'a> Restored<'a> {
         if is_too_old || has_tenancy(database)? {
             return Ok(false);
         }
-        let is_from_etcd = meta_records(database, super::overlay::OWN_PREFIX)?.is_empty();
+        let is_from_etcd = meta_records(database, OWN_PREFIX)?.is_empty();
         let was_mixed = is_from_etcd || Membership::load(database)?.is_open_to_etcd();
         Ok(peers_are_mixed.unwrap_or(was_mixed))
     }
@@ -124,7 +124,7 @@ pub fn refuse_log_beside_restore(
 }
 
 fn has_tenancy(database: &dyn Read) -> anyhow::Result<bool> {
-    Ok(!meta_records(database, TENANCY)?.is_empty())
+    Ok(!meta_records(database, TENANCY_PREFIX)?.is_empty())
 }
 
 /// The warning for a database that enters mixed mode with records of tenants or quotas, if it has any.

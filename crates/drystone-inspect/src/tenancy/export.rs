@@ -45,7 +45,7 @@ pub struct Exported {
 pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
     let file = new_file(path)?;
     let (tenant, mut ttls) = tenant_in(view, name).await?;
-    if tenant.import.is_some() {
+    if tenant.state.import().is_some() {
         return Err(Error::Invalid(format!(
             "an import or restore of the tenant {name} had not finished at {view}, so it has only a \
              part of its keys there"

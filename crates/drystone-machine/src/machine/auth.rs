@@ -2,12 +2,13 @@
 
 use super::Machine;
 use crate::call::{Attachments as _, Call};
+use crate::command::{AuthCommand, Command, Permission};
 use crate::convert;
 use crate::outcome::{Answer, AuthReply, Output, TokenChange};
 use crate::tenancy::{OwnLeases, needs_of, tenant_of};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
-use drystone_auth::{Error, Identity, ROOT, decode_hash};
+use drystone_auth::{Error, Identity, Need, ROOT, decode_hash};
 use drystone_probe::mark;
 use drystone_types::{LeaseId, LogIndex};
 
@@ -31,13 +32,25 @@ impl Machine {
         self.auth.decide(caller, &needs_of(tenant, call, &leases)?).map_err(convert::denial)
     }
 
-    /// [`Machine::permit`] for an entry. etcd checks less there than before it proposes, and its own
-    /// entries name no user.
-    pub(super) fn permit_entry(
+    pub(super) fn permit_command(
         &self,
         caller: Option<&Identity>,
-        call: &Call<'_>,
+        command: &Command,
     ) -> Result<(), EtcdError> {
+        match command.permission() {
+            Permission::Unchecked => Ok(()),
+            Permission::Root => self.auth.decide(caller, &[Need::Root]).map_err(convert::denial),
+            Permission::Call(call) => self.permit_entry(caller, &call),
+            Permission::Tenant(id, call) => match tenant_of(&self.auth, caller) {
+                Some(tenant) if tenant.id == id => self.permit(caller, &call),
+                _ => Err(EtcdError::PermissionDenied),
+            },
+        }
+    }
+
+    /// [`Machine::permit`] for an entry. etcd checks less there than before it proposes, and its own
+    /// entries name no user.
+    fn permit_entry(&self, caller: Option<&Identity>, call: &Call<'_>) -> Result<(), EtcdError> {
         if self.auth.is_open_to(caller) {
             return Ok(());
         }
@@ -58,86 +71,88 @@ impl Machine {
         }
     }
 
-    /// Applies an entry of the Auth service; `None` for other entries.
     pub(super) fn apply_auth(
         &mut self,
-        call: &Call<'_>,
+        command: &AuthCommand,
         output: &mut Output,
-    ) -> Option<Result<Answer, EtcdError>> {
+    ) -> Result<Answer, EtcdError> {
         let before = (self.auth.is_enabled(), self.auth.revision());
-        let asked = match call {
-            Call::AuthStatus(_) => Ok(AuthReply::Status { enabled: before.0, revision: before.1 }),
-            Call::UserGet(user) => self.user_get(&user.name),
-            Call::UserList(_) => Ok(names(self.auth.users())),
-            Call::RoleGet(role) => self.role_get(&role.role),
-            Call::RoleList(_) => Ok(names(self.auth.roles())),
-            Call::Login(login) => self.login(&login.name, &login.simple_token, output),
-            _ => self.change_auth(call, output)?.map(|()| AuthReply::Done),
-        };
+        let reply = self.run_auth(command, output);
         if before != (self.auth.is_enabled(), self.auth.revision()) {
             mark!("machine.auth_changed");
             output.auth_changed = true;
         }
-        let header = convert::header(self.store.revision());
-        Some(asked.map(|reply| Answer::Auth { header, reply }).map_err(|error| match error {
-            Refusal::Auth(error) => convert::auth_refusal(error),
-            Refusal::PermissionNotGiven => EtcdError::PermissionNotGiven,
-        }))
+        Ok(Answer::Auth { header: convert::header(self.store.revision()), reply: reply? })
     }
 
-    fn change_auth(&mut self, call: &Call<'_>, output: &mut Output) -> Option<Result<(), Refusal>> {
+    fn run_auth(
+        &mut self,
+        command: &AuthCommand,
+        output: &mut Output,
+    ) -> Result<AuthReply, EtcdError> {
         let auth = &mut self.auth;
         let out = &mut self.batch;
-        let changed = match call {
-            Call::AuthEnable(_) => auth.enable(out),
+        let changed = match command {
+            AuthCommand::AuthStatus(_) => {
+                let revision = auth.revision();
+                return Ok(AuthReply::Status { enabled: auth.is_enabled(), revision });
+            }
+            AuthCommand::UserGet(user) => return self.user_get(&user.name),
+            AuthCommand::UserList(_) => return Ok(names(auth.users())),
+            AuthCommand::RoleGet(role) => return self.role_get(&role.role),
+            AuthCommand::RoleList(_) => return Ok(names(auth.roles())),
+            AuthCommand::Login(it) => return self.login(&it.name, &it.simple_token, output),
+
+            AuthCommand::AuthEnable(_) => auth.enable(out),
             // All tenants would then share the keys that each takes for its own.
-            Call::AuthDisable(_) if auth.has_tenants() => Err(Error::InvalidManagement),
-            Call::AuthDisable(_) => {
+            AuthCommand::AuthDisable(_) if auth.has_tenants() => Err(Error::InvalidManagement),
+            AuthCommand::AuthDisable(_) => {
                 if auth.disable(out) {
                     output.tokens.push(TokenChange::AllDropped);
                 }
                 Ok(())
             }
-            Call::UserAdd(add) => {
+            AuthCommand::UserAdd(add) => {
                 let password = hash(&add.password, &add.hashed_password);
                 let no_password = add.options.is_some_and(|options| options.no_password);
                 auth.add_user(out, &add.name, password, no_password)
             }
-            Call::UserDelete(user) => {
+            AuthCommand::UserDelete(user) => {
                 let deleted = auth.delete_user(out, &user.name);
                 deleted.map(|()| output.tokens.push(TokenChange::UserDropped(user.name.clone())))
             }
-            Call::UserChangePassword(change) => {
+            AuthCommand::UserChangePassword(change) => {
                 let password = hash(&change.password, &change.hashed_password);
                 let changed = auth.change_password(out, &change.name, password);
                 changed.map(|()| output.tokens.push(TokenChange::UserDropped(change.name.clone())))
             }
-            Call::UserGrantRole(grant) => auth.grant_role(out, &grant.user, &grant.role),
-            Call::UserRevokeRole(revoke) => auth.revoke_role(out, &revoke.name, &revoke.role),
-            Call::RoleAdd(role) => auth.add_role(out, &role.name),
-            Call::RoleDelete(role) => auth.delete_role(out, &role.role),
-            Call::RoleGrantPermission(grant) => match grant.perm.clone() {
-                None => return Some(Err(Refusal::PermissionNotGiven)),
+            AuthCommand::UserGrantRole(grant) => auth.grant_role(out, &grant.user, &grant.role),
+            AuthCommand::UserRevokeRole(revoke) => {
+                auth.revoke_role(out, &revoke.name, &revoke.role)
+            }
+            AuthCommand::RoleAdd(role) => auth.add_role(out, &role.name),
+            AuthCommand::RoleDelete(role) => auth.delete_role(out, &role.role),
+            AuthCommand::RoleGrantPermission(grant) => match grant.perm.clone() {
+                None => return Err(EtcdError::PermissionNotGiven),
                 Some(given) if self.membership.is_open_to_etcd() => {
                     auth.grant_permission_as_etcd(out, &grant.name, convert::permission(given))
                 }
                 Some(given) => auth.grant_permission(out, &grant.name, convert::permission(given)),
             },
-            Call::RoleRevokePermission(revoke) => {
+            AuthCommand::RoleRevokePermission(revoke) => {
                 auth.revoke_permission(out, &revoke.role, &revoke.key, &revoke.range_end)
             }
-            _ => return None,
         };
-        Some(changed.map_err(Refusal::Auth))
+        changed.map(|()| AuthReply::Done).map_err(convert::auth_refusal)
     }
 
-    fn user_get(&self, name: &str) -> Result<AuthReply, Refusal> {
-        let user = self.auth.user(name).ok_or(Refusal::Auth(Error::UserNotFound))?;
+    fn user_get(&self, name: &str) -> Result<AuthReply, EtcdError> {
+        let user = self.auth.user(name).ok_or(EtcdError::UserNotFound)?;
         Ok(AuthReply::Names(user.roles().to_vec()))
     }
 
-    fn role_get(&self, name: &str) -> Result<AuthReply, Refusal> {
-        let permissions = self.auth.permissions_of(name).map_err(Refusal::Auth)?;
+    fn role_get(&self, name: &str) -> Result<AuthReply, EtcdError> {
+        let permissions = self.auth.permissions_of(name).map_err(convert::auth_refusal)?;
         let messages = permissions.into_iter().map(convert::permission_message);
         Ok(AuthReply::Permissions(messages.collect()))
     }
@@ -145,8 +160,13 @@ impl Machine {
     /// A login whose password was verified before it was proposed. Its simple token consists of the
     /// proposer's random part and the index of the previous entry, as on etcd's members since 3.5,
     /// so that it is valid on all of them.
-    fn login(&self, user: &str, made_up: &str, output: &mut Output) -> Result<AuthReply, Refusal> {
-        self.auth.login(user).map_err(Refusal::Auth)?;
+    fn login(
+        &self,
+        user: &str,
+        made_up: &str,
+        output: &mut Output,
+    ) -> Result<AuthReply, EtcdError> {
+        self.auth.login(user).map_err(convert::auth_refusal)?;
         let LogIndex(before) = self.applied.index;
         let token = format!("{made_up}.{before}");
         if !made_up.is_empty() {
@@ -156,12 +176,6 @@ impl Machine {
         }
         Ok(AuthReply::Token(token))
     }
-}
-
-/// Why an entry of the Auth service is refused.
-enum Refusal {
-    Auth(Error),
-    PermissionNotGiven,
 }
 
 fn names<'a>(names: impl Iterator<Item = &'a str>) -> AuthReply {

@@ -1,8 +1,9 @@
 //! Transactions that only a cluster with members of etcd has.
 
-use super::{Machine, MachineError, unknown};
+use super::{ApplyResult, Machine, MachineError, unknown};
+use crate::command::{Command, Proposal};
 use crate::decode::decode_any_depth;
-use crate::outcome::{Answer, Outcome, Output};
+use crate::outcome::{Answer, Output};
 use drystone_api::etcdserverpb::request_op::Request;
 use drystone_backend::BackendError;
 use drystone_types::Entry;
@@ -21,12 +22,9 @@ impl Machine {
         entry: &Entry,
         depth: usize,
         now: Duration,
-        output: &mut Output,
-    ) -> Result<(), MachineError> {
+    ) -> ApplyResult {
         let apply = || {
-            let mut request =
-                decode_any_depth(&entry.data).map_err(|why| unknown(entry.index, &why))?;
-            self.apply_normal(entry, &mut request, now, &mut Output::default())
+            self.apply_proposal(entry, &mut decode(entry)?, now, &mut Output::default()).map(drop)
         };
         let stack_bytes = STORE_STACK_BYTES + depth * LEVEL_STACK_BYTES;
         std::thread::scope(|scope| {
@@ -35,8 +33,7 @@ impl Machine {
             let thread = thread.map_err(|error| BackendError::io("allocate a stack", error))?;
             thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })?;
-        output.outcomes.push(Outcome { request: 0, answer: Ok(Answer::Empty) });
-        Ok(())
+        Ok(Ok(Answer::Empty))
     }
 
     /// Before 3.7, all members of etcd but the proposer apply a transaction without its outermost reads,
@@ -54,13 +51,21 @@ impl Machine {
         entry: &Entry,
         now: Duration,
     ) -> Result<bool, MachineError> {
-        let mut request =
-            decode_any_depth(&entry.data).map_err(|why| unknown(entry.index, &why))?;
-        for branch in request.txn.iter_mut().flat_map(|txn| [&mut txn.success, &mut txn.failure]) {
+        let mut proposal = decode(entry)?;
+        let Command::Txn(txn) = &mut proposal.command else { return Ok(false) };
+        for branch in [&mut txn.success, &mut txn.failure] {
             branch.retain(|op| !matches!(op.request, Some(Request::RequestRange(_))));
         }
+
         let before = self.store.revision();
-        let answer = self.apply_permitted(entry, &mut request, now, &mut Output::default())?;
+        let answer = self.check_and_apply(entry, &mut proposal, now, &mut Output::default())?;
         Ok(answer.is_ok() && self.store.revision() > before)
     }
+}
+
+/// Needs a stack that fits the transaction.
+fn decode(entry: &Entry) -> Result<Proposal, MachineError> {
+    decode_any_depth(&entry.data)
+        .and_then(|mut request| Proposal::take_from(&mut request, &entry.data))
+        .map_err(|why| unknown(entry.index, &why))
 }

@@ -1,14 +1,16 @@
 //! Entries that change the rules of applying (`docs/internals/formats/feature-levels.md`).
 
-use super::{Machine, MachineError, refuse_unsupported};
+use super::{ApplyResult, Machine, MachineError, refuse_unsupported};
 use crate::alarm::RaisedBy;
-use crate::extension::Extension;
+use crate::command::ClusterChange;
 use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::migration::Migration;
-use crate::outcome::Output;
+use crate::outcome::{Answer, Output};
 use crate::settings::EntrySettings;
+use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_probe::{mark, mutant};
+use drystone_types::{Entry, MemberId};
 
 impl Machine {
     /// False while entries are applied as by the first releases.
@@ -16,46 +18,81 @@ impl Machine {
         self.membership.feature_level() >= FeatureLevel::ETCD_RULES
     }
 
-    /// Applies Drystone's own fields of a `cluster_member_attr_set`.
-    pub(super) fn change_rules(
+    /// Removes the changes that have no effect from `changes`, so that the audit log leaves them out.
+    pub(super) fn publish(
         &mut self,
-        extension: &Extension,
+        entry: &Entry,
+        member: &ClusterMemberAttrSetRequest,
+        changes: &mut Vec<ClusterChange>,
+        output: &mut Output,
+    ) -> ApplyResult {
+        self.membership.note_first_request(&entry.data, &mut self.batch);
+
+        for change in std::mem::take(changes) {
+            if self.has_effect(&change) {
+                self.change_cluster(&change, output)?;
+                changes.push(change);
+            }
+        }
+
+        let Attributes { name, client_urls } = member.member_attributes.clone().unwrap_or_default();
+        let id = MemberId(member.member_id);
+        self.membership.set_attributes(id, name, client_urls, &mut self.batch);
+        output.cluster_changed = true;
+        Ok(Ok(Answer::Empty))
+    }
+
+    /// The cluster may have changed since the proposer checked it.
+    fn has_effect(&self, change: &ClusterChange) -> bool {
+        let cluster = &self.membership;
+        let current = cluster.feature_level();
+        let has_all = |ids: &[u64]| cluster.members().all(|member| ids.contains(&member.id));
+        let is_possible = match change {
+            ClusterChange::FinishMigration { supported_by } => {
+                return cluster.is_open_to_etcd() && has_all(supported_by);
+            }
+            // Each tenant has a quota.
+            ClusterChange::ReopenMigration { discards_tenancy, .. } => {
+                self.has_etcd_rules() && (*discards_tenancy || !self.store.has_quotas())
+            }
+            ClusterChange::RaiseLevel { level, supported_by } => {
+                *level > current && has_all(supported_by)
+            }
+            ClusterChange::InitHistory(_) => {
+                current >= FeatureLevel::HISTORY_ID && cluster.history() == HistoryId::NONE
+            }
+            ClusterChange::ReplaceHistory(_) => current >= FeatureLevel::HISTORY_ID,
+            ClusterChange::SetPriority(set) => {
+                current >= FeatureLevel::LEADER_PRIORITIES
+                    && cluster.member(MemberId(set.member)).is_some()
+            }
+        };
+        // etcd's snapshots would carry none of this state.
+        is_possible && !cluster.is_open_to_etcd()
+    }
+
+    fn change_cluster(
+        &mut self,
+        change: &ClusterChange,
         output: &mut Output,
     ) -> Result<(), MachineError> {
-        // A member may have been added since the proposer asked.
-        let is_supported =
-            self.membership.members().all(|member| extension.supported_by.contains(&member.id));
-        // Each tenant has a quota.
-        let may_reopen =
-            self.has_etcd_rules() && (extension.discards_tenancy || !self.store.has_quotas());
-        match (self.membership.is_open_to_etcd(), extension.is_open) {
-            (true, Some(false)) if is_supported => self.close(),
-            (false, Some(true)) if may_reopen => {
+        match *change {
+            ClusterChange::FinishMigration { .. } => self.close(),
+            ClusterChange::ReopenMigration { fallback, .. } => {
                 self.discard_tenancy(output);
-                self.reopen(extension)?;
+                self.reopen(fallback)?;
             }
-            _ => {}
-        }
-        // etcd's snapshots would not carry a level or a history id.
-        if self.membership.is_open_to_etcd() {
-            return Ok(());
-        }
-        let level = FeatureLevel(extension.feature_level);
-        if level > self.membership.feature_level() && is_supported {
-            mark!("machine.feature_level_raised");
-            refuse_unsupported(level)?;
-            self.membership.set_feature_level(level, &mut self.batch);
-            self.remove_fallback();
-        }
-        let history = self.membership.history().after(extension);
-        if history != self.membership.history()
-            && self.membership.feature_level() >= FeatureLevel::HISTORY_ID
-        {
-            mark!("machine.history_id_set");
-            self.membership.set_history(history, &mut self.batch);
-        }
-        if let Some(set) = extension.priority {
-            self.membership.set_priority(set, &mut self.batch);
+            ClusterChange::RaiseLevel { level, .. } => {
+                mark!("machine.feature_level_raised");
+                refuse_unsupported(level)?;
+                self.membership.set_feature_level(level, &mut self.batch);
+                self.remove_fallback();
+            }
+            ClusterChange::InitHistory(id) | ClusterChange::ReplaceHistory(id) => {
+                mark!("machine.history_id_set");
+                self.membership.set_history(id, &mut self.batch);
+            }
+            ClusterChange::SetPriority(set) => self.membership.set_priority(set, &mut self.batch),
         }
         Ok(())
     }
@@ -67,7 +104,7 @@ impl Machine {
     }
 
     /// Removes everything that the store of an etcd would not have.
-    fn reopen(&mut self, extension: &Extension) -> Result<(), MachineError> {
+    fn reopen(&mut self, fallback: EntrySettings) -> Result<(), MachineError> {
         mark!("machine.opened_to_etcd");
         let out = &mut self.batch;
         self.membership.set_migration(Migration::Open, out);
@@ -75,13 +112,16 @@ impl Machine {
         self.membership.set_history(HistoryId::NONE, out);
         self.membership.clear_priorities(out);
         self.membership.forget_restore_by_etcd(out);
-        let learners_max = usize::try_from(extension.learners_max).unwrap_or(usize::MAX);
-        self.fallback = EntrySettings::new(learners_max, extension.ttl_seconds_min());
+        self.fallback = fallback;
         self.fallback.store_fallback(out);
+
+        // etcd stores the auth revision, and does not record who raised an alarm.
         self.auth.store_revision(out);
         for (member, alarm) in self.alarms.list(None).collect::<Vec<_>>() {
             self.alarms.activate(member, alarm, RaisedBy::Operator, out);
         }
+
+        // An etcd leader would never clear a lease checkpoint when the lease is renewed.
         if mutant!("machine.checkpoints_kept_for_etcd") {
             return Ok(());
         }

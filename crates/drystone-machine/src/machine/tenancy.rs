@@ -1,23 +1,22 @@
 //! Entries that change quotas and tenants (`crate::tenancy`).
 
-use super::{Machine, MachineError, answer, update_attachments};
-use crate::alarm::Alarm;
-use crate::call::Call;
+use super::{ApplyResult, Machine, answer, update_attachments};
 use crate::convert;
 use crate::outcome::{Answer, Output, TokenChange};
-use crate::tenancy::{Tenant, ToStore as _, check, tenant_of};
+use crate::tenancy::{Tenant, TenantState, ToStore as _, check, tenant_of};
 use bytes::Bytes;
 use drystone_api::drystonepb::{
-    ImportedKey, Quota, TenantCompaction, TenantSettings, tenancy_change::Change,
+    ImportedKey, TenantCompaction, TenantSettings, tenancy_change::Change,
 };
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{CompactionRequest, CompactionResponse, PutRequest};
+use drystone_api::etcdserverpb::{CompactionResponse, PutRequest};
 use drystone_api::raw::DeleteRangeResponse;
-use drystone_auth::{Identity, Need, Permission, PermissionKind};
+use drystone_auth::{Identity, Permission, PermissionKind};
 use drystone_mvcc::{Leases, Op, PrefixQuota, Txn};
 use drystone_probe::{mark, mutant};
 use drystone_types::{LeaseId, prefix_end};
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::time::Duration;
 
 /// For a tenant that is added without limits. An API server of Kubernetes needs a few hundred of each.
@@ -26,8 +25,6 @@ const WATCHERS_MAX: u32 = 10_000;
 /// The same. A Kubernetes of 5,000 nodes renews 500 leases a second.
 const WRITE_RATE_MAX: u32 = 1_000;
 const READ_RATE_MAX: u32 = 25_000_000;
-
-type Applied = Result<Result<Answer, EtcdError>, MachineError>;
 
 /// For puts whose leases are granted in the same entry.
 struct AnyLease;
@@ -67,89 +64,55 @@ impl Machine {
     pub(super) fn change_tenancy(
         &mut self,
         caller: Option<&Identity>,
-        change: Change,
+        change: &mut Change,
         now: Duration,
         output: &mut Output,
-    ) -> Applied {
-        if let Err(refused) = self.admit(caller, &change) {
-            return Ok(Err(refused));
+    ) -> ApplyResult {
+        // The proposer has checked this too, so another entry has come in between.
+        if check(change, &self.membership, &self.auth, &self.store).is_err() {
+            return Ok(Err(EtcdError::TenancyChanged));
         }
+
         mark!("machine.tenancy_changed");
         let revision = self.auth.revision();
         let tenant = |name: &str| Tenant::clone(self.auth.tenant(name).expect("it was checked"));
         match change {
-            Change::SetQuota(Quota { prefix, bytes, per_folder }) => {
-                self.set_quota(&prefix, bytes, per_folder);
-            }
-            Change::RemoveQuota(prefix) => self.store.remove_quota(&mut self.batch, &prefix),
-            Change::AddTenant(settings) => self.add_tenant(settings),
+            Change::SetQuota(quota) => self.set_quota(&quota.prefix, quota.bytes, quota.per_folder),
+            Change::RemoveQuota(prefix) => self.store.remove_quota(&mut self.batch, prefix),
+            Change::AddTenant(settings) => self.add_tenant(settings.clone()),
             Change::UpdateTenant(settings) => {
                 let name = settings.tenant.as_ref().map_or("", |given| &given.name);
-                self.update_tenant(tenant(name), settings);
+                self.update_tenant(tenant(name), settings.clone());
             }
-            Change::FreezeTenant(named) => {
-                self.set_tenant(Tenant { is_frozen: true, ..tenant(&named.name) });
-            }
-            Change::RemoveTenant(named) => {
-                self.set_tenant(Tenant { is_removed: true, ..tenant(&named.name) });
-            }
-            Change::ResumeTenant(named) => {
-                self.set_tenant(Tenant {
-                    is_frozen: false,
-                    is_removed: false,
-                    ..tenant(&named.name)
-                });
-            }
-            Change::PurgeTenant(named) => self.purge_tenant(&tenant(&named.name), output),
-            Change::BeginPurge(import) => {
-                self.set_tenant(Tenant { import: Some(import.import_id), ..tenant(&import.name) });
+            Change::FreezeTenant(it) => self.set_state(tenant(&it.name), |old| old.frozen(true)),
+            Change::CancelImport(it) => self.set_state(tenant(&it.name), |old| old.frozen(false)),
+            Change::RemoveTenant(it) => self.set_state(tenant(&it.name), TenantState::removed),
+            Change::ResumeTenant(it) => self.set_state(tenant(&it.name), TenantState::resumed),
+            Change::PurgeTenant(it) => self.purge_tenant(&tenant(&it.name), output),
+            Change::BeginPurge(purge) => {
+                self.set_state(tenant(&purge.name), |old| old.incomplete(purge.import_id))
             }
             Change::BeginImport(import) => {
-                self.set_tenant(Tenant { import: Some(import.import_id), ..tenant(&import.name) });
+                self.set_state(tenant(&import.name), |old| old.incomplete(import.import_id));
                 let raised = import.min_revision.max(self.store.revision() + 1);
                 self.store.raise_revision(&mut self.batch, raised);
             }
-            Change::CancelImport(import) => {
-                self.set_tenant(Tenant { is_frozen: false, ..tenant(&import.name) });
-            }
             Change::FinishImport(import) => {
-                let tenant = Tenant { import: None, is_frozen: false, ..tenant(&import.name) };
+                let tenant = tenant(&import.name);
                 // This is two revisions or more after the last one that a client has seen. So a watcher
                 // that resumes gets the error for a compacted revision.
                 self.drop_history(&tenant);
-                self.set_tenant(tenant);
+                self.set_state(tenant, |_| TenantState::Active);
             }
             Change::ClearTenant(import) => return Ok(Ok(self.clear_tenant(&tenant(&import.name)))),
             Change::ImportKeys(import) => {
-                return self.import_keys(&tenant(&import.name), import.keys, now);
+                return self.import_keys(&tenant(&import.name), take(&mut import.keys), now);
             }
-            Change::CompactTenant(compaction) => return self.compact_tenant(caller, compaction),
+            Change::CompactTenant(compaction) => return self.compact_tenant(caller, *compaction),
         }
+
         output.auth_changed |= self.auth.revision() != revision;
         Ok(Ok(Answer::Empty))
-    }
-
-    /// Checks permissions first, then alarms, then the change.
-    fn admit(&self, caller: Option<&Identity>, change: &Change) -> Result<(), EtcdError> {
-        match change {
-            Change::CompactTenant(compaction) => {
-                let tenant = tenant_of(&self.auth, caller);
-                if tenant.is_none_or(|tenant| tenant.id != compaction.tenant_id.cast_signed()) {
-                    return Err(EtcdError::PermissionDenied);
-                }
-                self.permit(caller, &Call::Compact(&CompactionRequest::default()))?;
-            }
-            _ => self.auth.decide(caller, &[Need::Root]).map_err(convert::denial)?,
-        }
-        if self.alarms.is_set(Alarm::Corrupt) {
-            return Err(EtcdError::Corrupt);
-        }
-        let imports = matches!(change, Change::BeginImport(_) | Change::ImportKeys(_));
-        if imports && self.alarms.is_set(Alarm::NoSpace) {
-            return Err(EtcdError::NoSpace);
-        }
-        let checked = check(change, &self.membership, &self.auth, &self.store);
-        checked.map_err(|_| EtcdError::TenancyChanged)
     }
 
     fn set_quota(&mut self, prefix: &[u8], bytes: u64, is_per_folder: bool) {
@@ -157,8 +120,8 @@ impl Machine {
         self.store.set_quota(&mut self.batch, quota);
     }
 
-    fn set_tenant(&mut self, tenant: Tenant) {
-        self.auth.set_tenant(&mut self.batch, tenant);
+    fn set_state(&mut self, tenant: Tenant, next: impl FnOnce(TenantState) -> TenantState) {
+        self.auth.set_tenant(&mut self.batch, Tenant { state: next(tenant.state), ..tenant });
     }
 
     fn add_tenant(&mut self, settings: TenantSettings) {
@@ -176,6 +139,7 @@ impl Machine {
         if self.store.has_history(tenant.prefix.as_bytes()) {
             self.drop_history(&tenant);
         }
+
         let (auth, out, name) = (&mut self.auth, &mut self.batch, &tenant.name);
         let end = prefix_end(tenant.prefix.as_bytes()).expect("a prefix ends with a slash");
         let permission = Permission::new(PermissionKind::ReadWrite, tenant.prefix.clone(), end);
@@ -202,7 +166,7 @@ impl Machine {
         ] {
             *limit = if new > 0 { new } else { *limit };
         }
-        self.set_tenant(tenant);
+        self.auth.set_tenant(&mut self.batch, tenant);
     }
 
     /// Compacts a tenant at a new revision. At the present one, deletions would stay readable.
@@ -218,6 +182,8 @@ impl Machine {
     }
 
     fn clear_tenant(&mut self, tenant: &Tenant) -> Answer {
+        assert!(tenant.state.import().is_some(), "no client sees a tenant with part of its keys");
+
         let keys = self.store.first_keys(&tenant.range());
         if keys.is_empty() {
             // The new keys get the whole quota.
@@ -233,16 +199,20 @@ impl Machine {
     }
 
     fn purge_tenant(&mut self, tenant: &Tenant, output: &mut Output) {
+        assert!(tenant.state.is_removed(), "only a removed tenant is purged");
         mark!("machine.tenant_purged");
+
         for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
             // An operator may have attached other keys. They stay until it expires.
             if self.lessor.key_count(id) == Some(0) {
                 self.lessor.revoke(&mut self.batch, id).expect("the lease exists");
             }
         }
+
         self.drop_history(tenant);
         self.store.sweep_prefixes(&mut self.batch);
         self.store.remove_quota(&mut self.batch, tenant.prefix.as_bytes());
+
         self.forget_tenant(tenant);
         let (auth, out) = (&mut self.auth, &mut self.batch);
         // Both exist, unless the store was changed by a program that knows no tenants.
@@ -258,7 +228,12 @@ impl Machine {
         self.auth.delete_tenant(&mut self.batch, &tenant.name);
     }
 
-    fn import_keys(&mut self, tenant: &Tenant, keys: Vec<ImportedKey>, now: Duration) -> Applied {
+    fn import_keys(
+        &mut self,
+        tenant: &Tenant,
+        keys: Vec<ImportedKey>,
+        now: Duration,
+    ) -> ApplyResult {
         let mut ttls = BTreeMap::new();
         let mut txn = Txn::default();
         for ImportedKey { key, value, lease, lease_ttl } in keys {
@@ -274,6 +249,7 @@ impl Machine {
         if ttls.keys().any(|id| self.is_lease_of_another(tenant, *id)) {
             return Ok(Err(EtcdError::LeaseExist));
         }
+
         answer(self.store.txn(&mut self.batch, &txn, &AnyLease), |outcome| {
             for (id, ttl) in ttls {
                 if !self.lessor.exists(id) {
@@ -286,7 +262,11 @@ impl Machine {
         })
     }
 
-    fn compact_tenant(&mut self, caller: Option<&Identity>, wanted: TenantCompaction) -> Applied {
+    fn compact_tenant(
+        &mut self,
+        caller: Option<&Identity>,
+        wanted: TenantCompaction,
+    ) -> ApplyResult {
         let prefix = tenant_of(&self.auth, caller).expect("it was checked").prefix.as_bytes();
         let compacted = self.store.compact_prefix(&mut self.batch, prefix, wanted.revision);
         let header = convert::header(self.store.revision());

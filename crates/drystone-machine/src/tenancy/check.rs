@@ -142,19 +142,19 @@ pub fn check(
         Change::FreezeTenant(named) | Change::RemoveTenant(named) => tenant(&named.name).map(drop),
         Change::ResumeTenant(named) => {
             let tenant = tenant(&named.name)?;
-            let is_possible = tenant.is_removed || tenant.import.is_none();
+            let is_possible = !matches!(tenant.state, drystone_auth::TenantState::Importing { .. });
             ensure(is_possible, || Refusal::Importing(tenant.name.clone()))
         }
         Change::BeginPurge(TenantImport { name, .. }) => {
-            ensure(tenant(name)?.is_removed, || Refusal::NotRemoved(name.clone()))
+            ensure(tenant(name)?.state.is_removed(), || Refusal::NotRemoved(name.clone()))
         }
         Change::PurgeTenant(named) => {
-            let Tenant { name, prefix, is_removed, .. } = &**tenant(&named.name)?;
-            ensure(*is_removed, || Refusal::NotRemoved(name.clone()))?;
+            let Tenant { name, prefix, state, .. } = &**tenant(&named.name)?;
+            ensure(state.is_removed(), || Refusal::NotRemoved(name.clone()))?;
             ensure(!keys.has_keys(prefix.as_bytes()), || Refusal::HasKeys(prefix.clone()))
         }
         Change::BeginImport(TenantImport { name, min_revision, tenant_version, .. }) => {
-            ensure(!tenant(name)?.is_removed, || Refusal::Removed(name.clone()))?;
+            ensure(!tenant(name)?.state.is_removed(), || Refusal::Removed(name.clone()))?;
             let is_unchanged =
                 tenant(name)?.version == *tenant_version || mutant!("machine.import_after_resume");
             ensure(is_unchanged, || Refusal::Changed(name.clone()))?;
@@ -165,7 +165,9 @@ pub fn check(
         }
         Change::ClearTenant(import) => check_import(tenant(&import.name)?, import),
         Change::ImportKeys(import) | Change::FinishImport(import) => {
-            ensure(!tenant(&import.name)?.is_removed, || Refusal::Removed(import.name.clone()))?;
+            ensure(!tenant(&import.name)?.state.is_removed(), || {
+                Refusal::Removed(import.name.clone())
+            })?;
             check_import(tenant(&import.name)?, import)
         }
         Change::CompactTenant(_) => Ok(()),
@@ -216,7 +218,9 @@ fn check_new(settings: &TenantSettings, auth: &Auth, keys: &dyn Keys) -> Result<
 }
 
 fn check_import(tenant: &Tenant, import: &TenantImport) -> Result<(), Refusal> {
-    ensure(tenant.import == Some(import.import_id), || Refusal::OtherImport(tenant.name.clone()))?;
+    ensure(tenant.state.import() == Some(import.import_id), || {
+        Refusal::OtherImport(tenant.name.clone())
+    })?;
     let has_ttl = |key: &pb::ImportedKey| (1..=TTL_SECONDS_MAX).contains(&key.lease_ttl);
     let has_ttls = import.keys.iter().all(|key| key.lease == 0 || has_ttl(key));
     ensure(has_ttls, || Refusal::Invalid("the TTL of a lease is out of range"))

@@ -4,6 +4,7 @@ use crate::watch::{EventBatch, watch_create};
 use bytes::Bytes;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::WatchCreateRequest;
+use drystone_machine::tenancy::TenantState;
 use drystone_machine::{Auth, Identity, Need, convert};
 use drystone_types::KeyRange;
 use drystone_watch::{History, HistoryError, Hub, Response, Stats, StreamId, WatchId};
@@ -73,7 +74,7 @@ impl<O> Stream<O> {
     /// An import ends the logins of its tenant too. The clients resume afterwards, and learn that they must list again.
     fn login_has_ended(&self, auth: &Auth) -> bool {
         let tenant = self.user.as_deref().and_then(|name| auth.tenant(name));
-        if tenant.is_some_and(|tenant| tenant.import.is_some() && !tenant.is_removed) {
+        if tenant.is_some_and(|tenant| matches!(tenant.state, TenantState::Importing { .. })) {
             return true;
         }
         let user = self.user.as_deref().and_then(|name| auth.user(name));

@@ -3,6 +3,7 @@
 //! Those releases took it from `--max-learners` and did not store it. If the flag was changed with
 //! the upgrade, and the store lost its last entries in a crash, the flag would give other members.
 
+use drystone_machine::command::{Command, Proposal};
 use drystone_machine::{Change, Membership};
 use drystone_types::{Entry, EntryKind, MemberId};
 
@@ -38,12 +39,9 @@ pub(super) fn earlier_limit(
 /// The member that must have been accepted for this entry to be proposed: it published its name, or
 /// the leader found it ready for promotion.
 fn member_shown_by(entry: &Entry) -> Option<MemberId> {
-    if entry.kind == EntryKind::Normal {
-        let request = drystone_machine::decode_request(&entry.data).ok()?;
-        return request.cluster_member_attr_set.map(|set| MemberId(set.member_id));
-    }
-    match Change::decode(&entry.data) {
-        Ok((_, Change::Promote(id))) => Some(id),
+    match Proposal::decode(entry).ok()?.command {
+        Command::Publish(member, _) => Some(MemberId(member.member_id)),
+        Command::Membership(Change::Promote(id), _) => Some(id),
         _ => None,
     }
 }

@@ -44,26 +44,30 @@ impl AccessLog {
         }
         let method = record.series.method;
         let mut fields = SideLog::fields();
-        fields.text("method", &format!("/{}/{}", method.service, method.name));
+        fields.text("method", method.path());
         let key = |message: &[u8]| {
-            let key = first_key(method.service, method.name, message)?;
+            let key = first_key(method.service(), method.name(), message)?;
             Some(String::from_utf8_lossy(prefix(&record.key_in_store(key))).into_owned())
         };
         if let Some(prefix) = record.with_message(key) {
             fields.text("key-prefix", &prefix);
         }
-        if method.service == "etcdserverpb.KV" {
+        if method.service() == "etcdserverpb.KV" {
             add_effect(&mut fields, record, summary, code == 0);
         }
         if let Some(user) = record.user() {
             fields.text("user", &truncated_user(user));
         }
-        if let Some(peer) = record.peer {
+        if let Some(peer) = record.origin.address {
             fields.text("peer", &peer.to_string());
         }
+        if let Some(proxy) = record.origin.proxy {
+            fields.text("proxy", &proxy.to_string());
+        }
+
         fields.number("request-bytes", record.received_bytes());
         fields.number("response-bytes", summary.bytes);
-        if let Some(revision) = summary.revision(method.name == "RangeStream") {
+        if let Some(revision) = summary.revision(method.name() == "RangeStream") {
             fields.number("revision", revision);
         }
         fields.text("code", CODES[code]);
@@ -81,7 +85,7 @@ impl AccessLog {
 fn add_effect(fields: &mut Fields, record: &Record, summary: &ResponseSummary, is_answered: bool) {
     let text = |key: &[u8]| String::from_utf8_lossy(prefix(&record.key_in_store(key))).into_owned();
     let result = summary.second_field().unwrap_or_default();
-    match record.series.method.name {
+    match record.series.method.name() {
         "DeleteRange" => {
             let end = record.with_message(|message| match bytes(message, 2)? {
                 b"\0" => Some("\\0".to_owned()),

@@ -3,10 +3,9 @@
 use super::frames::{HEAD_BYTES, Seen};
 use crate::metrics::Series;
 use bytes::Bytes;
-use drystone_limits::connection::PeerIdentity;
+use drystone_go::origin::Origin;
 use parking_lot::Mutex;
 use std::borrow::Cow;
-use std::net::SocketAddr;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -22,9 +21,7 @@ const USER_BYTES_MAX: usize = 128;
 pub struct Record {
     pub(super) series: Arc<Series>,
     pub(super) began: Instant,
-    /// The client's address.
-    pub(super) peer: Option<SocketAddr>,
-    common_name: Option<Arc<str>>,
+    pub origin: Origin,
     kept: Mutex<Bytes>,
     received_bytes: AtomicU64,
     count: AtomicI64,
@@ -41,12 +38,11 @@ pub struct Record {
 
 impl Record {
     /// Starts the record of a new call.
-    pub(super) fn new(series: Arc<Series>, peer: Option<&PeerIdentity>, needs_user: bool) -> Self {
+    pub(super) fn new(series: Arc<Series>, origin: Origin, needs_user: bool) -> Self {
         Self {
             series,
             began: Instant::now(),
-            peer: peer.and_then(|peer| peer.address),
-            common_name: peer.and_then(|peer| peer.common_name.clone()),
+            origin,
             kept: Mutex::default(),
             received_bytes: AtomicU64::new(0),
             count: AtomicI64::new(0),
@@ -119,23 +115,16 @@ impl Record {
         self.key_prefix.get().map_or(key.into(), |prefix| [prefix.as_bytes(), key].concat().into())
     }
 
-    /// The user, if known and needed.
+    /// The user if it is known and needed, or else the name in the client's certificate.
     pub(super) fn user(&self) -> Option<&str> {
-        self.user.get().map(AsRef::as_ref)
+        let common_name = self.origin.common_name.as_deref().filter(|name| !name.is_empty());
+        self.user.get().map(AsRef::as_ref).or(common_name)
     }
 
-    /// The client's address, and its user or else its certificate's name. Empty where unknown.
+    /// The client's address and user. Empty where unknown.
     pub fn client(&self) -> (String, String) {
-        let user = self.user().or(self.common_name.as_deref()).unwrap_or_default();
-        (
-            self.peer.map(|peer| peer.to_string()).unwrap_or_default(),
-            truncated_user(user).into_owned(),
-        )
-    }
-
-    /// The client's address, and the name in its certificate.
-    pub fn connection(&self) -> (Option<SocketAddr>, &str) {
-        (self.peer, self.common_name.as_deref().unwrap_or_default())
+        let address = self.origin.address.map(|it| it.to_string()).unwrap_or_default();
+        (address, truncated_user(self.user().unwrap_or_default()).into_owned())
     }
 
     /// Records that a linearizable read was confirmed.

@@ -79,7 +79,7 @@ impl Sampler {
         let method = record.series.method;
         let event_key = first_event_key(sent);
         let short_key = |key: &[u8]| short_key(&record.key_in_store(key));
-        let key = match (method.service, method.name) {
+        let key = match (method.service(), method.name()) {
             ("drystonepb.Inspection", "Load") => return,
             // The pieces of a long response count for the stream's first watcher.
             (_, "Watch") if event_key.is_some() => event_key.map(short_key),
@@ -91,7 +91,7 @@ impl Sampler {
         let sample = CallSample {
             address,
             user,
-            method: method.name.to_owned(),
+            method: method.name().to_owned(),
             key: key.unwrap_or_default(),
             calls: weight * seen.messages as f64,
             bytes: weight * seen.bytes as f64,
@@ -121,7 +121,7 @@ mod tests {
         let calls = Calls::new(&Arc::new(drystone_metrics::Registry::new()), false);
         let counters = calls.counters("/etcdserverpb.KV/Put", &Default::default()).unwrap();
         let sampler = Arc::<Sampler>::default();
-        let record = Record::new(counters.begin(), None, false);
+        let record = Record::new(counters.begin(), Default::default(), false);
         let call = |bytes| sampler.offer(&record, Seen { messages: 1, bytes }, Duration::ZERO, &[]);
         let mut first = sampler.measure();
         let mut second = sampler.measure();

@@ -98,7 +98,7 @@ impl Spans {
         let began = SystemTime::now() - record.began.elapsed();
         let builder = self
             .tracer
-            .span_builder(format!("{}/{}", method.service, method.name))
+            .span_builder(format!("{}/{}", method.service(), method.name()))
             .with_kind(SpanKind::Server)
             .with_start_time(began);
         let mut span = self.tracer.build_with_context(builder, &parent);
@@ -107,10 +107,10 @@ impl Spans {
         }
         span.set_attributes([
             KeyValue::new("rpc.system", "grpc"),
-            KeyValue::new("rpc.service", method.service),
-            KeyValue::new("rpc.method", method.name),
+            KeyValue::new("rpc.service", method.service()),
+            KeyValue::new("rpc.method", method.name()),
         ]);
-        if let Some(peer) = record.peer {
+        if let Some(peer) = record.origin.address {
             span.set_attribute(KeyValue::new("network.peer.address", peer.ip().to_string()));
             span.set_attribute(KeyValue::new("network.peer.port", i64::from(peer.port())));
         }
@@ -138,7 +138,7 @@ impl Spans {
         took: Duration,
     ) {
         let method = record.series.method;
-        let describe = |message: &[u8]| inner(method.name, message);
+        let describe = |message: &[u8]| inner(method.name(), message);
         let Some((name, attributes)) = record.with_message(describe) else { return };
         let moment = |instant: Instant| began + instant.saturating_duration_since(record.began);
         let builder = self

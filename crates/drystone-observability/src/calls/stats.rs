@@ -39,7 +39,7 @@ impl Sizes {
         let method = record.series.method;
         let succeeded = summary.second_field().is_some_and(|succeeded| succeeded != 0);
         let branch = if succeeded { 2 } else { 3 };
-        let (request_count, response_count) = match method.name {
+        let (request_count, response_count) = match method.name() {
             "Range" => (0, record.count()),
             "Put" => (1, 0),
             "DeleteRange" => (0, summary.second_field().unwrap_or_default().cast_signed()),
@@ -73,7 +73,7 @@ const FAILURES: [Code; 7] = [
 /// Counts a call in the figures of the last hour, and keeps it if it was slow.
 pub(super) fn count_recent(calls: &Calls, record: &Record, took: Duration, code: usize) {
     let method = record.series.method;
-    if !method.shows_latency() {
+    if !crate::metrics::shows_latency(method) {
         return;
     }
     calls.recent.calls.count(took);
@@ -83,12 +83,12 @@ pub(super) fn count_recent(calls: &Calls, record: &Record, took: Duration, code:
     if took > STEPS_LOGGED_FROM {
         let (address, user) = record.client();
         let key =
-            record.with_message(|it| first_key(method.service, method.name, it).map(short_key));
+            record.with_message(|it| first_key(method.service(), method.name(), it).map(short_key));
         calls.recent.add_slow_call(SlowCall {
             time_ms: u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis())
                 .unwrap_or_default(),
             seconds: took.as_secs_f64(),
-            method: method.name.to_owned(),
+            method: method.name().to_owned(),
             key: key.unwrap_or_default(),
             address,
             user,
@@ -99,10 +99,10 @@ pub(super) fn count_recent(calls: &Calls, record: &Record, took: Duration, code:
 
 /// Logs the steps of a slow operation of the KV service with their durations.
 pub(super) fn log_steps(record: &Record, took: Duration) {
-    if took <= STEPS_LOGGED_FROM || record.series.method.service != KV {
+    if took <= STEPS_LOGGED_FROM || record.series.method.service() != KV {
         return;
     }
-    let operation = match record.series.method.name {
+    let operation = match record.series.method.name() {
         "Range" => "range",
         "RangeStream" => "range_streaming",
         "Put" => "put",
@@ -144,21 +144,22 @@ pub(super) fn log_request(
         return;
     }
     let method = record.series.method;
-    if !method.form.is_unary() {
+    if !method.is_unary() {
         return;
     }
-    let is_kv = method.service == KV;
+    let is_kv = method.service() == KV;
     let sizes = if is_kv { Sizes::of(record, summary) } else { Sizes::NOT_COUNTED };
-    let content = |message: &[u8]| describe(method.name, message, record.received_bytes());
+    let content = |message: &[u8]| describe(method.name(), message, record.received_bytes());
     let content = if is_kv { record.with_message(content) } else { String::new() };
-    let remote = record.peer.map_or("No remote client info.".to_owned(), |peer| peer.to_string());
+    let remote =
+        record.origin.address.map_or("No remote client info.".to_owned(), |peer| peer.to_string());
     macro_rules! log_stats {
         ($level:ident) => {
             tracing::$level!(
                 "start time" = timestamp(SystemTime::now() - record.began.elapsed()),
                 "time spent" = format_duration(took),
                 remote,
-                "response type" = format!("/{}/{}", method.service, method.name),
+                "response type" = method.path(),
                 "request count" = sizes.request_count,
                 "request size" = sizes.request_bytes,
                 "response count" = sizes.response_count,

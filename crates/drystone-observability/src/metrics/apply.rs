@@ -1,6 +1,6 @@
 //! Metrics of the apply thread, recorded for each batch.
 
-use super::kinds::{ByKind, Kind, kind_of};
+use super::kinds::{ByKind, Kind};
 use drystone_api::raw;
 use drystone_api::raw::response_op::Response;
 use drystone_machine::{Answer, Outcome};
@@ -38,6 +38,8 @@ pub struct Batch<'a> {
     /// The newest entry that had been applied before.
     pub before: LogIndex,
     pub outcomes: &'a [Outcome],
+    /// One for each outcome.
+    pub kinds: &'a [Kind],
     pub events: &'a [RevisionEvents],
     pub took: Duration,
     /// Slower batches are counted as slow.
@@ -95,9 +97,10 @@ impl ApplyMetrics {
         // A new leader's first entry is empty and has no outcome. All others have one.
         let answered =
             entries.filter(|entry| entry.kind != EntryKind::Normal || !entry.data.is_empty());
-        for (entry, outcome) in answered.zip(batch.outcomes) {
+        debug_assert_eq!(batch.kinds.len(), batch.outcomes.len());
+        for ((entry, outcome), kind) in answered.zip(batch.outcomes).zip(batch.kinds) {
             if entry.kind == EntryKind::Normal {
-                self.outcome(kind_of(&entry.data), outcome, share, batch.is_leader);
+                self.outcome(kind, outcome, share, batch.is_leader);
             }
         }
         let puts = batch.events.iter().flat_map(|revision| &revision.events);

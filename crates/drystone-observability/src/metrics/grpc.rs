@@ -2,14 +2,14 @@
 
 mod methods;
 
-pub(crate) use methods::CODES;
-pub(crate) use methods::Method;
+pub(crate) use methods::{CODES, shows_latency};
 
 use super::recent::Recent;
 use crate::calls::Seen;
+use drystone_api::methods::Method;
 use drystone_metrics::{Counter, Histogram, Registry, metric};
 use http::{HeaderMap, HeaderValue};
-use methods::METHODS;
+use methods::{exists_at_start, form_label};
 use parking_lot::RwLock;
 use std::collections::HashMap;
 use std::sync::{Arc, OnceLock};
@@ -28,7 +28,7 @@ const NO_VERSION: &str = "unknown";
 /// One method and its handles.
 #[derive(Debug)]
 pub struct Series {
-    pub method: &'static Method,
+    pub method: Method,
     started: Counter,
     received: Counter,
     sent: Counter,
@@ -90,7 +90,7 @@ struct Version {
 pub struct Calls {
     registry: Arc<Registry>,
     extensive: bool,
-    methods: HashMap<String, (&'static Method, OnceLock<Arc<Series>>)>,
+    methods: HashMap<&'static str, (Method, OnceLock<Arc<Series>>)>,
     versions: RwLock<Vec<(HeaderValue, Version)>>,
     no_version: OnceLock<Version>,
     pub recent: Arc<Recent>,
@@ -98,8 +98,7 @@ pub struct Calls {
 
 impl Calls {
     pub fn new(registry: &Arc<Registry>, extensive: bool) -> Arc<Self> {
-        let path = |method: &Method| format!("/{}/{}", method.service, method.name);
-        let all = METHODS.iter().map(|method| (path(method), (method, OnceLock::new())));
+        let all = Method::ALL.iter().map(|method| (method.path(), (*method, OnceLock::new())));
         let calls = Self {
             registry: registry.clone(),
             extensive,
@@ -108,8 +107,8 @@ impl Calls {
             no_version: OnceLock::new(),
             recent: Arc::default(),
         };
-        for (method, series) in calls.methods.values().filter(|(method, _)| method.at_start) {
-            series.get_or_init(|| calls.register(method));
+        for (method, series) in calls.methods.values().filter(|(it, _)| exists_at_start(*it)) {
+            series.get_or_init(|| calls.register(*method));
         }
         for bytes in [
             metric!("etcd_network_client_grpc_received_bytes_total"),
@@ -120,9 +119,9 @@ impl Calls {
         Arc::new(calls)
     }
 
-    fn register(&self, method: &'static Method) -> Arc<Series> {
+    fn register(&self, method: Method) -> Arc<Series> {
         let registry = &self.registry;
-        let labels = [method.form.label(), method.service, method.name];
+        let labels = [form_label(method), method.service(), method.name()];
         let with_code = |code: &&str| {
             let [form, service, name] = labels;
             registry.counter(metric!("grpc_server_handled_total"), &[form, service, name, code])
@@ -149,8 +148,8 @@ impl Calls {
         let none = || self.no_version.get_or_init(|| self.register_version(NO_VERSION)).clone();
         let version = version.unwrap_or_else(none);
         Some(CallCounters {
-            series: series.get_or_init(|| self.register(method)).clone(),
-            of_version: if method.form.is_unary() { version.unary } else { version.stream },
+            series: series.get_or_init(|| self.register(*method)).clone(),
+            of_version: if method.is_unary() { version.unary } else { version.stream },
         })
     }
 

@@ -17,6 +17,7 @@ use crate::peer::prober::Probe;
 use crate::transport::Inner;
 use crate::{ForwardedClient, HashKv, HashKvRefused, PromoteRefused};
 use bytes::Bytes;
+use drystone_go::origin::Origin;
 use drystone_types::MemberId;
 use futures::future::BoxFuture;
 use futures::stream;
@@ -249,6 +250,9 @@ async fn answer_promote(
     };
     let token = Some(text(request.headers(), &AUTHORIZATION).to_owned());
     let token = token.filter(|token| !token.is_empty());
+    // Whoever reaches the peer port can propose entries with any author, so this needs no proof.
+    let origin = Origin::from_headers(request.headers());
+
     let body = read_in_cluster(transport, request).await?;
     let common_name = common_name_from_json(&body)
         .map_err(|_| reply::text(StatusCode::BAD_REQUEST, "error unmarshalling request"))?;
@@ -260,7 +264,7 @@ async fn answer_promote(
     }
     let common_name = if is_proven { common_name } else { None };
     let caller = ForwardedClient { token, common_name };
-    match shared.handler.promote_member(MemberId(id), caller).await {
+    match shared.handler.promote_member_for(MemberId(id), caller, origin).await {
         Ok(members) => Ok(reply::body("application/json", members_to_json(&members))),
         Err(error) => Err(refuse_promote(&error)),
     }

@@ -5,7 +5,9 @@ use tonic::{Extensions, Request, Status};
 
 /// The metadata of a client that servers get: its token, its deadline, what etcd's client sends, and
 /// its trace. Other headers could change how a server reads the request.
-const PASSED_ON: [&str; 7] = [
+const PASSED_ON: [&str; 8] = [
+    // The listener has replaced any value of the client.
+    drystone_go::origin::HEADER,
     "token",
     "authorization",
     "grpc-timeout",

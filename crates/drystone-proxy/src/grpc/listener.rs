@@ -4,6 +4,7 @@ use super::pages::Pages;
 use super::router::Router;
 use super::upstream::Share;
 use drystone_go::grpc::respell_status;
+use drystone_go::origin::{self, Origin};
 use drystone_tls::Acceptor;
 use http::{Method, Request, Response, Version, header};
 use http_body_util::BodyExt as _;
@@ -98,17 +99,22 @@ pub(crate) async fn serve(
 impl Service {
     async fn open(self, stream: TcpStream, stop: watch::Receiver<bool>) {
         let _ = stream.set_nodelay(true);
-        let Some(tls) = self.tls.clone() else { return self.serve(stream, stop).await };
-        let remote = stream.peer_addr().ok().map(|address| address.ip());
+        let client = Origin { address: stream.peer_addr().ok(), ..Origin::default() };
+        let Some(tls) = self.tls.clone() else { return self.serve(stream, client, stop).await };
+
+        let remote = client.address.map(|address| address.ip());
         match tls.accept(stream, remote).await {
-            Ok(accepted) => self.serve(accepted.stream, stop).await,
+            Ok(accepted) => {
+                let common_name = accepted.far_end.common_name.map(Into::into);
+                self.serve(accepted.stream, Origin { common_name, ..client }, stop).await;
+            }
             Err(error) => {
                 tracing::debug!(?remote, %error, "rejected connection on client endpoint");
             }
         }
     }
 
-    async fn serve<S>(self, stream: S, mut stop: watch::Receiver<bool>)
+    async fn serve<S>(self, stream: S, client: Origin, mut stop: watch::Receiver<bool>)
     where
         S: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
@@ -126,11 +132,15 @@ impl Service {
             .max_pending_accept_reset_streams(EARLY_RESETS_MAX)
             .keep_alive_interval((!keepalive.is_zero()).then_some(keepalive))
             .keep_alive_timeout(self.http2.keepalive_timeout);
+
+        let client = client.to_header();
         let share = Share::default();
         let service = hyper::service::service_fn(move |mut request: Request<Incoming>| {
             request.extensions_mut().insert(share.clone());
+            request.headers_mut().insert(origin::HEADER, client.clone());
             self.clone().answer(request)
         });
+
         let mut serving = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let stopped = async move { drop(stop.wait_for(|stop| *stop).await) };
         let ended = tokio::select! {

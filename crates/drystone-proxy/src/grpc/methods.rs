@@ -1,5 +1,7 @@
 //! The methods that the proxy knows, and what each can reach.
 
+use drystone_api::methods::{Auth, Cluster, KV, Maintenance, Method};
+
 /// How the proxy treats a method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
@@ -19,85 +21,33 @@ pub(crate) enum Kind {
     Cluster,
     /// Manages users and roles, whose permissions are for all keys.
     Users,
+    /// Manages tenants, leader priorities or a migration.
+    Drystone,
 }
 
 impl Kind {
-    /// The kind of the method with this path; `None` for an unknown one.
-    pub(crate) fn of(path: &str) -> Option<Self> {
-        Some(match path.strip_prefix('/')?.split_once('/')? {
-            ("etcdserverpb.KV", "Range" | "RangeStream" | "Put" | "DeleteRange" | "Txn") => {
-                Self::Kv
+    /// `None` for a method that the proxy does not serve.
+    pub(crate) fn of(method: Method, has_namespace: bool) -> Option<Self> {
+        Some(match method {
+            Method::KV(KV::Compact) => Self::Compact,
+            Method::KV(_) => Self::Kv,
+            Method::Watch(_) => Self::Watch,
+            Method::Lease(_) => Self::Lease,
+            Method::Lock(_) => Self::Lock,
+            Method::Election(_) => Self::Election,
+            Method::Cluster(Cluster::MemberList) => Self::MemberList,
+            Method::Maintenance(Maintenance::Alarm) => Self::Alarm,
+            Method::Maintenance(Maintenance::Status)
+            | Method::Auth(Auth::Authenticate | Auth::AuthStatus)
+            | Method::Health(_) => Self::Status,
+            Method::Cluster(_) | Method::Maintenance(_) => Self::Cluster,
+            Method::Auth(_) => Self::Users,
+            // Tools fall back to etcd's API when a method is missing, and that works in a namespace.
+            Method::Tenancy(_) | Method::Leadership(_) | Method::Migration(_) => {
+                (!has_namespace).then_some(Self::Drystone)?
             }
-            ("etcdserverpb.KV", "Compact") => Self::Compact,
-            ("etcdserverpb.Watch", "Watch") => Self::Watch,
-            (
-                "etcdserverpb.Lease",
-                "LeaseGrant" | "LeaseRevoke" | "LeaseKeepAlive" | "LeaseTimeToLive" | "LeaseLeases",
-            ) => Self::Lease,
-            ("v3lockpb.Lock", "Lock" | "Unlock") => Self::Lock,
-            (
-                "v3electionpb.Election",
-                "Campaign" | "Proclaim" | "Leader" | "Observe" | "Resign",
-            ) => Self::Election,
-            ("etcdserverpb.Cluster", "MemberList") => Self::MemberList,
-            ("etcdserverpb.Maintenance", "Alarm") => Self::Alarm,
-            ("etcdserverpb.Maintenance", "Status")
-            | ("etcdserverpb.Auth", "Authenticate" | "AuthStatus")
-            | ("grpc.health.v1.Health", "Check" | "List" | "Watch") => Self::Status,
-            (
-                "etcdserverpb.Cluster",
-                "MemberAdd" | "MemberRemove" | "MemberUpdate" | "MemberPromote",
-            )
-            | (
-                "etcdserverpb.Maintenance",
-                "Defragment" | "Hash" | "HashKV" | "Snapshot" | "MoveLeader" | "Downgrade",
-            ) => Self::Cluster,
-            ("etcdserverpb.Auth", method) if USERS.contains(&method) => Self::Users,
-            _ => return None,
+            // These describe one member, and each call could reach a different one.
+            Method::Inspection(_) | Method::Activity(_) => return None,
         })
-    }
-}
-
-const USERS: [&str; 15] = [
-    "AuthEnable",
-    "AuthDisable",
-    "UserAdd",
-    "UserGet",
-    "UserList",
-    "UserDelete",
-    "UserChangePassword",
-    "UserGrantRole",
-    "UserRevokeRole",
-    "RoleAdd",
-    "RoleGet",
-    "RoleList",
-    "RoleDelete",
-    "RoleGrantPermission",
-    "RoleRevokePermission",
-];
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use prost::Message as _;
-
-    #[test]
-    fn every_method_of_the_api_is_known_by_its_exact_path() {
-        let set =
-            prost_types::FileDescriptorSet::decode(drystone_api::FILE_DESCRIPTOR_SET).unwrap();
-        let mut count = 0;
-        for file in &set.file {
-            for service in &file.service {
-                for method in &service.method {
-                    let path = format!("/{}.{}/{}", file.package(), service.name(), method.name());
-                    assert!(Kind::of(&path).is_some(), "{path}");
-                    for other in [&path[1..], &format!("{path}/"), &format!("/{path}")] {
-                        assert_eq!(Kind::of(other), None, "{other}");
-                    }
-                    count += 1;
-                }
-            }
-        }
-        assert_eq!(count, 52);
     }
 }

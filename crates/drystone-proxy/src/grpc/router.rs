@@ -73,7 +73,8 @@ impl Router {
 
     async fn answer(self, request: Request<Body>) -> Result<Response<Body>, Infallible> {
         let path = request.uri().path();
-        let Some(kind) = Kind::of(path) else {
+        let method = drystone_api::methods::Method::of_path(path);
+        let Some(kind) = method.and_then(|it| Kind::of(it, self.has_namespace)) else {
             let mut refusal = Status::unimplemented("").into_http();
             respell_status(refusal.headers_mut());
             name_unknown_method(refusal.headers_mut(), path);
@@ -99,10 +100,11 @@ impl Router {
             | Kind::Alarm
             | Kind::Status
             | Kind::Cluster
+            | Kind::Drystone
             | Kind::Users => forward(upstream, request).await,
         };
         // These change rights, or keys that the proxy does not know.
-        if matches!(kind, Kind::Lock | Kind::Election | Kind::Users) {
+        if matches!(kind, Kind::Lock | Kind::Election | Kind::Users | Kind::Drystone) {
             self.cache.invalidate([Span::all()]);
         }
         Ok(answer)

@@ -10,7 +10,7 @@ use super::vars::vars;
 use crate::member::cluster::Cluster;
 use crate::services::Services;
 use drystone_access::Caller;
-use drystone_api::etcdserverpb::{SnapshotRequest, StatusRequest};
+use drystone_auth::Need;
 use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use std::sync::Arc;
@@ -37,10 +37,10 @@ impl Visitor {
     async fn of(services: &Services, head: &Parts) -> Self {
         let caller = Caller::of(&MetadataMap::from_headers(head.headers.clone()), &head.extensions);
         let authorizer = &services.authorizer;
-        if authorizer.authorize(&caller, SnapshotRequest {}).await.is_ok() {
+        if authorizer.authorize(&caller, Need::Root).await.is_ok() {
             return Self::Operator;
         }
-        match authorizer.authorize(&caller, StatusRequest {}).await {
+        match authorizer.authorize(&caller, Need::User).await {
             Ok(user) if user.tenant().is_none() => Self::Other,
             _ if services.cluster.auth().has_tenants() => Self::PossibleTenant,
             _ => Self::Other,

@@ -9,8 +9,9 @@ use crate::periodic::sleep_unless_stopped;
 use anyhow::Context;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
+use drystone_api::etcdserverpb::{AlarmRequest, alarm_request::AlarmAction};
 use drystone_machine::Alarm;
+use drystone_machine::command::Command;
 use drystone_member::{CompactionVerdict, PeriodicAnswer, check_periodic};
 use drystone_mvcc::{HashKv, OpError, Snapshot};
 use drystone_peer::{FetchError, HashKvRefused};
@@ -250,8 +251,8 @@ pub(crate) async fn raise(proposer: &Proposer, member: MemberId) {
         member_id: member.0,
         alarm: Alarm::Corrupt.number(),
     };
-    let request = InternalRaftRequest { alarm: Some(alarm), ..Default::default() };
-    if let Err(error) = proposer.propose(&Authority::of_this_member(), request).await {
+    if let Err(error) = proposer.propose(&Authority::of_this_member(), Command::Alarm(alarm)).await
+    {
         tracing::warn!(%member, %error, "failed to raise the CORRUPT alarm");
     }
 }

@@ -5,8 +5,9 @@ use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{CompactionRequest, InternalRaftRequest};
+use drystone_api::etcdserverpb::CompactionRequest;
 use drystone_config::AutoCompaction;
+use drystone_machine::command::Command;
 use drystone_member::{Compactor, Retention};
 use std::sync::Arc;
 use std::time::Duration;
@@ -57,9 +58,8 @@ async fn compact(
     tracing::info!(revision, kept, "starting auto {mode} compaction");
     let began = proposer.cluster.now();
     let compaction = CompactionRequest { revision, physical: false };
-    let request = InternalRaftRequest { compaction: Some(compaction), ..Default::default() };
     let took = |now: Duration| format!("{:?}", now.saturating_sub(began));
-    match proposer.propose(&own, request).await {
+    match proposer.propose(&own, Command::Compact(compaction)).await {
         Ok(_) | Err(EtcdError::Compacted) => {
             let took = took(proposer.cluster.now());
             tracing::info!(revision, kept, took, "completed auto {mode} compaction");

@@ -26,12 +26,13 @@ use crate::member::times::Times;
 use crate::member::view::View;
 use dashmap::DashMap;
 use drystone_access::Authority;
-use drystone_api::etcdserverpb::{InternalRaftRequest, ResponseHeader};
+use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::membershippb::{Attributes, ClusterMemberAttrSetRequest};
 use drystone_auth::Auth;
 use drystone_backend::Size;
 use drystone_config::Config;
 use drystone_datadir::Layout;
+use drystone_machine::command::{ClusterChange, Command};
 use drystone_machine::{Machine, Member, Membership};
 use drystone_member::health::CommittedTerms;
 use drystone_observability::metrics::Metrics;
@@ -190,8 +191,8 @@ impl Cluster {
         }
     }
 
-    /// The command that publishes this member's name and client URLs.
-    pub(crate) fn own_attributes(&self) -> InternalRaftRequest {
+    /// The command that publishes this member's name and client URLs, and makes `changes`.
+    pub(crate) fn publish_command(&self, changes: Vec<ClusterChange>) -> Command {
         let name = &self.config.name;
         let client_urls = &self.config.advertise_client_urls;
         let set = ClusterMemberAttrSetRequest {
@@ -201,7 +202,7 @@ impl Cluster {
                 client_urls: client_urls.clone(),
             }),
         };
-        InternalRaftRequest { cluster_member_attr_set: Some(set), ..Default::default() }
+        Command::Publish(set, changes)
     }
 
     /// All members by ascending id.

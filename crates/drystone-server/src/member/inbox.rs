@@ -1,8 +1,8 @@
 //! Priorities in the queue of the member's thread.
 
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::limits::{APPLY_LAG_ENTRIES_MAX, APPLY_LAG_ENTRIES_MAX_URGENT};
+use drystone_machine::command::Command;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -23,12 +23,9 @@ pub(crate) enum Class {
 
 impl Class {
     /// The class of a command.
-    pub(crate) fn of(request: &InternalRaftRequest) -> Self {
-        if request.lease_revoke.is_some() || request.lease_checkpoint.is_some() {
-            Self::Lease
-        } else {
-            Self::Client
-        }
+    pub(crate) fn of(command: &Command) -> Self {
+        let is_lease = matches!(command, Command::LeaseRevoke(_) | Command::LeaseCheckpoint(_));
+        if is_lease { Self::Lease } else { Self::Client }
     }
 
     /// How many inputs may be queued when one of this class is added.
@@ -68,12 +65,9 @@ mod tests {
 
     #[test]
     fn revokes_and_remainders_are_about_the_lives_of_leases() {
-        let put = Some(PutRequest::default());
-        let put = InternalRaftRequest { put, ..InternalRaftRequest::default() };
-        let lease_revoke = Some(LeaseRevokeRequest::default());
-        let revoke = InternalRaftRequest { lease_revoke, ..InternalRaftRequest::default() };
-        let lease_checkpoint = Some(LeaseCheckpointRequest::default());
-        let left = InternalRaftRequest { lease_checkpoint, ..InternalRaftRequest::default() };
+        let put = Command::Put(PutRequest::default());
+        let revoke = Command::LeaseRevoke(LeaseRevokeRequest::default());
+        let left = Command::LeaseCheckpoint(LeaseCheckpointRequest::default());
         assert_eq!(
             [&put, &revoke, &left].map(Class::of),
             [Class::Client, Class::Lease, Class::Lease]

@@ -7,7 +7,6 @@ use crate::member::ids::Ids;
 use crate::member::inbox::{self, Class};
 use crate::member::inputs::{ApplyInput, Input, Inspect, LeaseBatch, Reply};
 use crate::member::reader::Reader;
-use crate::member::settings::settings;
 use crate::member::threads::Consensus;
 use crate::member::timeout::timeout_error;
 use crate::member::times::Times;
@@ -19,9 +18,9 @@ use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{AlarmRequest, InternalRaftRequest, alarm_request::AlarmAction};
 use drystone_limits::fair::Permit;
+use drystone_machine::command::Command;
 use drystone_machine::{Alarm, Answer, Author, Change, Machine, decode_request, header, quota};
 use drystone_member::Authors as _;
-use drystone_observability::metrics::{Kind, kind_of};
 use parking_lot::Mutex;
 use prost::Message as _;
 use std::sync::Arc;
@@ -33,7 +32,7 @@ use tokio::time::Instant;
 const CHANGE_MAX: Duration = Duration::from_secs(60);
 
 /// The data of an entry.
-struct Command {
+struct Encoded {
     data: Vec<u8>,
     is_too_large: bool,
 }
@@ -97,26 +96,20 @@ impl Proposer {
     pub(crate) fn propose<'a>(
         &'a self,
         authority: &'a Authority,
-        request: InternalRaftRequest,
+        command: Command,
     ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + 'a {
-        self.propose_extended(authority, request, Vec::new())
-    }
+        let kind = command.label();
+        // A tenant's revokes take turns with the writes of other tenants.
+        let class = if authority.tenant().is_some() { Class::Client } else { Class::of(&command) };
 
-    /// [`Self::propose`] with encoded fields of Drystone's own behind the command.
-    pub(crate) fn propose_extended<'a>(
-        &'a self,
-        authority: &'a Authority,
-        mut request: InternalRaftRequest,
-        extension: Vec<u8>,
-    ) -> impl Future<Output = Result<Answer, EtcdError>> + Send + 'a {
         // The command is encoded before the future is made: the future is moved several times on
         // its way to a worker, and so stays small.
         let id = self.ids.next();
-        request.header = Some(header(id, authority.who()));
-        // A tenant's revokes take turns with the writes of other tenants.
-        let class = if authority.tenant().is_some() { Class::Client } else { Class::of(&request) };
+        let header = Some(header(id, authority.who()));
+        let mut request = InternalRaftRequest { header, ..Default::default() };
+        let extension = command.put_into(&mut request);
         let admitted = self.admit(&request).map(|()| self.encode(authority, &request, &extension));
-        let kind = admitted.as_ref().map_or(Kind::UNKNOWN, |command| kind_of(&command.data));
+
         let began = std::time::Instant::now();
         async move {
             let answer = self.propose_encoded(id, class, authority, admitted, &extension).await;
@@ -133,24 +126,17 @@ impl Proposer {
         authority: &Authority,
         request: &InternalRaftRequest,
         extension: &[u8],
-    ) -> Command {
+    ) -> Encoded {
         let author = authority.author(Times::now_ms());
-        // Only grants carry settings, and other writes need not look at the level.
-        let mut data = if request.lease_grant.is_some() {
-            settings(&self.cluster.config, self.cluster.membership().feature_level())
-                .encode(request)
-        } else {
-            let mut data = Vec::with_capacity(
-                request.encoded_len() + Author::OTHER_BYTES_MAX + author.name.len(),
-            );
-            request.encode_raw(&mut data);
-            data
-        };
+        let author_bytes = Author::OTHER_BYTES_MAX + author.name.len();
+        let mut data = Vec::with_capacity(request.encoded_len() + extension.len() + author_bytes);
+        request.encode_raw(&mut data);
         data.extend_from_slice(extension);
+
         // The author does not count, since etcd has none.
         let is_too_large = data.len() > self.cluster.config.max_request_bytes;
         author.append_to(&mut data);
-        Command { data, is_too_large }
+        Encoded { data, is_too_large }
     }
 
     /// Proposes an encoded command that was admitted, and waits for its result.
@@ -159,10 +145,10 @@ impl Proposer {
         mut id: u64,
         class: Class,
         authority: &Authority,
-        admitted: Result<Command, EtcdError>,
+        admitted: Result<Encoded, EtcdError>,
         extension: &[u8],
     ) -> Result<Answer, EtcdError> {
-        let Command { data, is_too_large } = match admitted {
+        let Encoded { data, is_too_large } = match admitted {
             Err(EtcdError::NoSpace) => {
                 Box::pin(self.raise_no_space()).await;
                 return Err(EtcdError::NoSpace);
@@ -172,6 +158,7 @@ impl Proposer {
         if is_too_large {
             return Err(EtcdError::RequestTooLarge);
         }
+
         let timeout = self.cluster.config.request_timeout();
         if let Some(tenant) = authority.tenant() {
             let turn = self.cluster.wait_to_write(tenant, data.len());
@@ -183,6 +170,7 @@ impl Proposer {
                 self.writes.admit(authority.client(), data.len(), Instant::now() + timeout).await?,
             ),
         };
+
         // The timeout begins again. Otherwise a write that had waited long would be proposed, and then
         // fail with an unknown outcome.
         let mut data = Bytes::from(data);
@@ -237,8 +225,10 @@ impl Proposer {
         if committed.saturating_sub(applied) > class.lag_max() {
             return Err(EtcdError::RequestTooManyRequests);
         }
+
         let (_guard, mut answer) = self.register_waiter(id);
         self.consensus.submit(Input::Propose { id, data }, class.waiting_max())?;
+
         // A proposal that was lost with its leader must not hold up others until it times out.
         let mut until = deadline.min(Instant::now() + self.cluster.config.election_timeout());
         loop {

@@ -5,6 +5,7 @@ use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::transport::parse_urls;
 use drystone_access::Authority;
+use drystone_machine::command::ClusterChange;
 use drystone_machine::{FeatureLevel, HistoryId, Member};
 use drystone_peer::Fetch;
 use futures::future::join_all;
@@ -60,11 +61,11 @@ pub(super) async fn try_to_raise(proposer: &Proposer, fetch: &Fetch) -> bool {
     if level < FeatureLevel::TENANTS && !proposer.cluster.view().reader(&own).quotas().is_empty() {
         return false;
     }
-    let mut extension = level.raise(membership.members().map(Member::member_id));
-    extension.extend(HistoryId(rand::random()).set_first());
-    if let Err(error) =
-        proposer.propose_extended(&own, proposer.cluster.own_attributes(), extension).await
-    {
+
+    let supported_by = membership.members().map(|member| member.id).collect();
+    let history = ClusterChange::InitHistory(HistoryId(rand::random()));
+    let changes = vec![ClusterChange::RaiseLevel { level, supported_by }, history];
+    if let Err(error) = proposer.propose(&own, proposer.cluster.publish_command(changes)).await {
         tracing::debug!(%error, "failed to raise the cluster's feature level; retrying");
     }
     let to = proposer.cluster.membership().feature_level();

@@ -3,6 +3,7 @@
 use crate::member::proposer::Proposer;
 use drystone_access::Authority;
 use drystone_api::errors::EtcdError;
+use drystone_machine::command::ClusterChange;
 use drystone_machine::{FeatureLevel, Membership, SetPriority};
 use drystone_types::LeaderPriority;
 use std::convert::Infallible;
@@ -36,8 +37,8 @@ pub(crate) async fn propose(
     authority: &Authority,
     set: SetPriority,
 ) -> Result<(), EtcdError> {
-    let request = proposer.cluster.own_attributes();
-    proposer.propose_extended(authority, request, set.extension()).await.map(drop)
+    let command = proposer.cluster.publish_command(vec![ClusterChange::SetPriority(set)]);
+    proposer.propose(authority, command).await.map(drop)
 }
 
 /// Gives this member the priority of its flag, whenever the cluster has seen another value of the flag last. That

@@ -178,10 +178,11 @@ impl Reconfigurer {
         id: MemberId,
         caller: &Caller,
     ) -> Result<Vec<Member>, EtcdError> {
+        let origin = caller.record().map(|record| &record.origin);
         let caller = caller.to_pass_on();
         loop {
             for url in self.cluster.leader_urls() {
-                match self.cluster.fetch.promote_member(&url, id, &caller).await {
+                match self.cluster.fetch.promote_member_for(&url, id, &caller, origin).await {
                     Ok(members) => {
                         return Ok(members.into_iter().map(member_of).collect());
                     }

@@ -7,10 +7,10 @@ use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::periodic::sleep_unless_stopped;
 use drystone_access::Authority;
-use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::membershippb::{ClusterVersionSetRequest, DowngradeInfoSetRequest};
 use drystone_datadir::version::{OWN, cluster, downgrade, for_peers, may_lower, release};
 use drystone_machine::Membership;
+use drystone_machine::command::Command;
 use drystone_peer::{ApiVersion, Fetch, PeerUrl};
 use drystone_types::MemberId;
 use futures::future::join_all;
@@ -181,20 +181,14 @@ pub(crate) async fn end_downgrades(proposer: Arc<Proposer>, mut stop: watch::Rec
 }
 
 /// The request that sets the cluster's version.
-pub(crate) fn set_version(version: ApiVersion) -> InternalRaftRequest {
-    let set = ClusterVersionSetRequest { ver: version.to_string() };
-    InternalRaftRequest { cluster_version_set: Some(set), ..Default::default() }
+pub(crate) fn set_version(version: ApiVersion) -> Command {
+    Command::ClusterVersion(ClusterVersionSetRequest { ver: version.to_string() })
 }
 
 /// The request that starts a downgrade, or ends it.
-pub(crate) fn set_downgrade(target: Option<ApiVersion>) -> InternalRaftRequest {
-    InternalRaftRequest {
-        downgrade_info_set: Some(DowngradeInfoSetRequest {
-            enabled: target.is_some(),
-            ver: target.map(|target| target.to_string()).unwrap_or_default(),
-        }),
-        ..Default::default()
-    }
+pub(crate) fn set_downgrade(target: Option<ApiVersion>) -> Command {
+    let ver = target.map(|target| target.to_string()).unwrap_or_default();
+    Command::Downgrade(DowngradeInfoSetRequest { enabled: target.is_some(), ver })
 }
 
 #[cfg(test)]

@@ -35,7 +35,7 @@ impl Prover {
         }
         let own = Authority::of_this_member();
         proposer
-            .propose(&own, cluster.own_attributes())
+            .propose(&own, cluster.publish_command(Vec::new()))
             .await
             .map_err(|error| error.to_string())?;
         if cluster.raft.term() != term || !cluster.can_be_counted_on() {

@@ -141,7 +141,7 @@ async fn publish(proposer: &Proposer) -> bool {
     };
     let own = Authority::of_this_member();
     tokio::select! {
-        proposed = proposer.propose(&own, proposer.cluster.own_attributes()) => proposed.is_ok(),
+        proposed = proposer.propose(&own, proposer.cluster.publish_command(Vec::new())) => proposed.is_ok(),
         is_current = installed => is_current,
     }
 }

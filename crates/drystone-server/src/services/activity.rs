@@ -4,10 +4,8 @@ use crate::member::cluster::Cluster;
 use crate::member::times::Times;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use drystone_access::split;
 use drystone_api::activitypb::{self as pb, activity_server::Activity};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{MemberListRequest, SnapshotRequest};
 use drystone_audit::AuditLog;
 use sha2::{Digest as _, Sha256};
 use std::sync::Arc;
@@ -41,23 +39,21 @@ impl Activity for ActivityService {
         &self,
         request: Request<pb::IdentifyRequest>,
     ) -> Answer<pb::IdentifyResponse> {
-        let authorized =
-            self.authorizer.authorize(&split(request).0, MemberListRequest::default()).await?;
+        let (_, authority) = self.authorizer.authorize_request(request).await?;
         // With the id itself, a tenant could choose the ids that its leases have in the store.
-        let hash = authorized.tenant().map(|tenant| Sha256::digest(tenant.id.to_le_bytes()));
+        let hash = authority.tenant().map(|tenant| Sha256::digest(tenant.id.to_le_bytes()));
         let tenant = hash.map_or(0, |hash| u64::from_le_bytes(hash.as_chunks().0[0]).max(1));
         let history_id = self.cluster.membership().history().0;
         Ok(Response::new(pb::IdentifyResponse { time_ms: Times::now_ms(), history_id, tenant }))
     }
 
     async fn recent(&self, request: Request<pb::RecentRequest>) -> Answer<pb::RecentResponse> {
-        self.authorizer.authorize(&split(request).0, SnapshotRequest {}).await?;
+        self.authorizer.authorize_request(request).await?;
         Ok(Response::new(crate::member::recent::until_now(&self.cluster)))
     }
 
     async fn authors(&self, request: Request<pb::AuthorsRequest>) -> Answer<pb::AuthorsResponse> {
-        let (caller, pb::AuthorsRequest { revisions }) = split(request);
-        self.authorizer.authorize(&caller, SnapshotRequest {}).await?;
+        let revisions = self.authorizer.authorize_request(request).await?.0.revisions;
         if revisions.len() > REVISIONS_MAX {
             return Err(Status::invalid_argument(format!(
                 "give at most {REVISIONS_MAX} revisions"

@@ -16,6 +16,7 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::auth_server::Auth;
 use drystone_api::etcdserverpb::*;
 use drystone_auth::JwtError;
+use drystone_machine::command::{AuthCommand, Command};
 use drystone_machine::{Answer, AuthReply, AuthorKind, convert};
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
@@ -52,9 +53,9 @@ impl AuthService {
     async fn change(
         &self,
         authority: &Authority,
-        change: InternalRaftRequest,
+        change: AuthCommand,
     ) -> Result<Option<ResponseHeader>, Status> {
-        match self.proposer.propose(authority, change).await? {
+        match self.proposer.propose(authority, Command::Auth(change)).await? {
             Answer::Auth { mut header, reply: AuthReply::Done } => {
                 self.cluster.complete(&mut header);
                 Ok(header)
@@ -120,11 +121,8 @@ impl AuthService {
         kind: AuthorKind,
     ) -> Result<(), EtcdError> {
         if self.has_audit_trail {
-            let request = InternalRaftRequest {
-                auth_status: Some(AuthStatusRequest {}),
-                ..Default::default()
-            };
-            self.proposer.propose(&Authority::of_login(caller, name, kind), request).await?;
+            let authority = Authority::of_login(caller, name, kind);
+            self.proposer.propose(&authority, Command::LoginAttempt).await?;
         }
         Ok(())
     }
@@ -151,7 +149,7 @@ impl AuthService {
             password: String::new(),
             simple_token: Tokens::random_part(),
         };
-        let login = InternalRaftRequest { authenticate: Some(login), ..Default::default() };
+        let login = Command::Auth(AuthCommand::Login(login));
         let authority = Authority::of_login(caller, name, AuthorKind::Login);
         match self.proposer.propose(&authority, login).await? {
             Answer::Auth { reply: AuthReply::Token(token), .. } => Ok(token),
@@ -162,12 +160,11 @@ impl AuthService {
 
 /// Proposes a request as it was received.
 macro_rules! change {
-    ($self:ident, $request:ident, $field:ident, $response:ident) => {{
+    ($self:ident, $request:ident, $variant:ident, $response:ident) => {{
         let (caller, request) = split($request);
         let authorized = $self.authorizer.authorize_change(&caller, request).await?;
         let (request, authority) = authorized.into_parts();
-        let change = InternalRaftRequest { $field: Some(request), ..Default::default() };
-        let header = $self.change(&authority, change).await?;
+        let header = $self.change(&authority, AuthCommand::$variant(request)).await?;
         Ok(Response::new($response { header }))
     }};
 }
@@ -178,7 +175,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthEnableRequest>,
     ) -> Result<Response<AuthEnableResponse>, Status> {
-        change!(self, request, auth_enable, AuthEnableResponse)
+        change!(self, request, AuthEnable, AuthEnableResponse)
     }
 
     async fn auth_disable(
@@ -186,7 +183,7 @@ impl Auth for AuthService {
         request: Request<AuthDisableRequest>,
     ) -> Result<Response<AuthDisableResponse>, Status> {
         let disabled: Result<_, Status> =
-            async { change!(self, request, auth_disable, AuthDisableResponse) }.await;
+            async { change!(self, request, AuthDisable, AuthDisableResponse) }.await;
         disabled.map_err(|status| match status.message() == EtcdError::InvalidAuthMgmt.message() {
             true => Status::failed_precondition(
                 "without authentication all tenants would share one store: remove and purge them first",
@@ -199,9 +196,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthStatusRequest>,
     ) -> Result<Response<AuthStatusResponse>, Status> {
-        let (caller, request) = split(request);
         self.reader.confirm_read().await?;
-        self.authorizer.authorize(&caller, request).await?;
+        self.authorizer.authorize_request(request).await?;
         let auth = self.cluster.auth();
         Ok(Response::new(AuthStatusResponse {
             header: self.header(),
@@ -240,8 +236,7 @@ impl Auth for AuthService {
             true => String::new(),
             false => self.authorizer.passwords.hash(authority.client(), password).await?,
         };
-        let change = InternalRaftRequest { auth_user_add: Some(request), ..Default::default() };
-        let header = self.change(&authority, change).await?;
+        let header = self.change(&authority, AuthCommand::UserAdd(request)).await?;
         Ok(Response::new(AuthUserAddResponse { header }))
     }
 
@@ -249,9 +244,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserGetRequest>,
     ) -> Result<Response<AuthUserGetResponse>, Status> {
-        let (caller, request) = split(request);
         self.reader.confirm_read().await?;
-        let (request, _) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (request, _) = self.authorizer.authorize_request(request).await?;
         let auth = self.cluster.auth();
         let user = auth.user(&request.name).ok_or(EtcdError::UserNotFound)?;
         let roles = user.roles().to_vec();
@@ -262,9 +256,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserListRequest>,
     ) -> Result<Response<AuthUserListResponse>, Status> {
-        let (caller, request) = split(request);
         self.reader.confirm_read().await?;
-        self.authorizer.authorize(&caller, request).await?;
+        self.authorizer.authorize_request(request).await?;
         let users = self.cluster.auth().users().map(str::to_owned).collect();
         Ok(Response::new(AuthUserListResponse { header: self.header(), users }))
     }
@@ -273,7 +266,7 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserDeleteRequest>,
     ) -> Result<Response<AuthUserDeleteResponse>, Status> {
-        change!(self, request, auth_user_delete, AuthUserDeleteResponse)
+        change!(self, request, UserDelete, AuthUserDeleteResponse)
     }
 
     async fn user_change_password(
@@ -290,9 +283,7 @@ impl Auth for AuthService {
             request.hashed_password =
                 self.authorizer.passwords.hash(authority.client(), password).await?;
         }
-        let change =
-            InternalRaftRequest { auth_user_change_password: Some(request), ..Default::default() };
-        let header = self.change(&authority, change).await?;
+        let header = self.change(&authority, AuthCommand::UserChangePassword(request)).await?;
         Ok(Response::new(AuthUserChangePasswordResponse { header }))
     }
 
@@ -300,30 +291,29 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthUserGrantRoleRequest>,
     ) -> Result<Response<AuthUserGrantRoleResponse>, Status> {
-        change!(self, request, auth_user_grant_role, AuthUserGrantRoleResponse)
+        change!(self, request, UserGrantRole, AuthUserGrantRoleResponse)
     }
 
     async fn user_revoke_role(
         &self,
         request: Request<AuthUserRevokeRoleRequest>,
     ) -> Result<Response<AuthUserRevokeRoleResponse>, Status> {
-        change!(self, request, auth_user_revoke_role, AuthUserRevokeRoleResponse)
+        change!(self, request, UserRevokeRole, AuthUserRevokeRoleResponse)
     }
 
     async fn role_add(
         &self,
         request: Request<AuthRoleAddRequest>,
     ) -> Result<Response<AuthRoleAddResponse>, Status> {
-        change!(self, request, auth_role_add, AuthRoleAddResponse)
+        change!(self, request, RoleAdd, AuthRoleAddResponse)
     }
 
     async fn role_get(
         &self,
         request: Request<AuthRoleGetRequest>,
     ) -> Result<Response<AuthRoleGetResponse>, Status> {
-        let (caller, request) = split(request);
         self.reader.confirm_read().await?;
-        let (request, _) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (request, _) = self.authorizer.authorize_request(request).await?;
         let permissions = self.cluster.auth().permissions_of(&request.role);
         let permissions = permissions.map_err(convert::auth_refusal)?;
         let perm = permissions.into_iter().map(convert::permission_message).collect();
@@ -334,9 +324,8 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthRoleListRequest>,
     ) -> Result<Response<AuthRoleListResponse>, Status> {
-        let (caller, request) = split(request);
         self.reader.confirm_read().await?;
-        self.authorizer.authorize(&caller, request).await?;
+        self.authorizer.authorize_request(request).await?;
         let roles = self.cluster.auth().roles().map(str::to_owned).collect();
         Ok(Response::new(AuthRoleListResponse { header: self.header(), roles }))
     }
@@ -345,20 +334,20 @@ impl Auth for AuthService {
         &self,
         request: Request<AuthRoleDeleteRequest>,
     ) -> Result<Response<AuthRoleDeleteResponse>, Status> {
-        change!(self, request, auth_role_delete, AuthRoleDeleteResponse)
+        change!(self, request, RoleDelete, AuthRoleDeleteResponse)
     }
 
     async fn role_grant_permission(
         &self,
         request: Request<AuthRoleGrantPermissionRequest>,
     ) -> Result<Response<AuthRoleGrantPermissionResponse>, Status> {
-        change!(self, request, auth_role_grant_permission, AuthRoleGrantPermissionResponse)
+        change!(self, request, RoleGrantPermission, AuthRoleGrantPermissionResponse)
     }
 
     async fn role_revoke_permission(
         &self,
         request: Request<AuthRoleRevokePermissionRequest>,
     ) -> Result<Response<AuthRoleRevokePermissionResponse>, Status> {
-        change!(self, request, auth_role_revoke_permission, AuthRoleRevokePermissionResponse)
+        change!(self, request, RoleRevokePermission, AuthRoleRevokePermissionResponse)
     }
 }

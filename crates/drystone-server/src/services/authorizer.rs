@@ -46,6 +46,15 @@ impl Authorizer {
         Ok(Authorized::new(request, authority))
     }
 
+    /// [`Self::authorize`] for a service that has no other use for the caller.
+    pub(crate) async fn authorize_request<T: ClientRequest>(
+        &self,
+        request: tonic::Request<T>,
+    ) -> Result<(T, Authority), EtcdError> {
+        let (caller, request) = drystone_access::split(request);
+        Ok(self.authorize(&caller, request).await?.into_parts())
+    }
+
     /// [`Self::authorize`] without moving the request. For a tenant, it adds the prefix to the request's keys.
     pub(crate) async fn authorize_in_place(
         &self,
@@ -124,6 +133,6 @@ impl Authorizer {
         request: &impl ClientRequest,
         keys: &[Bytes],
     ) -> Result<(), EtcdError> {
-        decide(&self.cluster.auth(), authority.who(), &request.call(), &AttachedKeys(keys))
+        decide(&self.cluster.auth(), authority.who(), &request.access(), &AttachedKeys(keys))
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::member::cluster::Cluster;
 use drystone_api::errors::EtcdError;
+use drystone_api::methods::{KV, Maintenance, Method, Migration};
 use futures::future::{BoxFuture, Either, FutureExt as _, Ready, ready};
 use http::{HeaderMap, Request, Response};
 use std::convert::Infallible;
@@ -13,29 +14,37 @@ use tonic::Status;
 use tonic::body::Body;
 use tower::Service;
 
-/// Methods that a learner serves besides serializable reads.
-const FOR_LEARNERS: [&str; 4] =
-    ["/etcdserverpb.Maintenance/Status", SNAPSHOT, MIGRATION_STATUS, MIGRATION_REOPEN];
-/// The only Drystone of a cluster may be a learner.
-const MIGRATION_REOPEN: &str = "/drystonepb.Migration/Reopen";
-const MIGRATION_STATUS: &str = "/drystonepb.Migration/Status";
-const SNAPSHOT: &str = "/etcdserverpb.Maintenance/Snapshot";
-/// A learner serves serializable reads only. The KV service checks that, since it depends on the
-/// message.
-const RANGE: &str = "/etcdserverpb.KV/Range";
-
 /// The metadata key with which a call requires a leader.
 pub(crate) const REQUIRE_LEADER: &str = "hasleader";
 
 /// A stream with `hasleader` ends after so many election timeouts without a leader.
 const LEADERLESS_CHECKS_MAX: u32 = 3;
 
-/// True for methods that report the member's state and not keys. They work in quarantine too.
-fn reports_member_state(path: &str) -> bool {
-    ["/etcdserverpb.Maintenance/", "/grpc.health.v1.", MIGRATION_STATUS]
-        .iter()
-        .any(|open| path.starts_with(open))
-        && path != SNAPSHOT
+/// Whether a learner serves a method, and whether a quarantined member does. A quarantined member reports its own
+/// state, but no keys.
+fn served_by_learner_and_quarantined(method: Method) -> (bool, bool) {
+    match method {
+        Method::Maintenance(Maintenance::Status) | Method::Migration(Migration::Status) => {
+            (true, true)
+        }
+        // The KV service checks that the read is serializable.
+        Method::KV(KV::Range) => (true, false),
+        // The only Drystone member of a cluster may be a learner.
+        Method::Migration(Migration::Reopen) => (true, false),
+        Method::Maintenance(Maintenance::Snapshot) => (true, false),
+        Method::Inspection(_) | Method::Activity(_) => (true, false),
+        Method::Maintenance(_) | Method::Health(_) => (false, true),
+        Method::KV(_)
+        | Method::Watch(_)
+        | Method::Lease(_)
+        | Method::Lock(_)
+        | Method::Election(_)
+        | Method::Cluster(_)
+        | Method::Auth(_)
+        | Method::Tenancy(_)
+        | Method::Leadership(_)
+        | Method::Migration(Migration::Finish) => (false, false),
+    }
 }
 
 /// What a call's method and headers demand of the member. The layers and [`super::unary`] both ask
@@ -51,12 +60,12 @@ pub(crate) struct CallRules {
 impl CallRules {
     pub(crate) fn of(path: &str, headers: &HeaderMap) -> Self {
         let version = headers.get("client-api-version");
+        // Every member answers an unknown method with UNIMPLEMENTED, as etcd does.
+        let (is_for_learners, reports_member_state) =
+            Method::of_path(path).map_or((true, true), served_by_learner_and_quarantined);
         Self {
-            is_for_learners: path == RANGE
-                || path.starts_with("/drystonepb.Inspection/")
-                || path.starts_with("/activitypb.Activity/")
-                || FOR_LEARNERS.contains(&path),
-            reports_member_state: reports_member_state(path),
+            is_for_learners,
+            reports_member_state,
             has_valid_version: version.is_none_or(|it| std::str::from_utf8(it.as_bytes()).is_ok()),
             needs_leader: needs_leader(headers),
         }

@@ -5,10 +5,9 @@ use crate::member::reader::Reader;
 use crate::range::read_error;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use drystone_access::{Authority, split};
+use drystone_access::ClientRequest;
 use drystone_api::drystonepb::{self as pb, inspection_server::Inspection};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::SnapshotRequest;
 use drystone_mvcc::{Snapshot, Space};
 use drystone_observability::calls::Sampler;
 use drystone_types::{KeyRange, KeySelection};
@@ -41,20 +40,13 @@ impl InspectionService {
         }
     }
 
-    /// All calls need the permission of a snapshot.
-    async fn authorize<T>(&self, request: Request<T>) -> Result<(T, Authority), Status> {
-        let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize(&caller, SnapshotRequest {}).await?;
-        Ok((request, authorized.into_parts().1))
-    }
-
     /// Reads the key index in turn with other clients' long lists.
-    async fn read<Q: Send + 'static, R: Send + 'static>(
+    async fn read<Q: ClientRequest + Send + 'static, R: Send + 'static>(
         &self,
         request: Request<Q>,
         read: fn(&Snapshot, Q) -> Result<R, Status>,
     ) -> Answer<R> {
-        let (request, authority) = self.authorize(request).await?;
+        let (request, authority) = self.authorizer.authorize_request(request).await?;
         let reader = self.reader.clone();
         let client = authority.client();
         let cost = reader.snapshot(&authority)?.keys();
@@ -112,7 +104,7 @@ fn next_change(
 #[tonic::async_trait]
 impl Inspection for InspectionService {
     async fn load(&self, request: Request<pb::LoadRequest>) -> Answer<pb::LoadResponse> {
-        self.authorize(request).await?;
+        self.authorizer.authorize_request(request).await?;
         let calls = self.sampler.measure().recv().await.or(Err(EtcdError::Stopped))?;
         let (reply, lags) = oneshot::channel();
         self.hub.send(Command::Lags(reply)).await;
@@ -121,7 +113,7 @@ impl Inspection for InspectionService {
     }
 
     async fn times(&self, request: Request<pb::TimesRequest>) -> Answer<pb::TimesResponse> {
-        self.authorize(request).await?;
+        self.authorizer.authorize_request(request).await?;
         Ok(Response::new(pb::TimesResponse { times: self.reader.cluster.times.encode().into() }))
     }
 

@@ -27,7 +27,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_api::limits::{TXN_DEPTH_MAX, txn_depth};
 use drystone_api::raw::{self, kv_server::Kv};
-use drystone_machine::tenancy::request_for;
+use drystone_machine::command::Command;
 use drystone_machine::{Answer, convert};
 use drystone_mvcc::deferred::Budget;
 use drystone_mvcc::{Op, Txn, validate};
@@ -107,7 +107,7 @@ impl KvService {
         if let (Some(record), Ok(listed)) = (caller.record(), &listed) {
             record.counted(listed.count());
         }
-        self.note_read(Kind::RANGE, listed.is_ok(), began);
+        self.note_read("Range", listed.is_ok(), began);
 
         Ok(match listed? {
             RangeReply::Whole(response) => KvReply::Whole(response),
@@ -135,7 +135,7 @@ impl KvService {
     /// Records the duration of a read until its response, or the first page of it, is ready.
     fn note_read(&self, kind: Kind, success: bool, began: Instant) {
         self.cluster.metrics.requests.answered(kind, success, began);
-        if success && kind == Kind::RANGE {
+        if success && kind == "Range" {
             self.cluster.metrics.apply.range();
         }
     }
@@ -161,8 +161,7 @@ impl KvService {
         }
         let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
-        let proposal = InternalRaftRequest { put: Some(request), ..Default::default() };
-        match self.proposer.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, Command::Put(request)).await? {
             Answer::Put(mut response) => {
                 self.cluster.complete(&mut response.header);
                 self.reply_to_write(caller, authority, response).await
@@ -179,8 +178,7 @@ impl KvService {
         validate::delete_range(&convert::delete_range(request.clone())).map_err(invalid)?;
         let authorized = self.authorizer.authorize_change(caller, request).await?;
         let (request, authority) = authorized.into_parts();
-        let proposal = InternalRaftRequest { delete_range: Some(request), ..Default::default() };
-        match self.proposer.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, Command::DeleteRange(request)).await? {
             Answer::DeleteRange(mut response) => {
                 self.cluster.complete(&mut response.header);
                 self.reply_to_write(caller, authority, response).await
@@ -206,7 +204,7 @@ impl KvService {
         if txn.is_read_only() {
             let began = Instant::now();
             let answer = Box::pin(self.read_only_txn(caller, request, txn)).await;
-            self.note_read(Kind::READ_ONLY_TXN, answer.is_ok(), began);
+            self.note_read("ReadonlyTxn", answer.is_ok(), began);
             return answer;
         }
         let has_lists = has_lists(&txn);
@@ -219,8 +217,7 @@ impl KvService {
         if has_lists || authority.tenant().is_some() {
             Box::pin(self.admit_reads(caller, &authority, convert::txn(request.clone()))).await?;
         }
-        let proposal = InternalRaftRequest { txn: Some(request), ..Default::default() };
-        match self.proposer.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, Command::Txn(request)).await? {
             Answer::Txn(mut response) => {
                 self.cluster.complete(&mut response.header);
                 self.reply_to_write(caller, authority, response).await
@@ -374,17 +371,14 @@ impl Kv for KvService {
         check_compaction(&self.reader, &authority, request.revision).await?;
         // A tenant's quota falls at once, and its records are removed together with those of others.
         let physical = request.physical && authority.tenant().is_none();
-        let (proposal, extension) = match authority.tenant() {
-            Some(tenant) => request_for(Change::CompactTenant(TenantCompaction {
+        let command = match authority.tenant() {
+            Some(tenant) => Command::Tenancy(Change::CompactTenant(TenantCompaction {
                 tenant_id: tenant.id.cast_unsigned(),
                 revision: request.revision,
             })),
-            None => (
-                InternalRaftRequest { compaction: Some(request), ..Default::default() },
-                Vec::new(),
-            ),
+            None => Command::Compact(request),
         };
-        let answer = self.proposer.propose_extended(&authority, proposal, extension).await;
+        let answer = self.proposer.propose(&authority, command).await;
         // As in etcd this also waits if the revision is compacted already: scripts that retry after
         // an error then return when the first compaction is done.
         if physical && matches!(answer, Ok(_) | Err(EtcdError::Compacted)) {

@@ -4,10 +4,8 @@ use crate::member::proposer::Proposer;
 use crate::membership::priority::{obstacle, propose};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use drystone_access::split;
 use drystone_api::drystonepb::{self as pb, leadership_server::Leadership};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::{MemberUpdateRequest, StatusRequest};
 use drystone_machine::{Member, SetPriority};
 use drystone_types::{LeaderPriority, MemberId};
 use std::sync::Arc;
@@ -38,7 +36,7 @@ impl Leadership for LeadershipService {
         &self,
         request: Request<pb::PrioritiesRequest>,
     ) -> Result<Response<pb::PrioritiesResponse>, Status> {
-        self.authorizer.authorize(&split(request).0, StatusRequest {}).await?;
+        self.authorizer.authorize_request(request).await?;
         let cluster = &self.proposer.cluster;
         let membership = cluster.membership();
         let priorities = membership.priorities().current();
@@ -55,14 +53,14 @@ impl Leadership for LeadershipService {
         request: Request<pb::SetPriorityRequest>,
     ) -> Result<Response<pb::SetPriorityResponse>, Status> {
         self.proposer.reader.confirm_read().await?;
-        let (caller, pb::SetPriorityRequest { member_id: member, priority }) = split(request);
-        let authorized = self.authorizer.authorize(&caller, MemberUpdateRequest::default()).await?;
+        let (request, authority) = self.authorizer.authorize_request(request).await?;
+        let pb::SetPriorityRequest { member_id: member, priority } = request;
         LeaderPriority::try_from(u64::from(priority))
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
         crate::membership::level::raise_now(&self.proposer).await;
         self.check_possible(MemberId(member))?;
         let set = SetPriority { member, priority, is_flag: false };
-        propose(&self.proposer, &authorized.into_parts().1, set).await?;
+        propose(&self.proposer, &authority, set).await?;
         // The entry has no effect if an earlier one has removed the member, or opened the cluster.
         self.check_possible(MemberId(member))?;
         Ok(Response::new(pb::SetPriorityResponse {}))

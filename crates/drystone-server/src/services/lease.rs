@@ -8,17 +8,18 @@ use crate::member::cluster::Cluster;
 use crate::member::inputs::ApplyInput;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
+use crate::member::settings::settings;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::checks::{needs_leader, until_leaderless};
 use drystone_access::{Authority, split};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
-    InternalRaftRequest, LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest,
-    LeaseKeepAliveResponse, LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest,
-    LeaseRevokeResponse, LeaseStatus, LeaseTimeToLiveRequest, LeaseTimeToLiveResponse,
-    lease_server::Lease,
+    LeaseGrantRequest, LeaseGrantResponse, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
+    LeaseLeasesRequest, LeaseLeasesResponse, LeaseRevokeRequest, LeaseRevokeResponse, LeaseStatus,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, lease_server::Lease,
 };
+use drystone_machine::command::Command;
 use drystone_machine::{Answer, convert};
 use drystone_peer::{FetchError, LeaseRefused, PeerUrl};
 use drystone_types::LeaseId;
@@ -168,7 +169,9 @@ impl Lease for LeaseService {
                 let id = self.proposer.ids.next_lease();
                 request.id = authority.tenant().map_or(id, |tenant| tenant.translate_lease(id));
             }
-            let proposal = InternalRaftRequest { lease_grant: Some(request), ..Default::default() };
+            let level = self.cluster.membership().feature_level();
+            let ttl_seconds_min = settings(&self.cluster.config, level).ttl_seconds_min;
+            let proposal = Command::LeaseGrant(request, Some(ttl_seconds_min));
             match self.proposer.propose(&authority, proposal).await {
                 Ok(Answer::LeaseGrant(mut response)) => {
                     self.cluster.complete(&mut response.header);
@@ -202,8 +205,7 @@ impl Lease for LeaseService {
         {
             return Err(EtcdError::PermissionDenied.into());
         }
-        let proposal = InternalRaftRequest { lease_revoke: Some(request), ..Default::default() };
-        match self.proposer.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, Command::LeaseRevoke(request)).await? {
             Answer::LeaseRevoke(mut response) => {
                 self.cluster.complete(&mut response.header);
                 Ok(Response::new(response))

@@ -14,10 +14,11 @@ use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
     AlarmRequest, AlarmResponse, DefragmentRequest, DefragmentResponse, DowngradeInfo,
     DowngradeRequest, DowngradeResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
-    InternalRaftRequest, MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, SnapshotResponse,
-    StatusRequest, StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
+    MoveLeaderRequest, MoveLeaderResponse, SnapshotRequest, SnapshotResponse, StatusRequest,
+    StatusResponse, alarm_request::AlarmAction, maintenance_server::Maintenance,
 };
 use drystone_backend::{Backend, BackendError, Reclaimer, Table};
+use drystone_machine::command::Command;
 use drystone_machine::{Answer, ClusterOrigin};
 use drystone_member::health::Health;
 use drystone_types::MemberId;
@@ -233,8 +234,7 @@ impl Maintenance for MaintenanceService {
         if is_nameless && request.action() == AlarmAction::Get {
             authority = authority.in_own_name();
         }
-        let proposal = InternalRaftRequest { alarm: Some(request), ..Default::default() };
-        match self.proposer.propose(&authority, proposal).await? {
+        match self.proposer.propose(&authority, Command::Alarm(request)).await? {
             Answer::Alarm(mut response) => {
                 self.cluster.complete(&mut response.header);
                 Ok(Response::new(response))

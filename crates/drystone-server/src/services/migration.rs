@@ -9,13 +9,13 @@ use crate::migration::agreement::Comparer;
 use crate::migration::programs::{FOUNDED_WITH_ETCD, program};
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
-use drystone_access::{Authority, split};
+use drystone_access::Authority;
 use drystone_api::drystonepb::{
     FinishRequest, MigrationStatus, MigrationStatusRequest, ReopenRequest, migration_server,
 };
-use drystone_api::etcdserverpb::DowngradeRequest;
 use drystone_datadir::version;
-use drystone_machine::{FeatureLevel, HistoryId, Member, Membership, Migration};
+use drystone_machine::command::ClusterChange;
+use drystone_machine::{FeatureLevel, HistoryId, Membership};
 use drystone_peer::{ApiVersion, Program};
 use drystone_types::MemberId;
 use drystone_types::etcd::{MINOR_MAX, MINOR_MIN};
@@ -41,13 +41,6 @@ impl MigrationService {
             authorizer: services.authorizer.clone(),
             comparer: services.comparer.clone(),
         }
-    }
-
-    /// All calls need the permission of a downgrade.
-    async fn authorize<T>(&self, request: Request<T>) -> Result<(T, Authority), Status> {
-        let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize(&caller, DowngradeRequest::default()).await?;
-        Ok((request, authorized.into_parts().1))
     }
 
     fn answer(&self) -> Answer {
@@ -110,10 +103,10 @@ impl MigrationService {
     async fn switch(
         &self,
         authority: &Authority,
-        extension: Vec<u8>,
+        changes: Vec<ClusterChange>,
         to_open: bool,
     ) -> Result<(), Status> {
-        self.proposer.propose_extended(authority, self.cluster.own_attributes(), extension).await?;
+        self.proposer.propose(authority, self.cluster.publish_command(changes)).await?;
         if self.cluster.is_open_to_etcd() != to_open {
             return refuse("the cluster changed meanwhile: try again");
         }
@@ -124,7 +117,8 @@ impl MigrationService {
     /// Opens the cluster to etcd. One with quotas or tenants only if it may `discard` them.
     pub(super) async fn open(&self, request: Request<ReopenRequest>, discard: bool) -> Answer {
         self.proposer.reader.confirm_read().await?;
-        let (request, authority) = self.authorize(request).await?;
+        let (request, authority) = self.authorizer.authorize_request(request).await?;
+
         let membership = self.cluster.membership();
         let downgrade = version::downgrade(&membership);
         let to = match request.version.trim_start_matches('v') {
@@ -141,6 +135,8 @@ impl MigrationService {
                  cancel`"
             ));
         }
+
+        // Every member must be able to work with that version.
         let etcds = self.etcds(&membership).await?;
         if membership.feature_level() < FeatureLevel::ETCD_RULES {
             if !etcds.is_empty() {
@@ -153,15 +149,15 @@ impl MigrationService {
                 "member {id} runs etcd {version}: give that version, or remove it"
             ));
         }
+
+        // Discarding tenants cannot be undone, so it comes after all checks.
         if !membership.is_open_to_etcd() {
-            let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);
-            let mut extension = Migration::reopen(fallback);
-            if discard {
-                extension.extend(Migration::discard_tenancy());
-            } else if let Some(loss) = self.loss_of_tenancy(&authority) {
+            if !discard && let Some(loss) = self.loss_of_tenancy(&authority) {
                 return refuse(loss);
             }
-            self.switch(&authority, extension, true).await?;
+            let fallback = settings(&self.cluster.config, FeatureLevel::ETCD_RULES);
+            let reopen = ClusterChange::ReopenMigration { fallback, discards_tenancy: discard };
+            self.switch(&authority, vec![reopen], true).await?;
         }
         self.proposer.propose(&authority, set_version(to)).await?;
         // Each member now runs that version of etcd, or holds it: the downgrade is complete.
@@ -195,22 +191,24 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, Status> {
 #[tonic::async_trait]
 impl migration_server::Migration for MigrationService {
     async fn status(&self, request: Request<MigrationStatusRequest>) -> Answer {
-        self.authorize(request).await?;
+        self.authorizer.authorize_request(request).await?;
         self.answer()
     }
 
     async fn finish(&self, request: Request<FinishRequest>) -> Answer {
         self.proposer.reader.confirm_read().await?;
-        let (_, authority) = self.authorize(request).await?;
+        let (_, authority) = self.authorizer.authorize_request(request).await?;
         let membership = self.cluster.membership();
         if membership.is_open_to_etcd() {
             if let Some((id, version)) = self.etcds(&membership).await?.first() {
                 return refuse(format!("member {id} runs etcd {version}: replace or remove it"));
             }
             self.all_have_caught_up(&membership).await?;
-            let mut extension = Migration::finish(membership.members().map(Member::member_id));
-            extension.extend(HistoryId(rand::random()).set_first());
-            self.switch(&authority, extension, false).await?;
+
+            let supported_by = membership.members().map(|member| member.id).collect();
+            let history = ClusterChange::InitHistory(HistoryId(rand::random()));
+            let changes = vec![ClusterChange::FinishMigration { supported_by }, history];
+            self.switch(&authority, changes, false).await?;
         }
         self.answer()
     }

@@ -6,12 +6,12 @@ use crate::member::reader::Reader;
 use crate::services::Services;
 use crate::services::authorizer::Authorizer;
 use crate::services::migration::MigrationService;
-use drystone_access::{Authority, split};
+use drystone_access::{Authority, ClientRequest};
 use drystone_api::drystonepb::{self as pb, tenancy_change::Change, tenancy_server::Tenancy};
 use drystone_api::errors::EtcdError;
-use drystone_api::etcdserverpb::SnapshotRequest;
 use drystone_machine::Answer;
-use drystone_machine::tenancy::{Refusal, Tenant, check, request_for};
+use drystone_machine::command::Command;
+use drystone_machine::tenancy::{Refusal, Tenant, check};
 use drystone_mvcc::{PrefixQuota, PrefixUse};
 use prost::Message as _;
 use std::sync::Arc;
@@ -40,12 +40,13 @@ impl TenancyService {
         }
     }
 
-    /// All calls see all earlier changes, and need the permission of a snapshot.
-    async fn authorize<T>(&self, request: Request<T>) -> Result<(T, Authority), Status> {
+    /// All calls see all earlier changes.
+    async fn authorize<T: ClientRequest>(
+        &self,
+        request: Request<T>,
+    ) -> Result<(T, Authority), EtcdError> {
         self.reader.confirm_read().await?;
-        let (caller, request) = split(request);
-        let authorized = self.authorizer.authorize(&caller, SnapshotRequest {}).await?;
-        Ok((request, authorized.into_parts().1))
+        self.authorizer.authorize_request(request).await
     }
 
     /// Returns the change if it is possible. That can take a visit of all keys of a prefix.
@@ -70,9 +71,9 @@ fn tenant_message(tenant: &Tenant) -> pb::Tenant {
         max_watches: tenant.watchers_max,
         max_write_rate: tenant.write_rate_max,
         max_read_rate: tenant.read_rate_max,
-        frozen: tenant.is_frozen,
-        removed: tenant.is_removed,
-        importing: tenant.import.is_some(),
+        frozen: tenant.state.is_frozen(),
+        removed: tenant.state.is_removed(),
+        importing: tenant.state.import().is_some(),
         version: tenant.version,
     }
 }
@@ -143,8 +144,9 @@ impl Tenancy for TenancyService {
             }
             _ => {}
         }
-        let (proposal, extension) = request_for(self.check(&authority, change).await?);
-        let deleted = match self.proposer.propose_extended(&authority, proposal, extension).await? {
+
+        let command = Command::Tenancy(self.check(&authority, change).await?);
+        let deleted = match self.proposer.propose(&authority, command).await? {
             Answer::DeleteRange(response) => response.deleted,
             _ => 0,
         };

@@ -159,7 +159,7 @@ fn for_tenant(mut response: WatchResponse, tenant: &Tenant) -> Result<WatchRespo
 fn end_of_stream(cluster: &Cluster, tenant: Option<&Tenant>, has_login_ended: bool) -> Status {
     let now = tenant.and_then(|tenant| cluster.auth().tenant(&tenant.name).cloned());
     match has_login_ended {
-        true if now.is_some_and(|tenant| tenant.import.is_some()) => {
+        true if now.is_some_and(|tenant| tenant.state.import().is_some()) => {
             EtcdError::TenantImporting.into()
         }
         true => Status::unavailable(LOGIN_ENDED),

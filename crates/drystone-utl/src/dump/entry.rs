@@ -1,8 +1,10 @@
 //! An entry of the log as a line.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use super::Line;
-use drystone_api::etcdserverpb::InternalRaftRequest;
 use drystone_api::raftpb::{ConfChange, ConfChangeType};
+use drystone_machine::command::{ClusterChange, Command, Proposal, TenancyChange};
 use drystone_types::{Entry, EntryKind};
 use prost::Message;
 use serde_json::json;
@@ -10,13 +12,13 @@ use serde_json::json;
 pub(super) fn line(entry: &Entry, is_committed: bool) -> Line {
     let index = entry.index.0;
     let term = entry.term.0;
-    let request = match entry.kind {
-        EntryKind::Normal if entry.data.is_empty() => "first entry of a leader".to_owned(),
-        EntryKind::Normal => drystone_machine::decode_request(&entry.data)
-            .map_or_else(|error| format!("unknown: {error}"), |request| describe(&request)),
-        EntryKind::ConfChange => ConfChange::decode(entry.data.clone())
-            .map_or_else(|error| format!("unknown: {error}"), |change| describe_change(&change)),
-        EntryKind::ConfChangeV2 => "change of several members".to_owned(),
+    let request = match Proposal::decode(entry) {
+        Ok(proposal) => describe(&proposal.command, entry),
+        Err(error) => match entry.kind {
+            EntryKind::Normal => format!("unknown: {error}"),
+            EntryKind::ConfChange => describe_change(entry),
+            EntryKind::ConfChangeV2 => "change of several members".to_owned(),
+        },
     };
     let note = if is_committed { "" } else { " (not known to be committed)" };
     Line {
@@ -28,7 +30,12 @@ pub(super) fn line(entry: &Entry, is_committed: bool) -> Line {
     }
 }
 
-fn describe_change(change: &ConfChange) -> String {
+/// Shows the context as it was written, even if it is invalid.
+fn describe_change(entry: &Entry) -> String {
+    let change = match ConfChange::decode(entry.data.clone()) {
+        Ok(change) => change,
+        Err(error) => return format!("unknown: {error}"),
+    };
     let kind = match ConfChangeType::try_from(change.r#type) {
         Ok(ConfChangeType::ConfChangeAddNode) => "add or promote",
         Ok(ConfChangeType::ConfChangeRemoveNode) => "remove",
@@ -44,39 +51,83 @@ fn range(key: &[u8], end: &[u8]) -> String {
     if end.is_empty() { key.to_string() } else { format!("{key} to {}", end.escape_ascii()) }
 }
 
-fn describe(request: &InternalRaftRequest) -> String {
-    if let Some(put) = &request.put {
-        let key = put.key.escape_ascii();
-        let bytes = put.value.len();
-        format!("put {key} lease={:x} value={bytes} bytes", put.lease)
-    } else if let Some(delete) = &request.delete_range {
-        format!("delete {}", range(&delete.key, &delete.range_end))
-    } else if let Some(txn) = &request.txn {
-        let compare = txn.compare.len();
-        let success = txn.success.len();
-        let failure = txn.failure.len();
-        format!("txn compare={compare} success={success} failure={failure}")
-    } else if let Some(read) = &request.range {
-        format!("range {}", range(&read.key, &read.range_end))
-    } else if let Some(compaction) = &request.compaction {
-        format!("compact revision={}", compaction.revision)
-    } else if let Some(grant) = &request.lease_grant {
-        format!("grant lease {:x} ttl={}", grant.id, grant.ttl)
-    } else if let Some(revoke) = &request.lease_revoke {
-        format!("revoke lease {:x}", revoke.id)
-    } else if let Some(checkpoint) = &request.lease_checkpoint {
-        format!("checkpoint {} leases", checkpoint.checkpoints.len())
-    } else if let Some(version) = &request.cluster_version_set {
-        format!("set cluster version {}", version.ver)
-    } else if let Some(attributes) = &request.cluster_member_attr_set {
-        let published = attributes.member_attributes.clone().unwrap_or_default();
-        let name = published.name;
-        let urls = published.client_urls.join(",");
-        format!("publish member {:x} name={name} clients={urls}", attributes.member_id)
-    } else if let Some(alarm) = &request.alarm {
-        format!("alarm action={} member={:x} kind={}", alarm.action, alarm.member_id, alarm.alarm)
-    } else {
-        // These may have password hashes.
-        "change of users, roles or a downgrade".to_owned()
+fn describe(command: &Command, entry: &Entry) -> String {
+    match command {
+        Command::NewLeader => "first entry of a leader".to_owned(),
+        Command::Membership(..) => describe_change(entry),
+        Command::Put(put) => {
+            let key = put.key.escape_ascii();
+            format!("put {key} lease={:x} value={} bytes", put.lease, put.value.len())
+        }
+        Command::DeleteRange(delete) => format!("delete {}", range(&delete.key, &delete.range_end)),
+        Command::Txn(txn) => {
+            let [success, failure] = [&txn.success, &txn.failure].map(Vec::len);
+            format!("txn compare={} success={success} failure={failure}", txn.compare.len())
+        }
+        Command::DeepTxn { depth } => format!("txn depth={depth}"),
+        Command::Range(read) => format!("range {}", range(&read.key, &read.range_end)),
+        Command::Compact(compaction) => format!("compact revision={}", compaction.revision),
+        Command::LeaseGrant(grant, _) => format!("grant lease {:x} ttl={}", grant.id, grant.ttl),
+        Command::LeaseRevoke(revoke) => format!("revoke lease {:x}", revoke.id),
+        Command::LeaseCheckpoint(it) => format!("checkpoint {} leases", it.checkpoints.len()),
+        Command::ClusterVersion(version) => format!("set cluster version {}", version.ver),
+        Command::Publish(_, changes) if !changes.is_empty() => {
+            Vec::from_iter(changes.iter().map(describe_cluster)).join(", ")
+        }
+        Command::Publish(member, _) => {
+            let published = member.member_attributes.clone().unwrap_or_default();
+            let urls = published.client_urls.join(",");
+            format!("publish member {:x} name={} clients={urls}", member.member_id, published.name)
+        }
+        Command::Alarm(it) => {
+            format!("alarm action={} member={:x} kind={}", it.action, it.member_id, it.alarm)
+        }
+        Command::Tenancy(change) => describe_tenancy(change),
+        Command::LoginAttempt => "login attempt".to_owned(),
+        // The fields may hold password hashes.
+        Command::Auth(_) | Command::Downgrade(_) | Command::DowngradeTest(_) => {
+            "change of users, roles or a downgrade".to_owned()
+        }
     }
+}
+
+fn describe_cluster(change: &ClusterChange) -> String {
+    match change {
+        ClusterChange::FinishMigration { .. } => "finish migration".to_owned(),
+        ClusterChange::ReopenMigration { discards_tenancy, .. } => {
+            format!("reopen migration discard-tenants={discards_tenancy}")
+        }
+        ClusterChange::RaiseLevel { level, .. } => format!("raise feature level to {level}"),
+        ClusterChange::InitHistory(id) => format!("initialize history ID {id}"),
+        ClusterChange::ReplaceHistory(id) => format!("force new cluster with history ID {id}"),
+        ClusterChange::SetPriority(set) => {
+            format!("set priority of member {:x} to {}", set.member, set.priority)
+        }
+    }
+}
+
+fn describe_tenancy(change: &TenancyChange) -> String {
+    use TenancyChange as Change;
+    let (verb, tenant): (_, &str) = match change {
+        Change::SetQuota(it) => {
+            return format!("set quota {} bytes={}", it.prefix.escape_ascii(), it.bytes);
+        }
+        Change::RemoveQuota(prefix) => return format!("remove quota {}", prefix.escape_ascii()),
+        Change::CompactTenant(it) => {
+            return format!("compact tenant {:x} revision={}", it.tenant_id, it.revision);
+        }
+        Change::AddTenant(it) => ("add", it.tenant.as_ref().map_or("", |it| &it.name)),
+        Change::UpdateTenant(it) => ("update", it.tenant.as_ref().map_or("", |it| &it.name)),
+        Change::FreezeTenant(it) => ("freeze", &it.name),
+        Change::RemoveTenant(it) => ("remove", &it.name),
+        Change::ResumeTenant(it) => ("resume", &it.name),
+        Change::BeginPurge(it) => ("begin purge of", &it.name),
+        Change::ClearTenant(it) => ("delete keys of", &it.name),
+        Change::PurgeTenant(it) => ("purge", &it.name),
+        Change::BeginImport(it) => ("begin import into", &it.name),
+        Change::ImportKeys(it) => ("import keys into", &it.name),
+        Change::FinishImport(it) => ("finish import into", &it.name),
+        Change::CancelImport(it) => ("cancel import into", &it.name),
+    };
+    format!("{verb} tenant {}", tenant.escape_default())
 }

@@ -41,8 +41,7 @@ pub(super) fn read<'a>(
 fn timestamp(message: &[u8], has_micros: bool) -> Option<Node<'static>> {
     let [seconds, nanos] =
         wire::numbered(message)?.map(|part| part.map_or(Some(0), Value::integer));
-    let at = time::OffsetDateTime::from_unix_timestamp(seconds?).ok()?;
-    let (hour, minute, second) = at.to_hms();
+    let at = chrono::DateTime::from_timestamp(seconds?, 0)?.format("%Y-%m-%dT%H:%M:%S");
     let fraction = if has_micros { format!(".{:06}", nanos? / 1000) } else { String::new() };
-    Some(Node::String(format!("{}T{hour:02}:{minute:02}:{second:02}{fraction}Z", at.date()).into()))
+    Some(Node::String(format!("{at}{fraction}Z").into()))
 }

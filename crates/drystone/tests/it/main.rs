@@ -9,6 +9,7 @@ mod inspect;
 mod lifecycle;
 mod memory;
 mod mixed;
+mod operations;
 mod packaging;
 mod process;
 mod repair;

@@ -6,12 +6,14 @@ use drystone_api::drystonepb::tenancy_change::Change;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{self as pb, InternalRaftRequest};
 use drystone_api::membershippb::ClusterMemberAttrSetRequest;
+use drystone_backend::own::meta_records;
 use drystone_backend::{Backend as _, Batch, MemBackend, Read as _, Table};
-use drystone_machine::tenancy::{Tenant, request_for};
+use drystone_machine::command::{ClusterChange, Command};
+use drystone_machine::tenancy::Tenant;
 use drystone_machine::{
-    Answer, EntrySettings, FeatureLevel, Identity, Machine, MachineConfig, Migration, header,
+    Answer, EntrySettings, FeatureLevel, Identity, Machine, MachineConfig, header,
 };
-use drystone_mvcc::{HashKv, KeyValue, Snapshot, Store, meta_records};
+use drystone_mvcc::{HashKv, KeyValue, Snapshot, Store};
 use drystone_types::{Entry, LogIndex, Revision, Term};
 use prost::Message as _;
 use rand::Rng;
@@ -133,7 +135,8 @@ impl Cluster {
     }
 
     pub(super) fn change(&mut self, user: &str, change: Change) -> Result<Outcome, Broken> {
-        let (request, extension) = request_for(change);
+        let mut request = InternalRaftRequest::default();
+        let extension = Command::Tenancy(change).put_into(&mut request);
         self.propose(user, request, &extension)
     }
 
@@ -244,10 +247,10 @@ impl Cluster {
     pub(super) fn check_reopening(&mut self) -> Result<(), Broken> {
         let rule = "a cluster opens to etcd only without quotas and tenants";
         let hash = self.members[0].hash()?;
-        let mut extension = Migration::reopen(EntrySettings::default());
+        let fallback = EntrySettings::default();
         for discards in [false, true] {
-            extension.extend(discards.then(Migration::discard_tenancy).unwrap_or_default());
-            self.propose("root", attributes(), &extension)?.map_err(failed)?;
+            let reopen = ClusterChange::ReopenMigration { fallback, discards_tenancy: discards };
+            self.propose("root", attributes(), &reopen.encode())?.map_err(failed)?;
             equal(rule, &(), self.machine().membership().is_open_to_etcd(), discards)?;
         }
         for kind in ["drystoneTenancy", "drystoneCompactRev"] {

@@ -28,7 +28,7 @@ impl World {
         let priority = self.timing.pick(&[0, 0, 50, 70, 100]);
         let set = SetPriority { member: self.timing.pick(&ids), priority, is_flag: false };
         let mut data = self.own_attributes(m, 0).encode_to_vec();
-        data.extend(set.extension());
+        data.extend(drystone_machine::command::ClusterChange::SetPriority(set).encode());
         self.input(m, Input::Propose { id: 0, data: data.into() });
     }
 

@@ -1,5 +1,6 @@
 //! `tenant export`, `tenant import` and `tenant restore`.
 
+use drystone_inspect::tenancy::TenantState;
 use std::path::{Path, PathBuf};
 
 use drystone_api::drystonepb::{Tenant, TenantImport, TenantName, tenancy_change::Change};
@@ -51,7 +52,7 @@ async fn export_at(
     {
         let tenancy = waiter.wait(cluster.tenancy()).await?;
         let tenant = tenancy.tenant(name)?;
-        if *point == Point::Now && tenancy::state(tenant) == "active" {
+        if *point == Point::Now && tenancy::state(tenant) == TenantState::Active {
             context.err(format!("Note: the tenant {name} is not frozen, so it may write more."));
         }
         prefix.clone_from(&tenant.prefix);
@@ -228,7 +229,7 @@ impl Replacement {
             cluster.tenancy().await?.tenant(name).cloned()
         });
         let frozen = frozen.await.inspect_err(|_| context.err(MAY_BE_FROZEN))?;
-        if tenancy::state(&frozen) != "frozen" || frozen.id != tenant.id {
+        if tenancy::state(&frozen) != TenantState::Frozen || frozen.id != tenant.id {
             let text = format!(
                 "someone else has changed the tenant {name} meanwhile: run the command again"
             );
@@ -266,7 +267,7 @@ impl Replacement {
         tenant_version: u64,
     ) -> Result<(), Failure> {
         let name = &before.name;
-        if tenancy::state(before) == "active" {
+        if tenancy::state(before) == TenantState::Active {
             let import =
                 TenantImport { name: name.clone(), tenant_version, ..TenantImport::default() };
             match self.inspector.cluster()?.change_tenancy(Change::CancelImport(import)).await {

@@ -237,6 +237,7 @@ impl ApplyThread {
             entries: &batch.entries,
             before: batch.before,
             outcomes: &batch.done.outcomes,
+            kinds: self.apply.machine().labels(),
             events: &batch.done.events,
             took,
             expected: self.cluster.config.warning_apply_duration,
@@ -293,9 +294,14 @@ impl ApplyThread {
     fn sweep(&mut self) -> Result<(), MachineError> {
         let step = Instant::now();
         let began = *self.compaction_began.get_or_insert(step);
+        // A caller may begin to wait after the compaction has finished, which is not a second one.
+        let has_work = self.apply.machine().is_sweeping();
         let finished = self.apply.sweep(|| self.cluster.now())?;
         self.note_live_bytes();
-        self.cluster.metrics.apply.swept(step.elapsed(), began, finished.is_some());
+        if has_work {
+            self.cluster.metrics.apply.swept(step.elapsed(), began, finished.is_some());
+        }
+
         if let Some(Swept { revision, waiters }) = finished {
             self.compaction_began = None;
             let took = drystone_go::format_duration(began.elapsed());

@@ -9,9 +9,9 @@ use crate::services::authorizer::Authorizer;
 use drystone_access::{Authority, Caller};
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::{
-    InternalRaftRequest, LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest,
-    LeaseKeepAliveResponse,
+    LeaseCheckpoint, LeaseCheckpointRequest, LeaseKeepAliveRequest, LeaseKeepAliveResponse,
 };
+use drystone_machine::command::Command;
 use drystone_machine::{Machine, Renewed};
 use drystone_peer::RENEWALS_MAX;
 use drystone_types::LeaseId;
@@ -135,8 +135,7 @@ pub(crate) async fn renew_here(proposer: &Proposer, ids: &[i64]) -> Result<Vec<i
     let log = |mut checkpoints: Vec<LeaseCheckpoint>| async move {
         // The next round finds the others again.
         checkpoints.truncate((proposer.cluster.config.max_request_bytes / CHECKPOINT_BYTES).max(1));
-        let lease_checkpoint = Some(LeaseCheckpointRequest { checkpoints });
-        let proposal = InternalRaftRequest { lease_checkpoint, ..Default::default() };
+        let proposal = Command::LeaseCheckpoint(LeaseCheckpointRequest { checkpoints });
         proposer.propose(own, proposal).await.map(drop)
     };
     let ttls = renew_and_log(ids, reset_clocks, log).await?;

@@ -1,0 +1,82 @@
+//! The replicated state that Drystone has and etcd does not, and what becomes of each part when a store is copied.
+//!
+//! All of it is in [`Table::Meta`]. Snapshots, backup images and transfers between members carry that table whole.
+//! A conversion to or from etcd drops all of it, because etcd would not keep it current. A restore asks
+//! [`OwnRecord::on_restore`], so a new record does not compile until that is decided.
+
+use crate::{BackendError, Read, Table};
+use bytes::Bytes;
+use drystone_types::KeyRange;
+use std::ops::ControlFlow;
+
+/// What a restore does with a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OnRestore {
+    Keep,
+    /// The key ends with a lease ID. An etcd that has run on the data leaves the records of revoked leases behind.
+    KeepIfLeaseExists,
+    /// The key ends with a member ID, which the new cluster may or may not have.
+    KeepIfMemberStays,
+    /// It describes the old cluster or its log.
+    Drop,
+}
+
+macro_rules! own_records {
+    ($($(#[$doc:meta])* $name:ident = $key:literal, $on_restore:ident;)*) => {
+        /// A kind of record.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum OwnRecord { $($(#[$doc])* $name),* }
+
+        impl OwnRecord {
+            pub const ALL: &[Self] = &[$(Self::$name),*];
+
+            /// Its key, or the prefix of its keys if that ends with a slash.
+            pub const fn key(self) -> &'static [u8] {
+                match self { $(Self::$name => concat!("drystone", $key).as_bytes()),* }
+            }
+
+            pub fn on_restore(self) -> OnRestore {
+                match self { $(Self::$name => OnRestore::$on_restore),* }
+            }
+        }
+    };
+}
+
+own_records! {
+    Tenant = "Tenancy/tenant/", Keep;
+    Quota = "Tenancy/quota/", Keep;
+    LeaseOwner = "Tenancy/lease/", KeepIfLeaseExists;
+    LeaderPriority = "LeaderPriority/", KeepIfMemberStays;
+    /// Without these, all keys are compacted as far as any prefix was.
+    PrefixCompaction = "CompactRev/", Drop;
+    /// A new cluster raises its level once it knows what its members support.
+    FeatureLevel = "FeatureLevel", Drop;
+    FallbackSettings = "FallbackSettings", Drop;
+    Migration = "Migration", Drop;
+    HistoryId = "History", Drop;
+    FirstRequest = "FirstRequest", Drop;
+    RestoredState = "RestoredState", Drop;
+    RestoredByEtcd = "RestoredByEtcd", Drop;
+}
+
+/// The prefix of every own record.
+pub const OWN_PREFIX: &[u8] = b"drystone";
+/// The prefix of the records of tenants, their leases, and quotas.
+pub const TENANCY_PREFIX: &[u8] = b"drystoneTenancy/";
+
+impl OwnRecord {
+    /// The kind of the record with this key, and the rest of the key.
+    pub fn of(key: &[u8]) -> Option<(Self, &[u8])> {
+        Self::ALL.iter().find_map(|kind| Some((*kind, key.strip_prefix(kind.key())?)))
+    }
+}
+
+/// The records of [`Table::Meta`] whose keys begin with `prefix`, without that prefix.
+pub fn meta_records(store: &dyn Read, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, BackendError> {
+    let mut records = Vec::new();
+    store.scan(Table::Meta, KeyRange::prefix(prefix).bounds(), &mut |key, value| {
+        records.push((Bytes::copy_from_slice(&key[prefix.len()..]), Bytes::copy_from_slice(value)));
+        ControlFlow::Continue(())
+    })?;
+    Ok(records)
+}

@@ -1,0 +1,180 @@
+//! What a log entry asks the cluster to do.
+//!
+//! On disk and on the wire, Drystone's own operations are extra fields on one of etcd's requests. Only
+//! `command/wire.rs` knows that. Everything else matches on [`Command`] without a wildcard, so a new
+//! operation does not compile until it is applied, authorized, audited, replayed, dumped and counted.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+mod auth;
+mod wire;
+
+pub use auth::AuthCommand;
+pub use drystone_api::drystonepb::tenancy_change::Change as TenancyChange;
+
+use crate::call::Call;
+use crate::extension::SetPriority;
+use crate::history::HistoryId;
+use crate::level::FeatureLevel;
+use crate::membership::Change;
+use crate::settings::EntrySettings;
+use drystone_api::{etcdserverpb as pb, membershippb};
+use drystone_auth::Identity;
+
+/// A decoded log entry.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Proposal {
+    /// Identifies the waiting client on the member that proposed it; 0 if nobody waits.
+    pub id: u64,
+    /// The user whose permissions are checked.
+    pub caller: Option<Identity>,
+    pub command: Command,
+}
+
+/// The operation in a log entry.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Command {
+    /// The empty entry with which a leader begins its term.
+    NewLeader,
+    /// A Raft configuration change, with the proposer's learner limit.
+    Membership(Change, Option<usize>),
+    /// Only old etcd logs contain reads.
+    Range(pb::RangeRequest),
+    Put(pb::PutRequest),
+    DeleteRange(pb::DeleteRangeRequest),
+    Txn(pb::TxnRequest),
+    /// A transaction from etcd that is too deeply nested to decode on an ordinary stack.
+    DeepTxn {
+        depth: usize,
+    },
+    Compact(pb::CompactionRequest),
+    /// With the proposer's minimum TTL.
+    LeaseGrant(pb::LeaseGrantRequest, Option<i64>),
+    LeaseRevoke(pb::LeaseRevokeRequest),
+    LeaseCheckpoint(pb::LeaseCheckpointRequest),
+    Alarm(pb::AlarmRequest),
+    Auth(AuthCommand),
+    /// Changes nothing. Its [`Author`](crate::Author) records a failed login or a JWT login for the audit log.
+    LoginAttempt,
+    Tenancy(TenancyChange),
+    /// A member's name and client URLs, and any changes to the cluster. The first change names the operation.
+    Publish(membershippb::ClusterMemberAttrSetRequest, Vec<ClusterChange>),
+    ClusterVersion(membershippb::ClusterVersionSetRequest),
+    Downgrade(membershippb::DowngradeInfoSetRequest),
+    /// From etcd's own tests. Changes nothing.
+    DowngradeTest(pb::DowngradeVersionTestRequest),
+}
+
+/// A change to cluster state that etcd does not have. An entry's changes apply in the order of the variants.
+#[derive(Clone, Debug, PartialEq)]
+pub enum ClusterChange {
+    /// Leaves mixed mode, unless a member that is not in `supported_by` has been added meanwhile.
+    FinishMigration {
+        supported_by: Vec<u64>,
+    },
+    /// Enters mixed mode. `fallback` applies to the entries that etcd proposes.
+    ReopenMigration {
+        fallback: EntrySettings,
+        discards_tenancy: bool,
+    },
+    /// Has the same condition as [`ClusterChange::FinishMigration`].
+    RaiseLevel {
+        level: FeatureLevel,
+        supported_by: Vec<u64>,
+    },
+    /// Gives the cluster a history ID if it has none.
+    InitHistory(HistoryId),
+    /// Replaces the history ID after `--force-new-cluster`.
+    ReplaceHistory(HistoryId),
+    SetPriority(SetPriority),
+}
+
+/// Who may have a command applied.
+pub(crate) enum Permission<'a> {
+    /// Only members propose it, after any check of their own.
+    Unchecked,
+    Root,
+    /// Whoever may make this call.
+    Call(Call<'a>),
+    /// The tenant with this ID, if its state allows the call.
+    Tenant(i64, Call<'a>),
+}
+
+impl Command {
+    pub(crate) fn permission(&self) -> Permission<'_> {
+        Permission::Call(match self {
+            Self::Range(range) => Call::Range(range),
+            Self::Put(put) => Call::Put(put),
+            Self::DeleteRange(delete) => Call::DeleteRange(delete),
+            Self::Txn(txn) => Call::Txn(txn),
+            Self::Compact(compact) => Call::Compact(compact),
+            Self::LeaseGrant(grant, _) => Call::LeaseGrant(grant),
+            Self::LeaseRevoke(revoke) => Call::LeaseRevoke(revoke),
+            Self::Alarm(alarm) => Call::Alarm(alarm),
+            Self::Auth(auth) => auth.call(),
+            Self::Tenancy(TenancyChange::CompactTenant(compaction)) => {
+                let call = Call::Compact(&pb::CompactionRequest { revision: 0, physical: false });
+                return Permission::Tenant(compaction.tenant_id.cast_signed(), call);
+            }
+            Self::Tenancy(_) => return Permission::Root,
+            // A deep transaction is checked as a `Txn` once it is decoded.
+            Self::DeepTxn { .. }
+            | Self::NewLeader
+            | Self::Membership(..)
+            | Self::LeaseCheckpoint(_)
+            | Self::LoginAttempt
+            | Self::Publish(..)
+            | Self::ClusterVersion(_)
+            | Self::Downgrade(_)
+            | Self::DowngradeTest(_) => return Permission::Unchecked,
+        })
+    }
+
+    /// The operation's name in metrics and slow-request warnings. etcd's operations have etcd's names.
+    #[must_use]
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::NewLeader => "NewLeader",
+            Self::Membership(..) => "ConfChange",
+            Self::Range(_) => "Range",
+            Self::Put(_) => "Put",
+            Self::DeleteRange(_) => "DeleteRange",
+            Self::Txn(_) | Self::DeepTxn { .. } => "Txn",
+            Self::Compact(_) => "Compaction",
+            Self::LeaseGrant(..) => "LeaseGrant",
+            Self::LeaseRevoke(_) => "LeaseRevoke",
+            Self::LeaseCheckpoint(_) => "LeaseCheckpoint",
+            Self::Alarm(_) => "Alarm",
+            Self::Auth(auth) => auth.label(),
+            Self::LoginAttempt => "LoginAttempt",
+            Self::Tenancy(change) => match change {
+                TenancyChange::SetQuota(_) => "QuotaSet",
+                TenancyChange::RemoveQuota(_) => "QuotaRemove",
+                TenancyChange::AddTenant(_) => "TenantAdd",
+                TenancyChange::UpdateTenant(_) => "TenantUpdate",
+                TenancyChange::FreezeTenant(_) => "TenantFreeze",
+                TenancyChange::RemoveTenant(_) => "TenantRemove",
+                TenancyChange::ResumeTenant(_) | TenancyChange::CancelImport(_) => "TenantResume",
+                TenancyChange::ClearTenant(_) => "TenantClear",
+                TenancyChange::BeginPurge(_) => "TenantPurgeBegin",
+                TenancyChange::PurgeTenant(_) => "TenantPurge",
+                TenancyChange::BeginImport(_) => "TenantImportBegin",
+                TenancyChange::ImportKeys(_) => "TenantImport",
+                TenancyChange::FinishImport(_) => "TenantImportFinish",
+                TenancyChange::CompactTenant(_) => "TenantCompaction",
+            },
+            Self::Publish(_, changes) => match changes.first() {
+                None => "ClusterMemberAttrSet",
+                Some(ClusterChange::FinishMigration { .. }) => "MigrationFinish",
+                Some(ClusterChange::ReopenMigration { .. }) => "MigrationReopen",
+                Some(ClusterChange::RaiseLevel { .. }) => "FeatureLevelSet",
+                Some(ClusterChange::InitHistory(_)) => "HistoryIdSet",
+                Some(ClusterChange::ReplaceHistory(_)) => "ForceNewCluster",
+                Some(ClusterChange::SetPriority(_)) => "MemberPrioritySet",
+            },
+            Self::ClusterVersion(_) => "ClusterVersionSet",
+            Self::Downgrade(_) => "DowngradeInfoSet",
+            Self::DowngradeTest(_) => "DowngradeVersionTest",
+        }
+    }
+}
