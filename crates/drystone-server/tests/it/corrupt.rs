@@ -122,6 +122,8 @@ async fn a_member_whose_store_was_altered_on_disk_does_not_start() {
     let id = u64::from_str_radix(rest.split_once('`').unwrap().0, 16).unwrap();
     let mut cluster = ClusterClient::new(connect(&b).await);
     cluster.member_remove(MemberRemoveRequest { id }).await.unwrap();
+    // Raft drops a forwarded change until the leader has applied the previous one.
+    write(&connect(&a).await, "a", "removed").await;
     let peer_ur_ls = configs[2].initial_advertise_peer_urls.clone();
     cluster.member_add(MemberAddRequest { peer_ur_ls, is_learner: false }).await.unwrap();
     catch_up(&a).await;
