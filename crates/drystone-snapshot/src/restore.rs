@@ -3,7 +3,7 @@
 use crate::Error;
 use crate::export::{STORAGE_VERSION, without_checkpoint};
 use bytes::Bytes;
-use drystone_backend::own::{OWN_PREFIX, OnRestore, OwnRecord, meta_records};
+use drystone_backend::own::{OWN_PREFIX, OnRestore, OwnRecord, TENANCY_PREFIX, meta_records};
 use drystone_backend::{APPLIED_INDEX_KEY, APPLIED_TERM_KEY, Backend, Batch, Read, Table};
 use drystone_types::{Applied, Revision};
 use std::collections::BTreeMap;
@@ -90,7 +90,12 @@ pub fn restore(
     store.flush()?;
 
     // A store has marks of its own.
-    let is_restored = |table, key: &[u8]| table != Table::Meta || marks.contains_key(key);
+    let is_restored = |table, key: &[u8]| {
+        table != Table::Meta
+            || marks.contains_key(key)
+            || [FINISHED_COMPACT, SCHEDULED_COMPACT].contains(&key)
+            || key.starts_with(TENANCY_PREFIX)
+    };
     target.compare(&TABLES, is_restored, |bytes| {
         done.compared_bytes += bytes;
         progress(done);
