@@ -26,6 +26,8 @@ const PEER_THREADS_MAX: usize = 4;
 enum StopReason {
     /// The cluster removed this member.
     Removed,
+    /// A forced recovery has left this member out.
+    Superseded,
     /// Its data is damaged, and the next start repairs it.
     Repair,
     /// This signal ended it.
@@ -128,7 +130,7 @@ fn run_server(config: Config, process: ProcessConfig, runtimes: [Runtime; 2]) ->
             crate::member::restart::restart();
             ExitCode::FAILURE
         }
-        Err(_) => ExitCode::FAILURE,
+        Ok(StopReason::Superseded) | Err(_) => ExitCode::FAILURE,
     }
 }
 
@@ -159,6 +161,7 @@ async fn run_until_stopped(
             StopReason::Signal(signal)
         }
         () = repair::running::until_wanted(server.cluster(), process.repair, async || server.hand_over().await) => StopReason::Repair,
+        () = server.cluster().lifecycle.wait_until_superseded() => StopReason::Superseded,
         () = server.removed() => {
             tracing::info!("removed from the cluster; shutting down");
             StopReason::Removed

@@ -386,8 +386,15 @@ impl Server {
 
     /// Returns when this member has been removed from its cluster, after a pause in which it can
     /// still forward the removal and answer the request for it. Stop it then and remove its data.
+    ///
+    /// It also returns if another member was started with `--force-new-cluster`. The data directory then has the
+    /// file `member/superseded.json`. Keep that directory: it may have writes that the other member lacks.
     pub async fn removed(&self) {
-        removal::wait_until_released(&self.services.cluster).await;
+        let cluster = &self.services.cluster;
+        tokio::select! {
+            () = removal::wait_until_released(cluster) => {}
+            () = cluster.lifecycle.wait_until_superseded() => {}
+        }
         tokio::time::sleep(REMOVED_PAUSE).await;
     }
 

@@ -142,6 +142,7 @@ impl Layout {
     pub(super) fn clear_identity(&self) -> anyhow::Result<()> {
         remove(self.own_member()?, IDENTITY)?;
         remove(self.own_member()?, SUPERSEDED)?;
+        self.forget_forced_peer()?;
         remove(self.own_member()?, STALE)
     }
 
@@ -213,15 +214,27 @@ impl Layout {
     }
 
     /// Durably records that the member at `peer_url` was forced into a cluster without this one. That happens
-    /// once for each peer, so an operator who deletes the record has the last word.
+    /// once until [`Layout::forget_forced_peer`], so an operator who deletes the record has the last word.
     #[doc(hidden)]
     pub fn set_superseded(&self, peer: MemberId, peer_url: &str) -> anyhow::Result<()> {
         let member = self.own_member()?;
-        if read(&member.join(FORCED_PEER), |json| hex(json, "member"))? == Some(peer.0) {
+        if self.forced_peer()? == Some(peer) {
             return Ok(());
         }
         write(member, SUPERSEDED, &json!({"peer": peer_url}))?;
         write(member, FORCED_PEER, &json!({"member": peer.to_string()}))
+    }
+
+    /// The peer that has last superseded this member.
+    #[doc(hidden)]
+    pub fn forced_peer(&self) -> anyhow::Result<Option<MemberId>> {
+        Ok(read(&self.own_member()?.join(FORCED_PEER), |json| hex(json, "member").map(MemberId))?)
+    }
+
+    /// Lets that peer supersede this member again.
+    #[doc(hidden)]
+    pub fn forget_forced_peer(&self) -> anyhow::Result<()> {
+        remove(self.own_member()?, FORCED_PEER)
     }
 
     /// Fails after [`Layout::set_superseded`].

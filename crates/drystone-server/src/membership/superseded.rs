@@ -5,7 +5,6 @@
 //! keeps it from starting, also while the forced member restarts, until an operator has chosen a side.
 
 use crate::member::cluster::Cluster;
-use crate::member::threads::fatal;
 use crate::member::transport::parse_urls;
 use crate::periodic::sleep_unless_stopped;
 use drystone_member::health::Mismatch;
@@ -17,12 +16,23 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn watch(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
+    let mut overruled = cluster.layout.forced_peer().ok().flatten();
     while sleep_unless_stopped(CHECK_INTERVAL, &mut stop).await {
-        exit_if_superseded(&cluster).await;
+        // Once that peer is back in this cluster, forcing it again is a new decision.
+        let history = overruled.and_then(|peer| cluster.histories.peers.get(peer));
+        let is_back = history.is_some_and(|it| it.id().0 != 0 && it.id() == cluster.history().id());
+        if is_back && cluster.layout.forget_forced_peer().is_ok() {
+            overruled = None;
+        }
+
+        if stop_if_superseded(&cluster).await {
+            return;
+        }
     }
 }
 
-pub(crate) async fn exit_if_superseded(cluster: &Cluster) {
+/// Returns whether the member has stopped serving clients.
+pub(crate) async fn stop_if_superseded(cluster: &Cluster) -> bool {
     for peer in cluster.members() {
         let Some(history) = cluster.histories.peers.get(peer.member_id()) else { continue };
         // Only a forced start changes the history ID of the same data.
@@ -36,9 +46,11 @@ pub(crate) async fn exit_if_superseded(cluster: &Cluster) {
             if cluster.fetch.with_timeout(ASK_TIMEOUT).has_removed(&url, cluster.member).await {
                 let recorded = cluster.layout.set_superseded(peer.member_id(), &url.to_string());
                 if let Err(error) = recorded.and_then(|()| cluster.layout.refuse_superseded()) {
-                    fatal("another member has taken over the cluster", &*error);
+                    cluster.lifecycle.supersede(&error);
+                    return true;
                 }
             }
         }
     }
+    false
 }

@@ -40,7 +40,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
             recheck.run(&services.reader).await;
         }
         crate::membership::version::decided(&services.proposer).await;
-        crate::membership::superseded::exit_if_superseded(&services.cluster).await;
+        crate::membership::superseded::stop_if_superseded(&services.cluster).await
     };
     // A set aborts its tasks when it is dropped: aborting this task aborts them too.
     let mut served = JoinSet::new();
@@ -56,7 +56,7 @@ pub(super) async fn publish_and_serve<A: Accept<C>, C: Connection>(
         }
     };
     tokio::select! {
-        () = prepared => {}
+        is_superseded = prepared => if is_superseded { return },
         never = report_fork(&services.cluster, &mut serve) => match never {},
         never = log_waiting(&services.cluster) => match never {},
         _ = stop.changed() => return,

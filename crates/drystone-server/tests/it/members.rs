@@ -305,6 +305,25 @@ async fn a_leader_that_removes_itself_answers_before_it_stops() {
     stop_all(members).await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forced_recovery_does_not_end_the_program_that_embeds_another_member() {
+    let mut members = three().await;
+    let cluster = initial(&members);
+    // Without a history ID, a forced recovery looks like a removal.
+    let history = members[1].folder.path().join("member/history.json");
+    drystone_process::awaited(|| history.metadata().map_err(|error| error.to_string()));
+    for member in &mut members {
+        member.server.take().unwrap().stop().await;
+    }
+
+    members[0].start(&cluster, &["--force-new-cluster"]).await;
+    members[0].kv().await.put(put("a", "2")).await.unwrap();
+    members[1].start(&cluster, &[]).await;
+    tokio::time::timeout(PATIENCE, members[1].server.as_ref().unwrap().removed()).await.unwrap();
+    assert!(members[1].folder.path().join("member/superseded.json").exists());
+    stop_all(members).await;
+}
+
 /// The others notify a removed member of its removal, even if it starts later.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_was_removed_while_it_was_away_ends() {

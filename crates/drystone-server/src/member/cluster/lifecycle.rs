@@ -21,6 +21,8 @@ pub(crate) struct Lifecycle {
     pub(crate) left: watch::Sender<bool>,
     /// True once a voter has reported that it applied the removal.
     pub(crate) removal_confirmed: watch::Sender<bool>,
+    /// True once a peer is known to have been forced into a cluster without this member.
+    superseded: watch::Sender<bool>,
 }
 
 impl Lifecycle {
@@ -55,6 +57,20 @@ impl Lifecycle {
 
     pub(crate) fn refuse_proposals(&self) {
         self.stopping.store(true, Ordering::Release);
+    }
+
+    /// Stops serving clients because a forced recovery has left this member out.
+    pub(crate) fn supersede(&self, reason: &anyhow::Error) {
+        self.refuse_proposals();
+        self.closing.send_replace(true);
+        let error = format!("{reason:#}");
+        tracing::error!(level = "fatal", error, "another member has taken over the cluster");
+        self.superseded.send_replace(true);
+    }
+
+    pub(crate) async fn wait_until_superseded(&self) {
+        // The sender is in `self`, so this cannot fail.
+        let _ = self.superseded.subscribe().wait_for(|it| *it).await;
     }
 
     /// Begins to shut down because this member was removed from the cluster.

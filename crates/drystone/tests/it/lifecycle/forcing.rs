@@ -54,6 +54,7 @@ fn a_copy_at_another_address_is_forced_while_its_cluster_runs() {
 fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down() {
     let mut site = Site::of_three();
     site.terminate(0);
+    site.copy("m0", "before");
     site.ask(1, "put new v");
     site.terminate_all(&[1, 2]);
     site.start(0, ALL, &[FORCE]);
@@ -84,6 +85,20 @@ fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down
     site.terminate(1);
     site.start(1, ALL, &[]);
     assert_eq!(site.all_keys(1, "l"), "new old");
+
+    // It returns to the cluster with its earlier data, and is later forced again.
+    site.lose_disk(0);
+    site.copy("before", "m0");
+    site.start(0, ALL, &[]);
+    assert_eq!(site.all_keys(0, "l"), "new old");
+    for file in ["m1/member/forced-peer.json", "m2/member/forced-peer.json"] {
+        site.awaited(|| if site.path(file).exists() { Err(file.into()) } else { Ok(()) });
+    }
+    site.terminate_all(ALL);
+    site.start(0, ALL, &[FORCE]);
+    site.serves_old_key(0);
+    [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
+    both_stop(&mut site);
 }
 
 #[test]
