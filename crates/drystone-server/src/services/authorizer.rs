@@ -69,6 +69,24 @@ impl Authorizer {
         self.check(caller, request)
     }
 
+    /// [`Self::authorize`] for watches and leases, whose clients do not retry a denial. This member may not have
+    /// applied a new tenant or permission yet, so it tries to catch up first. Without a quorum, the denial stands.
+    pub(crate) async fn authorize_current<T: ClientRequest>(
+        &self,
+        caller: &Caller,
+        mut request: T,
+    ) -> Result<Authorized<T>, EtcdError> {
+        let authority = match self.authorize_in_place(caller, &mut request).await {
+            Err(EtcdError::PermissionDenied) if self.cluster.raft.leader().is_some() => {
+                let limit = self.cluster.config.election_timeout();
+                let _ = Box::pin(tokio::time::timeout(limit, self.reader.confirm_read())).await;
+                self.check(caller, &mut request)?
+            }
+            outcome => outcome?,
+        };
+        Ok(Authorized::new(request, authority))
+    }
+
     /// [`Self::authorize`] for proposals. Before it denies a request it waits until this member
     /// has applied everything that was acknowledged, so that no request is denied because this
     /// member lags.

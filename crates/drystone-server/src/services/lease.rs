@@ -55,7 +55,8 @@ impl LeaseService {
     /// Renews a lease that this member has granted for the caller, even if its token has expired since.
     pub(super) async fn renew_for(&self, lease: Request<i64>) -> Result<Option<i64>, EtcdError> {
         let (caller, id) = split(lease);
-        let authorized = self.authorizer.authorize(&caller, LeaseKeepAliveRequest { id }).await;
+        let authorized =
+            self.authorizer.authorize_current(&caller, LeaseKeepAliveRequest { id }).await;
         let id = match authorized {
             Ok(authorized) => authorized.into_parts().0.id,
             // Only the caller tells which lease a tenant means.
@@ -232,7 +233,8 @@ impl Lease for LeaseService {
         request: Request<LeaseTimeToLiveRequest>,
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let (caller, request) = split(request);
-        let (request, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (request, authority) =
+            self.authorizer.authorize_current(&caller, request).await?.into_parts();
         let mut response = time_to_live(&self.proposer, &request).await?;
         if let Some(tenant) = authority.tenant().cloned() {
             // This member then knows whose the lease is, unless that has ended meanwhile.
@@ -256,7 +258,8 @@ impl Lease for LeaseService {
         request: Request<LeaseLeasesRequest>,
     ) -> Result<Response<LeaseLeasesResponse>, Status> {
         let (caller, request) = split(request);
-        let (_, authority) = self.authorizer.authorize(&caller, request).await?.into_parts();
+        let (_, authority) =
+            self.authorizer.authorize_current(&caller, request).await?.into_parts();
         let leases = if let Some(tenant) = authority.tenant().cloned() {
             let ttls = self.proposer.inspect(&authority, move |it| it.leases_of(&tenant)).await?;
             ttls.into_keys().map(LeaseId).collect()

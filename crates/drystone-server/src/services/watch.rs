@@ -185,7 +185,7 @@ async fn pass_on(
             Command::Refuse(stream, EtcdError::Compacted.message().to_owned())
         }
         Some(RequestUnion::CreateRequest(request)) => {
-            match authorizer.authorize(caller, request).await {
+            match authorizer.authorize_current(caller, request).await {
                 Ok(create) => {
                     *tenant = create.tenant().cloned();
                     Command::Create(stream, Box::new(create))

@@ -85,8 +85,6 @@ func addIdleTenants(c cluster) (idle idleTenants) {
 		tenant := idleTenant{name: fmt.Sprint("idle", n)}
 		c.addTenant(tenant.name, "1MiB")
 		tenant.client = connect(tenant.name, c.Endpoints()[n%len(c.Members)])
-		// A watch is authorized by its member alone. After this read, that has applied the new tenant.
-		must.Get(tenant.client.Get(context.Background(), "any"))
 		for kind := range watchesPerTenant {
 			events := watch(tenant.client, resource(kind))
 			tenant.watches = append(tenant.watches, events)

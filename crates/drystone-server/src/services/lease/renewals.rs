@@ -78,7 +78,7 @@ async fn permitted(
     ids: &[i64],
 ) -> Result<(Vec<i64>, Option<EtcdError>), EtcdError> {
     // This check does not depend on the lease.
-    let authorized = authorizer.authorize(caller, LeaseKeepAliveRequest::default()).await?;
+    let authorized = authorizer.authorize_current(caller, LeaseKeepAliveRequest::default()).await?;
     let (_, authority) = authorized.into_parts();
     let mut ids = ids.to_vec();
     if let Some(tenant) = authority.tenant().cloned() {

@@ -53,6 +53,25 @@ fn revoke(key: &'static str, end: &'static str) -> AuthRoleRevokePermissionReque
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_lags_does_not_deny_a_watch_with_a_new_permission() {
+    let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
+    let (servers, channels) = members::cluster(&folders).await;
+    let leader = servers.iter().position(Server::is_leader).unwrap();
+    let root = login(&channels[leader], ROOT).await;
+    let alice = login(&channels[leader], ALICE).await;
+    let mut auth = AuthClient::new(channels[leader].clone());
+    let mut hers = Watching::open(&channels[(leader + 1) % 3], Some(&alice)).await;
+
+    // A follower learns of a commit at about the same time as the client.
+    for n in 0..200 {
+        let key = format!("new/{n}").leak();
+        auth.role_grant_permission(by(Some(&root), grant("open", key, ""))).await.unwrap();
+        assert_eq!(hers.create(key, "").await.cancel_reason, "");
+    }
+    assert_eq!(hers.create("secret/1", "").await.cancel_reason, TAKEN);
+}
+
 /// etcd checks the permission only when a watcher is created.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_watcher_receives_nothing_that_was_written_after_its_permission_was_revoked() {
