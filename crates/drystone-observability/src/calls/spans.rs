@@ -110,7 +110,7 @@ impl Spans {
             KeyValue::new("rpc.service", method.service()),
             KeyValue::new("rpc.method", method.name()),
         ]);
-        if let Some(peer) = record.origin.address {
+        if let Some(peer) = record.origin.proxy.or(record.origin.address) {
             span.set_attribute(KeyValue::new("network.peer.address", peer.ip().to_string()));
             span.set_attribute(KeyValue::new("network.peer.port", i64::from(peer.port())));
         }

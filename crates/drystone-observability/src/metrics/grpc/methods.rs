@@ -42,3 +42,8 @@ pub(crate) fn shows_latency(method: Method) -> bool {
     use Method::{Auth, Cluster, Health, KV, Lease};
     method.is_unary() && matches!(method, KV(_) | Lease(_) | Cluster(_) | Auth(_) | Health(_))
 }
+
+#[test]
+fn as_many_methods_exist_at_start_as_in_etcd() {
+    assert_eq!(Method::ALL.iter().filter(|it| exists_at_start(**it)).count(), 45);
+}
