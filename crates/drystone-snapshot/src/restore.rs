@@ -149,13 +149,13 @@ fn marks(snapshot: &dyn Read, bumped: Option<Revision>) -> Result<BTreeMap<Bytes
     let mut marks = BTreeMap::new();
     for (name, value) in meta_records(snapshot, OWN_PREFIX)? {
         let key = Bytes::from([OWN_PREFIX, &name].concat());
-        // Restoring a snapshot is the way back from a newer release, whose records would mean nothing here.
-        let Some((kind, id)) = OwnRecord::of(&key) else { continue };
-        let is_kept = match kind.on_restore() {
-            OnRestore::Keep => true,
-            OnRestore::KeepIfLeaseExists => snapshot.get(Table::Lease, id)?.is_some(),
+        let is_kept = match OwnRecord::of(&key).map(|(kind, id)| (kind.on_restore(), id)) {
+            Some((OnRestore::Keep, _)) => true,
+            Some((OnRestore::KeepIfLeaseExists, id)) => snapshot.get(Table::Lease, id)?.is_some(),
             // The caller knows the new members, and adds their records.
-            OnRestore::KeepIfMemberStays | OnRestore::Drop => false,
+            Some((OnRestore::KeepIfMemberStays | OnRestore::Drop, _)) => false,
+            // A newer release wrote it. Tenancy records belong to the data, and the others to the old cluster.
+            None => key.starts_with(TENANCY_PREFIX),
         };
         if is_kept {
             marks.insert(key, value);

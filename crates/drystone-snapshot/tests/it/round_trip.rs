@@ -100,3 +100,21 @@ fn a_lease_is_restored_without_its_remaining_time_but_copied_with_it() {
     drystone_snapshot::copy(&*source, source.applied(), &copied, |_| {}).unwrap();
     assert_eq!(copied.get(Table::Lease, b"7").unwrap().unwrap(), record);
 }
+
+#[test]
+fn a_restore_keeps_all_tenancy_records_except_those_of_revoked_leases() {
+    for (key, is_kept) in [
+        ("drystoneTenancy/tenant/a", true),
+        ("drystoneTenancy/future/a", true),
+        ("drystoneTenancy/lease/revoked!", false),
+        ("drystoneHistory", false),
+    ] {
+        let (backend, folder) = (build(&[]), tempfile::tempdir().unwrap());
+        let mut batch = Batch::new();
+        batch.put(Table::Meta, key, "value");
+        backend.write(&batch).unwrap();
+
+        let copy = restored(&SnapshotFile::open(&save(&backend, &folder)).unwrap(), 0);
+        assert_eq!(copy.get(Table::Meta, key.as_bytes()).unwrap().is_some(), is_kept, "{key}");
+    }
+}
