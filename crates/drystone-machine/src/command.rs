@@ -34,7 +34,7 @@ pub struct Proposal {
 /// The operation in a log entry.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Command {
-    /// The empty entry with which a leader begins its term.
+    /// An empty entry. A leader begins its term with one, and Raft puts one in place of a dropped membership change.
     NewLeader,
     /// A Raft configuration change, with the proposer's learner limit.
     Membership(Change, Option<usize>),
@@ -66,6 +66,9 @@ pub enum Command {
 }
 
 /// A change to cluster state that etcd does not have. An entry's changes apply in the order of the variants.
+///
+/// etcd applies the request that carries these without checking permissions or alarms, so Drystone must too. The
+/// method that proposes one checks the caller. An operation that needs those checks at apply time is a [`Command`].
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClusterChange {
     /// Leaves mixed mode, unless a member that is not in `supported_by` has been added meanwhile.
@@ -116,7 +119,22 @@ impl Command {
                 let call = Call::Compact(&pb::CompactionRequest { revision: 0, physical: false });
                 return Permission::Tenant(compaction.tenant_id.cast_signed(), call);
             }
-            Self::Tenancy(_) => return Permission::Root,
+            Self::Tenancy(
+                TenancyChange::SetQuota(_)
+                | TenancyChange::RemoveQuota(_)
+                | TenancyChange::AddTenant(_)
+                | TenancyChange::UpdateTenant(_)
+                | TenancyChange::FreezeTenant(_)
+                | TenancyChange::RemoveTenant(_)
+                | TenancyChange::ResumeTenant(_)
+                | TenancyChange::BeginPurge(_)
+                | TenancyChange::ClearTenant(_)
+                | TenancyChange::PurgeTenant(_)
+                | TenancyChange::CancelImport(_)
+                | TenancyChange::FinishImport(_)
+                | TenancyChange::BeginImport(_)
+                | TenancyChange::ImportKeys(_),
+            ) => return Permission::Root,
             // A deep transaction is checked as a `Txn` once it is decoded.
             Self::DeepTxn { .. }
             | Self::NewLeader

@@ -88,21 +88,34 @@ fn take_command(request: &mut InternalRaftRequest, data: &Bytes) -> Result<Comma
 }
 
 fn cluster_changes(fields: Extension) -> Vec<ClusterChange> {
-    let learners_max = usize::try_from(fields.learners_max).unwrap_or(usize::MAX);
-    let fallback = EntrySettings::new(learners_max, fields.ttl_seconds_min());
-    let level = FeatureLevel(fields.feature_level);
+    let ttl_seconds_min = fields.ttl_seconds_min();
+    // Names every field, so that a new one does not compile until it is decoded here or in `take_command`.
+    let Extension {
+        is_open,
+        learners_max,
+        discards_tenancy,
+        feature_level,
+        supported_by,
+        first_history,
+        new_history,
+        priority,
+        ttl_seconds_min: _,
+        tenancy: _,
+    } = fields;
+    let fallback =
+        EntrySettings::new(learners_max.try_into().unwrap_or(usize::MAX), ttl_seconds_min);
+    let level = FeatureLevel(feature_level);
     let history = |id| (id != 0).then_some(HistoryId(id));
-    let Extension { supported_by, discards_tenancy, .. } = fields;
 
     let changes = [
-        fields.is_open.map(|is_open| match is_open {
+        is_open.map(|is_open| match is_open {
             true => ClusterChange::ReopenMigration { fallback, discards_tenancy },
             false => ClusterChange::FinishMigration { supported_by: supported_by.clone() },
         }),
         (level.0 > 0).then_some(ClusterChange::RaiseLevel { level, supported_by }),
-        history(fields.first_history).map(ClusterChange::InitHistory),
-        history(fields.new_history).map(ClusterChange::ReplaceHistory),
-        fields.priority.map(ClusterChange::SetPriority),
+        history(first_history).map(ClusterChange::InitHistory),
+        history(new_history).map(ClusterChange::ReplaceHistory),
+        priority.map(ClusterChange::SetPriority),
     ];
     changes.into_iter().flatten().collect()
 }

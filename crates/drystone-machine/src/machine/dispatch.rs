@@ -138,7 +138,21 @@ impl Machine {
             | Command::DeleteRange(_)
             | Command::Compact(_)
             | Command::LeaseRevoke(_)
-            | Command::Tenancy(_) => false,
+            | Command::Tenancy(
+                TenancyChange::SetQuota(_)
+                | TenancyChange::RemoveQuota(_)
+                | TenancyChange::AddTenant(_)
+                | TenancyChange::UpdateTenant(_)
+                | TenancyChange::FreezeTenant(_)
+                | TenancyChange::RemoveTenant(_)
+                | TenancyChange::ResumeTenant(_)
+                | TenancyChange::BeginPurge(_)
+                | TenancyChange::ClearTenant(_)
+                | TenancyChange::PurgeTenant(_)
+                | TenancyChange::CancelImport(_)
+                | TenancyChange::FinishImport(_)
+                | TenancyChange::CompactTenant(_),
+            ) => false,
             // A deep transaction is checked as a `Txn` once it is decoded.
             Command::DeepTxn { .. }
             | Command::NewLeader
