@@ -73,8 +73,17 @@ impl OwnRecord {
 
 /// The records of [`Table::Meta`] whose keys begin with `prefix`, without that prefix.
 pub fn meta_records(store: &dyn Read, prefix: &[u8]) -> Result<Vec<(Bytes, Bytes)>, BackendError> {
+    records(store, Table::Meta, prefix)
+}
+
+/// [`meta_records`] for any table that fits into memory.
+pub fn records(
+    store: &dyn Read,
+    table: Table,
+    prefix: &[u8],
+) -> Result<Vec<(Bytes, Bytes)>, BackendError> {
     let mut records = Vec::new();
-    store.scan(Table::Meta, KeyRange::prefix(prefix).bounds(), &mut |key, value| {
+    store.scan(table, KeyRange::prefix(prefix).bounds(), &mut |key, value| {
         records.push((Bytes::copy_from_slice(&key[prefix.len()..]), Bytes::copy_from_slice(value)));
         ControlFlow::Continue(())
     })?;

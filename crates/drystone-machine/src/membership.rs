@@ -12,13 +12,13 @@ use crate::migration::Migration;
 use crate::origin::ClusterOrigin;
 use crate::priority::Priorities;
 use bytes::Bytes;
+use drystone_backend::own::records;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
 use drystone_types::{ClusterId, ConfState, Entry, EntryKind, LogIndex, MemberId};
 use serde::{Deserialize, Serialize};
 use sha1::{Digest, Sha1};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, ControlFlow};
 
 /// The most members of a cluster: the limit of the consensus layer, far above a sensible size.
 pub const MEMBERS_MAX: usize = 1024;
@@ -169,45 +169,22 @@ impl Membership {
             priorities: Priorities::load(store)?,
             ..Self::default()
         };
-        let mut broken = None;
-        let everything = (Bound::Unbounded, Bound::Unbounded);
-        store.scan(
-            Table::Members,
-            everything,
-            &mut |key, value| match serde_json::from_slice::<Member>(value) {
-                Ok(member) => {
-                    loaded.members.insert(member.member_id(), member);
-                    ControlFlow::Continue(())
-                }
-                Err(error) => {
-                    broken = Some(corrupt(Table::Members, key, &error.to_string()));
-                    ControlFlow::Break(())
-                }
-            },
-        )?;
-        store.scan(
-            Table::MembersRemoved,
-            everything,
-            &mut |key, _| match std::str::from_utf8(key)
-                .ok()
-                .and_then(|hex| u64::from_str_radix(hex, 16).ok())
-            {
-                Some(_) if mutant!("machine.removed_forgotten_after_reopening") => {
-                    ControlFlow::Break(())
-                }
-                Some(id) => {
-                    loaded.removed.insert(MemberId(id));
-                    ControlFlow::Continue(())
-                }
-                None => {
-                    broken = Some(corrupt(Table::MembersRemoved, key, "not a member id"));
-                    ControlFlow::Break(())
-                }
-            },
-        )?;
-        if let Some(error) = broken {
-            return Err(error);
+
+        for (key, value) in records(store, Table::Members, b"")? {
+            let member: Member = serde_json::from_slice(&value)
+                .map_err(|error| corrupt(Table::Members, &key, &error.to_string()))?;
+            loaded.members.insert(member.member_id(), member);
         }
+
+        // A removed ID is never accepted again, because that member's votes and log no longer count.
+        for (key, _) in records(store, Table::MembersRemoved, b"")? {
+            let id = str::from_utf8(&key).ok().and_then(|hex| u64::from_str_radix(hex, 16).ok());
+            let id = id.ok_or_else(|| corrupt(Table::MembersRemoved, &key, "not a member id"))?;
+            if !mutant!("machine.removed_forgotten_after_reopening") {
+                loaded.removed.insert(MemberId(id));
+            }
+        }
+
         if let Some(version) = store.get(Table::Cluster, CLUSTER_VERSION)? {
             loaded.version = Some(String::from_utf8_lossy(&version).into_owned());
         }

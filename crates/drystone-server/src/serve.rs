@@ -151,6 +151,7 @@ impl Server {
         let http_urls = &config.listen_client_http_urls;
         let http = tls::bind(http_urls, "--listen-client-http-urls", reuse_port)?;
         let probes = tls::bind(&config.listen_metrics_urls, "--listen-metrics-urls", reuse_port)?;
+
         let addresses = Addresses {
             clients: addresses(&clients)?,
             http: addresses(&http)?,
@@ -169,6 +170,8 @@ impl Server {
         let http = http.into_iter().map(|bound| client(Traffic::Http, bound));
         let probe = |bound: BoundSocket| Box::pin(tls::accepted(bound, listeners.probes.as_ref()));
         let mut probes: Vec<_> = probes.into_iter().map(probe).collect();
+
+        // Opening a large store takes a while, and probes must be answered meanwhile.
         let metrics = Metrics::new(config.metrics_extensive);
         let starting = Self::start_at(
             config,
@@ -221,6 +224,7 @@ impl Server {
         if process.unsafe_no_fsync {
             parts.skip_syncs_if_alone();
         }
+
         // Keeps the paths in an error valid until they are resolved.
         let _pinned = parts.layout.clone();
         let is_alone = parts.expected.conf_state().voters == [parts.member];
@@ -246,6 +250,7 @@ impl Server {
             },
             initialized,
         );
+
         let transport =
             services.cluster.transport.get().context("the transport was just set")?.clone();
         for (id, urls) in others {
@@ -265,6 +270,7 @@ impl Server {
                 transport.serve(listener).await;
             }));
         }
+
         // Peers are served by now: members that start together wait for each other's hashes.
         let recheck = match start::check(&services.reader, found).await {
             Ok(recheck) => recheck,
@@ -273,6 +279,7 @@ impl Server {
                 return Err(differs.into());
             }
         };
+
         let stop = services.cluster.lifecycle.closing.subscribe();
         let serving = publish_and_serve(services.clone(), clients, admission, recheck, stop);
         server.client_task = Some(tokio::spawn(serving));

@@ -45,6 +45,7 @@ pub(crate) async fn open(
     if !config.data_dir.exists() {
         layout.refuse_etcd()?;
     }
+
     // Held until there is a log, which has a lock of its own.
     let is_used = || {
         let dir = config.data_dir.display();
@@ -54,6 +55,7 @@ pub(crate) async fn open(
     if Wal::exists(&*layout.log_disk(), layout.wal())? {
         layout.check_records().map_err(|error| advise_on_damage(error.into(), config, layout))?;
     }
+
     crate::migration::convert::in_place(config, layout, metrics).await?;
     layout.refuse_etcd()?;
     crate::migration::convert::warn_of_etcd_database(layout);
@@ -61,6 +63,8 @@ pub(crate) async fn open(
     if initialized {
         milestones::starting(config, true);
     }
+
+    // Resume if the data allows it. Otherwise, decide how a new member enters the cluster.
     let fingerprint = layout.fingerprint();
     let flags = config.clone();
     let dirs = layout.clone();
@@ -84,6 +88,8 @@ pub(crate) async fn open(
             StartMode::Joiner(joining)
         }
     };
+
+    // That may have waited for peers, and `create` clears the directory, so it must still be the one that was read.
     layout.refuse_replaced(&fingerprint)?;
     if !initialized {
         milestones::starting(config, false);

@@ -148,6 +148,8 @@ fn recover_pinned(
     let (disk, wal_config) = log_settings(layout, metrics, seed);
     let has_log = Wal::exists(disk.as_ref(), layout.wal())?;
     let identity = layout.identity()?;
+
+    // Everything is read without writing, so a refused start changes nothing.
     let mut current = Store { dir: layout.current_store()?, store: None };
     let mut received = None;
     let mut log = None;
@@ -161,6 +163,8 @@ fn recover_pinned(
         let read = Wal::read(disk, layout.wal(), wal_config, identity.owner, applied.next())
             .map_err(advise_on_log)?;
         layout.refuse_unrelated_log(read.recovered(), applied)?;
+
+        // A crash may have come after the log recorded a received snapshot, but before its store became current.
         let start = read.recovered().start.index;
         let snapshot = layout.store_at(start);
         if applied < start && snapshot != current.dir {
@@ -168,6 +172,7 @@ fn recover_pinned(
         }
         log = Some(read);
     }
+
     // A log without an identity, or a store without a log, is not read. The decision below only needs to
     // know that such files exist.
     let unread = has_log.then(drystone_wal::Recovered::default);
@@ -187,6 +192,7 @@ fn recover_pinned(
         Start::Resume => current,
         Start::ResumeFromSnapshot => received.context("the snapshot was read")?,
     };
+
     let (log, identity) = log.zip(identity).context("the log was read")?;
     let loaded = load(config, layout, metrics, identity.owner, log.recovered(), store)?;
     // RocksDB may still find damage, so the log is changed after the store.
@@ -393,10 +399,12 @@ fn assemble(
         entries = recovered.entries.len(),
         "restored a member"
     );
+
     // Not all entries may be committed, so this is only used to connect to other members.
     let unapplied = recovered.entries.iter().filter(|entry| entry.index > applied.index);
     let expected = membership.after(unapplied, applier.machine().fallback_settings().learners_max);
     let expected = expected.unwrap_or_else(|_| membership.clone());
+
     let recovered = for_raft(recovered, &membership, applied);
     let terms = layout.committed_terms(membership.history()).resume(&recovered);
     let in_flight = scaled(IN_FLIGHT_MAX).max(IN_FLIGHT_MAX / 4);
@@ -415,6 +423,7 @@ fn assemble(
         Box::new(rand::rngs::StdRng::seed_from_u64(seed)),
     )
     .context(MISMATCH)?;
+
     let ticks = |time: Duration| {
         let ticks = time.as_millis() / config.heartbeat_interval.as_millis().max(1);
         usize::try_from(ticks).unwrap_or(usize::MAX).max(1)

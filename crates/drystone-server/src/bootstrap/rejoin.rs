@@ -63,6 +63,8 @@ pub(crate) async fn rejoin(
     if !config.auto_join || config.initial_cluster.len() < 2 {
         return Ok(None);
     }
+
+    // Asking the others can take minutes, in which an operator may put other data here.
     let fingerprint = layout.fingerprint();
     let note = layout.rejoining()?;
     let fetch = Fetch::new(crate::tls::dialer(config)?, ASK_TIMEOUT);
@@ -75,6 +77,7 @@ pub(crate) async fn rejoin(
     };
     let Some(cluster_info) = cluster_info else { return Ok(None) };
     let entry = own_entry(config, &cluster_info)?;
+
     // What is left is removed later, so it must not be the data of another cluster or member.
     let is_own = |owner: Identity| {
         let is_another = |member: &MemberInfo| {
@@ -85,6 +88,7 @@ pub(crate) async fn rejoin(
     if !ran_as.is_none_or(is_own) {
         return Ok(None);
     }
+
     let situation = Situation {
         cluster: cluster_info.cluster,
         entry: entry.as_ref(),
@@ -105,6 +109,7 @@ pub(crate) async fn rejoin(
         }
         Decision::FirstStart(_) | Decision::NotMember => return Ok(None),
     };
+
     let programs = check_versions(&fetch, &cluster_info, note.old).await?;
     // Only a leader of Drystone can replace a member, and etcd may lead at any time.
     if situation.note.is_none() && programs.iter().any(|it| matches!(it, Program::Etcd(_))) {
@@ -117,6 +122,8 @@ pub(crate) async fn rejoin(
         Some(owner) => Some((owner, leftovers::compare(&fetch, config, layout, owner).await?)),
         None => None,
     };
+
+    // All checks have passed. The note is durable before the request, so a restart asks for the same new ID.
     layout.refuse_replaced(&fingerprint)?;
     layout.create()?;
     layout.set_rejoining(&note)?;
@@ -126,6 +133,8 @@ pub(crate) async fn rejoin(
         "this member lost its data: rejoining the cluster as a new member"
     );
     let members = request_replacement(&fetch, config, layout, &note, cluster_info, until).await?;
+
+    // The cluster has committed the replacement, so it no longer counts on the old log or vote.
     layout.with_pinned(|layout| {
         layout.refuse_replaced(&fingerprint)?;
         if let Some((owner, Leftovers::NotCompared)) = leftovers {

@@ -42,6 +42,7 @@ async fn accept_all<C: Connection>(
     let for_sessions = stop.clone();
     let mut failing = false;
     let mut warned: Option<Instant> = None;
+
     loop {
         let accepted = async {
             let room = admission.room().await;
@@ -65,6 +66,7 @@ async fn accept_all<C: Connection>(
             }
         };
         failing = false;
+
         let address = connection.address();
         let Some(slot) = admission.slot(room, address) else {
             if warned.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
@@ -86,6 +88,7 @@ async fn accept_all<C: Connection>(
             endpoint.ended("pace");
             continue;
         };
+
         let endpoint = endpoint.clone();
         let serving = serve_connection(endpoint.clone(), connection, begin, for_sessions.clone());
         sessions.spawn(async move {

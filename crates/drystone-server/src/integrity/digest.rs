@@ -34,17 +34,22 @@ pub(crate) async fn compare_periodically(cluster: Arc<Cluster>, mut stop: watch:
             cluster.quarantine.persist();
             continue;
         }
+
+        // Read before comparing, so that the result cannot quarantine a store that arrives meanwhile.
         let store = cluster.quarantine.store();
         let state = Some((store, cluster.raft.term(), cluster.revision()));
         if state == agreed {
             continue;
         }
+
         let (status, is_complete) = compare_once(&cluster).await;
         let is_confirmed = matches!(status, Some(DigestStatus::Sound | DigestStatus::Majority(_)));
         // Learners that are down do not put the data of a single voter in doubt.
         cluster.integrity.set_confirmed(is_confirmed || cluster.is_only_voter(), cluster.now());
         let Some(status) = status else { continue };
         agreed = if is_complete && status == DigestStatus::Sound { state } else { None };
+
+        // A member acts only on itself. The others reach their own verdicts.
         match &status {
             DigestStatus::Minority(right) => {
                 let Some(right) = right.first() else { continue };

@@ -42,12 +42,15 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
     {
         return Ok(is_incomplete.then_some(recheck));
     }
+
     tracing::info!("starting initial corruption check");
     let own = match own_hash(reader, found).await {
         Ok(own) => own,
         Err(_) if quarantine_if_damaged(&reader.cluster, recheck.store) => return Ok(None),
         Err(error) => return Err(error),
     };
+
+    // A peer without a hash counts for neither side, so a member that is down never blocks this start.
     let mut others = Vec::new();
     for (member, answer) in ask_until_agreed(&reader.cluster, own).await {
         match answer {
@@ -59,12 +62,14 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
             }
         }
     }
+
     let verdict = StartVerdict::of(own, &others);
     for member in &verdict.differ {
         let hash = own.hash;
         let revision = own.revision;
         tracing::error!(%member, hash, revision, "found different hash values from remote peer");
     }
+
     let is_outvoted = verdict.differ.len() > reader.cluster.membership().members().count() / 2;
     if is_outvoted && crate::member::restart::is_allowed() {
         // In quarantine it keeps its vote until its repair is proved safe.
@@ -83,6 +88,7 @@ pub(crate) async fn check(reader: &Reader, found: Snapshot) -> anyhow::Result<Op
             others.len()
         );
     }
+
     let agree = verdict.agree.len();
     tracing::info!(agree, "initial corruption checking passed; no corruption");
     is_incomplete |= agree + verdict.differ.len() < others.len();

@@ -66,6 +66,7 @@ pub(crate) fn run_log(
     let stop = |error: drystone_wal::Error| -> ! { fatal("the write-ahead log failed", &error) };
     let reader = Arc::new(parking_lot::Mutex::new(log.reader()));
     let mut log = LogLoop::new(log, LogLoopConfig::default());
+
     loop {
         let first = match receive(inputs, log.idle_pause().unwrap_or(Duration::MAX)) {
             Ok(first) => first,
@@ -78,11 +79,14 @@ pub(crate) fn run_log(
             // The member's thread has ended, and all its appends are handled.
             Err(RecvTimeoutError::Disconnected) => break,
         };
+
+        // After a failed write or sync, the file contents are unknown, so there is no retry.
         let work = consensus.cluster.metrics.log.work.mark();
         let batch = std::iter::once(first).chain(inputs.try_iter());
         let gathered = log.gather(batch, |wanted| read_back(consensus, &reader, wanted));
         let appends = gathered.unwrap_or_else(|e| stop(e));
         let Persisted { number, send } = log.sync().unwrap_or_else(|e| stop(e));
+
         drystone_peer::write_directly(|| {
             if let Some(number) = number {
                 consensus.cluster.durable.set_persisted(number);
@@ -95,9 +99,11 @@ pub(crate) fn run_log(
                 transport.send(send);
             }
         });
+
         consensus.cluster.metrics.log.synced(work, appends);
         log.compact().unwrap_or_else(|e| stop(e));
     }
+
     if let Err(error) = log.close() {
         tracing::error!(%error, "failed to close the write-ahead log");
     }

@@ -245,6 +245,8 @@ impl Comparer {
         if is_early || !membership.is_open_to_etcd() || cluster.quarantine.get().is_some() {
             return;
         }
+
+        // Hashing pauses writes on etcd, so a periodic round ends at the first voter that agrees.
         let mut round: Vec<Compared> = Vec::new();
         let mut hashing = Duration::ZERO;
         for member in self.in_order(&membership, scope) {
@@ -258,6 +260,7 @@ impl Comparer {
                 break;
             }
         }
+
         match decide(cluster.member, &membership.conf_state().voters, &round) {
             Decision::Quarantine { revision } => return cluster.quarantine.begin(store, revision),
             Decision::Corrupt(members) if self.raises_alarms() => {
@@ -267,6 +270,7 @@ impl Comparer {
             }
             Decision::Corrupt(_) | Decision::Nothing => {}
         }
+
         // One stall of either member must not leave a small store unchecked for minutes.
         let by_size = Duration::from_secs(2 + (cluster.applied.live_bytes() >> 20));
         let pause = (hashing * PAUSE_TIMES).min(by_size).min(PAUSE_MAX);

@@ -110,6 +110,7 @@ impl<'a> Stopped<'a> {
         if health == Health::Sound {
             return Ok(None);
         }
+
         let layout = &self.layout;
         let mut config = self.config.clone();
         tls::prepare(&mut config)?;
@@ -123,6 +124,8 @@ impl<'a> Stopped<'a> {
                 "this member's data is damaged; asking the others for a repair"
             );
         }
+
+        // Each round collects all proofs again, so a repair never acts on an outdated one.
         let began = Instant::now();
         loop {
             let terms = layout.committed_terms(layout.history(self.owner));
@@ -146,6 +149,8 @@ impl<'a> Stopped<'a> {
                     unreachable!("{step:?} is no step of a member that is {health:?}")
                 }
             };
+
+            // These can go away when other members start or catch up.
             let may_pass = matches!(
                 obstacle,
                 Obstacle::NoSoundMajority | Obstacle::NoCommit | Obstacle::NoAgreement
