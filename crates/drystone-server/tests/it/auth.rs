@@ -18,7 +18,7 @@ use drystone_api::authpb::{Permission, permission};
 use drystone_api::etcdserverpb::auth_client::AuthClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::*;
-use drystone_server::{Parsed, Server, parse};
+use drystone_server::Server;
 use std::path::Path;
 use std::time::Duration;
 use tonic::transport::Channel;
@@ -32,33 +32,12 @@ pub(crate) const ROOT: &str = "root";
 
 /// A server in this process, with additional arguments.
 pub(crate) async fn server(folder: &Path, args: &[&str]) -> (Server, Channel) {
-    let mut all = vec![
-        format!("--data-dir={}", folder.display()),
-        "--listen-client-urls=http://127.0.0.1:0".to_owned(),
-        "--advertise-client-urls=http://127.0.0.1:1".to_owned(),
-        "--listen-peer-urls=http://127.0.0.1:0".to_owned(),
-        "--bcrypt-cost=4".to_owned(),
-    ];
-    all.extend(args.iter().map(|arg| (*arg).to_owned()));
-    let config = match parse(all, []).unwrap() {
-        Parsed::Run { config, .. } => *config,
-        Parsed::Print(text) => panic!("{text}"),
-    };
-    let server = Server::start(config).await.unwrap();
-    let endpoint = format!("http://{}", server.client_addresses()[0]);
-    (server, connect(endpoint).await)
+    crate::start_as(crate::config_with(folder, &[&["--bcrypt-cost=4"], args].concat())).await
 }
 
 pub(crate) async fn connect(endpoint: String) -> Channel {
-    let connect = async {
-        loop {
-            if let Ok(channel) = Channel::from_shared(endpoint.clone()).unwrap().connect().await {
-                return channel;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(READY_MAX, connect).await.unwrap()
+    let endpoint = Channel::from_shared(endpoint).unwrap();
+    crate::eventually(|| async { endpoint.connect().await.ok() }).await
 }
 
 /// `message` with a token.

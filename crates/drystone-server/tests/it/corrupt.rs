@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use super::{READY_MAX, config, find, put, three_with};
+use super::{READY_MAX, config, eventually, find, put, three_with};
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::kv_client::KvClient;
@@ -17,7 +17,6 @@ use drystone_backend::{Backend, Batch, Read as _, Table};
 use drystone_config::ClusterState;
 use drystone_rocks::RocksBackend;
 use drystone_server::{Config, Server};
-use std::future::Future;
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::time::Duration;
@@ -25,20 +24,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::transport::Channel;
 
-/// Repeats a check until it returns a value.
-async fn eventually<T, F: Future<Output = Option<T>>>(attempt: impl Fn() -> F) -> T {
-    let tries = async {
-        loop {
-            if let Some(value) = attempt().await {
-                return value;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(READY_MAX, tries).await.unwrap()
-}
-
-async fn start(configs: &[Config; 3]) -> [Server; 3] {
+pub(crate) async fn start(configs: &[Config; 3]) -> [Server; 3] {
     let (a, b, c) = tokio::join!(
         Server::start(configs[0].clone()),
         Server::start(configs[1].clone()),
@@ -53,13 +39,11 @@ async fn stop(servers: impl IntoIterator<Item = Server>) {
     }
 }
 
-async fn connect(server: &Server) -> Channel {
-    let endpoint = format!("http://{}", server.client_addresses()[0]);
-    eventually(|| async { Channel::from_shared(endpoint.clone()).unwrap().connect().await.ok() })
-        .await
+pub(crate) async fn connect(server: &Server) -> Channel {
+    crate::auth::connect(format!("http://{}", server.client_addresses()[0])).await
 }
 
-async fn write(channel: &Channel, key: &str, value: &str) {
+pub(crate) async fn write(channel: &Channel, key: &str, value: &str) {
     eventually(|| async { KvClient::new(channel.clone()).put(put(key, value)).await.ok() }).await;
 }
 

@@ -53,6 +53,10 @@ fn config_with(folder: &Path, flags: &[&str]) -> Config {
         "--advertise-client-urls=http://127.0.0.1:1".to_owned(),
         "--listen-peer-urls=http://127.0.0.1:0".to_owned(),
     ];
+    parsed(args, flags)
+}
+
+fn parsed(args: impl IntoIterator<Item = String>, flags: &[&str]) -> Config {
     let args = args.into_iter().chain(flags.iter().map(|flag| (*flag).to_owned()));
     match parse(args, []).unwrap() {
         Parsed::Run { config, .. } => *config,
@@ -67,17 +71,20 @@ async fn start(folder: &Path) -> (Server, Channel) {
 async fn start_as(config: Config) -> (Server, Channel) {
     let server = Server::start(config).await.unwrap();
     let endpoint = format!("http://{}", server.client_addresses()[0]);
-    let connect = async {
+    (server, auth::connect(endpoint).await)
+}
+
+/// Repeats a check until it returns a value.
+async fn eventually<T, F: Future<Output = Option<T>>>(attempt: impl Fn() -> F) -> T {
+    let tries = async {
         loop {
-            // The listener is bound at start, and served once the member is ready.
-            if let Ok(channel) = Channel::from_shared(endpoint.clone()).unwrap().connect().await {
-                return channel;
+            if let Some(value) = attempt().await {
+                return value;
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
-    let channel = tokio::time::timeout(READY_MAX, connect).await.unwrap();
-    (server, channel)
+    tokio::time::timeout(READY_MAX, tries).await.unwrap()
 }
 
 fn put(key: &str, value: &str) -> PutRequest {
@@ -228,11 +235,7 @@ fn three_with(folders: &[tempfile::TempDir; 3], flags: &[&str]) -> [Config; 3] {
             format!("--initial-advertise-peer-urls={}", url(n)),
             format!("--initial-cluster={}", cluster.join(",")),
         ];
-        let args = args.into_iter().chain(flags.iter().map(|flag| (*flag).to_owned()));
-        match parse(args, []).unwrap() {
-            Parsed::Run { config, .. } => *config,
-            Parsed::Print(text) => panic!("{text}"),
-        }
+        parsed(args, flags)
     })
 }
 
@@ -242,25 +245,8 @@ fn three_with(folders: &[tempfile::TempDir; 3], flags: &[&str]) -> [Config; 3] {
 async fn a_member_that_lost_its_data_does_not_found_itself_again() {
     let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let configs = three(&folders);
-    let (a, b, c) = tokio::join!(
-        Server::start(configs[0].clone()),
-        Server::start(configs[1].clone()),
-        Server::start(configs[2].clone()),
-    );
-    let (a, b, c) = (a.unwrap(), b.unwrap(), c.unwrap());
-    let endpoint = format!("http://{}", c.client_addresses()[0]);
-    let served = async {
-        loop {
-            let channel = Channel::from_shared(endpoint.clone()).unwrap().connect().await;
-            if let Ok(channel) = channel
-                && KvClient::new(channel).put(put("a", "1")).await.is_ok()
-            {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-    };
-    tokio::time::timeout(READY_MAX, served).await.unwrap();
+    let [a, b, c] = corrupt::start(&configs).await;
+    corrupt::write(&corrupt::connect(&c).await, "a", "1").await;
     c.stop().await;
     std::fs::remove_dir_all(folders[2].path()).unwrap();
     let refused = Server::start(configs[2].clone()).await.unwrap_err().to_string();

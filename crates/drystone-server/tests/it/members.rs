@@ -6,7 +6,7 @@ use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_peer::{CallError, Fetch, TcpDialer};
-use drystone_server::{Config, Parsed, Server, parse};
+use drystone_server::{Config, Server};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,11 +43,7 @@ impl Member {
             format!("--initial-advertise-peer-urls={}", self.peer),
             format!("--initial-cluster={cluster}"),
         ];
-        let args = own.into_iter().chain(args.iter().map(|arg| (*arg).to_owned()));
-        match parse(args, []).unwrap() {
-            Parsed::Run { config, .. } => *config,
-            Parsed::Print(text) => panic!("{text}"),
-        }
+        crate::parsed(own, args)
     }
 
     pub(crate) async fn start(&mut self, cluster: &str, args: &[&str]) {
@@ -59,16 +55,7 @@ impl Member {
     }
 
     async fn channel(&self) -> Channel {
-        let connect = async {
-            loop {
-                let endpoint = Channel::from_shared(self.client.clone()).unwrap();
-                if let Ok(channel) = endpoint.connect().await {
-                    return channel;
-                }
-                tokio::time::sleep(PAUSE).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, connect).await.unwrap()
+        crate::auth::connect(self.client.clone()).await
     }
 
     pub(crate) async fn cluster(&self) -> ClusterClient<Channel> {
