@@ -3,12 +3,12 @@
 use drystone_api::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, alarm_request::AlarmAction,
 };
+use drystone_backend::own::records;
 use drystone_backend::{BackendError, Batch, Read, Table};
 use drystone_probe::mutant;
 use drystone_types::MemberId;
 use prost::Message;
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::{Bound, ControlFlow};
 
 /// The kind of an alarm that can be set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -89,32 +89,20 @@ impl Alarms {
     /// [`BackendError::Corrupt`] when a record cannot be read.
     pub fn load(store: &dyn Read) -> Result<Self, BackendError> {
         let mut alarms = Self::default();
-        let mut broken = None;
-        store.scan(Table::Alarm, (Bound::Unbounded, Bound::Unbounded), &mut |key, value| {
-            match AlarmMember::decode(key).ok().filter(|record| record.alarm != 0) {
-                Some(AlarmMember { member_id, alarm }) => {
-                    if let Some(alarm) = Alarm::from_number(alarm) {
-                        alarms
-                            .set
-                            .insert((MemberId(member_id), alarm), RaisedBy::from_value(value));
-                    } else {
-                        alarms.unknown.insert((member_id, alarm));
-                    }
-                    ControlFlow::Continue(())
-                }
-                None => {
-                    broken = Some(BackendError::Corrupt {
-                        place: format!("table alarm, key {key:02x?}"),
-                        reason: "not an alarm".to_owned(),
-                    });
-                    ControlFlow::Break(())
-                }
+        for (key, value) in records(store, Table::Alarm, b"")? {
+            let record = AlarmMember::decode(&*key).ok().filter(|record| record.alarm != 0);
+            let AlarmMember { member_id, alarm } = record.ok_or_else(|| BackendError::Corrupt {
+                place: format!("table alarm, key {:02x?}", &*key),
+                reason: "not an alarm".to_owned(),
+            })?;
+
+            if let Some(alarm) = Alarm::from_number(alarm) {
+                alarms.set.insert((MemberId(member_id), alarm), RaisedBy::from_value(&value));
+            } else {
+                alarms.unknown.insert((member_id, alarm));
             }
-        })?;
-        match broken {
-            Some(error) => Err(error),
-            None => Ok(alarms),
         }
+        Ok(alarms)
     }
 
     /// True when `alarm` is set for any member.
