@@ -78,7 +78,7 @@ pub(crate) fn ci(args: &CiArgs, root: &Path) -> anyhow::Result<()> {
     Step::cargo(root).args("clippy --workspace --all-targets -- -D warnings").run()?;
     Step::cargo(root).args("check --locked --all-targets --manifest-path fuzz/Cargo.toml").run()?;
     nextest(root)?.args("--run-ignored only --filterset package(xtask)").run()?;
-    features::check(root)?;
+    features::check(root, features::Scope::Libraries)?;
     public_items::check(root)?;
     if args.without_tests { Ok(()) } else { test(&TestArgs::default(), root) }
 }

@@ -1,6 +1,7 @@
 //! Checks what users of single crates build. In the workspace, a feature that one crate forgets is
 //! turned on by another.
 
+use crate::layers::LIBRARIES;
 use crate::prerequisites;
 use crate::process::{Step, skip};
 use anyhow::ensure;
@@ -13,7 +14,16 @@ const CLIENT_CRATES_MAX: usize = 93;
 const IN_EACH_SERVER: [&str; 3] = ["object_store", "opentelemetry", "pprof"];
 const CLIENT_TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-gnu"];
 
-pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
+/// Each selection of crates gives their dependencies other features, so those are compiled again.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Scope {
+    /// The libraries for users, without features.
+    Libraries,
+    /// Every crate without features and with all, and the client for other systems.
+    Everything,
+}
+
+pub(crate) fn check(root: &Path, scope: Scope) -> anyhow::Result<()> {
     prerequisites::build(root)?;
     let client = dependencies(root, &["drystone-client", "--no-default-features"])?.len();
     ensure!(
@@ -26,9 +36,14 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
         ensure!(!has("rocksdb"), "{package:?} builds rocksdb; put that behind a feature");
         ensure!(IN_EACH_SERVER.into_iter().all(has), "{package:?} must build {IN_EACH_SERVER:?}");
     }
+
     let check = |name: &str, features| {
         Step::cargo(root).args("check --quiet --package").arg(name).arg(features)
     };
+    if scope == Scope::Libraries {
+        return LIBRARIES.iter().try_for_each(|name| check(name, "--no-default-features").run());
+    }
+
     let metadata = cargo_metadata::MetadataCommand::new().current_dir(root).no_deps().exec()?;
     for package in
         metadata.packages.iter().filter(|it| it.manifest_path.starts_with(root.join("crates")))
@@ -38,6 +53,7 @@ pub(crate) fn check(root: &Path) -> anyhow::Result<()> {
             check(&package.name, "--all-features").run()?;
         }
     }
+
     for target in CLIENT_TARGETS {
         if Step::new(root, "rustup").args("target add").arg(target).run().is_err() {
             skip(&format!("the client for {target} needs a target that rustup cannot install"))?;

@@ -114,7 +114,7 @@ fn main() -> anyhow::Result<()> {
         Verb::Semver(args) => libraries::semver(&args, &root),
         Verb::Test(args) => checks::test(&args, &root),
         Verb::Ci(args) => checks::ci(&args, &root),
-        Verb::Features => features::check(&root),
+        Verb::Features => features::check(&root, features::Scope::Everything),
         Verb::Fix => checks::fix(&root),
         Verb::Layers => layers::run(&root),
     }
