@@ -188,6 +188,18 @@ async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
     run(&site, "ctl migrate reopen --discard-tenants");
     assert_eq!(run(&site, "ada get /tenants/ada/a"), "/tenants/ada/a\n1\n");
     fails(&site, "ctl quota set /a/ 1MiB", "open to etcd");
+
+    // A restore to the last revision before that still has the tenant.
+    run(&site, &format!("echo {revision} > last; ctl put z 1; {archived}"));
+    run(&site, &at("$(cat last)"));
+
+    let member = site.cluster.member_mut(0);
+    member.stop(Stop::Kill).await.unwrap();
+    let dump = format!("drystone utl dump log --data-dir {}", member.data_dir().display());
+    let log = run(&site, &dump);
+    for line in ["import keys into tenant ada", "reopen migration discard-tenants=true"] {
+        assert!(log.contains(line), "{line}: {log}");
+    }
 }
 
 #[tokio::test]
