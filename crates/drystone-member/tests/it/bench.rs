@@ -1,17 +1,31 @@
 //! One member whose peers are played by the test.
 
 use bytes::Bytes;
-use drystone_member::{Append, Effects, Node, NodeConfig, Work};
+use drystone_machine::MachineConfig;
+use drystone_member::{Append, ApplierConfig, Effects, Node, NodeConfig, Work};
 use drystone_raft::{Config, Message, MessageKind, Recovered, Replica};
 use drystone_types::{ConfState, Entry, LogIndex, MemberId, Term};
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use std::time::Duration;
 
 pub(crate) const ME: MemberId = MemberId(1);
 pub(crate) const TWO: MemberId = MemberId(2);
 pub(crate) const THREE: MemberId = MemberId(3);
 /// Ticks of one election timeout, as [`Config::new`] sets them.
 pub(crate) const ELECTION: usize = 10;
+
+/// The settings of an applier that never asks for a flush.
+pub(crate) fn applier_config(expiries_max: usize, checkpoints_max: usize) -> ApplierConfig {
+    ApplierConfig {
+        machine: MachineConfig::default(),
+        flush_entries: u64::MAX,
+        flush_bytes: u64::MAX,
+        lease_extend: Duration::from_secs(1),
+        expiries_max,
+        checkpoints_max,
+    }
+}
 
 /// What of a member's own work comes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,13 +85,10 @@ impl Bench {
         Self::new(voters).elected()
     }
 
-    pub(crate) fn elected(self) -> Self {
-        let mut bench = self;
-        for _ in 0..3 * ELECTION {
-            bench.tick();
-        }
-        assert!(bench.leads());
-        bench
+    pub(crate) fn elected(mut self) -> Self {
+        self.ticks(3 * ELECTION);
+        assert!(self.leads());
+        self
     }
 
     pub(crate) fn leads(&self) -> bool {
@@ -87,6 +98,10 @@ impl Bench {
     pub(crate) fn tick(&mut self) {
         self.node.tick();
         self.settle();
+    }
+
+    pub(crate) fn ticks(&mut self, count: usize) {
+        (0..count).for_each(|_| self.tick());
     }
 
     pub(crate) fn put(&mut self) {

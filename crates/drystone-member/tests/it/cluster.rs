@@ -127,14 +127,7 @@ impl Cluster {
             store.applied().index.next(),
         )
         .unwrap();
-        let config = ApplierConfig {
-            machine: MachineConfig::default(),
-            flush_entries: 20,
-            flush_bytes: u64::MAX,
-            lease_extend: Duration::from_secs(1),
-            expiries_max: 100,
-            checkpoints_max: 100,
-        };
+        let config = ApplierConfig { flush_entries: 20, ..crate::bench::applier_config(100, 100) };
         let applier = Applier::open(Arc::new(store.clone()), config).unwrap();
         let applied = applier.machine().applied().index;
         let replica = Replica::new(
@@ -315,6 +308,13 @@ impl Cluster {
         for _ in 0..count {
             self.tick();
         }
+    }
+
+    /// Waits for an election. Returns the leader and its followers.
+    pub(crate) fn elect(&mut self) -> (MemberId, Vec<MemberId>) {
+        self.ticks(crate::ELECTION_TICKS);
+        let leader = self.leader().expect("the members elect a leader");
+        (leader, self.ids().into_iter().filter(|id| *id != leader).collect())
     }
 
     /// Carries out effects and delivers messages until nothing is left to do.

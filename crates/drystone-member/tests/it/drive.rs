@@ -59,14 +59,7 @@ fn consensus(names: &[&str]) -> ConsensusLoop<ByNumber> {
 }
 
 fn applier_config() -> ApplierConfig {
-    ApplierConfig {
-        machine: drystone_machine::MachineConfig::default(),
-        flush_entries: 10_000,
-        flush_bytes: u64::MAX,
-        lease_extend: Duration::from_secs(1),
-        expiries_max: 500,
-        checkpoints_max: 1_000,
-    }
+    ApplierConfig { flush_entries: 10_000, ..crate::bench::applier_config(500, 1_000) }
 }
 
 fn apply(batch_entries_max: usize) -> ApplyLoop<ByNumber> {

@@ -41,8 +41,7 @@ fn the_furthest_member_goes_on_alone_with_every_answered_write() {
 #[test]
 fn a_forced_member_that_is_forced_again_stays_as_it_is() {
     let mut cluster = Cluster::new(3, 7, 1_000);
-    cluster.ticks(ELECTION_TICKS);
-    let own = cluster.leader().expect("three members elect a leader");
+    let (own, _) = cluster.elect();
     cluster.put(own, 1, "a");
     cluster.ticks(3);
     for id in cluster.ids() {

@@ -1,6 +1,5 @@
 //! Which follower gets the leadership when a leader gives it up.
 
-use crate::ELECTION_TICKS;
 use crate::bench::{Bench, ELECTION, ME, THREE, TWO};
 use crate::cluster::Cluster;
 use drystone_raft::MessageKind;
@@ -10,9 +9,8 @@ use drystone_wal::testing::CrashMode;
 /// A quiet cluster, its leader, and the followers in the order in which they win a tie.
 fn elected(count: u16, catchup_entries: u64) -> (Cluster, MemberId, Vec<MemberId>) {
     let mut cluster = Cluster::new(count, 1, catchup_entries);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().unwrap();
-    let followers = cluster.ids().into_iter().rev().filter(|id| *id != leader).collect();
+    let (leader, mut followers) = cluster.elect();
+    followers.reverse();
     (cluster, leader, followers)
 }
 

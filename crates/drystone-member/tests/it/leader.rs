@@ -1,15 +1,14 @@
 //! A leader's decisions by its clock, when its log has changed meanwhile.
 
+use crate::bench::{Bench, ME};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{
     InternalRaftRequest, LeaseCheckpoint, LeaseGrantRequest, LeaseRevokeRequest,
 };
-use drystone_member::{Decision, LeaderCommand, Node, NodeConfig, Work};
-use drystone_raft::{Config, ProposeError, Recovered, Replica};
-use drystone_types::{ConfState, LeaseId, LogIndex, MemberId};
+use drystone_member::{Decision, LeaderCommand, Node, Work};
+use drystone_raft::ProposeError;
+use drystone_types::{LeaseId, LogIndex};
 use prost::Message as _;
-use rand::SeedableRng;
-use rand::rngs::StdRng;
 
 /// Carries out what a lone leader has to do, on a disk that is done at once; returns the newest
 /// entry that was handed out to be applied.
@@ -34,12 +33,7 @@ fn settle(node: &mut Node<u64>, apply: bool) -> LogIndex {
 }
 
 fn leader() -> (Node<u64>, LogIndex) {
-    let me = MemberId(1);
-    let conf_state = ConfState { voters: vec![me], learners: Vec::new() };
-    let recovered = Recovered { conf_state, ..Recovered::default() };
-    let rng = Box::new(StdRng::seed_from_u64(1));
-    let replica = Replica::new(Config::new(me), recovered, rng).unwrap();
-    let mut node = Node::new(NodeConfig::default(), replica, LogIndex(0), LogIndex(0));
+    let mut node = Bench::new(&[ME]).node;
     assert!(node.campaign_alone());
     let applied = settle(&mut node, true);
     assert!(node.leadership().is_leader);

@@ -1,7 +1,7 @@
 //! Leases end after a quorum has confirmed the leader, a bounded number at a time, and before
 //! anything else.
 
-use crate::bench::{Bench, ME, THREE, TWO};
+use crate::bench::{Bench, ME, THREE, TWO, applier_config};
 use crate::cluster::Cluster;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{
@@ -9,7 +9,7 @@ use drystone_api::etcdserverpb::{
 };
 use drystone_backend::MemBackend;
 use drystone_machine::MachineConfig;
-use drystone_member::{Applier, ApplierConfig, Decision, LeaderCommand, Leadership};
+use drystone_member::{Applier, Decision, LeaderCommand, Leadership};
 use drystone_raft::{Config, MessageKind, ProposeError};
 use drystone_types::{Entry, LeaseId, LogIndex, Term};
 use drystone_wal::testing::CrashMode;
@@ -39,14 +39,10 @@ fn a_lease_ends_only_after_a_quorum_answered_a_round_that_began_after_the_decisi
     bench.settle();
     let command = end(&bench, 7);
     bench.node.propose_as_leader(command).unwrap();
-    for _ in 0..3 {
-        bench.tick();
-    }
+    bench.ticks(3);
     assert!(ended(&bench).is_empty(), "no member has answered");
     // The answers to the read's round came too early for the decision.
-    bench.answers_heartbeats = true;
-    let unanswered = std::mem::take(&mut bench.unanswered);
-    unanswered.into_iter().for_each(|message| bench.answer(message));
+    bench.catch_up();
     bench.answers_heartbeats = false;
     bench.settle();
     assert_eq!((&bench.served[..], &ended(&bench)[..]), (&[1][..], &[][..]));
@@ -145,6 +141,22 @@ impl Log {
         let header = Some(RequestHeader::default());
         self.entry(InternalRaftRequest { header, ..request }.encode_to_vec().into())
     }
+
+    /// Grants a lease of two seconds.
+    fn grant(&mut self, id: i64) -> Entry {
+        let lease_grant = Some(LeaseGrantRequest { ttl: 2, id });
+        self.request(InternalRaftRequest { lease_grant, ..Default::default() })
+    }
+}
+
+/// The applier of a leader that has applied the first entry of its term.
+fn leading_applier(expiries_max: usize, checkpoints_max: usize) -> (Applier<u64>, Log) {
+    let config = applier_config(expiries_max, checkpoints_max);
+    let mut applier = Applier::<u64>::open(Arc::new(MemBackend::new()), config).unwrap();
+    let mut log = Log(0);
+    applier.lead(Leadership { leader: ME, term: Term(1), is_leader: true });
+    applier.apply(&[log.entry(Bytes::new())], Duration::ZERO).unwrap();
+    (applier, log)
 }
 
 const ENDS_MAX: usize = 250;
@@ -152,25 +164,10 @@ const ENDS_MAX: usize = 250;
 #[test]
 fn a_crowd_of_leases_that_run_out_together_ends_a_bounded_number_at_a_time() {
     const LEASES: i64 = 100_000;
-    let config = ApplierConfig {
-        machine: MachineConfig::default(),
-        flush_entries: u64::MAX,
-        flush_bytes: u64::MAX,
-        lease_extend: Duration::from_secs(1),
-        expiries_max: ENDS_MAX,
-        checkpoints_max: 100,
-    };
-    let mut applier: Applier<u64> = Applier::open(Arc::new(MemBackend::new()), config).unwrap();
-    let (mut log, mut now) = (Log(0), Duration::ZERO);
-    applier.lead(Leadership { leader: ME, term: Term(1), is_leader: true });
-    applier.apply(&[log.entry(Bytes::new())], now).unwrap();
+    let (mut applier, mut log) = leading_applier(ENDS_MAX, 100);
+    let mut now = Duration::ZERO;
     for from in (1..=LEASES).step_by(10_000) {
-        let grants: Vec<_> = (from..from + 10_000)
-            .map(|id| {
-                let lease_grant = Some(LeaseGrantRequest { ttl: 2, id });
-                log.request(InternalRaftRequest { lease_grant, ..Default::default() })
-            })
-            .collect();
+        let grants: Vec<_> = (from..from + 10_000).map(|id| log.grant(id)).collect();
         applier.apply(&grants, now).unwrap();
     }
     assert!(applier.lease_commands(now).is_empty(), "none has run out");
@@ -201,23 +198,10 @@ fn a_crowd_of_leases_that_run_out_together_ends_a_bounded_number_at_a_time() {
 
 #[test]
 fn an_end_that_is_lost_on_its_way_is_asked_for_again_and_frees_its_place() {
-    let config = ApplierConfig {
-        machine: MachineConfig::default(),
-        flush_entries: u64::MAX,
-        flush_bytes: u64::MAX,
-        lease_extend: Duration::from_secs(1),
-        expiries_max: 2,
-        checkpoints_max: 100,
-    };
-    let retry = config.machine.lease.expiry_retry;
-    let mut applier: Applier<u64> = Applier::open(Arc::new(MemBackend::new()), config).unwrap();
-    let mut log = Log(0);
-    applier.lead(Leadership { leader: ME, term: Term(1), is_leader: true });
-    applier.apply(&[log.entry(Bytes::new())], Duration::ZERO).unwrap();
+    let (mut applier, mut log) = leading_applier(2, 100);
+    let retry = MachineConfig::default().lease.expiry_retry;
     for id in 1..=3 {
-        let lease_grant = Some(LeaseGrantRequest { ttl: 2, id });
-        let grant = log.request(InternalRaftRequest { lease_grant, ..Default::default() });
-        applier.apply(&[grant], Duration::ZERO).unwrap();
+        applier.apply(&[log.grant(id)], Duration::ZERO).unwrap();
     }
     let ids = |commands: Vec<LeaderCommand>| -> Vec<_> {
         commands.into_iter().map(|command| command.decision).collect()
@@ -234,21 +218,8 @@ fn an_end_that_is_lost_on_its_way_is_asked_for_again_and_frees_its_place() {
 
 #[test]
 fn a_later_empty_entry_does_not_revive_an_expired_lease() {
-    let config = ApplierConfig {
-        machine: MachineConfig::default(),
-        flush_entries: u64::MAX,
-        flush_bytes: u64::MAX,
-        lease_extend: Duration::from_secs(1),
-        expiries_max: 1,
-        checkpoints_max: 1,
-    };
-    let mut applier: Applier<u64> = Applier::open(Arc::new(MemBackend::new()), config).unwrap();
-    let mut log = Log(0);
-    applier.lead(Leadership { leader: ME, term: Term(1), is_leader: true });
-    applier.apply(&[log.entry(Bytes::new())], Duration::ZERO).unwrap();
-    let lease_grant = Some(LeaseGrantRequest { ttl: 2, id: 1 });
-    let grant = log.request(InternalRaftRequest { lease_grant, ..Default::default() });
-    applier.apply(&[grant], Duration::ZERO).unwrap();
+    let (mut applier, mut log) = leading_applier(1, 1);
+    applier.apply(&[log.grant(1)], Duration::ZERO).unwrap();
 
     let now = Duration::from_secs(3);
     assert_eq!(applier.lease_commands(now)[0].decision, Decision::Revoke(LeaseId(1)));
@@ -260,16 +231,14 @@ fn a_later_empty_entry_does_not_revive_an_expired_lease() {
 fn what_is_left_of_a_lease_survives_a_change_of_leader() {
     const TTL: i64 = 1_000;
     let mut cluster = Cluster::new(3, 4, 1_000);
-    cluster.ticks(crate::ELECTION_TICKS);
-    let leader = cluster.leader().expect("three members elect a leader");
+    let (leader, _) = cluster.elect();
     assert!(cluster.grant(leader, 7, TTL));
     // 650 s, in which the remainder is logged after 300 s and after 600 s.
     cluster.ticks(6_500);
     let before = cluster.remaining(leader, 7).unwrap();
     assert!((340..=350).contains(&before), "{before}");
     cluster.crash(leader, CrashMode::Lose);
-    cluster.ticks(crate::ELECTION_TICKS);
-    let successor = cluster.leader().expect("two members elect a leader");
+    let (successor, _) = cluster.elect();
     assert_ne!(successor, leader);
     let after = cluster.remaining(successor, 7).unwrap();
     let full = TTL - 600;

@@ -27,8 +27,7 @@ const ELECTION_TICKS: usize = 60;
 #[test]
 fn a_single_member_answers_and_survives_a_crash() {
     let mut cluster = Cluster::new(1, 1, 1_000);
-    cluster.ticks(ELECTION_TICKS);
-    let id = cluster.leader().expect("a single member elects itself");
+    let (id, _) = cluster.elect();
     for request in 1..=30 {
         assert!(cluster.put(id, request, "a"));
         cluster.settle();
@@ -44,8 +43,7 @@ fn a_single_member_answers_and_survives_a_crash() {
 #[test]
 fn a_read_sees_every_answered_write_on_any_member() {
     let mut cluster = Cluster::new(3, 2, 1_000);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().expect("three members elect a leader");
+    let (leader, _) = cluster.elect();
     for (read, id) in (1u64..).zip(cluster.ids()) {
         assert!(cluster.put(leader, 100 + read, "a"));
         cluster.ticks(3);
@@ -59,9 +57,8 @@ fn a_read_sees_every_answered_write_on_any_member() {
 #[test]
 fn a_member_that_the_log_no_longer_reaches_gets_a_snapshot() {
     let mut cluster = Cluster::new(3, 3, 10);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().expect("three members elect a leader");
-    let away = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
+    let (leader, followers) = cluster.elect();
+    let away = followers[0];
     cluster.crash(away, CrashMode::Keep);
     for request in 1..=200 {
         cluster.put(leader, request, &format!("k{}", request % 7));

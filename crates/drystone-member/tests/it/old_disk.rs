@@ -9,9 +9,7 @@ use drystone_wal::testing::CrashMode;
 /// its disks: the leader, the one that lost the writes, and the one that was down.
 fn forgetful() -> (Cluster, MemberId, MemberId, MemberId) {
     let mut cluster = Cluster::new(3, 11, 1_000);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().expect("three members elect a leader");
-    let others: Vec<_> = cluster.ids().into_iter().filter(|id| *id != leader).collect();
+    let (leader, others) = cluster.elect();
     let (away, loser) = (others[0], others[1]);
     cluster.crash(away, CrashMode::Keep);
     cluster.crash(loser, CrashMode::Keep);

@@ -11,9 +11,7 @@ use drystone_wal::testing::CrashMode;
 /// third is down. Returns the first two.
 fn ahead_in_quarantine(seed: u64, entries: u64) -> (Cluster, MemberId, MemberId) {
     let mut cluster = Cluster::new(3, seed, 10);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().unwrap();
-    let followers = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+    let (leader, followers) = cluster.elect();
     cluster.crash(followers[0], CrashMode::Keep);
     for request in 1..=entries {
         assert!(cluster.put(leader, request, "k"));
@@ -88,9 +86,7 @@ fn a_quarantined_member_sends_no_snapshot_and_does_not_stay_leader() {
 fn a_quarantined_member_is_not_elected_while_another_can_be() {
     for seed in 0..10 {
         let mut cluster = Cluster::new(3, seed, 10);
-        cluster.ticks(ELECTION_TICKS);
-        let leader = cluster.leader().unwrap();
-        let followers = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+        let (leader, followers) = cluster.elect();
         cluster.node(followers[0]).set_quarantined(true);
         cluster.ticks(ELECTION_TICKS);
         cluster.crash(leader, CrashMode::Keep);

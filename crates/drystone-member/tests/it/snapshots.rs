@@ -1,14 +1,13 @@
 //! Members that the log no longer reaches, and what the log costs meanwhile.
 
 use crate::ELECTION_TICKS;
+use crate::bench::applier_config;
 use crate::cluster::Cluster;
 use drystone_backend::MemBackend;
-use drystone_machine::MachineConfig;
-use drystone_member::{Applier, ApplierConfig};
+use drystone_member::Applier;
 use drystone_types::MemberId;
 use drystone_wal::testing::CrashMode;
 use std::sync::Arc;
-use std::time::Duration;
 
 /// Bytes of applied entries that members keep for slow followers here.
 const LOG_BYTES_MAX: u64 = 16 << 10;
@@ -30,9 +29,8 @@ fn write(cluster: &mut Cluster, leader: MemberId, requests: std::ops::Range<u64>
 /// A leader, and another member that was away until it needs a snapshot, which is on its way.
 fn behind(seed: u64) -> (Cluster, MemberId, MemberId) {
     let mut cluster = Cluster::narrow(3, seed, 10, LOG_BYTES_MAX);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().expect("three members elect a leader");
-    let away = cluster.ids().into_iter().find(|id| *id != leader).unwrap();
+    let (leader, followers) = cluster.elect();
+    let away = followers[0];
     cluster.crash(away, CrashMode::Keep);
     write(&mut cluster, leader, 1..100);
     cluster.slow_snapshots = true;
@@ -62,9 +60,7 @@ fn one_snapshot_is_enough_however_much_is_written_while_it_is_on_its_way() {
 fn entries_leave_memory_unless_the_leader_knows_of_a_peer_that_needs_them() {
     const REPLICATED_BYTES_MAX: u64 = LOG_BYTES_MAX / 16 + ENTRY_BYTES_MAX;
     let mut cluster = Cluster::narrow(3, 3, 1_000, LOG_BYTES_MAX);
-    cluster.ticks(ELECTION_TICKS);
-    let leader = cluster.leader().unwrap();
-    let followers = Vec::from_iter(cluster.ids().into_iter().filter(|id| *id != leader));
+    let (leader, followers) = cluster.elect();
     let (away, next) = (followers[0], followers[1]);
     write(&mut cluster, leader, 1..40);
     assert!(cluster.log_bytes(leader) <= REPLICATED_BYTES_MAX);
@@ -85,17 +81,9 @@ fn entries_leave_memory_unless_the_leader_knows_of_a_peer_that_needs_them() {
 /// Two of them would take twice the memory.
 #[test]
 fn the_state_that_a_snapshot_replaces_is_gone_before_the_new_one_is_read() {
-    let config = ApplierConfig {
-        machine: MachineConfig::default(),
-        flush_entries: u64::MAX,
-        flush_bytes: u64::MAX,
-        lease_extend: Duration::from_secs(1),
-        expiries_max: 1,
-        checkpoints_max: 1,
-    };
     let store = Arc::new(MemBackend::new());
     let held = Arc::downgrade(&store);
-    let mut applier: Applier<u64> = Applier::open(store, config).unwrap();
+    let mut applier = Applier::<u64>::open(store, applier_config(1, 1)).unwrap();
     applier.clear().unwrap();
     assert_eq!(held.strong_count(), 0);
     applier.install(Arc::new(MemBackend::new())).unwrap();

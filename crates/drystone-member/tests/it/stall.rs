@@ -2,7 +2,18 @@
 
 use crate::bench::{Bench, ELECTION, ME, THREE, TWO, Works};
 use drystone_raft::{Message, MessageKind};
-use drystone_types::{LogIndex, Term};
+use drystone_types::{Entry, LogIndex, Term};
+
+/// A follower that has received a committed entry and cannot finish its work on it.
+fn stalled_follower(works: Works) -> Bench {
+    let mut bench = Bench::follower();
+    bench.works = works;
+    let entries = vec![Entry { term: Term(1), index: LogIndex(1), ..Entry::default() }];
+    let append = Message::new(MessageKind::Append, TWO, ME, Term(1));
+    bench.node.receive(Message { entries, commit: LogIndex(1), ..append }).unwrap();
+    bench.settle();
+    bench
+}
 
 #[test]
 fn a_leader_with_a_stalled_log_or_apply_side_hands_over_after_an_election_timeout() {
@@ -45,9 +56,7 @@ fn a_stalled_leader_without_a_successor_steps_down_within_two_election_timeouts(
         }
         bench.works = Works::All;
         bench.work();
-        for _ in 0..3 * ELECTION {
-            bench.tick();
-        }
+        bench.ticks(3 * ELECTION);
         assert!(bench.leads(), "it may lead again once its work came back: {works:?}");
     }
 }
@@ -106,14 +115,7 @@ fn a_lone_voter_with_a_hung_disk_goes_on_leading() {
 #[test]
 fn a_member_with_a_stalled_log_or_apply_side_neither_campaigns_nor_takes_over_leadership() {
     for works in [Works::NoLog, Works::NoApply] {
-        let mut bench = Bench::follower();
-        bench.works = works;
-        let entry =
-            drystone_types::Entry { term: Term(1), index: LogIndex(1), ..Default::default() };
-        let append = Message::new(MessageKind::Append, TWO, ME, Term(1));
-        let append = Message { entries: vec![entry], commit: LogIndex(1), ..append };
-        bench.node.receive(append).unwrap();
-        bench.settle();
+        let mut bench = stalled_follower(works);
         for _ in 0..=ELECTION {
             bench.tick();
             bench.receive_heartbeat();
@@ -122,29 +124,19 @@ fn a_member_with_a_stalled_log_or_apply_side_neither_campaigns_nor_takes_over_le
             |bench: &Bench| bench.sent(MessageKind::PreVote) + bench.sent(MessageKind::Vote);
         bench.receive_timeout_now();
         assert_eq!((asked(&bench), bench.node.leadership().term), (0, Term(1)), "{works:?}");
-        for _ in 0..10 * ELECTION {
-            bench.tick();
-        }
+        bench.ticks(10 * ELECTION);
         assert_eq!((asked(&bench), bench.leads()), (0, false), "{works:?}");
         // Its work comes back, and it is like any other.
         bench.works = Works::All;
         bench.work();
-        for _ in 0..3 * ELECTION {
-            bench.tick();
-        }
+        bench.ticks(3 * ELECTION);
         assert!(bench.leads(), "{works:?}");
     }
 }
 
 #[test]
 fn votes_that_come_while_the_apply_side_is_stalled_do_not_make_a_leader() {
-    let mut bench = Bench::follower();
-    bench.works = Works::NoApply;
-    let entry = drystone_types::Entry { term: Term(1), index: LogIndex(1), ..Default::default() };
-    let append = Message::new(MessageKind::Append, TWO, ME, Term(1));
-    let append = Message { entries: vec![entry], commit: LogIndex(1), ..append };
-    bench.node.receive(append).unwrap();
-    bench.settle();
+    let mut bench = stalled_follower(Works::NoApply);
     for _ in 0..ELECTION {
         bench.tick();
         bench.receive_heartbeat();
