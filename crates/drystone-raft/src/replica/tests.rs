@@ -8,8 +8,8 @@ mod loss;
 mod promises;
 
 use super::*;
-use crate::conf_change::ConfChange;
-use crate::message::{Message, MessageKind};
+use crate::conf_change::{ConfChange, ConfChangeKind};
+use crate::message::{Message, MessageKind, SnapshotMeta};
 use bytes::Bytes;
 use drystone_types::EntryKind;
 use rand::SeedableRng;
@@ -35,10 +35,16 @@ fn entry(index: u64, term: u64, data: &'static str) -> Entry {
 }
 
 fn change_entry(index: u64, term: u64, change: &ConfChange) -> Entry {
-    let term = Term(term);
-    let index = LogIndex(index);
-    let data = change.encode();
-    Entry { term, index, data, kind: EntryKind::ConfChange }
+    Entry { data: change.encode(), kind: EntryKind::ConfChange, ..entry(index, term, "") }
+}
+
+fn change_of(kind: ConfChangeKind, member: MemberId) -> ConfChange {
+    ConfChange { kind, member, ..ConfChange::default() }
+}
+
+/// A snapshot in term 1.
+fn snapshot_at(index: u64, conf_state: ConfState) -> SnapshotMeta {
+    SnapshotMeta { conf_state, index: LogIndex(index), term: Term(1), data: Bytes::new() }
 }
 
 fn start(config: Config, recovered: Recovered) -> Replica {

@@ -4,7 +4,7 @@ use crate::net::{Net, STEPS_PER_TICK};
 use drystone_raft::{LeadError, Role};
 use drystone_types::MemberId;
 
-fn led(count: u64, seed: u64) -> (Net, u64) {
+pub(crate) fn led(count: u64, seed: u64) -> (Net, u64) {
     let mut net = Net::new(count, seed);
     net.run_until("a leader", |net| net.leader().is_some());
     net.run(50);

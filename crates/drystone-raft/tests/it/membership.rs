@@ -1,16 +1,8 @@
 //! Adding and removing members.
 
-use crate::net::Net;
+use crate::basics::led;
 use drystone_raft::{ConfChangeKind, Role};
 use drystone_types::{ConfState, MemberId};
-
-fn led(count: u64, seed: u64) -> (Net, u64) {
-    let mut net = Net::new(count, seed);
-    net.run_until("a leader", |net| net.leader().is_some());
-    net.run(50);
-    let leader = net.leader().unwrap();
-    (net, leader)
-}
 
 fn ids(ids: &[u64]) -> Vec<MemberId> {
     ids.iter().copied().map(MemberId).collect()

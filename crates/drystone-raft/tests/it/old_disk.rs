@@ -1,5 +1,6 @@
 //! Disks that return to an old state.
 
+use crate::basics::led;
 use crate::net::{Net, STEPS_PER_TICK};
 use drystone_types::LogIndex;
 
@@ -9,10 +10,7 @@ const A_WHILE: u64 = 200 * STEPS_PER_TICK;
 /// Three replicas, of which one was down while 30 entries were committed, and another has lost
 /// them: the net, the leader that has them, the one that lost them, and the one that was down.
 fn forgetful() -> (Net, u64, u64, u64) {
-    let mut net = Net::new(3, 7);
-    net.run_until("a leader", |net| net.leader().is_some());
-    net.run(50);
-    let leader = net.leader().unwrap();
+    let (mut net, leader) = led(3, 7);
     let others: Vec<_> = net.nodes.keys().copied().filter(|id| *id != leader).collect();
     let (away, loser) = (others[0], others[1]);
     net.crash(away);

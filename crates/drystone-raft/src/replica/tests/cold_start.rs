@@ -55,11 +55,7 @@ fn a_voter_that_kept_running_ends_the_wait() {
 
 #[test]
 fn the_last_voter_learns_from_the_removed_one_that_the_removal_is_committed() {
-    let removal = ConfChange {
-        kind: crate::ConfChangeKind::RemoveNode,
-        member: TWO,
-        ..ConfChange::nothing()
-    };
+    let removal = change_of(ConfChangeKind::RemoveNode, TWO);
     // A commit index from another term names a different entry.
     for (term, role) in [(2, Role::Leader), (1, Role::PreCandidate)] {
         let mut replica = restarted(&[1, 2], change_entry(2, 2, &removal));

@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::error::LeadError;
-use crate::message::SnapshotMeta;
 use rand::RngCore;
 
 /// A generator that always returns the same number.
@@ -97,15 +96,21 @@ fn a_read_of_an_earlier_term_is_dropped() {
     assert!(settle(&mut replica).reads.is_empty());
 }
 
-#[test]
-fn a_late_rejection_leaves_next_above_matched() {
+/// A leader that has committed the entries up to `last` with the acknowledgement of one peer.
+fn leader_with_commit(last: u64, peer: MemberId) -> Replica {
     let mut replica = leader();
-    for _ in 0..4 {
+    for _ in 1..last {
         replica.propose("x".into()).unwrap();
     }
     settle(&mut replica);
-    replica.step(ack(TWO, 1, 5)).unwrap();
+    replica.step(ack(peer, 1, last)).unwrap();
     settle(&mut replica);
+    replica
+}
+
+#[test]
+fn a_late_rejection_leaves_next_above_matched() {
+    let mut replica = leader_with_commit(5, TWO);
     replica.report_unreachable(TWO);
     let before = peer(&replica, TWO);
     assert_eq!((before.state, before.matched), (PeerState::Probe, LogIndex(5)));
@@ -118,24 +123,13 @@ fn a_late_rejection_leaves_next_above_matched() {
 /// place of the first one, which then no longer keeps the log from being truncated.
 #[test]
 fn a_snapshot_that_is_offered_is_not_requested_again() {
-    let mut replica = leader();
-    for _ in 0..9 {
-        replica.propose("x".into()).unwrap();
-    }
-    settle(&mut replica);
-    replica.step(ack(THREE, 1, 10)).unwrap();
-    settle(&mut replica);
+    let mut replica = leader_with_commit(10, THREE);
     replica.compact_log(LogIndex(8));
     replica.report_unreachable(TWO);
     replica.step(from(TWO, MessageKind::HeartbeatResponse, 1)).unwrap();
     assert_eq!(settle(&mut replica).wanted, [TWO]);
     replica.step(from(TWO, MessageKind::HeartbeatResponse, 1)).unwrap();
-    let snapshot = SnapshotMeta {
-        conf_state: conf(&[1, 2, 3], &[]),
-        index: LogIndex(9),
-        term: Term(1),
-        data: Bytes::new(),
-    };
+    let snapshot = snapshot_at(9, conf(&[1, 2, 3], &[]));
     replica.offer_snapshot(snapshot, &[TWO]).unwrap();
     assert_eq!(settle(&mut replica).wanted, []);
     assert_eq!(peer(&replica, TWO).state, PeerState::Snapshot { index: LogIndex(9) });
@@ -143,19 +137,10 @@ fn a_snapshot_that_is_offered_is_not_requested_again() {
 
 #[test]
 fn a_snapshot_goes_only_to_the_peer_that_it_was_offered_to() {
-    let mut replica = leader();
-    replica.propose("x".into()).unwrap();
-    settle(&mut replica);
-    replica.step(ack(THREE, 1, 2)).unwrap();
-    settle(&mut replica);
+    let mut replica = leader_with_commit(2, THREE);
     replica.compact_log(LogIndex(2));
     replica.report_unreachable(TWO);
-    let snapshot = SnapshotMeta {
-        conf_state: conf(&[1, 2, 3], &[]),
-        index: LogIndex(2),
-        term: Term(1),
-        data: Bytes::new(),
-    };
+    let snapshot = snapshot_at(2, conf(&[1, 2, 3], &[]));
     replica.offer_snapshot(snapshot.clone(), &[THREE]).unwrap();
     replica.step(from(TWO, MessageKind::HeartbeatResponse, 1)).unwrap();
     assert_eq!(settle(&mut replica).wanted, [TWO]);
@@ -167,13 +152,7 @@ fn a_snapshot_goes_only_to_the_peer_that_it_was_offered_to() {
 
 #[test]
 fn a_late_hint_leaves_next_above_matched() {
-    let mut replica = leader();
-    for _ in 0..9 {
-        replica.propose("x".into()).unwrap();
-    }
-    settle(&mut replica);
-    replica.step(ack(THREE, 1, 10)).unwrap();
-    settle(&mut replica);
+    let mut replica = leader_with_commit(10, THREE);
     replica.step(ack(TWO, 1, 2)).unwrap();
     settle(&mut replica);
     // The peer falls behind the log's start and gets a snapshot.
@@ -181,12 +160,7 @@ fn a_late_hint_leaves_next_above_matched() {
     replica.report_unreachable(TWO);
     replica.step(from(TWO, MessageKind::HeartbeatResponse, 1)).unwrap();
     assert_eq!(settle(&mut replica).wanted, [TWO]);
-    let snapshot = SnapshotMeta {
-        conf_state: conf(&[1, 2, 3], &[]),
-        index: LogIndex(9),
-        term: Term(1),
-        data: Bytes::new(),
-    };
+    let snapshot = snapshot_at(9, conf(&[1, 2, 3], &[]));
     replica.offer_snapshot(snapshot, &[TWO]).unwrap();
     settle(&mut replica);
     assert_eq!(peer(&replica, TWO).state, PeerState::Snapshot { index: LogIndex(9) });
@@ -284,8 +258,7 @@ fn reads_before_the_first_commit_of_a_term_wait_for_it() {
 #[test]
 fn a_removed_leader_survives_late_acknowledgements() {
     let mut replica = leader();
-    let remove =
-        ConfChange { kind: crate::ConfChangeKind::RemoveNode, member: ME, ..ConfChange::default() };
+    let remove = change_of(ConfChangeKind::RemoveNode, ME);
     replica.propose_conf_change(&remove).unwrap();
     replica.propose("behind it".into()).unwrap();
     let pending = replica.ready().unwrap();
@@ -333,11 +306,7 @@ fn a_lone_voter_sends_only_when_its_vote_is_durable() {
 
 #[test]
 fn a_lone_voter_does_not_elect_itself_over_an_unsynced_log() {
-    let remove = ConfChange {
-        kind: crate::ConfChangeKind::RemoveNode,
-        member: TWO,
-        ..ConfChange::default()
-    };
+    let remove = change_of(ConfChangeKind::RemoveNode, TWO);
     let mut replica = group(&[1, 2], &[]);
     replica.step(append(1, 0, 0, vec![change_entry(1, 1, &remove)], 1)).unwrap();
     replica.step(append(1, 1, 1, vec![entry(2, 1, "x")], 1)).unwrap();
@@ -383,12 +352,7 @@ fn a_vote_that_overtakes_the_news_of_the_disk_is_not_counted() {
 #[test]
 fn no_member_campaigns_while_it_installs_a_snapshot() {
     let mut replica = group(&[1, 2, 3], &[]);
-    let snapshot = SnapshotMeta {
-        conf_state: conf(&[1, 2, 3], &[]),
-        index: LogIndex(20),
-        term: Term(1),
-        data: Bytes::new(),
-    };
+    let snapshot = snapshot_at(20, conf(&[1, 2, 3], &[]));
     let message = from(TWO, MessageKind::Snapshot, 1);
     replica.step(Message { snapshot: Some(snapshot), ..message }).unwrap();
     for _ in 0..3 {
@@ -408,22 +372,13 @@ fn no_member_campaigns_while_it_installs_a_snapshot() {
 
 #[test]
 fn a_snapshot_overtakes_configuration_changes_that_wait_to_be_applied() {
-    let learner = ConfChange {
-        kind: crate::ConfChangeKind::AddLearnerNode,
-        member: MemberId(4),
-        ..ConfChange::default()
-    };
+    let learner = change_of(ConfChangeKind::AddLearnerNode, MemberId(4));
     let mut replica = group(&[1, 2, 3], &[]);
     replica.step(append(1, 0, 0, vec![change_entry(1, 1, &learner)], 1)).unwrap();
     settle_messages(&mut replica);
     // By entry 20 the learner has become a voter.
     let later = conf(&[1, 2, 3, 4], &[]);
-    let snapshot = SnapshotMeta {
-        conf_state: later.clone(),
-        index: LogIndex(20),
-        term: Term(1),
-        data: Bytes::new(),
-    };
+    let snapshot = snapshot_at(20, later.clone());
     let message = from(TWO, MessageKind::Snapshot, 1);
     replica.step(Message { snapshot: Some(snapshot), ..message }).unwrap();
     let index = LogIndex(1);

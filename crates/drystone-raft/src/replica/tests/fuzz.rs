@@ -65,7 +65,7 @@ impl Member {
             Op::Tick(times) => (0..times).for_each(|_| replica.tick()),
             Op::Propose => drop(replica.propose("x".into())),
             Op::Change(id, kind) => {
-                let kind = crate::ConfChangeKind::from_number(u64::from(kind)).unwrap();
+                let kind = ConfChangeKind::from_number(u64::from(kind)).unwrap();
                 let change = ConfChange { kind, member: MemberId(id), ..ConfChange::default() };
                 let _ = replica.propose_conf_change(&change);
             }
@@ -88,7 +88,7 @@ impl Member {
                 let term = replica.term_at(index).unwrap_or_default();
                 let conf_state = replica.conf_state();
                 let data = Bytes::new();
-                let snapshot = crate::SnapshotMeta { conf_state, index, term, data };
+                let snapshot = SnapshotMeta { conf_state, index, term, data };
                 let _ = replica.offer_snapshot(snapshot, &members(&[0, 1, 2, 3, 4]));
             }
         }

@@ -1,9 +1,7 @@
 //! The guarantees of a replica to its member.
 
 use super::*;
-use crate::conf_change::ConfChangeKind;
 use crate::error::{MembershipError, ProposeError, ReadError, SnapshotError, StepError};
-use crate::message::SnapshotMeta;
 
 #[test]
 fn a_follower_promises_nothing_before_its_disk_has_it() {
@@ -194,8 +192,7 @@ fn the_last_voter_cannot_be_removed() {
     let mut replica = group(&[1], &[]);
     replica.campaign().unwrap();
     settle(&mut replica);
-    let remove =
-        ConfChange { kind: ConfChangeKind::RemoveNode, member: ME, ..ConfChange::default() };
+    let remove = change_of(ConfChangeKind::RemoveNode, ME);
     assert!(replica.apply_conf_change(LogIndex(2), &remove).is_err());
     assert_eq!(replica.conf_state(), conf(&[1], &[]));
     assert_eq!(replica.role(), Role::Leader);
@@ -219,10 +216,7 @@ fn reads_are_bounded_and_the_oldest_gives_way() {
 fn a_snapshot_on_offer_must_fit_the_log() {
     let mut replica = leader();
     let offer = |replica: &mut Replica, index, term, voters: &[u64]| {
-        let index = LogIndex(index);
-        let term = Term(term);
-        let data = Bytes::new();
-        let snapshot = SnapshotMeta { conf_state: conf(voters, &[]), index, term, data };
+        let snapshot = SnapshotMeta { term: Term(term), ..snapshot_at(index, conf(voters, &[])) };
         replica.offer_snapshot(snapshot, &[TWO, MemberId(9), ME])
     };
     assert_eq!(offer(&mut replica, 1, 1, &[1, 2, 3]), Ok(()));
