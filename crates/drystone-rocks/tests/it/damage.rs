@@ -1,5 +1,6 @@
 //! Damaged files are reported as such, by name.
 
+use crate::files::{files, new_store};
 use drystone_backend::{Backend, BackendError, Batch, Read, Table};
 use drystone_rocks::{Config, ReadOnlyStore, RocksBackend};
 use drystone_types::{Applied, LogIndex, Term};
@@ -8,8 +9,9 @@ use std::fs;
 use std::ops::{Bound, ControlFlow};
 use std::path::{Path, PathBuf};
 
-fn filled(dir: &Path) {
-    let store = RocksBackend::open(dir, Config::default()).unwrap();
+/// The directory of a closed store with 100 records.
+fn filled() -> tempfile::TempDir {
+    let (dir, store) = new_store();
     let mut batch = Batch::new();
     for number in 0..100 {
         batch.put(Table::Key, format!("k{number:03}"), format!("value {number}"));
@@ -17,21 +19,16 @@ fn filled(dir: &Path) {
     batch.set_applied(Applied { index: LogIndex(1), term: Term(1) });
     store.write(&batch).unwrap();
     store.flush().unwrap();
+    dir
 }
 
 fn largest_sst(dir: &Path) -> PathBuf {
-    fs::read_dir(dir)
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|extension| extension == "sst"))
-        .max_by_key(|path| fs::metadata(path).unwrap().len())
-        .unwrap()
+    files(dir).into_iter().max_by_key(|path| fs::metadata(path).unwrap().len()).unwrap()
 }
 
 #[test]
 fn a_flipped_bit_in_a_file_is_found_when_it_is_read() {
-    let dir = tempfile::tempdir().unwrap();
-    filled(dir.path());
+    let dir = filled();
     let file = largest_sst(dir.path());
     let mut content = fs::read(&file).unwrap();
     // The first block holds pairs.
@@ -57,8 +54,7 @@ fn a_flipped_bit_in_a_file_is_found_when_it_is_read() {
 
 #[test]
 fn damage_to_what_an_open_store_has_in_memory_is_found_before_the_next_start() {
-    let dir = tempfile::tempdir().unwrap();
-    filled(dir.path());
+    let dir = filled();
     let file = largest_sst(dir.path());
     let whole = fs::read(&file).unwrap();
     // The dictionary is not compressed, and comes after the blocks of pairs.
@@ -79,8 +75,7 @@ fn damage_to_what_an_open_store_has_in_memory_is_found_before_the_next_start() {
 #[test]
 fn a_missing_or_cut_file_is_found_at_opening() {
     for cut in [false, true] {
-        let dir = tempfile::tempdir().unwrap();
-        filled(dir.path());
+        let dir = filled();
         let file = largest_sst(dir.path());
         if cut {
             let content = fs::read(&file).unwrap();
@@ -100,8 +95,8 @@ fn a_missing_or_cut_file_is_found_at_opening() {
 
 #[test]
 fn a_checkpoint_does_not_pass_damage_on() {
-    let (dir, copies) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    filled(dir.path());
+    let dir = filled();
+    let copies = tempfile::tempdir().unwrap();
     let (store, file) =
         (RocksBackend::open(dir.path(), Config::default()).unwrap(), largest_sst(dir.path()));
     let mut content = fs::read(&file).unwrap();
@@ -116,8 +111,7 @@ fn a_checkpoint_does_not_pass_damage_on() {
 
 #[test]
 fn a_manifest_that_is_missing_is_damage() {
-    let dir = tempfile::tempdir().unwrap();
-    filled(dir.path());
+    let dir = filled();
     fs::write(dir.path().join("CURRENT"), "MANIFEST-800005\n").unwrap();
     assert!(matches!(
         RocksBackend::open(dir.path(), Config::default()),
@@ -242,8 +236,7 @@ fn no_store_is_created_among_other_files() {
 #[test]
 fn a_file_that_always_gives_eio_is_damage_at_opening() {
     for is_manifest in [false, true] {
-        let dir = tempfile::tempdir().unwrap();
-        filled(dir.path());
+        let dir = filled();
         let file = if is_manifest { manifest(dir.path()) } else { dir.path().join("CURRENT") };
         fs::remove_file(&file).unwrap();
         std::os::unix::fs::symlink("/proc/self/mem", &file).unwrap();
@@ -269,8 +262,8 @@ fn a_checkpoint_finds_each_kind_of_damage_in_the_files_of_its_store() {
         &|dir| flip(manifest(dir), 40),
     ];
     for damage in damages {
-        let (dir, copies) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        filled(dir.path());
+        let dir = filled();
+        let copies = tempfile::tempdir().unwrap();
         let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
         damage(dir.path());
         store.checkpoint(&copies.path().join("a")).unwrap_err();

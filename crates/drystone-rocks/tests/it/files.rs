@@ -7,12 +7,18 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-fn files(dir: &Path) -> Vec<PathBuf> {
+pub(crate) fn new_store() -> (tempfile::TempDir, RocksBackend) {
+    let dir = tempfile::tempdir().unwrap();
+    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    (dir, store)
+}
+
+pub(crate) fn files(dir: &Path) -> Vec<PathBuf> {
     let paths = dir.read_dir().unwrap().map(|it| it.unwrap().path());
     paths.filter(|path| path.extension().is_some_and(|it| it == "sst")).collect()
 }
 
-fn incompressible(bytes: usize) -> Vec<u8> {
+pub(crate) fn incompressible(bytes: usize) -> Vec<u8> {
     let random = BuildHasherDefault::<DefaultHasher>::default();
     (0..bytes / 8).flat_map(|n| random.hash_one(n).to_be_bytes()).collect()
 }
@@ -31,8 +37,7 @@ fn flush_and_settle(store: &RocksBackend, batch: &Batch) {
 
 #[test]
 fn what_values_have_in_common_is_stored_once_in_each_file() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     let common = incompressible(12 << 10);
     let value = |n: u32| [&n.to_be_bytes()[..], &common].concat();
     let mut batch = Batch::new();
@@ -49,8 +54,7 @@ fn what_values_have_in_common_is_stored_once_in_each_file() {
 
 #[test]
 fn changes_at_both_ends_leave_most_files_alone() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     let block = incompressible(16 << 10);
     let flush = |keys: Vec<u64>| {
         let mut batch = Batch::new();
@@ -70,8 +74,7 @@ fn changes_at_both_ends_leave_most_files_alone() {
 
 #[test]
 fn small_files_are_merged_in_every_table_and_large_ones_stay() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     let value = |n| {
         incompressible(if n % 100 == 0 {
             1 << 20
@@ -113,8 +116,7 @@ fn small_files_are_merged_in_every_table_and_large_ones_stay() {
 
 #[test]
 fn a_file_of_old_deletes_draws_no_large_file_into_a_merge() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     let mut large = Vec::new();
     // Flush 32 starts a merge. Its file is alone in level 0, so RocksDB does not compact it.
     for n in 0..=32_u8 {

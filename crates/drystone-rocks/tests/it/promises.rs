@@ -1,9 +1,9 @@
 //! Guarantees of this store in addition to the backend's contract.
 
+use crate::files::{files, incompressible, new_store};
 use drystone_backend::{Backend, BackendError, Batch, Read, Table};
 use drystone_rocks::{Config, RocksBackend};
 use drystone_types::{Applied, LogIndex, Revision, Term};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::{Bound, ControlFlow, Range};
 
 fn batch(index: u64, value_bytes: usize) -> Batch {
@@ -16,8 +16,7 @@ fn batch(index: u64, value_bytes: usize) -> Batch {
 
 #[test]
 fn a_directory_is_open_once() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     store.write(&batch(1, 10)).unwrap();
     match RocksBackend::open(dir.path(), Config::default()) {
         Err(BackendError::InUse { place }) => {
@@ -64,8 +63,7 @@ fn full_buffers_flush_by_themselves_and_move_the_durable_mark() {
 
 #[test]
 fn a_close_without_a_flush_is_a_crash() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     store.write(&batch(1, 10)).unwrap();
     store.flush().unwrap();
     store.write(&batch(2, 10)).unwrap();
@@ -104,8 +102,7 @@ fn a_flush_that_fails_in_the_background_stops_the_writer() {
 
 #[test]
 fn metrics_follow_the_store() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (_dir, store) = new_store();
     for index in 1..=100 {
         store.write(&batch(index, 10 << 10)).unwrap();
     }
@@ -123,8 +120,7 @@ fn metrics_follow_the_store() {
 
 #[test]
 fn lists_do_not_fill_the_block_cache() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (_dir, store) = new_store();
     let key = |main| bytes::Bytes::from(Revision { main, sub: 0 }.to_key(false));
     let keys: Vec<_> = (0..4096).map(key).collect();
     let mut batch = Batch::new();
@@ -141,12 +137,9 @@ fn lists_do_not_fill_the_block_cache() {
 /// A sweep deletes the oldest revisions while the newest are written.
 #[test]
 fn flushes_during_a_sweep_leave_most_files_alone() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
+    let (dir, store) = new_store();
     let key = |main| Revision { main, sub: 0 }.to_key(false);
-    // Hashes, so that the value cannot be compressed.
-    let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let value: Vec<u8> = (0..8192).flat_map(|n: u32| hasher.hash_one(n).to_le_bytes()).collect();
+    let value = incompressible(64 << 10);
     let flush = |puts: Range<i64>, deletes: Range<i64>| {
         let mut batch = Batch::new();
         puts.for_each(|main| batch.put(Table::Key, key(main), value.clone()));
@@ -160,8 +153,7 @@ fn flushes_during_a_sweep_leave_most_files_alone() {
         assert!((0..6000).any(is_idle), "a compaction does not end");
     };
     (0..48).for_each(|file| flush(64 * file..64 * (file + 1), 0..0));
-    let files = std::fs::read_dir(dir.path()).unwrap().map(|entry| entry.unwrap().path());
-    let files: Vec<_> = files.filter(|path| path.extension() == Some("sst".as_ref())).collect();
+    let files = files(dir.path());
     (0..8).for_each(|n| flush(4000 + n..4001 + n, 4 * n..4 * n + 4));
     let kept = files.iter().filter(|path| path.exists()).count();
     assert!(kept > files.len() / 2, "{kept} of {} files were not rewritten", files.len());

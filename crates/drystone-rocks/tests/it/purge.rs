@@ -1,11 +1,10 @@
 //! Garbage that is removed by rewriting files.
 
+use crate::files::{files, incompressible, new_store};
 use drystone_backend::{Backend, Batch, Garbage, Read, Table};
 use drystone_rocks::{Config, RocksBackend};
 use drystone_types::{Applied, LogIndex, Term};
-use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::{Bound, ControlFlow};
-use std::path::Path;
 use std::sync::{Mutex, mpsc};
 use std::time::Duration;
 
@@ -13,19 +12,19 @@ use std::time::Duration;
 const RECORDS: u64 = 3_000;
 const PATIENCE: Duration = Duration::from_secs(120);
 
-fn filled(dir: &Path) -> RocksBackend {
+fn filled() -> (tempfile::TempDir, RocksBackend) {
+    let dir = tempfile::tempdir().unwrap();
     let config = Config { write_buffer_bytes: 16 << 20, ..Config::default() };
-    let store = RocksBackend::open(dir, config).unwrap();
-    let random = BuildHasherDefault::<DefaultHasher>::default();
+    let store = RocksBackend::open(dir.path(), config).unwrap();
     // It does not compress, as each record has a block of its own.
-    let value: Vec<u8> = (0..2_048).flat_map(|n| random.hash_one(n).to_be_bytes()).collect();
+    let value = incompressible(16 << 10);
     for index in 1..=RECORDS {
         let mut batch = Batch::new();
         batch.put(Table::Key, index.to_be_bytes().to_vec(), value.clone());
         batch.set_applied(Applied { index: LogIndex(index), term: Term(1) });
         store.write(&batch).unwrap();
     }
-    store
+    (dir, store)
 }
 
 fn number(key: &[u8]) -> u64 {
@@ -55,12 +54,16 @@ fn numbers(store: &dyn Read) -> Vec<u64> {
     found
 }
 
-fn await_purge(store: &RocksBackend) {
+fn wait_while(store: &RocksBackend, what: &str, is_running: impl Fn() -> bool) {
     let began = std::time::Instant::now();
-    while store.is_purging() {
-        assert!(began.elapsed() < PATIENCE, "the purge does not end");
+    while is_running() {
+        assert!(began.elapsed() < PATIENCE, "{what} does not end: {:?}", store.metrics());
         std::thread::sleep(Duration::from_millis(5));
     }
+}
+
+fn await_purge(store: &RocksBackend) {
+    wait_while(store, "the purge", || store.is_purging());
 }
 
 /// Returns when a purge has begun to drop records.
@@ -72,8 +75,7 @@ fn begin_purge(store: &RocksBackend) {
 
 #[test]
 fn a_purge_frees_the_space_of_garbage_after_a_flush_and_asks_once_for_each_record() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (dir, store) = filled();
     let (asked, questions) = mpsc::channel();
     let inner = garbage(40 << 20, || ());
     let (start, end) = (inner.start().to_vec(), inner.end().to_vec());
@@ -91,8 +93,7 @@ fn a_purge_frees_the_space_of_garbage_after_a_flush_and_asks_once_for_each_recor
 
 #[test]
 fn nothing_is_purged_below_a_view_or_when_it_is_little() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (_dir, store) = filled();
     store.purge(garbage(1 << 20, || ())).unwrap();
     assert!(!store.is_purging());
     let view = store.view().unwrap();
@@ -103,8 +104,7 @@ fn nothing_is_purged_below_a_view_or_when_it_is_little() {
 
 #[test]
 fn a_view_that_is_taken_during_a_purge_does_not_change() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (_dir, store) = filled();
     // The filter stands at its first record until the view was read, or has plainly had to wait.
     let (asked, begun) = mpsc::channel();
     let (was_read, read) = mpsc::channel::<()>();
@@ -126,8 +126,7 @@ fn a_view_that_is_taken_during_a_purge_does_not_change() {
 
 #[test]
 fn a_store_that_is_closed_during_a_purge_opens_with_all_but_garbage() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (dir, store) = filled();
     begin_purge(&store);
     drop(store);
     let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
@@ -137,8 +136,7 @@ fn a_store_that_is_closed_during_a_purge_opens_with_all_but_garbage() {
 
 #[test]
 fn files_that_were_merged_meanwhile_are_not_rewritten_for_each_part() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (_dir, store) = filled();
     // This file overlaps all others, so the first part merges them.
     let mut batch = Batch::new();
     for number in (0..=RECORDS).step_by(10) {
@@ -166,26 +164,18 @@ fn delete_most(store: &RocksBackend) -> u64 {
 }
 
 fn await_space(store: &RocksBackend) {
-    let began = std::time::Instant::now();
-    while store.size().allocated_bytes > 10 << 20 {
-        assert!(began.elapsed() < PATIENCE, "{:?}", store.metrics());
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait_while(store, "freeing the space", || store.size().allocated_bytes > 10 << 20);
 }
 
 fn defragment(store: &RocksBackend, live_bytes: u64) {
-    let (reclaimer, began) = (store.reclaimer().unwrap(), std::time::Instant::now());
+    let reclaimer = store.reclaimer().unwrap();
     reclaimer.defragment(live_bytes);
-    while reclaimer.is_defragmenting() {
-        assert!(began.elapsed() < PATIENCE, "the defragmentation does not end");
-        std::thread::sleep(Duration::from_millis(5));
-    }
+    wait_while(store, "the defragmentation", || reclaimer.is_defragmenting());
 }
 
 #[test]
 fn the_space_of_deleted_records_is_freed_when_the_last_older_view_ends() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (_dir, store) = filled();
     let older = store.view().unwrap();
     delete_most(&store);
     store.purge(Garbage::deleted(vec![0], vec![1], 40 << 20)).unwrap();
@@ -201,8 +191,7 @@ fn the_space_of_deleted_records_is_freed_when_the_last_older_view_ends() {
 
 #[test]
 fn the_next_compaction_finds_the_space_that_a_restart_has_left() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = filled(dir.path());
+    let (dir, store) = filled();
     // Below a view, RocksDB's own compactions keep the records too.
     let view = store.view().unwrap();
     let live_bytes = delete_most(&store);
@@ -215,13 +204,8 @@ fn the_next_compaction_finds_the_space_that_a_restart_has_left() {
 
 #[test]
 fn a_defragmentation_rewrites_files_only_if_they_have_deleted_records_or_summaries() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
-    let files = || {
-        let names = dir.path().read_dir().unwrap().map(|it| it.unwrap().file_name());
-        let tables = names.filter(|name| name.to_str().unwrap().ends_with(".sst"));
-        std::collections::BTreeSet::from_iter(tables)
-    };
+    let (dir, store) = new_store();
+    let files = || std::collections::BTreeSet::from_iter(files(dir.path()));
     // Large summaries, as with long keys. The values compress, so the files are smaller than the live bytes.
     let mut batch = Batch::new();
     for number in 0..1_000_u64 {

@@ -1,18 +1,14 @@
 //! Large files reach the disk in steps, so that a sync of the log never waits for a whole one.
 
+use crate::files::{incompressible, new_store};
 use drystone_backend::{Backend, Batch, Table};
-use drystone_rocks::{Config, RocksBackend};
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::process::Command;
 
 #[test]
 #[ignore = "the child process of the next test"]
 fn flush_12_mib() {
-    let dir = tempfile::tempdir().unwrap();
-    let store = RocksBackend::open(dir.path(), Config::default()).unwrap();
-    // Hashes, so that the value cannot be compressed.
-    let hasher = BuildHasherDefault::<DefaultHasher>::default();
-    let value: Vec<u8> = (0..8192).flat_map(|n: u32| hasher.hash_one(n).to_le_bytes()).collect();
+    let (_dir, store) = new_store();
+    let value = incompressible(64 << 10);
     let mut batch = Batch::new();
     (0..192_u8).for_each(|key| batch.put(Table::Key, vec![key], value.clone()));
     store.write(&batch).unwrap();
