@@ -6,6 +6,18 @@ use drystone_types::ClusterId;
 use proptest::prelude::*;
 use std::sync::Arc;
 
+const OWNER: Identity = Identity { cluster: ClusterId(1), member: MemberId(1) };
+const FIRST: SegmentHeader = SegmentHeader {
+    version: VERSION,
+    identity: OWNER,
+    segment: 1,
+    first_index: 1,
+    salt: 7,
+    generation: 1,
+    previous_end: 0,
+    previous_chain: 0,
+};
+
 /// A record with valid checksums and arbitrary fields.
 #[derive(Clone, Debug)]
 struct Forged {
@@ -86,17 +98,7 @@ proptest! {
         segment in prop_oneof![8 => Just(1u64), 1 => Just(u64::MAX >> 1), 1 => any::<u64>()],
         plain_base in prop::bool::weighted(0.9),
     ) {
-        let identity = Identity { cluster: ClusterId(1), member: MemberId(1) };
-        let header = SegmentHeader {
-            version: VERSION,
-            identity,
-            segment,
-            first_index: 1,
-            salt: 7,
-            generation,
-            previous_end: 0,
-            previous_chain: 0,
-        };
+        let header = SegmentHeader { segment, generation, ..FIRST };
         let base = Forged {
             kind: Kind::Base as u8,
             payload: if plain_base { vec![0; 40] } else { base.payload.clone() },
@@ -110,14 +112,14 @@ proptest! {
         disk.set_contents(&path, &forge(&header, &all).0);
 
         let config = Config { segment_bytes: 4096, ..Config::default() };
-        let opened = Wal::open(Arc::new(disk.clone()), dir, config.clone(), identity, LogIndex(0));
+        let opened = Wal::open(Arc::new(disk.clone()), dir, config.clone(), OWNER, LogIndex(0));
         if let Ok((mut wal, found)) = opened {
             wal.append(&[], Some(found.hard_state)).unwrap();
             wal.compact(found.last.index).unwrap();
             wal.close().unwrap();
             disk.crash(CrashMode::Lose);
             let (_, again) =
-                Wal::open(Arc::new(disk), dir, config, identity, LogIndex(0)).unwrap();
+                Wal::open(Arc::new(disk), dir, config, OWNER, LogIndex(0)).unwrap();
             prop_assert_eq!(again.last, found.last);
             prop_assert_eq!(again.hard_state, found.hard_state);
         }
@@ -126,44 +128,25 @@ proptest! {
 
 #[test]
 fn a_base_that_contradicts_the_segment_before_is_refused() {
-    let identity = Identity { cluster: ClusterId(1), member: MemberId(1) };
     let dir = Path::new("/log");
     let open = |vote: u8| {
-        let plain = |kind, index, payload| Forged {
-            kind,
-            flag: 0,
-            index,
-            term: u64::from(index > 0),
-            synced: 0,
-            raise: 0,
-            payload,
-        };
-        let first = SegmentHeader {
-            version: VERSION,
-            identity,
-            segment: 1,
-            first_index: 1,
-            salt: 7,
-            generation: 1,
-            previous_end: 0,
-            previous_chain: 0,
-        };
         let (bytes, chain) =
-            forge(&first, &[plain(5, 0, vec![0; 40]), plain(1, 1, b"entry".to_vec())]);
+            forge(&FIRST, &[sound(Kind::Base, 0, &[0; 40]), sound(Kind::Entry, 1, b"entry")]);
         let second = SegmentHeader {
             segment: 2,
             first_index: 2,
             previous_end: u32::try_from(bytes.len()).unwrap(),
             previous_chain: chain,
-            ..first
+            ..FIRST
         };
-        let mut base = vec![0; 40];
-        base[8] = vote;
+        let mut payload = [0; 40];
+        payload[8] = vote;
+        let base = sound(Kind::Base, 1, &payload);
         let disk = SimDisk::new(1);
         disk.create_dir_all(dir).unwrap();
         disk.set_contents(&dir.join(segment_name(1, 1)), &bytes);
-        disk.set_contents(&dir.join(segment_name(2, 2)), &forge(&second, &[plain(5, 1, base)]).0);
-        Wal::open(Arc::new(disk), dir, Config::default(), identity, LogIndex(0))
+        disk.set_contents(&dir.join(segment_name(2, 2)), &forge(&second, &[base]).0);
+        Wal::open(Arc::new(disk), dir, Config::default(), OWNER, LogIndex(0))
     };
     assert_eq!(open(0).unwrap().1.last.index, LogIndex(1));
     let error = open(3).unwrap_err();
@@ -204,28 +187,17 @@ fn sound(kind: Kind, index: u64, payload: &[u8]) -> Forged {
 /// Opens a log of one segment with these records, where the header of the one at `damaged` claims a
 /// length of `length` bytes, with a valid checksum.
 fn open_with_length(records: &[Forged], damaged: usize, length: u32) -> Result<Recovered, Error> {
-    let identity = Identity { cluster: ClusterId(1), member: MemberId(1) };
-    let header = SegmentHeader {
-        version: VERSION,
-        identity,
-        segment: 1,
-        first_index: 1,
-        salt: 7,
-        generation: 1,
-        previous_end: 0,
-        previous_chain: 0,
-    };
-    let mut bytes = forge(&header, records).0;
+    let mut bytes = forge(&FIRST, records).0;
     let before: usize = records[..damaged].iter().map(|one| record_bytes(one.payload.len())).sum();
     let at = SEGMENT_HEADER + before;
     let offset = u32::try_from(at).unwrap();
-    let (record, _) = RecordHeader::decode(&bytes[at..], offset, 1, header.salt).unwrap();
-    RecordHeader { length, ..record }.encode(header.salt, &mut bytes[at..at + RECORD_HEADER]);
+    let (record, _) = RecordHeader::decode(&bytes[at..], offset, 1, FIRST.salt).unwrap();
+    RecordHeader { length, ..record }.encode(FIRST.salt, &mut bytes[at..at + RECORD_HEADER]);
     let dir = Path::new("/log");
     let disk = SimDisk::new(1);
     disk.create_dir_all(dir).unwrap();
     disk.set_contents(&dir.join(segment_name(1, 1)), &bytes);
-    let opened = Wal::open(Arc::new(disk), dir, Config::default(), identity, LogIndex(0));
+    let opened = Wal::open(Arc::new(disk), dir, Config::default(), OWNER, LogIndex(0));
     opened.map(|(_, recovered)| recovered)
 }
 

@@ -67,8 +67,7 @@ fn a_batch_is_one_write_and_one_sync() {
 fn entries_may_be_requested_from_an_index_on() {
     let mut world = World::new(1, small(1000));
     world.append(10, 0, 50, true).unwrap();
-    world.append(10, 4, 50, true).unwrap();
-    world.sync().unwrap();
+    world.append_synced(10, 4, 50, true);
     world.compact(1).unwrap();
     world.sync().unwrap();
     world.kill();
@@ -151,14 +150,11 @@ fn the_buffer_is_bounded() {
 #[test]
 fn an_installed_snapshot_frees_all_that_was_before() {
     let mut world = World::new(1, small(1000));
-    world.append(40, 0, 50, true).unwrap();
-    world.sync().unwrap();
-    world.append(5, 0, 50, true).unwrap();
-    world.sync().unwrap();
+    world.append_synced(40, 0, 50, true);
+    world.append_synced(5, 0, 50, true);
     assert!(world.wal().segments() > 1);
     world.snapshot(0, Some(10), false).unwrap();
-    world.append(1, 0, 950, true).unwrap();
-    world.sync().unwrap();
+    world.append_synced(1, 0, 950, true);
     assert_eq!(world.wal().segments(), 1, "no older segment is needed");
     world.crash(CrashMode::Lose);
     world.reopen().unwrap();
@@ -171,8 +167,7 @@ fn a_snapshot_that_contradicts_the_log_frees_entries_beyond_it_too() {
     for interrupted in [false, true] {
         let mut world = World::new(1, small(1000));
         for _ in 0..10 {
-            world.append(3, 0, 50, true).unwrap();
-            world.sync().unwrap();
+            world.append_synced(3, 0, 50, true);
         }
         assert!(world.wal().segments() > 3);
         world.snapshot(2, None, true).unwrap();
@@ -217,12 +212,10 @@ fn an_empty_configuration_replaces_one_and_compaction_keeps_it() {
 fn a_smaller_bound_on_waiting_files_holds_from_the_next_opening_on() {
     let mut world = World::new(1, small(700));
     while world.wal().segments_spare() < 2 {
-        world.append(1, 0, 600, true).unwrap();
-        world.sync().unwrap();
+        world.append_synced(1, 0, 600, true);
         if world.wal().segments() > 3 {
             world.compact(4).unwrap();
-            world.append(1, 0, 10, true).unwrap();
-            world.sync().unwrap();
+            world.append_synced(1, 0, 10, true);
         }
     }
     world.kill();
@@ -234,11 +227,9 @@ fn a_smaller_bound_on_waiting_files_holds_from_the_next_opening_on() {
 #[test]
 fn a_segment_that_one_batch_made_long_is_recycled_at_its_usual_length() {
     let mut world = World::new(1, small(1000));
-    world.append(1, 0, 5000, false).unwrap();
-    world.sync().unwrap();
+    world.append_synced(1, 0, 5000, false);
     for _ in 0..3 {
-        world.append(1, 0, 500, false).unwrap();
-        world.sync().unwrap();
+        world.append_synced(1, 0, 500, false);
         world.compact(4).unwrap();
         world.sync().unwrap();
     }
@@ -280,8 +271,7 @@ fn settings_are_checked() {
 fn a_log_in_the_place_of_an_old_one_starts_clean() {
     let mut world = World::new(1, small(700));
     while world.wal().segments_spare() == 0 {
-        world.append(1, 0, 90, true).unwrap();
-        world.sync().unwrap();
+        world.append_synced(1, 0, 90, true);
         world.compact(4).unwrap();
     }
     world.kill();

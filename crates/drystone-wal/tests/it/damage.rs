@@ -126,8 +126,7 @@ fn a_segment_from_another_history_is_refused() {
         let mut world = World::new(1, small(700));
         world.counter = counter;
         for _ in 0..9 {
-            world.append(2, 0, 100, false).unwrap();
-            world.sync().unwrap();
+            world.append_synced(2, 0, 100, false);
         }
         world.kill();
         world
@@ -148,8 +147,7 @@ fn a_segment_from_another_history_is_refused() {
 fn a_tail_torn_at_any_byte_is_cut() {
     let mut world = World::new(11, small(4096));
     for round in 0..3 {
-        world.append(2, 0, 60, round == 1).unwrap();
-        world.sync().unwrap();
+        world.append_synced(2, 0, 60, round == 1);
     }
     let synced = world.expected.clone();
     let from = world.wal().durable().position.offset as usize;
@@ -227,8 +225,7 @@ fn recycled_segments_bring_nothing_back() {
     let mut world = World::new(5, small(1000));
     let mut recycled = 0;
     for _ in 0..40 {
-        world.append(1, 0, 100, false).unwrap();
-        world.sync().unwrap();
+        world.append_synced(1, 0, 100, false);
         world.compact(2).unwrap();
         world.sync().unwrap();
         let position = world.wal().durable().position;
@@ -267,8 +264,7 @@ fn values_that_look_like_records_are_not_taken_for_records() {
 fn damage_to_the_last_batch_is_found_once_it_is_known_to_be_synced() {
     let build = |attest: bool| {
         let mut world = World::new(2, small(4096));
-        world.append(3, 0, 40, true).unwrap();
-        world.sync().unwrap();
+        world.append_synced(3, 0, 40, true);
         if attest {
             world.wal().attest().unwrap();
             let writes = world.disk.count(drystone_wal::testing::Op::Write);

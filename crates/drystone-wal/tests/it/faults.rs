@@ -54,8 +54,7 @@ fn every_operation_of_a_life_may_fail() {
             // Data that was returned on opening must stay, whatever was in the cache.
             world.crash(CrashMode::Lose);
             world.reopen().unwrap_or_else(|error| panic!("{n} {mode:?} again: {error:?}"));
-            world.append(2, 0, 50, true).unwrap();
-            world.sync().unwrap();
+            world.append_synced(2, 0, 50, true);
         }
     }
 }
@@ -154,8 +153,7 @@ fn a_full_disk_stops_the_log_and_takes_nothing() {
         world.disk.set_capacity_bytes(None);
         world.crash(CrashMode::Any);
         world.reopen().unwrap();
-        world.append(9, 0, 100, true).unwrap();
-        world.sync().unwrap();
+        world.append_synced(9, 0, 100, true);
     }
 }
 
@@ -165,8 +163,7 @@ fn readying_a_segment_on_a_full_disk_does_not_stop_the_log() {
     world.disk.set_capacity_bytes(Some(world.disk.used_bytes() + 100));
     let error = world.wal().tend(1 << 20).unwrap_err();
     assert!(matches!(error, Error::Io { action: "lay out", .. }), "{error:?}");
-    world.append(2, 0, 100, true).unwrap();
-    world.sync().unwrap();
+    world.append_synced(2, 0, 100, true);
     world.disk.set_capacity_bytes(None);
     assert!(!world.wal().tend(1000).unwrap(), "a part of it");
     assert!(world.wal().tend(1000).unwrap(), "the rest of it");

@@ -201,8 +201,7 @@ fn an_old_image_of_the_disk_opens_as_the_log_was() {
     world.reopen().unwrap();
     let old = (world.disk.fork(9), world.expected.clone());
     for _ in 0..20 {
-        world.append(3, 0, 150, true).unwrap();
-        world.sync().unwrap();
+        world.append_synced(3, 0, 150, true);
         world.compact(4).unwrap();
     }
     (world.disk, world.expected) = old;
@@ -220,13 +219,11 @@ fn a_bad_read_that_yields_a_valid_record_loses_nothing() {
     for bytes in (0..512).step_by(8) {
         for seed in 0..24 {
             let mut world = World::new(seed, small(3000));
-            world.append(1, 0, bytes, false).unwrap();
-            world.sync().unwrap();
+            world.append_synced(1, 0, bytes, false);
             world.wal().attest().unwrap();
             world.crash(CrashMode::Scatter);
             world.reopen().unwrap();
-            world.append(1, 0, 4, false).unwrap();
-            world.sync().unwrap();
+            world.append_synced(1, 0, 4, false);
             world.crash(CrashMode::Keep);
             for n in 1..=reads_of_an_opening(&world) {
                 let disk = world.disk.fork(seed);

@@ -25,8 +25,7 @@ fn entries_are_read_back_over_segments_reopenings_and_overruled_ones() {
         let mut world = World::new(seed, small(1000));
         for round in 0..20 {
             // Every few rounds the last entries are replaced.
-            world.append(3, if round % 4 == 3 { 2 } else { 0 }, 90, true).unwrap();
-            world.sync().unwrap();
+            world.append_synced(3, if round % 4 == 3 { 2 } else { 0 }, 90, true);
             if round == 11 {
                 world.kill();
                 world.reopen().unwrap();
@@ -41,8 +40,7 @@ fn entries_are_read_back_over_segments_reopenings_and_overruled_ones() {
             }
         }
         // The log continues, and so does the reader.
-        world.append(5, 0, 300, false).unwrap();
-        world.sync().unwrap();
+        world.append_synced(5, 0, 300, false);
         let entries = world.expected.durable.entries.clone();
         assert_eq!(read_all(&mut reader, &markers(&entries), 1000), entries);
     }
@@ -52,8 +50,7 @@ fn entries_are_read_back_over_segments_reopenings_and_overruled_ones() {
 fn what_the_log_does_not_hold_is_not_found() {
     let mut world = World::new(1, small(600));
     for _ in 0..12 {
-        world.append(2, 0, 100, false).unwrap();
-        world.sync().unwrap();
+        world.append_synced(2, 0, 100, false);
     }
     let before = markers(&world.expected.durable.entries);
     let mut reader = world.wal().reader();
@@ -66,8 +63,7 @@ fn what_the_log_does_not_hold_is_not_found() {
     world.compact(4).unwrap();
     world.sync().unwrap();
     for _ in 0..12 {
-        world.append(2, 0, 100, false).unwrap();
-        world.sync().unwrap();
+        world.append_synced(2, 0, 100, false);
     }
     assert!(reader.read(&before[1..], 100).unwrap().is_empty());
 }

@@ -211,6 +211,13 @@ impl World {
         Ok(())
     }
 
+    /// [`World::append`] and [`World::sync`], which must both succeed.
+    #[track_caller]
+    pub(crate) fn append_synced(&mut self, count: u64, back: u64, bytes: usize, vote: bool) {
+        self.append(count, back, bytes, vote).unwrap();
+        self.sync().unwrap();
+    }
+
     /// Compacts the given quarter of the entries.
     pub(crate) fn compact(&mut self, quarters: usize) -> Result<(), Error> {
         let now = self.expected.now();
