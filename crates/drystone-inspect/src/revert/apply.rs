@@ -137,10 +137,15 @@ enum Sent {
 
 impl Writer<'_> {
     async fn write(&mut self, mut batch: Vec<Step>) -> Result<()> {
+        assert!(batch.iter().all(|step| step.action.writes()), "skipped keys are never written");
         if batch.is_empty() {
             return Ok(());
         }
+
+        // Sync the old values to the record first, so that a crash leaves no write that cannot be
+        // undone.
         self.record.as_mut().map_or(Ok(()), |record| record.sending(&batch))?;
+
         self.has_lost_response = false;
         let mut revisions = vec![NOT_WRITTEN; batch.len()];
         // Places in the batch. The last part is written next, and has an outcome to report if it succeeds.
@@ -153,6 +158,7 @@ impl Writer<'_> {
                 Sent::Found(revision) => {
                     (if self.has_lost_response { UNCONFIRMED } else { NOT_WRITTEN }, revision)
                 }
+                // The alarm still allows deletions, so retry those alone.
                 Sent::Failed(Outcome::NoSpace) => {
                     for at in part.extract_if(.., |at| batch[*at].action != Action::Delete) {
                         self.leave_out(&batch[at], Outcome::NoSpace);
@@ -160,6 +166,7 @@ impl Writer<'_> {
                     parts.extend((!part.is_empty()).then_some((part, None)));
                     continue;
                 }
+                // The first half is pushed last, which keeps the order of the writes.
                 Sent::Failed(_) if part.len() > 1 => {
                     parts.extend([(part.split_off(part.len() / 2), None), (part, None)]);
                     continue;
@@ -172,16 +179,19 @@ impl Writer<'_> {
                     continue;
                 }
                 Sent::Failed(outcome) => {
+                    assert_eq!(steps.len(), 1, "every key that fails is reported");
                     self.leave_out(steps[0], outcome);
                     continue;
                 }
             };
+
             part.iter().for_each(|at| revisions[*at] = recorded);
             self.report.reverted += part.len() as u64;
             self.report.revision_after = revision;
             self.plan.target.progress.set("keys reverted", self.report.reverted);
             success.into_iter().for_each(|outcome| (self.unplanned)(steps[0], outcome));
         }
+
         self.record.as_mut().map_or(Ok(()), |record| record.settled(revisions))
     }
 
@@ -199,6 +209,9 @@ impl Writer<'_> {
             success: steps.iter().map(|step| step.write()).collect(),
             failure: if steps.len() == 1 { vec![read] } else { Vec::new() },
         };
+
+        // A retry after a lost response fails its own guard. The read in the failure branch tells
+        // that from a conflicting write.
         let sent = match self.repeat(txn).await {
             Ok(response) if response.succeeded => Ok(Sent::Written(response.revision())),
             Ok(response) if is_done(steps[0], &response) => Ok(Sent::Found(response.revision())),
@@ -208,20 +221,18 @@ impl Writer<'_> {
             }
             Err(error) => Err(error),
         };
+
+        // These errors depend on the keys, so other keys may still succeed. Any other error stops
+        // the revert.
         let has_put = steps.iter().any(|step| step.action != Action::Delete);
-        match sent {
-            Err(error) if error.is(EtcdError::LeaseNotFound) => {
-                Ok(Sent::Failed(Outcome::LeaseEnded))
-            }
-            Err(error) if is_too_large(&error) => Ok(Sent::Failed(Outcome::TooLarge)),
-            Err(error) if error.is(EtcdError::NoSpace) && has_put => {
-                Ok(Sent::Failed(Outcome::NoSpace))
-            }
-            Err(error) if error.is(EtcdError::PermissionDenied) => {
-                Ok(Sent::Failed(Outcome::Denied))
-            }
-            sent => Ok(sent?),
-        }
+        let outcome = match sent {
+            Err(error) if error.is(EtcdError::LeaseNotFound) => Outcome::LeaseEnded,
+            Err(error) if is_too_large(&error) => Outcome::TooLarge,
+            Err(error) if error.is(EtcdError::NoSpace) && has_put => Outcome::NoSpace,
+            Err(error) if error.is(EtcdError::PermissionDenied) => Outcome::Denied,
+            sent => return Ok(sent?),
+        };
+        Ok(Sent::Failed(outcome))
     }
 
     async fn repeat(&mut self, txn: TxnRequest) -> std::result::Result<TxnResponse, CallError> {
@@ -251,6 +262,7 @@ impl Writer<'_> {
         if found.kvs.first().map_or(0, |pair| pair.mod_revision) != step.mod_revision() {
             return Ok(Sent::Failed(Outcome::Changed));
         }
+
         // Not even `prev_kv` may fit into the request.
         let revision = client.put(put).await?.revision();
         let before =
@@ -259,6 +271,8 @@ impl Writer<'_> {
         if replaced.as_ref().map_or(0, |pair| pair.mod_revision) == step.mod_revision() {
             return Ok(Sent::Written(revision));
         }
+
+        // The put overwrote somebody else's write. Restore it, with a guard if that fits.
         let ours = step.wanted.clone().map(|pair| KeyValue { mod_revision: revision, ..pair });
         let back = Step { current: ours, wanted: replaced, ..step.clone() };
         let txn = TxnRequest {

@@ -63,6 +63,21 @@ pub struct Options {
     pub records: Records,
 }
 
+impl Options {
+    /// Whether `only_deleted` allows `change` in a plan that was first made at `revision`.
+    fn includes(&self, change: &Change, revision: i64) -> bool {
+        match change {
+            _ if !self.only_deleted => true,
+            Change { after, .. } if self.undo => after.is_none(),
+            Change { before: None, .. } => true,
+            // It was missing when the plan was first made, and is named as changed since.
+            Change { before: Some(current), after, .. } => {
+                after.is_some() && current.create_revision > revision
+            }
+        }
+    }
+}
+
 /// What a revert will do.
 #[derive(Debug)]
 pub struct Plan {
@@ -135,6 +150,7 @@ impl PlanBuilder {
                     self.readers.is_unreadable(&change.key, &wanted.value).await?
                         && !self.may_write_unreadable;
             }
+
             let Some(step) = Step::decide(change, given) else { continue };
             *self.counts.entry(step.action).or_default() += 1;
             self.warnings.extend(step.warnings());
@@ -147,6 +163,7 @@ impl PlanBuilder {
                 [&step.current, &step.wanted].map(|pair| pair.as_ref().map(encode_without_key));
             rows.push((created, step.key, step.action, pairs));
         }
+
         self.steps.insert(rows.iter().map(|(created, key, action, [current, wanted])| {
             ((*created, &key[..]), (*action as u8, current.as_deref(), wanted.as_deref()))
         }))
@@ -168,17 +185,9 @@ impl PlanBuilder {
         header: Header,
     ) -> Result<Plan> {
         let Self { cluster, counts, warnings, readers, steps, .. } = self;
-        Ok(Plan {
-            target,
-            to,
-            revision,
-            counts,
-            warnings,
-            notes: readers.notes,
-            header,
-            cluster,
-            steps: steps.finish()?,
-        })
+        let steps = steps.finish()?;
+        let notes = readers.notes;
+        Ok(Plan { target, to, revision, counts, warnings, notes, header, cluster, steps })
     }
 }
 
@@ -205,33 +214,25 @@ impl Plan {
         if let Some(meant) = options.cluster {
             meant.check(identity, "this command")?;
         }
+
+        // Prefer the revert's record, which lists exactly what it wrote. Without one, an undo has
+        // to guess from the values.
         if let (true, Some(Point::Revision(since))) = (options.undo, &options.unchanged_since) {
             let id = record_id(identity, &selection, &to.pinned(), *since, options);
             if options.records.has(&id) {
                 return Self::undo(inspector, &id, selection.excluded(), options).await;
             }
         }
+
         let mut target = inspector.view(to, &selection).await?;
         let to = target.pin(to);
-        let (newer, now) = match (&options.unchanged_since, options.undo) {
-            (None, true) => {
-                return Err(Error::Invalid(
-                    "--undo needs the --record that the revert printed".into(),
-                ));
-            }
-            (None, false) => (Newer::None, inspector.confirmed(selection.prefix()).await?),
-            (Some(since), false) => Newer::since(inspector, &selection, since).await?,
-            (Some(since), true) => {
-                let reverted =
-                    std::mem::replace(&mut target, inspector.view(since, &selection).await?);
-                (Newer::Unlike(reverted), inspector.confirmed(selection.prefix()).await?)
-            }
-        };
+        let (newer, now) = find_newer(inspector, &selection, options, &mut target).await?;
         let revision = match newer {
             Newer::None => now.revision,
             Newer::Since { revision, .. } => revision,
             Newer::Unlike(_) => target.revision,
         };
+
         // An undo without a record has no record to continue either.
         let recorded_since = if options.undo { -now.revision } else { revision };
         let header = Header {
@@ -240,25 +241,22 @@ impl Plan {
             target: target.name(),
             ..Header::new(identity, selection.prefix(), &now, options)
         };
+
         let mut builder = PlanBuilder::new(cluster, &now, options)?;
         for (flag, keys) in [("--only", selection.keys()), ("--except", selection.excluded())] {
             let unknown = first_unknown(keys, selection.prefix(), [&now, &target]).await?;
             builder.note_unknown(flag, unknown);
         }
+
+        // Both views are fixed at a revision, so concurrent writes do not disturb the comparison.
+        // `apply` skips the keys that change after `now`.
         let mut diff = Diff::new(now, target.clone(), selection.clone());
         while let Some(mut changes) = diff.next_page().await? {
-            changes.retain(|change| match change {
-                _ if !options.only_deleted => true,
-                Change { after, .. } if options.undo => after.is_none(),
-                Change { before: None, .. } => true,
-                // It was missing when the plan was first made, and is named as changed since.
-                Change { before: Some(current), after, .. } => {
-                    after.is_some() && current.create_revision > revision
-                }
-            });
+            changes.retain(|change| options.includes(change, revision));
             let newer = newer.among(&changes).await?;
             builder.add(changes, &newer).await?;
         }
+
         if builder.counts.is_empty()
             && options.unchanged_since.is_none()
             && !target.has_any(&selection).await?
@@ -293,7 +291,11 @@ impl Plan {
     /// The number of keys that will be written.
     #[must_use]
     pub fn writes(&self) -> u64 {
-        self.counts.iter().filter(|(action, _)| action.writes()).map(|(_, count)| count).sum()
+        self.count(Action::writes)
+    }
+
+    fn count(&self, is_wanted: impl Fn(Action) -> bool) -> u64 {
+        self.counts.iter().filter(|(action, _)| is_wanted(**action)).map(|(_, count)| count).sum()
     }
 
     /// The number of keys that it deletes, if a person must type that to confirm the plan.
@@ -330,12 +332,7 @@ impl Plan {
         &self,
         is_wanted: impl Fn(Action) -> bool + Send,
     ) -> Result<impl Iterator<Item = Result<Step>> + Send> {
-        let count: u64 = self
-            .counts
-            .iter()
-            .filter(|(action, _)| is_wanted(**action))
-            .map(|(_, count)| count)
-            .sum();
+        let count = usize::try_from(self.count(&is_wanted)).unwrap_or(usize::MAX);
         let rows = self.steps.rows.iter().map_err(Error::temporary)?;
         let step = move |row: std::result::Result<
             (redb::AccessGuard<'_, Order>, redb::AccessGuard<'_, Row>),
@@ -357,11 +354,32 @@ impl Plan {
                 wanted: pair(wanted)?,
             }))
         };
-        Ok(rows
-            .map(step)
-            .filter_map(Result::transpose)
-            .take(usize::try_from(count).unwrap_or(usize::MAX)))
+
+        // Stop after the last wanted step instead of reading the remaining rows.
+        Ok(rows.map(step).filter_map(Result::transpose).take(count))
     }
+}
+
+/// Returns the keys that the plan must leave alone, and the current state. For an undo, `target`
+/// becomes the state before the revert.
+async fn find_newer(
+    inspector: &Inspector,
+    selection: &KeySelection,
+    options: &Options,
+    target: &mut View,
+) -> Result<(Newer, View)> {
+    let newer = match (&options.unchanged_since, options.undo) {
+        (None, true) => {
+            return Err(Error::Invalid("--undo needs the --record that the revert printed".into()));
+        }
+        (None, false) => Newer::None,
+        (Some(since), false) => return Newer::since(inspector, selection, since).await,
+        (Some(since), true) => {
+            let before = inspector.view(since, selection).await?;
+            Newer::Unlike(std::mem::replace(target, before))
+        }
+    };
+    Ok((newer, inspector.confirmed(selection.prefix()).await?))
 }
 
 /// The first of some keys that has not the prefix, or that none of the views has.

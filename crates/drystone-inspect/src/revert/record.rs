@@ -124,12 +124,17 @@ impl RecordWriter {
             Err(TryLockError::Error(error)) => return Err(error),
             Ok(()) => {}
         }
+
+        // Truncate a torn last frame, which would hide the frames appended after it. Corruption
+        // anywhere else is an error, and leaves the file unchanged.
         let mut frames = Frames::new(file.try_clone()?)?;
         let mut count = 0;
         while frames.next(|_| true)?.is_some() {
             count += 1;
         }
+        assert!(frames.offset <= frames.length, "only whole frames are kept");
         file.set_len(frames.offset)?;
+
         let mut writer =
             Self { file, path: path.to_owned(), is_empty: count <= 1, has_failed: false };
         if count == 0 {

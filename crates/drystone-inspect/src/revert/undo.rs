@@ -9,6 +9,8 @@ use super::record::{Header, RecordReader, UNCONFIRMED, Write};
 use super::records::unreadable;
 use crate::diff::Change;
 use crate::error::{Error, Result};
+use crate::identity::Identity;
+use crate::index::Index;
 use crate::inspector::Inspector;
 use crate::temp_table::{TableWriter, TempTable};
 use bytes::Bytes;
@@ -38,22 +40,12 @@ impl Plan {
         let mut reader = options.records.read(id)?;
         let revert = reader.header.clone();
         let selection = KeySelection::new(revert.prefix.clone(), Vec::new());
-        // The record has values.
+
+        // The record contains values, so the user must be allowed to read those keys.
         cluster.check_readable(&selection.range()).await?;
         let identity = cluster.identity(&revert.prefix).await?;
-        // An operator can give the id without the history, where the endpoints do not show that.
-        let meant = options
-            .cluster
-            .filter(|given| given.id == revert.cluster_id)
-            .unwrap_or(revert.cluster());
-        meant.check(identity, "that record")?;
-        if revert.tenant != identity.tenant {
-            return Err(Error::Invalid(format!(
-                "the keys in the record {id} may be those of another tenant: undo it as the user who made the \
-                 revert, and through the same endpoints"
-            )));
-        }
-        options.cluster.map_or(Ok(()), |given| given.check(identity, "this command"))?;
+        check_origin(&revert, id, identity, options)?;
+
         let options = Options {
             undo: true,
             include_owned: options.include_owned || revert.include_owned,
@@ -62,12 +54,15 @@ impl Plan {
         let writes = last_writes(&mut reader)?;
         let now = inspector.confirmed(&revert.prefix).await?;
         let deletions = cluster.deletions(&selection, revert.revision, now.revision).await?;
+
         let mut builder = PlanBuilder::new(cluster, &now, &options)?;
         if !reader.is_closed() {
             builder.warnings.insert("The record has no end: the revert was killed, or still runs, or its file is cut. Only the writes in the file are taken back.");
         }
         let is_recorded = |key: &Bytes| matches!(writes.rows.get(&key[..]), Ok(Some(_)));
         builder.note_unknown("--except", excluded.iter().find(|key| !is_recorded(key)));
+
+        // The rows are sorted by key, as `get_all` requires.
         let oldest = cluster.oldest_revision_below(&revert.prefix).await?;
         let mut rows = writes.rows.iter().map_err(Error::temporary)?;
         let mut compared = 0;
@@ -80,25 +75,16 @@ impl Plan {
             if keys.is_empty() {
                 break;
             }
-            let mut changes = Vec::new();
-            let mut newer = BTreeSet::new();
-            for (write, current) in some.into_iter().zip(now.get_all(&keys).await?) {
-                if excluded.contains(&write.key) {
-                    continue;
-                }
-                if !is_last_change(&write, current.as_ref(), deletions.last_revision(&write.key)?) {
-                    newer.insert(write.key.clone());
-                } else if write.revision == UNCONFIRMED {
-                    builder.warnings.insert("The revert has no answer for some of its writes. They count as its own where the key is as it would have left it.");
-                } else if current.is_none() && write.revision < oldest {
-                    builder.warnings.insert("Revisions after the revert are compacted. A key that it deleted is put again, also if somebody created and deleted it in those.");
-                }
-                changes.push(Change { key: write.key, before: current, after: write.old });
-            }
+
+            let current = now.get_all(&keys).await?;
+            let (changes, newer) =
+                invert(some, current, excluded, &deletions, oldest, &mut builder)?;
             builder.add(changes, &newer).await?;
             compared += keys.len() as u64;
             inspector.progress().set("keys compared", compared);
         }
+
+        // The undo gets a record of its own, so it can be undone too.
         let undone =
             KeySelection::new(id.to_owned(), Vec::new()).without_keys(excluded.iter().cloned());
         let header = Header {
@@ -110,6 +96,52 @@ impl Plan {
         };
         builder.finish(now.at(revert.revision), revert.revision.to_string(), now.revision, header)
     }
+}
+
+/// Fails if the record `id` is from another cluster or tenant, whose keys may have the same names.
+fn check_origin(revert: &Header, id: &str, identity: Identity, options: &Options) -> Result<()> {
+    // An operator can give the id without the history, where the endpoints do not show that.
+    let meant =
+        options.cluster.filter(|given| given.id == revert.cluster_id).unwrap_or(revert.cluster());
+    meant.check(identity, "that record")?;
+
+    if revert.tenant != identity.tenant {
+        return Err(Error::Invalid(format!(
+            "the keys in the record {id} may be those of another tenant: undo it as the user who made the \
+             revert, and through the same endpoints"
+        )));
+    }
+    options.cluster.map_or(Ok(()), |given| given.check(identity, "this command"))
+}
+
+/// Returns the changes that undo `writes`, and the keys that somebody else has written since.
+/// `oldest` is the oldest revision that the cluster still has.
+fn invert(
+    writes: Vec<Write>,
+    current: Vec<Option<KeyValue>>,
+    excluded: &BTreeSet<Bytes>,
+    deletions: &Index,
+    oldest: i64,
+    builder: &mut PlanBuilder,
+) -> Result<(Vec<Change>, BTreeSet<Bytes>)> {
+    assert_eq!(writes.len(), current.len(), "each write is compared with its own key");
+
+    let mut changes = Vec::new();
+    let mut newer = BTreeSet::new();
+    for (write, current) in writes.into_iter().zip(current) {
+        if excluded.contains(&write.key) {
+            continue;
+        }
+        if !is_last_change(&write, current.as_ref(), deletions.last_revision(&write.key)?) {
+            newer.insert(write.key.clone());
+        } else if write.revision == UNCONFIRMED {
+            builder.warnings.insert("The revert has no answer for some of its writes. They count as its own where the key is as it would have left it.");
+        } else if current.is_none() && write.revision < oldest {
+            builder.warnings.insert("Revisions after the revert are compacted. A key that it deleted is put again, also if somebody created and deleted it in those.");
+        }
+        changes.push(Change { key: write.key, before: current, after: write.old });
+    }
+    Ok((changes, newer))
 }
 
 /// A revert that was continued may have sent a key twice.

@@ -1,7 +1,7 @@
 //! Writes a tenant as the snapshot of an etcd that has only its keys and leases, and no history.
 
 use crate::error::{Error, Result};
-use crate::file::{StoreFile, unreadable};
+use crate::file::{StoreFile, read_failed, unreadable};
 use crate::temp_table::{TableWriter, TempTable, blocking};
 use crate::view::{Pages, Source, View};
 use bytes::Bytes;
@@ -70,6 +70,7 @@ pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
                 exported.expired_keys += 1;
                 continue;
             }
+
             newest = newest.max(pair.mod_revision);
             // Sub revisions only have to differ.
             let revision = Revision { main: pair.mod_revision, sub: exported.keys.cast_signed() };
@@ -80,29 +81,38 @@ pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
         records.insert(rows.iter().map(|(key, value)| (&key[..], &value[..])))?;
         view.progress.set("keys read", exported.keys);
     }
+
     let revision = Revision::first(view.revision).to_key(false);
     if newest < view.revision {
         // `etcdutl snapshot restore --bump-revision` adds to the revision of the last record.
         records.insert([(&revision[..], &[][..])])?;
     }
 
+    // A TTL of 0 marks a lease that has expired. Its keys were left out above.
     ttls.retain(|_, ttl| *ttl > 0);
     exported.leases = ttls.len();
+    let small = small_tables(ttls, &revision)?;
+
+    view.progress.set("writing the snapshot", 0);
+    let (store, path) = (Staged { records: records.finish()?, small }, path.to_owned());
+    blocking(move || save(&store, file, &path).map_err(|cause| unwritable(&path, &*cause))).await?;
+    Ok(exported)
+}
+
+/// The snapshot's leases and compaction marks. It has no history, so it is compacted at `revision`.
+fn small_tables(ttls: BTreeMap<i64, i64>, revision: &[u8]) -> Result<MemBackend> {
     let mut batch = Batch::new();
     for (id, ttl) in ttls {
         let lease = Lease { id, ttl, remaining_ttl: 0 };
         batch.put(Table::Lease, id.to_be_bytes().to_vec(), lease.encode_to_vec());
     }
     for mark in [drystone_mvcc::SCHEDULED_COMPACT, drystone_mvcc::FINISHED_COMPACT] {
-        batch.put(Table::Meta, mark, revision.clone());
+        batch.put(Table::Meta, mark, revision.to_vec());
     }
+
     let small = MemBackend::new();
     small.write(&batch).map_err(Error::temporary)?;
-
-    view.progress.set("writing the snapshot", 0);
-    let (store, path) = (Staged { records: records.finish()?, small }, path.to_owned());
-    blocking(move || save(&store, file, &path).map_err(|cause| unwritable(&path, &*cause))).await?;
-    Ok(exported)
+    Ok(small)
 }
 
 /// A tenant, and the TTLs of its leases by the ids that it sees. A cluster has both only as they are now.
@@ -123,12 +133,13 @@ async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64
             return Ok((tenant, cluster.leases_of(name).await?));
         }
     };
-    let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
     let tenant = file.tenants()?.into_iter().find(|tenant| tenant.name == name).ok_or_else(|| {
         Error::Invalid(format!("there is no tenant {} at {view}. For the file of an export, use `drystone ctl tenant import`", escape(name.as_bytes())))
     })?;
     let mut ttls = BTreeMap::new();
-    for (id, owner) in drystone_auth::lease_owners(&file.records).map_err(|error| failed(&error))? {
+    for (id, owner) in
+        drystone_auth::lease_owners(&file.records).map_err(read_failed(&file.name))?
+    {
         if owner == tenant.id {
             ttls.extend(file.ttl(id.0)?.map(|ttl| (tenant.translate_lease(id.0), ttl)));
         }
@@ -150,14 +161,13 @@ async fn ttl_in(view: &View, id: i64) -> Result<Option<i64>> {
 impl StoreFile {
     /// The export of a tenant has none.
     pub(crate) fn tenants(&self) -> Result<Vec<Tenant>> {
-        Tenant::load_all(&self.records)
-            .map_err(|error| unreadable(&self.name, &with_sources(&error)))
+        Tenant::load_all(&self.records).map_err(read_failed(&self.name))
     }
 
     /// The granted TTL of a lease.
     fn ttl(&self, id: i64) -> Result<Option<i64>> {
         let record = self.records.get(Table::Lease, &id.to_be_bytes());
-        let record = record.map_err(|error| unreadable(&self.name, &with_sources(&error)))?;
+        let record = record.map_err(read_failed(&self.name))?;
         let lease = record.map(Lease::decode).transpose();
         Ok(lease.map_err(|_| unreadable(&self.name, "a lease is damaged"))?.map(|it| it.ttl))
     }

@@ -7,7 +7,7 @@ use super::Tenancy;
 use crate::backup::open_snapshot;
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
-use crate::file::unreadable;
+use crate::file::{StoreFile, for_each_record, read_failed};
 use crate::progress::Progress;
 use crate::view::{Pages, Source, View};
 use bytes::Bytes;
@@ -16,15 +16,14 @@ use drystone_api::etcdserverpb::LeaseRevokeRequest;
 use drystone_api::leasepb::Lease;
 use drystone_api::mvccpb::KeyValue;
 use drystone_auth::Tenant;
-use drystone_backend::{Read as _, Table};
+use drystone_backend::Table;
 use drystone_go::format_bytes;
 use drystone_mvcc::{RAISED_REVISION_MAX, put_cost};
 use drystone_types::KeyRange;
-use drystone_types::text::{escape, with_sources};
+use drystone_types::text::escape;
 use prost::Message as _;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};
-use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::sync::Arc;
 use tonic::Code;
@@ -66,7 +65,6 @@ impl Import {
         progress: &Progress,
     ) -> Result<Self> {
         let file = Arc::new(open_snapshot(path, progress).await?);
-        let failed = |cause: &dyn std::error::Error| unreadable(&file.name, &with_sources(cause));
         if !file.tenants()?.is_empty() {
             return Err(Error::Invalid(format!(
                 "{0} has a whole cluster with tenants: take one out with `drystone ctl tenant export \
@@ -74,48 +72,27 @@ impl Import {
                 file.name
             )));
         }
-        let revision = cluster.header(tenant.prefix.as_bytes(), false).await?.revision;
-        let wanted = bump.map_or(0, |bump| file.revision.saturating_add(bump));
-        let min_revision = if wanted > revision { wanted } else { 0 };
-        if min_revision > RAISED_REVISION_MAX {
-            return Err(Error::Invalid(format!(
-                "the revision can be raised to {RAISED_REVISION_MAX} at most: give a smaller --bump-revision"
-            )));
-        }
-        let mut leases = Vec::new();
-        let scanned =
-            file.records.scan(Table::Lease, (Bound::Unbounded, Bound::Unbounded), &mut |_, it| {
-                leases.push(Lease::decode(it).map(|lease| (lease.id, lease.ttl.max(1))));
-                ControlFlow::Continue(())
-            });
-        scanned.map_err(|error| failed(&error))?;
-        let ttls = leases
-            .into_iter()
-            .collect::<std::result::Result<_, _>>()
-            .map_err(|error| failed(&error))?;
 
+        let revision = cluster.header(tenant.prefix.as_bytes(), false).await?.revision;
+        let min_revision = raised_revision(revision, file.revision, bump)?;
+        let ttls = lease_ttls(&file)?;
+
+        // `run` deletes the tenant's keys before it writes the new ones, so find out now whether
+        // those fit.
         let snapshot = View::new(Source::File(file.clone()), file.revision, progress);
-        let (mut keys, mut bytes) = (0, 0);
-        let mut pages = Pages::new(&snapshot, KeyRange::all());
-        while let Some(pairs) = pages.next().await? {
-            let cost = |it: &KeyValue| put_cost(tenant.prefix.len() + it.key.len(), it.value.len());
-            bytes += pairs.iter().map(cost).sum::<u64>();
-            keys += pairs.len() as u64;
-            pairs.iter().try_for_each(|pair| check_size(tenancy, pair))?;
-            progress.set("keys measured", keys);
-        }
+        let (keys, bytes) = measure(&snapshot, tenancy, tenant).await?;
         check_room(tenancy, tenant, bytes)?;
+
         let pb::Tenant { name, prefix, id, .. } = tenant.clone();
         let tenant = Tenant { name, prefix, id: id.cast_signed(), ..Tenant::default() };
         let request_bytes_max = usize::try_from(tenancy.0.max_request_bytes).unwrap_or(usize::MAX);
-        let batch_bytes_max = BATCH_BYTES_MAX.min(request_bytes_max / 2);
         Ok(Self {
             cluster: cluster.clone(),
             tenant,
             snapshot,
             ttls,
             min_revision,
-            batch_bytes_max,
+            batch_bytes_max: BATCH_BYTES_MAX.min(request_bytes_max / 2),
             keys,
             raises_by: (min_revision - revision).max(0),
         })
@@ -136,10 +113,14 @@ impl Import {
             keys: Vec::new(),
             tenant_version,
         };
+
+        // The tenant goes offline first, so its clients never see a partial set of keys.
         self.cluster.change_tenancy(Change::BeginImport(import.clone())).await?;
         self.cluster.clear_tenant(&import.name, import_id, &self.snapshot.progress).await?;
         self.write(&import).await?;
-        // A later batch has granted these again. Their holders would renew them, and never learn that keys are gone.
+
+        // These leases expired during the import and took keys with them, and a later batch granted
+        // them again. Their holders would keep renewing them and never notice the loss.
         for lease in self.compare().await? {
             let revoke = LeaseRevokeRequest { id: self.tenant.translate_lease(lease) };
             if let Err(error) = self.cluster.client.lease_revoke(revoke).await
@@ -148,6 +129,8 @@ impl Import {
                 return Err(error.into());
             }
         }
+
+        // Count while the tenant is still offline and cannot change the number.
         let keys = self.now().await?.count(self.tenant.range()).await?;
         self.cluster.change_tenancy(Change::FinishImport(import)).await?;
         Ok(keys.cast_unsigned())
@@ -233,6 +216,45 @@ impl Import {
         }
         Ok(expired)
     }
+}
+
+/// The revision to raise the cluster to, or 0 if its `current` one is high enough.
+fn raised_revision(current: i64, of_snapshot: i64, bump: Option<i64>) -> Result<i64> {
+    let wanted = bump.map_or(0, |bump| of_snapshot.saturating_add(bump));
+    let min_revision = if wanted > current { wanted } else { 0 };
+    if min_revision > RAISED_REVISION_MAX {
+        return Err(Error::Invalid(format!(
+            "the revision can be raised to {RAISED_REVISION_MAX} at most: give a smaller --bump-revision"
+        )));
+    }
+    Ok(min_revision)
+}
+
+/// The granted TTLs of a snapshot's leases, by lease ID.
+fn lease_ttls(file: &StoreFile) -> Result<BTreeMap<i64, i64>> {
+    let mut ttls = BTreeMap::new();
+    for_each_record(&file.records, &file.name, Table::Lease, |_, record| {
+        let lease = Lease::decode(record).map_err(read_failed(&file.name))?;
+        ttls.insert(lease.id, lease.ttl.max(1));
+        Ok(())
+    })?;
+    Ok(ttls)
+}
+
+/// Returns the number of keys and the bytes of quota that they need. Fails if a key is too large
+/// for a request.
+async fn measure(snapshot: &View, tenancy: &Tenancy, tenant: &pb::Tenant) -> Result<(u64, u64)> {
+    let mut keys = 0;
+    let mut bytes = 0;
+    let mut pages = Pages::new(snapshot, KeyRange::all());
+    while let Some(pairs) = pages.next().await? {
+        let cost = |it: &KeyValue| put_cost(tenant.prefix.len() + it.key.len(), it.value.len());
+        bytes += pairs.iter().map(cost).sum::<u64>();
+        keys += pairs.len() as u64;
+        pairs.iter().try_for_each(|pair| check_size(tenancy, pair))?;
+        snapshot.progress.set("keys measured", keys);
+    }
+    Ok((keys, bytes))
 }
 
 fn check_size(tenancy: &Tenancy, pair: &KeyValue) -> Result<()> {
