@@ -37,7 +37,7 @@ pub use pin::PinnedDir;
 pub(crate) use pin::leads_to;
 pub use placeholder::is_placeholder;
 pub use records::{RecordError, StoredIdentity};
-pub(crate) use sweep::list;
+pub(crate) use sweep::{list, remove_dir};
 
 use crate::locked_disk::LockedDisk;
 use crate::storage::{Storage, open_offline};
@@ -109,23 +109,22 @@ impl Layout {
 
     /// Opens or creates a store beside the one in use.
     pub fn open_other_store(&self, dir: &Path) -> anyhow::Result<Arc<dyn Backend>> {
-        FsDisk.create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+        create_dir(dir)?;
         self.storage.as_ref().map_or_else(|| open_offline(dir), |storage| storage.open_store(dir))
     }
 
     /// Creates missing directories durably, with access for this user only. Existing directories
     /// keep their mode; if others can access them, a warning is logged as in etcd.
     pub fn create(&self) -> anyhow::Result<()> {
-        self.create_on(&FsDisk)
+        self.create_with(create_dir)
     }
 
-    fn create_on(&self, disk: &dyn Disk) -> anyhow::Result<()> {
+    fn create_with(&self, create: impl Fn(&Path) -> anyhow::Result<()>) -> anyhow::Result<()> {
         for error in self.open_to_others() {
             tracing::warn!(error, "check file permission");
         }
         for folder in [self.stores(), self.snapshots(), self.member.join("snap")] {
-            disk.create_dir_all(&folder)
-                .with_context(|| format!("cannot create {}", folder.display()))?;
+            create(&folder)?;
         }
         Ok(())
     }
@@ -195,7 +194,7 @@ impl Layout {
     /// open. Creates the directory. `None` if another process has the lock.
     pub fn lock(&self) -> anyhow::Result<Option<File>> {
         let shown = self.data_dir().display();
-        FsDisk.create_dir_all(self.data_dir()).with_context(|| format!("cannot create {shown}"))?;
+        create_dir(self.data_dir())?;
         let dir = File::open(self.data_dir()).with_context(|| format!("cannot open {shown}"))?;
         Ok(match dir.try_lock() {
             // Some file systems, such as NFS, cannot lock a directory.
@@ -381,6 +380,11 @@ fn replace(folder: &Path, name: &str, content: &str) -> anyhow::Result<()> {
     write().with_context(|| format!("cannot write {}", path.display()))
 }
 
+/// Creates a directory and its parents durably.
+pub(crate) fn create_dir(dir: &Path) -> anyhow::Result<()> {
+    FsDisk.create_dir_all(dir).with_context(|| format!("cannot create {}", dir.display()))
+}
+
 /// Removes the leftovers of an earlier attempt.
 pub fn make_room(dir: &Path) -> std::io::Result<()> {
     match fs::remove_dir_all(dir) {
@@ -404,8 +408,6 @@ pub fn move_folder(from: &Path, to: &Path) -> std::io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_wal::{DirLock, DiskFile};
-    use std::io;
 
     #[test]
     fn a_store_is_replaced_at_once_and_the_rest_swept() {
@@ -458,46 +460,19 @@ mod tests {
         assert!(warnings[1].contains("\"drwx-w----\""), "{}", warnings[1]);
     }
 
-    /// A disk that records which directories were created durably.
-    #[derive(Debug, Default)]
-    struct Notes(Mutex<Vec<PathBuf>>);
-
-    impl Disk for Notes {
-        fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-            let made = dir.ancestors().take_while(|dir| !dir.exists()).map(Path::to_path_buf);
-            self.0.lock().unwrap().extend(made);
-            FsDisk.create_dir_all(dir)
-        }
-        fn lock(&self, _: &Path) -> io::Result<Box<dyn DirLock>> {
-            unreachable!()
-        }
-        fn list(&self, _: &Path) -> io::Result<Vec<String>> {
-            unreachable!()
-        }
-        fn create(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
-            unreachable!()
-        }
-        fn open(&self, _: &Path) -> io::Result<Box<dyn DiskFile>> {
-            unreachable!()
-        }
-        fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
-            unreachable!()
-        }
-        fn remove(&self, _: &Path) -> io::Result<()> {
-            unreachable!()
-        }
-        fn sync_dir(&self, _: &Path) -> io::Result<()> {
-            unreachable!()
-        }
-    }
-
     #[test]
     fn every_folder_of_a_new_data_directory_gets_a_durable_name() {
         let folder = tempfile::tempdir().unwrap();
         let data = folder.path().join("some/data");
-        let notes = Notes::default();
-        Layout::new(&data, None).create_on(&notes).unwrap();
-        let mut made = notes.0.into_inner().unwrap();
+        let made = std::cell::RefCell::new(Vec::<PathBuf>::new());
+        let create = |dir: &Path| {
+            let missing = dir.ancestors().take_while(|dir| !dir.exists());
+            made.borrow_mut().extend(missing.map(Path::to_path_buf));
+            create_dir(dir)
+        };
+        Layout::new(&data, None).create_with(create).unwrap();
+
+        let mut made = made.into_inner();
         made.sort();
         let names = [
             "",

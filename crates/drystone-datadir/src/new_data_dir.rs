@@ -5,7 +5,7 @@
 //! is used, under its lock, so clearing it cannot remove the data of a member. Its directories are pinned,
 //! so the same applies to data that takes their place.
 
-use crate::layout::{LOG_ID, Layout, list};
+use crate::layout::{LOG_ID, Layout, create_dir, list, remove_dir};
 use anyhow::{Context, bail, ensure};
 use drystone_backend::Backend;
 use drystone_wal::{Disk as _, FsDisk, Wal};
@@ -50,27 +50,30 @@ impl NewDataDir {
         check_unused(data_dir, wal_dir)?;
         let had_log_dir = layout.wal().exists();
         let had_data_dir = data_dir.exists();
+
         let is_written = || format!("another restore or import is writing {}", data_dir.display());
         let lock = layout.lock()?.with_context(is_written)?;
         // Another process may have finished it meanwhile.
         check_unused(data_dir, None)?;
+
+        // The directory is locked, and is empty or marked as unfinished. So this deletes only what
+        // an earlier attempt wrote.
         let is_resumed = source.is_some() && layout.unfinished()?.as_deref() == source;
         if is_resumed {
             // The log is short, and is always written anew.
             remove_log(&layout)?;
-            remove(&layout.member().join("wal"))?;
+            remove_dir(&layout.member().join("wal"))?;
         } else {
             clear(&layout)?;
         }
 
+        // From here on, a failure drops `dir`, which removes what was created.
         let mut dir =
             Self { layout, is_resumed, is_finished: false, had_log_dir, had_data_dir, _lock: lock };
         dir.layout.create()?;
         dir.layout.set_unfinished(source.unwrap_or_default())?;
         if let Some(wal) = wal_dir {
-            FsDisk
-                .create_dir_all(wal)
-                .with_context(|| format!("cannot create {}", wal.display()))?;
+            create_dir(wal)?;
         }
         dir.layout = dir.layout.pin()?;
         Ok(dir)
@@ -228,10 +231,6 @@ fn empty(dir: &Path) -> anyhow::Result<()> {
         removed.with_context(|| format!("cannot remove {}", path.display()))?;
     }
     Ok(())
-}
-
-fn remove(dir: &Path) -> anyhow::Result<()> {
-    crate::layout::make_room(dir).with_context(|| format!("cannot remove {}", dir.display()))
 }
 
 /// Whether a directory does not exist, or is as empty as a new volume.

@@ -52,20 +52,20 @@ impl DataDir {
         let layout = Layout::new(data_dir, wal_dir);
         layout.refuse_unfinished()?;
         layout.refuse_etcd()?;
+
         let dir = data_dir.display();
         let Some(StoredIdentity { owner: identity, .. }) = layout.identity()? else {
             bail!("{dir} is not a data directory of Drystone: it has no member/identity.json");
         };
+
         let wal = layout.wal();
         if !Wal::exists(&ReadOnlyDisk, wal)? {
             layout.refuse_log_elsewhere()?;
-            return Ok(Self {
-                fingerprint: layout.fingerprint(),
-                layout,
-                identity,
-                log_lock: None,
-            });
+            let fingerprint = layout.fingerprint();
+            return Ok(Self { fingerprint, layout, identity, log_lock: None });
         }
+
+        // Take the fingerprint after the lock: until then, a server may still change the files.
         let lock = ReadOnlyDisk.lock(wal).map_err(|error| match error.kind() {
             io::ErrorKind::WouldBlock => anyhow::anyhow!("a server uses {dir}: stop it first"),
             _ => anyhow::Error::new(error).context(format!("cannot lock {}", wal.display())),
@@ -224,11 +224,14 @@ impl DataDir {
             let is_change = |entry: &Entry| entry.kind != EntryKind::Normal;
             let alone = rest.iter().take(ENTRIES_MAX).position(is_change).map(|at| at + 1);
             let alone = if is_alone { alone.unwrap_or(rest.len()) } else { 0 };
+
             let committed = rest.partition_point(|entry| entry.index <= log.hard_state.commit);
             let (entries, later) = rest.split_at(committed.max(alone).min(ENTRIES_MAX));
             if entries.is_empty() {
                 return Ok(rest.len());
             }
+
+            assert!(is_alone || entries.len() <= committed, "only committed entries are applied");
             machine.apply(entries, Duration::ZERO)?;
             rest = later;
         }

@@ -5,7 +5,7 @@
 
 use super::ENTRY_OVERHEAD_BYTES;
 use super::overlay::{CONF_STATE, Overlay};
-use crate::layout::{Layout, PinnedDir, make_room};
+use crate::layout::{Layout, PinnedDir, create_dir, make_room};
 use crate::new_data_dir::refuse_arrived_log;
 use crate::offline::DataDir;
 use crate::space::check_room;
@@ -15,7 +15,7 @@ use drystone_etcd::{LogWriter, snap_file};
 use drystone_machine::Membership;
 use drystone_snapshot::Export;
 use drystone_types::{HardState, MemberId};
-use drystone_wal::{Disk as _, FsDisk};
+use drystone_wal::{Disk as _, FsDisk, Recovered};
 use serde_json::json;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
@@ -96,21 +96,13 @@ pub fn write_data_dir(
     let at = applied_of(&database.records)?;
     let membership = &database.membership;
     let log = from.log(at.index.next())?;
-    ensure!(
-        membership.member(from.member()).is_some(),
-        "the member was removed, or has not caught up with its cluster: add an empty etcd instead"
-    );
-    // Such a member withholds its vote in every term (`drystone_raft::Replica::has_lost_entries`).
-    ensure!(
-        log.hard_state.vote != MemberId(u64::MAX) || log.last.term >= log.hard_state.term,
-        "the member has lost entries that it acknowledged: start it, and let it catch up first"
-    );
-    crate::check_unused(data_dir, wal_dir)?;
+    check_exportable(from.member(), membership, &log)?;
+
     let layout = Layout::new(data_dir, wal_dir);
+    crate::check_unused(data_dir, wal_dir)?;
     layout.refuse_unfinished()?;
-    let entry_bytes: u64 =
-        log.entries.iter().map(|entry| entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES).sum();
-    check_room(&layout, database.bytes(), entry_bytes + ETCD_SEGMENT_BYTES)?;
+    check_room(&layout, database.bytes(), log_bytes(&log))?;
+
     // The log's folder comes first, since it may be in the other.
     let new_dirs: Vec<&Path> =
         wal_dir.into_iter().chain([data_dir]).filter(|dir| !dir.exists()).collect();
@@ -131,8 +123,10 @@ pub fn write_data_dir(
         let (name, content) = snap_file(at, membership);
         create(&part.join("snap").join(name), |out| Ok(out.write_all(&content)?))?;
 
+        // Copy the uncommitted entries too, because the member may have acknowledged them.
+        // `own_log` is set after the check, so the cleanup spares a log that the check finds.
         refuse_arrived_log(&wal)?;
-        FsDisk.create_dir_all(&wal).with_context(|| format!("cannot create {}", wal.display()))?;
+        create_dir(&wal)?;
         create(&segment(own_log.insert(PinnedDir::open(&wal)?)), |out| {
             let owner = (from.cluster(), from.member());
             let mut writer = LogWriter::new(out, owner, at, &membership.conf_state())?;
@@ -140,11 +134,14 @@ pub fn write_data_dir(
             entries.try_for_each(|entry| writer.entry(entry))?;
             Ok(writer.finish(HardState { commit: at.index, ..log.hard_state })?)
         })?;
+
         // This fails if the log is in that folder by another path.
         fs::rename(&part, target.path().join("member"))
             .context("cannot create the folder member")?;
         anyhow::Ok(FsDisk.sync_dir(target.path())?)
     })();
+
+    // `remove_dir` fails unless a directory is empty, so it deletes nobody else's files.
     if written.is_err() {
         // The first error is the one to report.
         let _ = (own_log.as_ref().map(segment).map(fs::remove_file), make_room(&part));
@@ -155,6 +152,26 @@ pub fn write_data_dir(
     written.map_err(|error| {
         own_log.iter().chain([&target]).fold(error, |error, dir| dir.explain(error))
     })
+}
+
+/// Fails if etcd could not safely take this member's place in the cluster.
+fn check_exportable(id: MemberId, membership: &Membership, log: &Recovered) -> anyhow::Result<()> {
+    ensure!(
+        membership.member(id).is_some(),
+        "the member was removed, or has not caught up with its cluster: add an empty etcd instead"
+    );
+    // Such a member withholds its vote in every term (`drystone_raft::Replica::has_lost_entries`).
+    ensure!(
+        log.hard_state.vote != MemberId(u64::MAX) || log.last.term >= log.hard_state.term,
+        "the member has lost entries that it acknowledged: start it, and let it catch up first"
+    );
+    Ok(())
+}
+
+/// The disk space that etcd needs for these entries and its next segment.
+fn log_bytes(log: &Recovered) -> u64 {
+    let entries = log.entries.iter().map(|entry| entry.data.len() as u64 + ENTRY_OVERHEAD_BYTES);
+    entries.sum::<u64>() + ETCD_SEGMENT_BYTES
 }
 
 /// Creates a file and its folder, durably and for the owner only.

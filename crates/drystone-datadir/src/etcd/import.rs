@@ -106,6 +106,7 @@ impl<'a> Import<'a> {
             let at = Marker { index: start.index, term: start.term };
             wal.mark_snapshot(&SnapshotMark { at, ..SnapshotMark::default() })?;
         }
+
         let mut batch: Vec<Entry> = Vec::new();
         let mut batch_bytes = 0;
         self.found.log().entries(start.index, |entry| {
@@ -119,7 +120,11 @@ impl<'a> Import<'a> {
             }
             anyhow::Ok(())
         })?;
-        wal.append_and_sync(&batch, Some(self.found.hard_state()))?;
+
+        // The hard state comes last, because its commit index refers to the entries.
+        let hard_state = self.found.hard_state();
+        let durable = wal.append_and_sync(&batch, Some(hard_state))?;
+        assert_eq!(durable.hard_state, hard_state, "the member keeps etcd's term and vote");
         Ok(())
     }
 }

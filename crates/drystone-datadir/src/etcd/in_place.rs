@@ -134,10 +134,12 @@ impl<'a> InPlace<'a> {
     }
 
     fn move_etcd_aside(&self) -> anyhow::Result<()> {
-        // From then on the segments are Drystone's.
+        // `copy_identity` runs after this step and before `move_log`. So once the identity exists,
+        // etcd's files have all moved, and any segments here are Drystone's.
         if self.layout.identity()?.is_some() {
             return Ok(());
         }
+
         for kept in self.kept() {
             let folder = kept.parent().unwrap_or(&kept);
             FsDisk.create_dir_all(&kept)?;
@@ -160,6 +162,7 @@ impl<'a> InPlace<'a> {
         for name in log_files(self.stage.wal())? {
             fs::rename(self.stage.wal().join(&name), self.layout.wal().join(name))?;
         }
+
         // An earlier release wrote the log beside the store, and may have begun this switch.
         let beside_store = self.stage.member().join("wal");
         for name in log_files(&beside_store)? {

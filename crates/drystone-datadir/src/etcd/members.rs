@@ -36,6 +36,9 @@ impl Members {
         let snapshot = dir.snapshot_members()?;
         let mut members = Self::at(&snapshot, Membership::load(dir.database())?)?;
         members.database_decides = dir.minor_version().is_some_and(|minor| minor >= 6);
+
+        // Replay only what the database has applied. The later entries stay in the imported log,
+        // and the member applies them if they commit.
         let applied = dir.applied().index;
         dir.entries_after(snapshot.index, |entry| {
             let unreadable = |reason| anyhow!("entry {} cannot be read: {reason}", entry.index);
@@ -51,6 +54,7 @@ impl Members {
             }
             anyhow::Ok(())
         })?;
+
         // Without the last entries of the log nothing shows which side is right.
         let is_logged = applied <= dir.log().last().unwrap_or_default().max(snapshot.index);
         ensure!(

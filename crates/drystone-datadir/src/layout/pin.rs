@@ -155,19 +155,15 @@ impl Layout {
         }
 
         let mut pins = Vec::new();
-        let mut pin = |path: PathBuf, configured: &Path| match PinnedDir::open_through(
-            &path,
-            configured,
-            descriptors,
-        ) {
-            Ok(pin) => {
-                pins.push(pin.clone());
-                Ok(pin.path)
-            }
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(path),
-            Err(error) => {
-                Err(error).with_context(|| format!("cannot open {}", configured.display()))
-            }
+        let mut pin = |path: PathBuf, configured: &Path| {
+            let opened = match PinnedDir::open_through(&path, configured, descriptors) {
+                Err(error) if error.kind() == ErrorKind::NotFound => return Ok(path),
+                opened => {
+                    opened.with_context(|| format!("cannot open {}", configured.display()))?
+                }
+            };
+            pins.push(opened.clone());
+            anyhow::Ok(opened.path)
         };
 
         // Each directory gets its own pin, because some procedures replace only the contents of `member`.

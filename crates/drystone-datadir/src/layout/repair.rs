@@ -6,7 +6,7 @@
 
 use super::records::{INCOMPLETE, TERMS, hex, read, remove, write};
 use super::sweep::{is_segment, list};
-use super::{LOG_ID, Layout, make_room, move_folder};
+use super::{LOG_ID, Layout, move_folder, remove_dir};
 use anyhow::Context as _;
 use drystone_machine::HistoryId;
 use drystone_member::health::CommittedTerms;
@@ -103,6 +103,8 @@ impl Layout {
         let kept = Layout::new(&dir, None);
         let shown = dir.display();
         anyhow::ensure!(!kept.has_any_store(), "{shown} has an earlier store: move it away");
+
+        // Write the identity first: offline tools cannot open the stores without it.
         FsDisk.create_dir_all(kept.member()).with_context(|| format!("cannot create {shown}"))?;
         kept.set_identity(owner, Origin::Unknown)?;
         move_folder(&self.stores(), &kept.stores())
@@ -142,7 +144,7 @@ impl Layout {
     pub fn begin_repair(&self, repairs: &[u64]) -> anyhow::Result<()> {
         let before = self.fingerprint();
         for folder in self.damaged() {
-            make_room(&folder).with_context(|| format!("cannot remove {}", folder.display()))?;
+            remove_dir(&folder)?;
         }
         FsDisk.sync_dir(&self.wal)?;
 
@@ -177,12 +179,19 @@ impl Layout {
             FsDisk.create_dir_all(&self.stores())?;
             move_folder(&self.stores(), &stores)?;
         }
+
+        // The old stores and segments are in `damaged` by now. Any that this deletes come from an
+        // interrupted attempt, on which no member has run.
         self.discard_data()?;
         self.return_unknown_files(&stores)?;
+
         self.set_identity(owner, Origin::Empty)?;
         let mut wal = Wal::create(Arc::new(FsDisk), &self.wal, log, owner)?;
-        wal.append_and_sync(&[], Some(hard_state))?;
+        let durable = wal.append_and_sync(&[], Some(hard_state))?;
+        assert_eq!(durable.hard_state, hard_state, "the new log starts with this term and vote");
         wal.close()?;
+
+        // The two markers overlap, so that the empty member never passes for a source of data.
         write(self.own_member()?, INCOMPLETE, &json!({}))?;
         remove(self.own_member()?, REPAIRING)
     }

@@ -77,9 +77,14 @@ impl Layout {
 
     fn clean_stores(&self, keep: &Path, phase: Phase) -> anyhow::Result<()> {
         for store in self.all_stores()? {
+            // Check before each store: the directory may be replaced while a large one is deleted.
             self.own_stores()?;
+
+            // The names have a fixed width, so they sort like their indexes.
             let order = store.file_name().cmp(&keep.file_name());
-            match Cleanup::decide(phase, order, was_opened(&store)) {
+            let cleanup = Cleanup::decide(phase, order, was_opened(&store));
+            assert!(store != keep || cleanup == Cleanup::Keep, "the store in use is kept");
+            match cleanup {
                 Cleanup::Keep => {}
                 Cleanup::SetAside => set_aside(&store)?,
                 Cleanup::Delete => remove_dir(&store)?,
@@ -186,7 +191,8 @@ pub(crate) fn list(dir: &Path, matches: impl Fn(&str) -> bool) -> anyhow::Result
     Ok(paths)
 }
 
-fn remove_dir(dir: &Path) -> anyhow::Result<()> {
+/// Removes a directory with its contents, if it exists.
+pub(crate) fn remove_dir(dir: &Path) -> anyhow::Result<()> {
     make_room(dir).with_context(|| format!("cannot remove {}", dir.display()))
 }
 
