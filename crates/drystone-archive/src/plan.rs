@@ -117,19 +117,9 @@ impl Timeline {
 /// # Errors
 /// When there is no image to begin with, or entries are missing.
 pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable> {
-    let usable = |timeline: &Timeline| timeline.base(target).is_some();
-    let newest = timelines.iter().filter(|timeline| usable(timeline)).max_by_key(|line| line.id);
-    let timeline = match target {
-        // A revision may be in an older timeline only.
-        Target::Revision(revision) => timelines
-            .iter()
-            .filter(|timeline| usable(timeline) && timeline.revision() >= revision)
-            .max_by_key(|timeline| timeline.id)
-            .or(newest),
-        Target::Newest | Target::Time(_) | Target::Index(_) => newest,
-    };
-    let timeline = timeline.ok_or(Unreachable::NoBase)?;
+    let timeline = timeline_for(timelines, target).ok_or(Unreachable::NoBase)?;
     let base = timeline.base(target).ok_or(Unreachable::NoBase)?;
+
     let mut next = base.name.index.next();
     let mut logs: Vec<Object<LogName>> = Vec::new();
     for log in &timeline.logs {
@@ -141,6 +131,9 @@ pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable>
         if log.name.last < next || is_behind {
             continue;
         }
+
+        // Batches may overlap. A gap is acceptable only if the wanted revision was reached before
+        // it.
         if log.name.first > next {
             let reached = logs.last().map_or(base.name.revision, |log| log.name.revision);
             if target == Target::Revision(reached) {
@@ -149,6 +142,7 @@ pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable>
             let last = LogIndex(log.name.first.0 - 1);
             return Err(Unreachable::Gap(Gap { first: next, last }));
         }
+
         logs.push(*log);
         next = log.name.last.next();
         if matches!(target, Target::Revision(revision) if log.name.revision > revision) {
@@ -156,6 +150,21 @@ pub fn plan(timelines: &[Timeline], target: Target) -> Result<Plan, Unreachable>
         }
     }
     Ok(Plan { timeline: timeline.id, base, logs })
+}
+
+/// The newest timeline with an image at or before `target`.
+fn timeline_for(timelines: &[Timeline], target: Target) -> Option<&Timeline> {
+    let usable = |timeline: &Timeline| timeline.base(target).is_some();
+    let newest = timelines.iter().filter(|timeline| usable(timeline)).max_by_key(|line| line.id);
+    match target {
+        // A revision may be in an older timeline only.
+        Target::Revision(revision) => timelines
+            .iter()
+            .filter(|timeline| usable(timeline) && timeline.revision() >= revision)
+            .max_by_key(|timeline| timeline.id)
+            .or(newest),
+        Target::Newest | Target::Time(_) | Target::Index(_) => newest,
+    }
 }
 
 #[cfg(test)]

@@ -47,8 +47,11 @@ impl Archive {
         let logs: Vec<_> = plan.logs.iter().filter(|log| log.name.last >= applied).collect();
         let batches = self.fetch_ahead(cluster, plan.timeline, &logs).peekable();
         let mut batches = std::pin::pin!(batches);
+
+        // Entries must be applied with the cluster's settings, which the batches record.
         let first = batches.as_mut().peek().await.and_then(|first| first.as_ref().ok());
         let mut replay = open(first.map(|batch| batch.settings).unwrap_or_default())?;
+
         let reached = |replay: &Replay| match replay.reached() {
             reached if reached.time_ms > 0 => reached,
             reached => Reached { time_ms: plan.base.name.time_ms, ..reached },
@@ -62,7 +65,9 @@ impl Archive {
             let advice = last_good(plan.timeline, Point { index, time_ms, revision });
             Error::Refused(format!("{cause}. {advice}"))
         };
+
         for log in &logs {
+            // A corrupted batch may be applied in part, so the advice names the state before it.
             let good = reached(&replay);
             let applied = match batches.next().await.unwrap_or(Err(Error::Cancelled)) {
                 Ok(batch) => replay.apply(&log.name.to_string(), &batch),
@@ -79,6 +84,8 @@ impl Archive {
                 break;
             }
         }
+
+        // The plan was made from object names alone. Verify where the entries really led.
         let reached = reached(&replay);
         if matches!(target, Target::Revision(revision) if revision < reached.revision) {
             let cause = "the cluster never had that revision: the import of a tenant raised the revision past it";

@@ -80,10 +80,14 @@ pub(crate) fn outdated(
     retention: Retention,
 ) -> Option<Outdated<'_>> {
     let (trimmed, kept) = oldest_needed(listings, writer, retention)?;
+    assert!(trimmed.id <= writer.timeline, "a leader never trims a later timeline");
+
+    // An earlier timeline that continued past `kept` has states that may still be wanted.
     let is_over = |other: &&Listing| {
         writer.owns(other) && other.timeline.id < trimmed.id && other.last().time_ms <= kept.time_ms
     };
     let over: Vec<_> = listings.iter().filter(is_over).map(|listing| &listing.timeline).collect();
+
     if over.is_empty() && before(trimmed, Some(kept)).is_empty() {
         return None;
     }
@@ -110,6 +114,9 @@ fn oldest_needed(
     let images = owned
         .map(|listing| &listing.timeline)
         .flat_map(|timeline| timeline.bases.iter().rev().map(move |base| (timeline, base.name)));
+
+    // Add up the age from image to image and cap each step, so that one jump of the clock cannot
+    // expire everything.
     let mut age_ms = 0;
     for (number, (timeline, image)) in images.enumerate() {
         // A clock was wrong if this image is dated after a newer one. It then adds nothing to the age.
@@ -118,6 +125,8 @@ fn oldest_needed(
             if mutant!("archive.retention_trusts_the_clock") { passed_ms } else { step_ms };
         age_ms += passed_ms.min(step_ms.max(std::mem::take(&mut newest_age_ms)));
         now_ms = image.time_ms;
+
+        // Never stop at the newest image: if it is corrupted, a restore needs the one before it.
         if age_ms >= kept_ms && number > 0 {
             return Some((timeline, image));
         }

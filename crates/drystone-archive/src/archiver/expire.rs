@@ -42,6 +42,7 @@ impl<S: Source> Job<S> {
         let listings = archive.listings(*cluster).await?;
         let Some(outdated) = outdated(&listings, writer, retention) else { return Ok(0) };
 
+        // A running copy of this cluster reveals itself by rewriting its head during this wait.
         let period_ms = writer.longest_period_ms(&listings).max(position.period_ms);
         tokio::time::sleep(Duration::from_millis(period_ms.saturating_mul(PERIODS_WAITED))).await;
         if let Some(timeline) = self.written_meanwhile(writer, &listings).await? {
@@ -56,10 +57,15 @@ impl<S: Source> Job<S> {
         let own = archive.timeline(*cluster, self.timeline, true).await?;
         self.check_single_writer(&own, term).await?;
 
+        // Only images and batches that were listed before the wait are deleted.
         let trimmed = before(outdated.trimmed, Some(outdated.kept));
+        let kept = Expired::Base(outdated.trimmed.id, outdated.kept);
+        assert!(!trimmed.contains(&kept), "the oldest needed image is kept");
         let mut removed = self.remove(&trimmed).await?;
         archive.remove_old_notes(*cluster, outdated.trimmed.id, outdated.kept.time_ms).await?;
+
         for timeline in outdated.over {
+            assert!(timeline.id < self.timeline, "only earlier timelines are deleted whole");
             mark!("archive.timeline_expired");
             removed += self.remove(&before(timeline, None)).await?;
             // Last, because the head shows whose the rest is.

@@ -4,7 +4,7 @@ use super::jobs::TIMELINES_MAX;
 use super::position::{COMPARED_MAX, Position};
 use super::{Source, round::Archiver};
 use crate::chain::Chain;
-use crate::{Archive, Batch, Error, Head, Invalid, Listing, LogName, Point};
+use crate::{Archive, BaseName, Batch, Error, Head, Invalid, Listing, LogName, Point};
 use drystone_machine::{HistoryId, decode_request};
 use drystone_probe::{mark, mutant};
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, Term};
@@ -25,6 +25,14 @@ async fn own_timeline(
         }
     }
     Ok(None)
+}
+
+/// The newest image, if the timeline can be restored up to its end at `index`.
+fn usable_image(listing: &Listing, index: LogIndex, chain: Chain) -> Option<BaseName> {
+    // Nothing shows that objects of format 1 belong together, so those are followed by an image.
+    let is_whole =
+        chain != Chain::UNKNOWN && listing.restorable(index).is_some_and(|it| it.index == index);
+    if is_whole { listing.timeline.bases.last().map(|base| base.name) } else { None }
 }
 
 /// The end of a batch.
@@ -69,11 +77,14 @@ impl<S: Source> Archiver<S> {
         let Some((id, head)) = own_timeline(archive, cluster, history).await? else {
             return Ok(None);
         };
+
+        // A change of the encryption key starts a new timeline.
         let has_other_key = head.is_some_and(|head| head.key != archive.key_id());
         if has_other_key && !mutant!("archive.timeline_continued_with_another_key") {
             mark!("archive.key_changed");
             return Ok(None);
         }
+
         let mut timeline = archive.timeline(cluster, id, true).await?;
         if timeline.logs.is_empty() || head.is_none() {
             timeline = archive.timeline(cluster, id, false).await?;
@@ -84,6 +95,9 @@ impl<S: Source> Archiver<S> {
         if logs.first().is_some_and(|last| (last.last, last.term) != (index, term)) {
             return Ok(None);
         }
+
+        // Continue only if the timeline ends with this member's own entries. Without a batch to
+        // compare, the request ID in the head's anchor is the evidence.
         let anchor = head.filter(|head| head.index == index).and_then(|head| head.anchor);
         let is_own = history != HistoryId::NONE && head.is_some_and(|head| head.history == history);
         let chain = if has_other_key {
@@ -96,13 +110,10 @@ impl<S: Source> Archiver<S> {
         };
         let Some(chain) = chain else { return Ok(None) };
         mark!("archive.timeline_continued");
+
         let revision = timeline.revision();
         let listing = Listing { timeline, head };
-        // Nothing shows that objects of format 1 belong together, so those are followed by an image.
-        let is_whole = chain != Chain::UNKNOWN
-            && listing.restorable(index).is_some_and(|it| it.index == index);
-        let newest_image = listing.timeline.bases.last().map(|base| base.name);
-        let image = if is_whole { newest_image } else { None };
+        let image = usable_image(&listing, index, chain);
         let idle =
             head.filter(|head| head.index == index).map(|head| head.idle).unwrap_or_default();
         Ok(Some(Position {
@@ -140,6 +151,7 @@ impl<S: Source> Archiver<S> {
             {
                 return Ok(None);
             }
+
             let tail =
                 self.source.compute(move || Tail::of(&batch)).await.ok_or(Error::Cancelled)?;
             let tail = tail.map_err(|Invalid(reason)| Error::damaged(name.to_string(), reason))?;
@@ -155,6 +167,7 @@ impl<S: Source> Archiver<S> {
                     mark!("archive.log_differs");
                     return Ok(None);
                 }
+                // Only a request proves the match: other entries can be equal in two clusters.
                 if entry.kind == EntryKind::Normal && !entry.data.is_empty() {
                     return Ok(Some(found));
                 }

@@ -90,6 +90,8 @@ impl<S: Source> Archiver<S> {
         if occasion == Occasion::Stop || !self.confirm(occasion).await {
             return Ok(());
         }
+
+        // Bring the old timeline up to the new image, if it can be continued, to avoid a gap.
         let view = self.source.view().await.map_err(Error::Member)?;
         self.write_up_to(view.0.index).await?;
         if archived_end.is_some_and(|end| end.is_apart_from(view.0)) {
@@ -100,6 +102,7 @@ impl<S: Source> Archiver<S> {
         let mut position = Position::begin(last, self.config.seed, view.0, began);
         let request = self.last_request(view.0.index, view.0.term).await;
         position.anchor = request.map(|request| Anchor { chain: position.chain, request });
+
         // An empty archive may be the mount point of a share that is not mounted yet. Unless it accepts a write, keep
         // the log and look again: the real archive has a timeline to continue.
         if newest.is_none() {
@@ -117,6 +120,7 @@ impl<S: Source> Archiver<S> {
                  and remove this timeline's folder"
             );
         }
+
         self.source.recent().archived(position.index);
         self.history = self.source.history();
         self.take_position(Some(position), began);
@@ -152,6 +156,7 @@ impl<S: Source> Archiver<S> {
             let Some(next) = self.next(position.index.next(), last).await else {
                 return Ok(Written::Gap);
             };
+
             let history = self.source.history();
             // The cluster was opened to etcd and closed again since the last batch. A restore would
             // refuse the next one.
@@ -159,12 +164,16 @@ impl<S: Source> Archiver<S> {
             if are_known && history != self.history {
                 return Ok(Written::Gap);
             }
+
             let settings = self.config.settings;
             let batch = self.source.compute(move || position.batch(history, settings, &next)).await;
             let invalid = |Invalid(reason)| Error::damaged("the next batch", reason);
             let (name, batch, after) = batch.ok_or(Error::Cancelled)?.map_err(invalid)?;
             let cluster = self.config.cluster;
             self.report.bytes += self.archive.put_log(cluster, after.timeline, name, batch).await?;
+
+            // Release the entries only after the upload has succeeded. After a failure, the next
+            // round starts from the same position.
             self.position = Some(after);
             self.report.released = released_by(after.index);
             self.history = history;
@@ -210,12 +219,8 @@ impl<S: Source> Archiver<S> {
         self.running.cancel_image = Some(cancel);
         self.running.images += 1;
         self.start(async move {
-            Done::Image {
-                timeline,
-                name,
-                taken,
-                written: job.image(name, export, link, cancelled).await,
-            }
+            let written = job.image(name, export, link, cancelled).await;
+            Done::Image { timeline, name, taken, written }
         });
     }
 }
