@@ -196,6 +196,8 @@ pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
     let bytes = store.size().allocated_bytes;
     let plan = reading("computing the size", bytes, || Plan::plan(&*view, version.as_deref()))?;
     check_space(folder, plan.database_bytes())?;
+
+    // Do not truncate the file before it is locked: another export may be writing it.
     let mut part = path.as_os_str().to_owned();
     part.push(".part");
     // Only the owner may read the keys.
@@ -206,6 +208,8 @@ pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
     }
     // Another export may have ended meanwhile, and this would be its file.
     check_target(path)?;
+
+    // Sync before the rename, so that a crash cannot leave a partial file under the final name.
     let write = || -> anyhow::Result<()> {
         remove_if_cancelled(part.clone().into())?;
         file.set_len(0)?;
@@ -217,6 +221,7 @@ pub(crate) fn save(store: &dyn Backend, path: &Path) -> anyhow::Result<()> {
         // A folder that may not be read cannot be synced. A journal has the name with the file's sync.
         Ok(File::open(folder).map_or_else(|_| file.sync_all(), |folder| folder.sync_all())?)
     };
+
     let written = write().with_context(|| format!("cannot write {}", path.display()));
     if written.is_err() {
         // The first error is the one to report.

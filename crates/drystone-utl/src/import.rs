@@ -5,7 +5,7 @@ use crate::print::{copying, progress};
 use crate::resume::{announce, identify};
 use anyhow::{Context, anyhow};
 use clap::Args;
-use drystone_datadir::etcd::{Restored, dropped_tenancy, refuse_log_beside_restore};
+use drystone_datadir::etcd::{self, Restored, dropped_tenancy, refuse_log_beside_restore};
 use drystone_datadir::{Layout, NewDataDir};
 use drystone_etcd::{DataDir, Error};
 use drystone_snapshot::RestoreOptions;
@@ -33,12 +33,12 @@ pub(crate) struct Import {
 }
 
 pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
+    // Run the quick checks first. Nothing is written before `NewDataDir::begin`.
     drystone_datadir::check_unused(&args.data_dir, args.wal_dir.as_deref())?;
     refuse_log_beside_restore(&args.from_data_dir, args.from_wal_dir.as_deref(), "--from-wal-dir")?;
     let found = DataDir::open(&args.from_data_dir, args.from_wal_dir.as_deref())?;
     let database = found.database();
-    let path = found.database_path();
-    let import = drystone_datadir::etcd::Import::new(&found)?;
+    let import = etcd::Import::new(&found)?;
     if !args.without_v2_keys {
         found.refuse_v2_keys().map_err(|error| match error {
             Error::V2Keys { .. } => anyhow!("{error}. Or give --without-v2-keys to leave them out"),
@@ -46,52 +46,27 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
         })?;
     }
     import.check_room(&Layout::new(&args.data_dir, args.wal_dir.as_deref()))?;
-    if let Some(torn) = found.log().torn() {
-        eprintln!(
-            "note: the last write to {} was interrupted by a crash; what it wrote from byte {} on was \
-             never acknowledged and is left out",
-            torn.file.display(),
-            torn.offset
-        );
-    }
-    let checking = progress("checking the database", 0)?;
-    let checked = database.check(|done| {
-        checking.set_length(done.pages);
-        checking.set_position(done.checked);
-    });
-    checked.with_context(|| format!("{} is damaged", path.display()))?;
-    checking.finish_and_clear();
+    check_source(&found)?;
 
     let restored = match Restored::find(&found)? {
         Some(restored) if !restored.starts_mixed(None)? => Some(restored),
         _ => None,
     };
+
+    // An interrupted attempt is resumed only if this text is unchanged.
     let kind = if restored.is_some() { "restore" } else { "import" };
-    let source = format!("{kind} of {}, entry {}", identify(path)?, found.applied().index);
+    let file = identify(found.database_path())?;
+    let source = format!("{kind} of {file}, entry {}", found.applied().index);
     let dir = NewDataDir::begin(&args.data_dir, args.wal_dir.as_deref(), Some(&source))?;
     announce(&dir, &args.data_dir)?;
+
     let notes = match restored {
         Some(restored) => restored.write(dir, |store| {
             copying("restoring", database, |progress| {
                 drystone_snapshot::restore(database, store, &RestoreOptions::default(), progress)
             })
         })?,
-        None => {
-            let writing = LazyCell::new(|| {
-                progress("copying the log", found.last().0 - found.start().index.0)
-            });
-            import.write(
-                dir,
-                |store| {
-                    copying("copying the database", database, |progress| {
-                        drystone_snapshot::copy(import.records(), found.applied(), store, progress)
-                    })
-                },
-                || writing.iter().for_each(|bar| bar.inc(1)),
-            )?;
-            writing.iter().for_each(ProgressBar::finish_and_clear);
-            Vec::from_iter(dropped_tenancy(database)?.map(str::to_owned))
-        }
+        None => import_mixed(&found, &import, dir)?,
     };
 
     for note in notes {
@@ -110,4 +85,48 @@ pub(crate) fn run(args: &Import) -> anyhow::Result<()> {
         flags_for(&args.data_dir, args.wal_dir.as_deref(), args.from_wal_dir.is_some())
     );
     Ok(())
+}
+
+/// Reports a torn end of etcd's log, and checks every page of its database.
+fn check_source(found: &DataDir) -> anyhow::Result<()> {
+    if let Some(torn) = found.log().torn() {
+        eprintln!(
+            "note: the last write to {} was interrupted by a crash; what it wrote from byte {} on was \
+             never acknowledged and is left out",
+            torn.file.display(),
+            torn.offset
+        );
+    }
+
+    let checking = progress("checking the database", 0)?;
+    let checked = found.database().check(|done| {
+        checking.set_length(done.pages);
+        checking.set_position(done.checked);
+    });
+    checked.with_context(|| format!("{} is damaged", found.database_path().display()))?;
+    checking.finish_and_clear();
+    Ok(())
+}
+
+/// Copies the database and the log, for a member in mixed mode. Returns notes for the operator.
+fn import_mixed(
+    found: &DataDir,
+    import: &etcd::Import<'_>,
+    dir: NewDataDir,
+) -> anyhow::Result<Vec<String>> {
+    // Created on first use, so that its estimate does not include the time for the database.
+    let writing =
+        LazyCell::new(|| progress("copying the log", found.last().0 - found.start().index.0));
+    import.write(
+        dir,
+        |store| {
+            copying("copying the database", found.database(), |progress| {
+                drystone_snapshot::copy(import.records(), found.applied(), store, progress)
+            })
+        },
+        || writing.iter().for_each(|bar| bar.inc(1)),
+    )?;
+    writing.iter().for_each(ProgressBar::finish_and_clear);
+
+    Ok(Vec::from_iter(dropped_tenancy(found.database())?.map(str::to_owned)))
 }

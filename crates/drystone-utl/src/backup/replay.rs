@@ -39,6 +39,8 @@ pub(super) fn download(
         bar.inc(piece.len() as u64);
         file.write_all(piece).with_context(|| format!("cannot write {}", path.display()))
     };
+
+    // The callback can only return the archive's error type, so keep the real cause here.
     let mut failed = None;
     let out = |header: &ImageHeader, piece: &[u8]| {
         failed = write(header, piece).err();
@@ -50,6 +52,8 @@ pub(super) fn download(
         return Err(error);
     }
     let header = read?;
+
+    // A resumed restore trusts a file with the final name, so sync and verify it before the rename.
     file.into_inner()?.sync_all()?;
     let checked =
         reading("checking the SHA-256", bar.position(), || SnapshotFile::verify_trailer(&part));
@@ -107,6 +111,9 @@ pub(super) fn replay_observed(
 ) -> anyhow::Result<(Arc<dyn Backend>, Reached)> {
     let store = RocksBackend::open(&dir.join("store"), drystone_rocks::Config::default())?;
     let store: Arc<dyn Backend> = Arc::new(store);
+
+    // An image is verified before it is copied, so a corrupted one leaves nothing in the store, and
+    // an older one can take its place.
     let mut plans = plans.into_iter();
     let mut plan = plans.next().context("no base image leads to that state")?;
     let header = loop {
@@ -122,6 +129,7 @@ pub(super) fn replay_observed(
         eprintln!("warning: {error}; trying the image before it");
         plan = older;
     };
+
     let applying = progress("applying entries", plan.logs.iter().map(|log| log.bytes).sum())?;
     let open = |settings| {
         let load = || anyhow::Ok(Replay::with_settings(store.clone(), target, settings));
@@ -137,6 +145,7 @@ pub(super) fn replay_observed(
     let reached = opened.runtime.block_on(replay);
     applying.finish_and_clear();
     let reached = reached?;
+
     // A later attempt must find the state that this one goes on to copy.
     store.flush()?;
     Ok((store, reached))

@@ -23,12 +23,15 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
     let is_exact = matches!(args.moment.target()?, Target::Index(_));
     let mut config = args.member.config()?;
     drystone_datadir::check_unused(&config.data_dir, config.wal_dir.as_deref())?;
+
     let opened = args.source.open()?;
     let all = opened.listings()?;
     let choice = args.moment.choose(&opened, args.source.chosen(&all)?)?;
     let plan = args.moment.first_plan(&choice)?;
     check_room(&config, needed_bytes(&plan))?;
 
+    // An interrupted restore is resumed only if `source` is unchanged. So it includes `highest`
+    // whenever that can affect the restored revision.
     let highest = all.iter().map(|listing| listing.last().revision).max().unwrap_or_default();
     let cluster = opened.cluster;
     let timeline = hex(plan.timeline);
@@ -41,17 +44,21 @@ pub(super) fn run(args: &BackupRestore) -> anyhow::Result<()> {
     let dir = crate::restore::begin(&mut config, &source, &options)?;
     let (store, reached) = replay(&opened, args.moment.plans(&choice), target, &dir.scratch())
         .map_err(|error| dir.explain(error))?;
+
     // Clients may have seen any revision of the archive, also one that an earlier restore has raised.
     let behind = u64::try_from(highest - reached.revision).unwrap_or_default();
     if (1..=behind).contains(&options.bump_revision) {
         eprintln!("note: the archive has revisions up to {highest}, which clients may have seen");
+        // With --to-index, all members must get the same revision even if the archive has grown.
         if !is_exact {
             options.bump_revision += behind;
             eprintln!("note: so the revision is raised by {}", options.bump_revision);
         }
     }
+
     super::alarms::clear(&*store)?;
     crate::restore::finish(dir, &config, store, &options)?;
+
     eprintln!("restored revision {} of {}", reached.revision, format_time(reached.time_ms));
     if config.initial_cluster.len() > 1 {
         let bump = match options.bump_revision {
