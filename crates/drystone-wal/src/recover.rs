@@ -200,44 +200,42 @@ fn read_once(
     for named in segments {
         files.push(OpenSegment::open(disk, dir, named.clone(), identity, from_device)?);
     }
+    let Some(last) = files.pop() else { return Err(Error::Missing { dir: dir.to_owned() }) };
+
+    // A segment is synced before its successor is created, so an invalid record in these is
+    // corruption.
     let mut replay = Replay::new(retention);
     let mut sealed = VecDeque::new();
     let mut files = files.into_iter().peekable();
     while let Some(segment) = files.next() {
         let mut cursor = Cursor::new(&*segment.file, segment.len()?, segment.header);
         replay.read_base(&mut cursor, &segment)?;
-        let Some(next) = files.peek() else {
-            let torn = replay.read_to_end(&mut cursor, &segment)?;
-            let mut end = End {
-                at: cursor.at,
-                chain: cursor.chain,
-                generation: cursor.generation,
-                synced: cursor.claimed,
-                unproven: cursor.unproven(),
-                is_confirmed: false,
-            };
-            segment.confirm_end(&mut cursor, &mut end)?;
-            replay.finish_segment(&mut sealed);
-            replay.check_whole(&segment)?;
-            let last_index_max = replay.index_max;
-            let recovered = replay.recovered(torn);
-            return Ok(Read {
-                state: replay.state.unwrap_or_default(),
-                recovered,
-                sealed,
-                last: segment.named,
-                last_index_max,
-                file: segment.file,
-                path: segment.path,
-                header: segment.header,
-                end,
-            });
-        };
-        replay.read_to(&mut cursor, &segment, next)?;
+        replay.read_to(&mut cursor, &segment, files.peek().unwrap_or(&last))?;
         replay.finish_segment(&mut sealed);
         sealed.push_back(Sealed { named: segment.named, index_max: replay.index_max });
     }
-    Err(Error::Missing { dir: dir.to_owned() })
+
+    // Only the last segment may end in a torn write.
+    let mut cursor = Cursor::new(&*last.file, last.len()?, last.header);
+    replay.read_base(&mut cursor, &last)?;
+    let torn = replay.read_to_end(&mut cursor, &last)?;
+    let mut end = End {
+        at: cursor.at,
+        chain: cursor.chain,
+        generation: cursor.generation,
+        synced: cursor.claimed,
+        unproven: cursor.unproven(),
+        is_confirmed: false,
+    };
+    last.confirm_end(&mut cursor, &mut end)?;
+    replay.finish_segment(&mut sealed);
+    replay.check_whole(&last)?;
+
+    let last_index_max = replay.index_max;
+    let recovered = replay.recovered(torn);
+    let state = replay.state.unwrap_or_default();
+    let OpenSegment { named, path, file, header } = last;
+    Ok(Read { state, recovered, sealed, last: named, last_index_max, file, path, header, end })
 }
 
 #[derive(Debug)]

@@ -127,6 +127,7 @@ impl Wal {
         if !listing.segments.is_empty() || !listing.leftovers.is_empty() {
             return Err(Error::Exists { dir: dir.to_owned() });
         }
+
         // Files of an earlier log in this directory could contain records with the sequences that
         // this one is about to use. They must not be read as part of it.
         let mut pool = Pool::new(Arc::clone(&disk), dir, listing.free);
@@ -598,6 +599,7 @@ impl Wal {
             }
             return Ok(false);
         }
+
         // The next segment's header records that this one is synced to its end.
         if self.active.synced < self.active.end {
             mark!("wal.synced_before_rolling");
@@ -607,6 +609,9 @@ impl Wal {
             self.active.synced, self.active.end,
             "a segment is synced before the next begins"
         );
+
+        // The buffered records go into the new segment, so its base is the durable state, which
+        // does not include them.
         let segment = self.active.named.segment + 1;
         let salt = self.config.salt(segment);
         let header = SegmentHeader {
@@ -620,6 +625,7 @@ impl Wal {
             previous_chain: self.active.chain,
         };
         let fresh = self.pool.make_segment(&self.config, header, &self.durable)?;
+
         // Each record names its segment, so the old ones in a recycled file do not count.
         assert!(fresh.named.segment > self.active.named.segment, "no segment number is used twice");
         let full = std::mem::replace(&mut self.active, Active::new(fresh, salt));
@@ -710,6 +716,7 @@ impl ReadLog {
             read.end.at as usize,
             "the log is truncated after the records that were read, and after all that are synced"
         );
+
         let mut active = Active {
             bare: false,
             named: read.last,
@@ -722,6 +729,7 @@ impl ReadLog {
             chain: read.end.chain,
             index_max: read.last_index_max,
         };
+
         // Records whose sync no later record confirms may exist in the page cache only, even marked
         // clean there after a failed sync. Writing them again makes the following sync effective.
         if !read.end.unproven.is_empty() {
@@ -746,11 +754,15 @@ impl ReadLog {
             skips_syncs: false,
             _lock: lock,
         };
+
         // Starts a new generation, so that leftovers of a truncated tail are never read as valid
         // records.
         wal.buffer.push(Kind::Open, 0, wal.durable.last, &[]);
         wal.write_buffer()?;
         wal.active.sync()?;
+
+        // Recovery found every entry after the start mark without the leftovers, and that mark is
+        // durable now.
         wal.pool.trim(wal.config.recycle_segments_max)?;
         wal.pool.take_in(&listing.leftovers, wal.config.recycle_segments_max)?;
         wal.drop_segments()?;
