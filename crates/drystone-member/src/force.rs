@@ -64,12 +64,15 @@ pub fn force_alone(
     peer_urls: &[String],
     from: ForcedFrom<'_>,
 ) -> Result<Forced, ForceError> {
+    // The whole log is committed below, so its pending membership changes count too.
     let unapplied = from.entries.iter().filter(|entry| entry.index > from.applied);
     let membership = from.membership.after(unapplied, from.learners_max);
     let membership = membership.map_err(|(index, reason)| ForceError::Log { index, reason })?;
     if membership.is_removed(own) {
         return Err(ForceError::Removed(own));
     }
+
+    // Make this member a voter before removing the others: the last voter cannot be removed.
     let mut changes = Vec::new();
     match membership.member(own) {
         None => {
@@ -81,6 +84,7 @@ pub fn force_alone(
     }
     let others = membership.members().map(Member::member_id).filter(|id| *id != own);
     changes.extend(others.map(Change::Remove));
+
     // A crash may have kept the first entries of a term without the hard state that follows them.
     let term = from.entries.last().map_or(Term(0), |last| last.term).max(from.hard_state.term);
     let entries: Vec<Entry> = (from.last.0 + 1..)
@@ -92,6 +96,9 @@ pub fn force_alone(
             data: change.encode(0),
         })
         .collect();
+
+    // No quorum is left to commit anything. The old entries may have been acknowledged to clients
+    // without this member knowing, so keep them all.
     let commit = entries.last().map_or(from.last, |entry| entry.index);
     // Its vote is forgotten: it may have been kept back until others had repaired this member.
     let hard_state = HardState { term, vote: MemberId(0), commit };

@@ -96,9 +96,13 @@ impl LogWriter {
             tracing::warn!("ignoring --unsafe-no-fsync from now on: the membership is changing");
         }
 
+        // Raise the term limit first, so that it covers every term in the log.
         if let (Some(limit), Some(state)) = (&mut self.term_limit, append.hard_state) {
             limit.allow(state.term)?;
         }
+
+        // The snapshot mark precedes the entries that follow it. A call that finds the buffer full
+        // adds nothing, so it can be repeated after a sync.
         if let Some(snapshot) = &append.snapshot {
             mark!("member.snapshot_marked");
             let mark = snapshot_mark(snapshot);
@@ -110,6 +114,7 @@ impl LogWriter {
                 other => other?,
             }
         }
+
         let late = mutant!("member.send_before_sync") || mutant!("member.persisted_before_sync");
         if late && self.must_sync {
             self.wal.sync()?;
@@ -123,6 +128,8 @@ impl LogWriter {
             }
             other => other?,
         }
+
+        // The messages may acknowledge entries or grant a vote, so they wait for `sync`.
         let forgets = append.entries.is_empty() && mutant!("member.vote_not_synced");
         self.must_sync |= (append.must_sync && !forgets) || append.snapshot.is_some();
         self.vote = append.hard_state.map(|state| (state.term, state.vote)).or(self.vote);

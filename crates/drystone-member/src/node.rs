@@ -544,6 +544,7 @@ impl<R> Node<R> {
         self.mark_responses(&mut ready.messages_after_persist);
         self.track_snapshots(&ready);
         let needs_log = ready.writes() || !ready.messages_after_persist.is_empty();
+
         for state in ready.read_states {
             self.confirmed(&state.context, state.index);
         }
@@ -552,12 +553,14 @@ impl<R> Node<R> {
         }
         self.pending.send.extend(ready.messages);
         self.pending.read_log.extend(ready.entries_wanted);
+
         if let Some(snapshot) = &ready.snapshot {
             self.committed = self.committed.max(snapshot.index);
             let number = if mutant!("member.install_before_log") { 0 } else { ready.number };
             let install = Work::Install { snapshot: snapshot.clone(), number };
             self.pending.apply.extend(self.held.pass(install, None));
         }
+
         let syncs_commit = self.held.needs_sync(&ready.committed);
         // Heartbeats and reads do not wake the log.
         if needs_log || syncs_commit {
@@ -575,6 +578,7 @@ impl<R> Node<R> {
                 then_send: ready.messages_after_persist,
             });
         }
+
         if let (Some(first), Some(last)) = (ready.committed.first(), ready.committed.last()) {
             assert_eq!(
                 first.index,

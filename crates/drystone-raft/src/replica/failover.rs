@@ -119,6 +119,7 @@ impl Replica {
 
     /// Looks at a request for a vote or a pre-vote. False if the core must not see it.
     pub(super) fn rank_candidate(&mut self, request: &Message) -> bool {
+        // The more recent log ranks higher, then the higher priority, then the lower ID.
         let raft = &mut self.raw.raft;
         let own = (
             raft.raft_log.last_term(),
@@ -133,6 +134,9 @@ impl Replica {
             Reverse(request.from.0),
         );
         let term = raft.term;
+
+        // Ranks only filter pre-votes. Real votes always reach the core, so Raft's safety does not
+        // depend on them.
         if request.kind == MessageKind::Vote {
             // The votes may be split all the same. The better candidate then tries again early.
             if raft.state == StateRole::Candidate && request.term.0 == term && own > rank {
@@ -141,14 +145,19 @@ impl Replica {
             }
             return true;
         }
+
         // A leader that asks for a later term has stepped down.
         if raft.leader_id == request.from.0 && request.term.0 > term {
             raft.become_follower(term, INVALID_ID);
         }
+
         let Some(election) = self.ranked else { return true };
         if request.term.0 != term + 1 {
             return true;
         }
+
+        // Support only the best candidate seen so far, which may be this replica, to avoid a split
+        // vote.
         if election.favourite.or(self.may_campaign().then_some(own)) > Some(rank) {
             mark!("raft.worse_candidate_ignored");
             self.ask_for_pre_votes();

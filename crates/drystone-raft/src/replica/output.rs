@@ -92,6 +92,7 @@ impl Replica {
         if !self.has_ready() {
             return None;
         }
+
         let mut core = self.raw.ready();
         let number = core.number();
         let hard_state = core.hs().map(hard_state_out);
@@ -121,6 +122,7 @@ impl Replica {
         self.last_number = number;
         self.track(number, must_sync, hard_state, !entries.is_empty() || snapshot.is_some());
 
+        // Route after `track`, so that messages also wait for the write of this batch.
         let (messages, messages_after_persist) = self.route(messages);
         let read_states = read_states.into_iter().filter_map(|state| {
             let context = self.reads.finish(&state.request_ctx)?;
@@ -128,6 +130,7 @@ impl Replica {
         });
         let read_states = read_states.collect();
         let reads_dropped = self.reads.take_dropped();
+
         let wanted = self.raw.mut_store().take_wanted();
         // Only a leader sends entries to peers.
         if !self.leads() {
@@ -198,6 +201,7 @@ impl Replica {
             }
             message
         });
+
         let promises = self.in_flight.iter().any(|ready| ready.promises);
         let leads = self.raw.raft.state == StateRole::Leader;
         // Without a write in progress everything can be sent. A leader may send while its entries
@@ -212,6 +216,7 @@ impl Replica {
                 _ => false,
             }
         });
+
         let bytes_max = self.config.entry_bytes_max_per_message;
         if !later.is_empty() {
             mark!("raft.messages_held_for_sync");
