@@ -238,6 +238,7 @@ impl Log {
     ) -> Result<(), E> {
         let mut next = after.next();
         let last = self.last().unwrap_or_default();
+
         let from = self.find(next).map_or(0, |(_, (segment, _))| segment);
         for (position, segment) in self.segments.iter().enumerate().skip(from) {
             let mut records = segment.records(0, position + 1 == self.segments.len())?;
@@ -251,12 +252,14 @@ impl Log {
                 let entry = raftpb::Entry::decode(record.data).map_err(|_| {
                     segment.damaged(offset, Damage::Invalid("an entry cannot be decoded"))
                 })?;
+
                 // The others were replaced later; by `--force-new-cluster` even in the same term.
                 if entry.index != next.0
                     || self.find(next) != Some((Term(entry.term), (position, offset)))
                 {
                     continue;
                 }
+
                 let kind = u8::try_from(entry.r#type).ok().and_then(EntryKind::from_number);
                 let kind = kind.ok_or(Error::Entry {
                     index: next,
@@ -266,6 +269,8 @@ impl Log {
                 next = next.next();
             }
         }
+
+        // Entries that were found when the log was opened are missing now.
         if next <= last {
             let segment = &self.segments[self.segments.len() - 1];
             let reason = Damage::Invalid("the log changed while it was read");

@@ -111,31 +111,38 @@ impl RocksBackend {
         config: Config,
         path_guard: impl Send + Sync + 'static,
     ) -> Result<Self, BackendError> {
+        // Check the files read-only first, so that a corrupted store is refused unchanged and is
+        // never mistaken for a new one.
         let is_new = ReadOnlyStore::open(dir)?.is_none();
         fs::create_dir_all(dir).map_err(|error| {
             BackendError::io("open", format_args!("{}: {error}", dir.display()))
         })?;
+
+        let failed = |error: rocksdb::Error| from_opening(dir, &error);
         let cache = Cache::new_lru_cache(config.block_cache_bytes);
         let mut database = options::database(dir, &config, &cache)?;
         database.create_if_missing(is_new);
         database.create_missing_column_families(is_new);
         let pace = CompactionThrottle::default();
         let families = options::column_families(&config, &cache, &pace);
-        let db = DB::open_cf_descriptors(&database, dir, families)
-            .map_err(|error| from_opening(dir, &error))?;
+        let db = DB::open_cf_descriptors(&database, dir, families).map_err(failed)?;
         for family in [read::column_family(&db, Table::Key), read::summaries(&db)] {
-            db.set_options_cf(family, &[options::REWRITE_DELAY])
-                .map_err(|error| from_opening(dir, &error))?;
+            db.set_options_cf(family, &[options::REWRITE_DELAY]).map_err(failed)?;
         }
         db.set_options_cf(read::column_family(&db, Table::Key), &[options::DICTIONARY])
-            .map_err(|error| from_opening(dir, &error))?;
+            .map_err(failed)?;
+
+        // Raft's log replays what a crash loses, so RocksDB needs no log of its own.
         let [mut write_options, mut at_once] = [(); 2].map(|()| WriteOptions::default());
         write_options.disable_wal(true);
         at_once.disable_wal(true);
         at_once.set_no_slowdown(true);
+
+        // A crash may have left the first parts of a large batch without the rest.
         Unfinished::read(&db, &ReadOptions::default())?
             .discard(&db, &write_options)
-            .map_err(|error| from_opening(dir, &error))?;
+            .map_err(failed)?;
+
         let db = Arc::new(Engine::new(db, path_guard));
         let mut uncached = ReadOptions::default();
         uncached.fill_cache(false);
@@ -155,6 +162,8 @@ impl RocksBackend {
             pace,
             flushes: AtomicUsize::new(0),
         };
+
+        // Without a log, everything that the store has at startup was flushed.
         let found = applied_of(&store)?;
         store.marks = Mutex::new(Marks { applied: found, durable: found });
         store.flushed.write(found.index);

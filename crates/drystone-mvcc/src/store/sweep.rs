@@ -261,10 +261,13 @@ impl Store {
             self.sweeper.counted = self.count_again(last, budget);
             return Ok(Some(Batch::new()));
         }
+
         let Some(Running { mut compaction, part }) = self.sweeper.take() else {
             return Ok(None);
         };
         assert!(compaction.revision <= self.compacted, "only compacted revisions are swept");
+
+        // Prune the index before the records, so that it never points to a deleted record.
         let mut batch = Batch::new();
         let part = match part {
             Part::Index { next, mut dead, mut new_dead } => {
@@ -279,11 +282,13 @@ impl Store {
                     dead.insert(removed);
                     new_dead += usize::from(removed.main > previous);
                 });
+
                 // Publish the pruned index now, unless there are unpublished changes: they publish
                 // it later.
                 if !self.staged.any {
                     self.show();
                 }
+
                 match next {
                     Some(next) => Part::Index { next, dead, new_dead },
                     None => {
@@ -373,6 +378,7 @@ fn prune(
             }
             ControlFlow::Continue(())
         });
+
         // The tree cannot be changed while it is visited.
         for (key, entry) in less {
             match entry {
@@ -380,6 +386,7 @@ fn prune(
                 None => drop(tree.remove(&key)),
             }
         }
+
         if rest.is_some() {
             return rest;
         }

@@ -138,6 +138,9 @@ impl<'s> Change<'s> {
         let prev_event = entry.and_then(|entry| entry.live_at(before_change(next.main)));
         let before = entry.filter(|entry| entry.is_live());
         let before = before.map(|entry| (entry.newest_pair(), entry.numbers()));
+
+        // Read the old pair only if the request needs it. A `prev_kv` that exceeds the budget is
+        // deferred. This is the only read that can fail, and it comes before any change.
         let replaced = before
             .map(|((revision, length), _)| (revision, Some(length).filter(|it| *it < LENGTH_MAX)));
         let deferred = replaced.filter(|(_, length)| put.prev_kv && !self.budget.allows(*length));
@@ -147,12 +150,14 @@ impl<'s> Change<'s> {
             }
             _ => None,
         };
+
         let numbers = before.map(|(_, numbers)| numbers);
         let numbers = match entry {
             Some(entry) if mutant!("mvcc.version_survives_delete") => Some(entry.numbers()),
             _ => numbers,
         };
         drop(locked);
+
         let numbers = next_numbers(next.main, put, numbers);
         let pair = match &old {
             Some((revision, old)) if put.ignore_value => {
@@ -174,6 +179,7 @@ impl<'s> Change<'s> {
                 _ => None,
             },
         });
+
         self.record(next, &put.key, numbers, pair.clone());
         let staged = &mut self.store.staged;
         match before {
@@ -182,6 +188,7 @@ impl<'s> Change<'s> {
         }
         let length = pair.len();
         staged.pairs.push((next.revision(), pair));
+
         let change = |before| Entry::put(before, next, numbers, length);
         match before {
             Some(_) => self.store.tree.add_version(&put.key, next.main, change),
