@@ -245,6 +245,14 @@ impl Store {
         !self.sweeper.is_idle()
     }
 
+    /// Whether this record no longer counts in [`Store::live_bytes`], although the backend may still have it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_purge(&self, record: Revision) -> bool {
+        let part = self.sweeper.running.as_ref().map(|running| &running.part);
+        matches!(part, Some(Part::Records(records)) if records.awaits_purge(record))
+    }
+
     /// Removes the next piece of compacted records: examines no more than `budget_revisions` keys
     /// or records, at least one, and returns the batch to be written, which may be empty. `None`
     /// when there is nothing to do, or nothing yet because a snapshot from before the compaction

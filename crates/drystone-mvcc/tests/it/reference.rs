@@ -8,13 +8,10 @@ use drystone_mvcc::{
     Compare, CompareResult, CompareTarget, Config, DeleteRange, Op, OpError, Put, RangeQuery,
     Snapshot, SortOrder, SortTarget, Store, Txn,
 };
-use drystone_types::{Applied, KeyRange, LeaseId, LogIndex, Term};
+use drystone_types::{Applied, KeyRange, LeaseId, LogIndex, Revision, Term};
 use proptest::prelude::*;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
-
-/// As in the store: a compaction of fewer steps never purges.
-const PURGED_STEPS_MIN: usize = 10;
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -187,8 +184,6 @@ struct Pair {
     log: Vec<(Call, Answer<Outcome>)>,
     published: usize,
     held: Vec<(Snapshot, Model)>,
-    /// The running compaction had a budget so small that it may have left its records to a purge.
-    may_purge: bool,
 }
 
 fn call_store(store: &mut Store, batch: &mut Batch, call: &Call) -> Answer<Outcome> {
@@ -225,7 +220,6 @@ impl Pair {
             log: Vec::new(),
             published: 0,
             held: Vec::new(),
-            may_purge: false,
         }
     }
 
@@ -344,11 +338,7 @@ impl Pair {
 
     fn publish(&mut self) {
         self.write();
-        // Records stop counting when they are chosen for a purge, which removes them some steps later.
-        match self.may_purge {
-            true => assert!(self.store.live_bytes() <= self.stored_bytes()),
-            false => assert_eq!(self.store.live_bytes(), self.stored_bytes()),
-        }
+        assert_eq!(self.store.live_bytes(), self.stored_bytes());
         let events = self.store.publish();
         // The caller that publishes still sees what the store compacted in this very batch.
         let mut seen = self.working.clone();
@@ -373,15 +363,10 @@ impl Pair {
     /// Sweeps one piece; with calls unpublished it may only touch what is not readable.
     fn sweep(&mut self, budget: usize) {
         let (counted, stored) = (self.store.live_bytes(), self.stored_bytes());
-        let records_max = self.stored().len() + self.batch.changes().len();
-        self.may_purge |= self.store.is_sweeping() && records_max / PURGED_STEPS_MIN >= budget;
         if let Some(batch) = self.store.sweep(budget).unwrap() {
             self.backend.write(&batch).unwrap();
-            if !self.may_purge {
-                assert_eq!(counted - self.store.live_bytes(), stored - self.stored_bytes());
-            }
+            assert_eq!(counted - self.store.live_bytes(), stored - self.stored_bytes());
         }
-        self.may_purge &= self.store.is_sweeping();
     }
 
     fn crash(&mut self, keep: usize) {
@@ -433,8 +418,11 @@ impl Pair {
         assert_eq!(self.stored(), self.model.stored(self.model.compacted));
     }
 
+    /// A record stops counting when it is chosen for a purge, which removes it some steps later.
     fn stored_bytes(&self) -> u64 {
-        self.stored().iter().map(|(key, value)| (key.len() + value.len()) as u64).sum()
+        let mut records = self.stored();
+        records.retain(|(key, _)| !self.store.awaits_purge(Revision::from_key(key).unwrap().0));
+        records.iter().map(|(key, value)| (key.len() + value.len()) as u64).sum()
     }
 
     fn stored(&self) -> Vec<(Vec<u8>, Bytes)> {

@@ -132,6 +132,15 @@ impl Records {
         &self.hasher
     }
 
+    pub(super) fn awaits_purge(&self, record: Revision) -> bool {
+        let is_between_passes = match self.pass {
+            Pass::First { purged_from, .. } => record.main >= purged_from && record < self.next,
+            Pass::Second => record >= self.next,
+            Pass::Free => false,
+        };
+        is_between_passes && self.dead.contains(record)
+    }
+
     /// Looks at up to `budget` records, and adds their deletes to `batch`.
     pub(super) fn remove(
         &mut self,
