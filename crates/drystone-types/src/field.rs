@@ -22,6 +22,18 @@ pub fn take<'a>(bytes: &mut &'a [u8]) -> Result<(u64, Value<'a>), &'static str> 
     Ok((tag >> 3, take_value(bytes, tag & 7)?))
 }
 
+/// The fields of a message. An error is the last item.
+#[doc(hidden)]
+#[inline]
+pub fn iter(mut message: &[u8]) -> impl Iterator<Item = Result<(u64, Value<'_>), &'static str>> {
+    std::iter::from_fn(move || {
+        if message.is_empty() {
+            return None;
+        }
+        Some(take(&mut message).inspect_err(|_| message = &[]))
+    })
+}
+
 /// Like [`take`], after the field's tag.
 #[inline]
 pub fn take_value<'a>(bytes: &mut &'a [u8], wire_type: u64) -> Result<Value<'a>, &'static str> {

@@ -33,16 +33,9 @@ impl fmt::Display for LeaderPriority {
 }
 
 /// A text or a number is no leader priority.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a leader priority is a whole number from 0 to 100")]
 pub struct InvalidPriority;
-
-impl fmt::Display for InvalidPriority {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a leader priority is a whole number from 0 to 100")
-    }
-}
-
-impl std::error::Error for InvalidPriority {}
 
 impl TryFrom<u64> for LeaderPriority {
     type Error = InvalidPriority;

@@ -7,6 +7,30 @@ pub fn with_sources(error: &dyn std::error::Error) -> String {
     sources.fold(error.to_string(), |text, source| format!("{text}: {source}"))
 }
 
+/// The text of an I/O error as Go prints it: lower case first, and without the error number.
+#[doc(hidden)]
+#[must_use]
+pub fn io_error(error: &std::io::Error) -> String {
+    let text = error.to_string();
+    let mut letters = text.split(" (os error ").next().unwrap_or_default().chars();
+    let first = letters.next().map(|letter| letter.to_ascii_lowercase());
+    first.into_iter().chain(letters).collect()
+}
+
+/// Adds the escapes that Go's JSON encoder writes to make its output safe inside HTML.
+#[doc(hidden)]
+#[must_use]
+pub fn escape_json_as_go(json: &str) -> String {
+    let mut out = String::with_capacity(json.len());
+    for c in json.chars() {
+        match c {
+            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => out += &format!("\\u{:04x}", u32::from(c)),
+            _ => out.push(c),
+        }
+    }
+    out
+}
+
 /// Why bytes are not text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid {encoding} at byte {offset}; save the file as UTF-8")]
@@ -102,6 +126,13 @@ mod tests {
                 assert_eq!(decode(bytes).as_deref(), Ok(text), "{bytes:?}");
             }
         }
+    }
+
+    #[test]
+    fn io_errors_read_as_in_go() {
+        let text = |number| io_error(&std::io::Error::from_raw_os_error(number));
+        assert_eq!(text(2), "no such file or directory");
+        assert_eq!(text(13), "permission denied");
     }
 
     #[test]
