@@ -11,12 +11,15 @@
 //! has pflag's types and error texts, calls [`find`] and [`Values::read`].
 
 mod command;
+mod help;
 mod matches;
 mod split;
 mod table;
 mod values;
 
 pub use command::{Found, find};
+#[doc(hidden)]
+pub use help::help;
 pub use matches::matches;
 pub use split::ParseError;
 pub use table::{Flag, Kind};

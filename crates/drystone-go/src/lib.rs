@@ -39,6 +39,8 @@ pub mod proxy;
 mod quote;
 #[doc(hidden)]
 pub mod read;
+#[doc(hidden)]
+pub mod rotation;
 
 pub use duration::{format_duration, format_nanoseconds, parse_duration, parse_nanoseconds};
 pub use number::{
