@@ -50,7 +50,7 @@ impl Line {
 
 fn json(out: &mut String, head: &Head<'_>, message: &str, fields: &str) -> Range<usize> {
     let _ = write!(out, "{{\"level\":\"{}\",\"ts\":\"", head.level.name());
-    write_timestamp(out, head.time);
+    out.push_str(&timestamp(head.time));
     out.push('"');
     if let Some(logger) = head.logger {
         out.push_str(",\"logger\":");
@@ -73,7 +73,7 @@ fn json(out: &mut String, head: &Head<'_>, message: &str, fields: &str) -> Range
 }
 
 fn console(out: &mut String, head: &Head<'_>, message: &str, fields: &str) -> Range<usize> {
-    write_timestamp(out, head.time);
+    out.push_str(&timestamp(head.time));
     let _ = write!(out, "\t{}\t", head.level.name());
     if let Some(logger) = head.logger {
         let _ = write!(out, "{logger}\t");
@@ -95,14 +95,7 @@ fn console(out: &mut String, head: &Head<'_>, message: &str, fields: &str) -> Ra
 
 /// A time in the format of the log.
 pub fn timestamp(time: SystemTime) -> String {
-    let mut out = String::new();
-    write_timestamp(&mut out, time);
-    out
-}
-
-/// `2026-01-02T03:04:05.000000Z`.
-fn write_timestamp(out: &mut String, time: SystemTime) {
-    out.push_str(&DateTime::<Utc>::from(time).to_rfc3339_opts(SecondsFormat::Micros, true));
+    DateTime::<Utc>::from(time).to_rfc3339_opts(SecondsFormat::Micros, true)
 }
 
 /// Writes the last two parts of a file's path, without the `src` that all have, and the line.
@@ -213,14 +206,11 @@ impl Visit for Fields {
         }
         let value = format!("{value:?}");
         // Lists of strings are logged as JSON arrays.
-        let is_list = value.starts_with('[')
-            && value.len() <= TEXT_BYTES_MAX
-            && serde_json::from_str::<Vec<String>>(&value).is_ok();
-        if is_list {
-            let separated = if self.spaced { value } else { unspaced(&value) };
-            self.plain(name, separated);
-        } else {
-            self.text(name, &value);
+        let may_be_list = value.starts_with('[') && value.len() <= TEXT_BYTES_MAX;
+        match may_be_list.then(|| serde_json::from_str::<Vec<String>>(&value)) {
+            Some(Ok(_)) if self.spaced => self.plain(name, value),
+            Some(Ok(items)) => self.plain(name, serde_json::Value::from(items)),
+            _ => self.text(name, &value),
         }
     }
 
@@ -255,10 +245,4 @@ impl Visit for Fields {
             self.text(field.name(), &value.to_string());
         }
     }
-}
-
-/// The list of texts `value` without spaces between the items.
-fn unspaced(value: &str) -> String {
-    let items = serde_json::from_str::<Vec<String>>(value).unwrap_or_default();
-    serde_json::to_string(&items).unwrap_or_default()
 }

@@ -3,6 +3,7 @@
 use super::line::Line;
 use super::rotation::LogFile;
 use drystone_config::{LogOutput, LogRotation};
+use drystone_types::text::io_error;
 use std::io::{self, Write};
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ const JOURNAL: &str = "/run/systemd/journal/socket";
 #[non_exhaustive]
 pub enum OpenError {
     /// A file, named or rotated.
-    #[error("couldn't open sink {path:?}: open {}: {}", path.display(), go_text(.error))]
+    #[error("couldn't open sink {path:?}: open {}: {}", path.display(), io_error(.error))]
     File {
         /// Which.
         path: PathBuf,
@@ -27,7 +28,7 @@ pub enum OpenError {
     #[error("cannot start the thread of a log")]
     Thread(#[source] io::Error),
     /// The journal's socket.
-    #[error("can't find journal (dial unixgram {}: connect: {})", path.display(), go_text(.error))]
+    #[error("can't find journal (dial unixgram {}: connect: {})", path.display(), io_error(.error))]
     Journal {
         /// Where it should be.
         path: PathBuf,
@@ -35,18 +36,6 @@ pub enum OpenError {
         #[source]
         error: io::Error,
     },
-}
-
-/// Errors of the system with Go's texts.
-fn go_text(error: &io::Error) -> String {
-    match error.kind() {
-        io::ErrorKind::NotFound => "no such file or directory".to_owned(),
-        io::ErrorKind::PermissionDenied => "permission denied".to_owned(),
-        io::ErrorKind::IsADirectory => "is a directory".to_owned(),
-        io::ErrorKind::NotADirectory => "not a directory".to_owned(),
-        io::ErrorKind::ConnectionRefused => "connection refused".to_owned(),
-        _ => error.to_string(),
-    }
 }
 
 /// An open output.

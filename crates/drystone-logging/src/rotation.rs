@@ -3,11 +3,10 @@
 //! Names, sizes and ages are those of the library that etcd uses, so that tools which gather
 //! its backups find these.
 
-use chrono::{DateTime, NaiveDateTime, Utc};
 use drystone_config::LogRotation;
+use drystone_go::rotation::{backup_path, backups};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use std::ffi::OsString;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
@@ -104,48 +103,10 @@ impl LogFile {
     }
 }
 
-const STAMP: &str = "%Y-%m-%dT%H-%M-%S.%3f";
-
-/// `dir/name-2026-01-02T03-04-05.000.ext`.
-fn backup_path(path: &Path, now: SystemTime) -> PathBuf {
-    let stamp = format!("-{}", DateTime::<Utc>::from(now).format(STAMP));
-    let mut name = OsString::from(path.file_stem().unwrap_or_default());
-    name.push(stamp);
-    if let Some(extension) = path.extension() {
-        name.push(".");
-        name.push(extension);
-    }
-    path.with_file_name(name)
-}
-
-/// The time in the name of a backup of `path`; `None` for other files.
-fn backup_time(path: &Path, name: &str) -> Option<SystemTime> {
-    let stem = path.file_stem()?.to_str()?;
-    let name = name.strip_suffix(GZIP).unwrap_or(name);
-    let mut stamp = name.strip_prefix(stem)?.strip_prefix('-')?;
-    if let Some(extension) = path.extension() {
-        stamp = stamp.strip_suffix(extension.to_str()?)?.strip_suffix('.')?;
-    }
-    Some(NaiveDateTime::parse_from_str(stamp, STAMP).ok()?.and_utc().into())
-}
-
 /// Removes backups that are too many or too old, and compresses the others if configured.
 fn tidy(path: &Path, rotation: &LogRotation, now: SystemTime) -> io::Result<()> {
-    let folder = match path.parent() {
-        Some(folder) if folder != Path::new("") => folder,
-        _ => Path::new("."),
-    };
-    let mut backups = Vec::new();
-    for entry in std::fs::read_dir(folder)? {
-        let name = entry?.file_name();
-        if let Some((name, at)) = name.to_str().and_then(|n| Some((n, backup_time(path, n)?))) {
-            backups.push((at, folder.join(name)));
-        }
-    }
-    backups.sort();
-    backups.reverse();
     let oldest = rotation.days_max.checked_mul(24 * 3_600).map(Duration::from_secs);
-    for (number, (at, backup)) in backups.into_iter().enumerate() {
+    for (number, (at, backup)) in backups(path, GZIP)?.into_iter().rev().enumerate() {
         let too_many = rotation.backups_max > 0 && number as u64 >= rotation.backups_max;
         let age = now.duration_since(at).unwrap_or_default();
         let too_old = rotation.days_max > 0 && oldest.is_some_and(|oldest| age > oldest);

@@ -1,6 +1,7 @@
 //! Rotation on a real folder.
 
 use super::*;
+use drystone_go::rotation::backup_time;
 use std::io::Read as _;
 
 fn rotation() -> LogRotation {
@@ -30,7 +31,7 @@ fn a_full_file_gives_way_and_nothing_is_lost() {
     let folder = path.parent().unwrap();
     let found = names(folder);
     assert_eq!(found.len(), 2, "{found:?}");
-    assert!(backup_time(&path, &found[0]).is_some(), "{found:?}");
+    assert!(backup_time(&path, &found[0], GZIP).is_some(), "{found:?}");
     assert_eq!(found[1], "server.log");
     for name in found {
         assert_eq!(std::fs::read(folder.join(name)).unwrap(), line);
@@ -60,13 +61,13 @@ fn names_of_backups_are_read_as_they_are_written() {
         let moment = at(1_790_000_000) + Duration::from_millis(7);
         let backup = backup_path(path, moment);
         let backup = backup.file_name().unwrap().to_str().unwrap();
-        assert_eq!(backup_time(path, backup), Some(moment), "{backup}");
-        assert_eq!(backup_time(path, &format!("{backup}.gz")), Some(moment));
+        assert_eq!(backup_time(path, backup, GZIP), Some(moment), "{backup}");
+        assert_eq!(backup_time(path, &format!("{backup}.gz"), GZIP), Some(moment));
     }
     let backup = backup_path(Path::new("/x/etcd.log"), at(1_790_000_000));
     assert_eq!(backup, Path::new("/x/etcd-2026-09-21T14-13-20.000.log"));
     for other in ["etcd.log", "etcd-old.log", "etcd-2026-09-21T14-13.log", "x", ""] {
-        assert_eq!(backup_time(Path::new("/x/etcd.log"), other), None, "{other}");
+        assert_eq!(backup_time(Path::new("/x/etcd.log"), other, GZIP), None, "{other}");
     }
 }
 
