@@ -4,14 +4,13 @@
 //! other is the oldest rotated file, after a rotation has succeeded, and only if its name is one of ours.
 
 use crate::line::BEGINNING;
-use chrono::{DateTime, NaiveDateTime};
+use drystone_go::rotation::{backup_path, backups, folder_of};
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, UNIX_EPOCH};
 
-/// In the name of a rotated file, as in those of the server's log.
-const STAMP: &str = "%Y-%m-%dT%H-%M-%S%.3f";
 const BLOCK_BYTES: usize = 16 << 10;
 /// A key of the largest request, with escapes for all its bytes, is shorter.
 pub(crate) const LINE_BYTES_MAX: u64 = 64 << 20;
@@ -63,16 +62,22 @@ impl TrailFile {
     pub(crate) fn repair_end(&self) -> io::Result<Vec<u8>> {
         let length = self.file.metadata()?.len();
         let end = line_start(&self.file, length)?;
+
         if end < length {
             let rest = self.read(end, length)?;
             // After a power loss, bytes that were not synced can read as zeros.
             let written = rest.split(|byte| *byte == 0).next().unwrap_or_default();
             if !written.iter().zip(BEGINNING.as_bytes()).all(|(found, ours)| found == ours) {
+                // Another program wrote this, so keep it and start a new line.
                 io::Write::write_all(&mut &self.file, b"\n")?;
                 return Ok(Vec::new());
             }
+
+            // The store waits until a line is synced. So the entry of an unfinished line is
+            // applied again, or is reported as a gap.
             self.file.set_len(end)?;
         }
+
         // What the last process wrote may be only in the page cache.
         self.file.sync_data()?;
         self.read(line_start(&self.file, end.saturating_sub(1))?, end)
@@ -99,16 +104,24 @@ impl TrailFile {
         }
     }
 
-    /// Renames the file and begins a new one.
+    /// Renames the file, begins a new one, and removes the oldest backups.
     pub(crate) fn rotate(&mut self, backups_max: u64, now_ms: u64) -> io::Result<()> {
-        let earlier = rotated_files(&self.path)?;
-        // The names give the order, also after the clock was set back.
-        let newest_ms = earlier.last().map_or(0, |(time_ms, _)| *time_ms);
-        fs::rename(&self.path, rotated_path(&self.path, now_ms.max(newest_ms + 1)))?;
+        // The new backup sorts after all others, even if the clock was set back. So the rename
+        // replaces none of them.
+        let earlier = backups(&self.path, "")?;
+        let newest = earlier.last().map_or(UNIX_EPOCH, |(time, _)| *time);
+        let now = UNIX_EPOCH + Duration::from_millis(now_ms);
+        let backup = backup_path(&self.path, now.max(newest + Duration::from_millis(1)));
+        fs::rename(&self.path, &backup)?;
+
+        // This syncs the directory, so the rename is durable before anything is removed.
         *self = Self::open(&self.path)?;
+
         if backups_max > 0 {
+            // The new backup counts too, but is not in `earlier`.
             let kept = usize::try_from(backups_max - 1).unwrap_or(usize::MAX);
             for (_, path) in earlier.iter().rev().skip(kept) {
+                assert_ne!(path.file_name(), self.path.file_name(), "the open file is no backup");
                 fs::remove_file(path)?;
             }
         }
@@ -129,49 +142,15 @@ pub(crate) fn line_start(file: &File, end: u64) -> io::Result<u64> {
         offset -= block.len() as u64;
         file.read_exact_at(block, offset)?;
         if let Some(at) = block.iter().rposition(|byte| *byte == b'\n') {
-            return Ok(offset + at as u64 + 1);
+            let start = offset + at as u64 + 1;
+            // Callers truncate the file here, which must never extend it.
+            assert!(start <= end, "a line starts before its end");
+            return Ok(start);
         }
     }
     Ok(0)
 }
 
-fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
-}
-
 pub(crate) fn sync_folder_of(path: &Path) -> io::Result<()> {
     File::open(folder_of(path))?.sync_all()
-}
-
-/// What stands before and after the time in the name of a rotated file.
-fn name_parts(path: &Path) -> (String, String) {
-    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
-    let extension = path.extension().map(|it| format!(".{}", it.to_string_lossy()));
-    (format!("{stem}-"), extension.unwrap_or_default())
-}
-
-/// Such as `audit-2026-01-02T03-04-05.000.log`.
-fn rotated_path(path: &Path, time_ms: u64) -> PathBuf {
-    let (before, after) = name_parts(path);
-    let time = DateTime::from_timestamp_millis(time_ms.cast_signed()).unwrap_or_default();
-    path.with_file_name(format!("{before}{}{after}", time.format(STAMP)))
-}
-
-/// The rotated files with their times, the oldest first.
-pub(crate) fn rotated_files(path: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
-    let (before, after) = name_parts(path);
-    let time_of = |name: &str| {
-        let stamp = name.strip_prefix(&before)?.strip_suffix(&after)?;
-        let time = NaiveDateTime::parse_from_str(stamp, STAMP).ok()?;
-        u64::try_from(time.and_utc().timestamp_millis()).ok()
-    };
-    let mut files = Vec::new();
-    for entry in fs::read_dir(folder_of(path))? {
-        let entry = entry?;
-        files.extend(
-            time_of(&entry.file_name().to_string_lossy()).map(|time_ms| (time_ms, entry.path())),
-        );
-    }
-    files.sort();
-    Ok(files)
 }

@@ -136,6 +136,7 @@ impl AuditLog {
         gauges.gap_seconds.set(Duration::from_millis(gap_ms).as_secs_f64());
         position_file.write(saved)?;
         position_file.sync()?;
+
         let queue = Mutex::new(Queue { queued: position, synced: position, ..Queue::default() });
         let shared = Arc::new(Shared {
             queue,
@@ -144,6 +145,7 @@ impl AuditLog {
             gauges,
             gap_ms: AtomicU64::new(gap_ms),
         });
+
         let path = file.path.clone();
         let writer = Writer {
             shared: shared.clone(),
@@ -312,6 +314,8 @@ impl Writer {
             let mut queue = self.shared.queue.lock();
             match written {
                 Ok(()) => {
+                    // The store has already been released for everything up to `synced`.
+                    assert!(self.target.index >= queue.synced.index, "the trail never goes back");
                     queue.synced = self.target;
                     if std::mem::take(&mut queue.is_failing) {
                         tracing::info!("the audit trail is written again");
@@ -359,7 +363,10 @@ impl Writer {
         self.lines.clear();
         self.lines.shrink_to(2 * ROUND_BYTES);
         self.written_bytes = 0;
+
+        // The lines are synced, so the position cannot claim more than the file has.
         self.write_position(self.target)?;
+
         let bytes_max = self.rotation.file_bytes_max;
         let is_full =
             bytes_max > 0 && is_between_entries && self.file.file.metadata()?.len() >= bytes_max;
@@ -384,6 +391,7 @@ impl Writer {
             // Until the disk works, each round would add the same gap line.
             self.file.file.sync_data()?;
         }
+
         while self.written_bytes < self.lines.len() {
             match self.file.file.write(&self.lines[self.written_bytes..]) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
@@ -395,6 +403,7 @@ impl Writer {
     }
 
     fn write_position(&self, position: Position) -> io::Result<()> {
+        assert!(!self.has_failed_sync, "a position covers only synced lines");
         let gap_ms = self.shared.gap_ms.load(Ordering::Relaxed);
         self.position_file.write(Saved { id: self.id, position, gap_ms })
     }
@@ -413,6 +422,7 @@ impl Writer {
             self.file.cut_to_whole_lines()?;
             self.written_bytes = whole_bytes;
         }
+
         let mut lines = self.lines[..whole_bytes].split_inclusive(|byte| *byte == b'\n');
         let Some(last) = lines.next_back().and_then(|line| Line::parse(line, self.id)) else {
             return Ok(());

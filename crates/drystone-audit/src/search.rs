@@ -1,8 +1,9 @@
 //! Finds who made a revision, by bisection: revisions never fall within a trail.
 
-use crate::files::{LINE_BYTES_MAX, line_start, rotated_files};
+use crate::files::{LINE_BYTES_MAX, line_start};
 use crate::line::{Line, TrailId};
 use drystone_api::activitypb::Authorship;
+use drystone_go::rotation::backups;
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom};
@@ -14,7 +15,7 @@ pub(crate) fn authors(
     id: TrailId,
     mut wanted: BTreeSet<i64>,
 ) -> io::Result<Vec<Authorship>> {
-    let rotated = rotated_files(path)?.into_iter().map(|(_, path)| path);
+    let rotated = backups(path, "")?.into_iter().map(|(_, path)| path);
     let mut found = Vec::new();
     for path in rotated.chain([path.to_owned()]).rev() {
         if wanted.is_empty() {
