@@ -7,9 +7,9 @@ use crate::name;
 use crate::spans::Spans;
 use bytes::Bytes;
 use drystone_types::KeyRange;
-use drystone_types::field::Value;
+use drystone_types::field::{self, Value};
 use std::fmt;
-use wire::{Reader, Writer};
+use wire::Writer;
 
 /// A user. `Debug` does not show the password hash.
 #[derive(Clone, PartialEq, Eq)]
@@ -82,20 +82,18 @@ impl User {
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(String, Self), &'static str> {
         let name = read_name(key)?;
         let mut user = Self { password: Bytes::new(), roles: Vec::new(), no_password: None };
-        let mut fields = Reader::new(value);
         let mut named: &[u8] = b"";
-        while let Some((number, value)) = fields.next_field()? {
-            match (number, value) {
+        for field in field::iter(value) {
+            match field? {
                 (Self::NAME, Value::Bytes(bytes)) => named = bytes,
                 (Self::PASSWORD, Value::Bytes(bytes)) => {
                     user.password = Bytes::copy_from_slice(bytes);
                 }
                 (Self::ROLES, Value::Bytes(bytes)) => user.roles.push(read_name(bytes)?),
                 (Self::OPTIONS, Value::Bytes(bytes)) => {
-                    let mut options = Reader::new(bytes);
                     let no_password = user.no_password.get_or_insert_default();
-                    while let Some((number, value)) = options.next_field()? {
-                        if let (Self::NO_PASSWORD, Value::Number(number)) = (number, value) {
+                    for option in field::iter(bytes) {
+                        if let (Self::NO_PASSWORD, Value::Number(number)) = option? {
                             *no_password = number != 0;
                         }
                     }
@@ -201,9 +199,8 @@ impl Permission {
 
     fn decode(value: &[u8]) -> Result<Self, &'static str> {
         let mut permission = Self::new(PermissionKind::Read, "", "");
-        let mut fields = Reader::new(value);
-        while let Some((number, value)) = fields.next_field()? {
-            match (number, value) {
+        for field in field::iter(value) {
+            match field? {
                 (Self::KIND, Value::Number(number)) => {
                     let number = i32::try_from(number.cast_signed())
                         .map_err(|_| "a permission's kind is not a number of an enum")?;
@@ -269,10 +266,9 @@ impl Role {
     pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<(String, Self), &'static str> {
         let name = read_name(key)?;
         let mut permissions = Vec::new();
-        let mut fields = Reader::new(value);
         let mut named: &[u8] = b"";
-        while let Some((number, value)) = fields.next_field()? {
-            match (number, value) {
+        for field in field::iter(value) {
+            match field? {
                 (Self::NAME, Value::Bytes(bytes)) => named = bytes,
                 (Self::PERMISSIONS, Value::Bytes(bytes)) => {
                     permissions.push(Permission::decode(bytes)?);

@@ -1,7 +1,8 @@
 //! The stored form: key = the id, 8 bytes big-endian; value = `leasepb.Lease`.
 
 use crate::Error;
-use drystone_types::{LeaseId, field, varint};
+use drystone_types::field::{self, Value};
+use drystone_types::{LeaseId, varint};
 
 const ID: u64 = 1;
 const TTL: u64 = 2;
@@ -41,31 +42,21 @@ impl Record {
         let corrupt = |reason| Error::Corrupt { key: key[..key.len().min(16)].to_vec(), reason };
         let id = key.try_into().map_err(|_| corrupt("the key is not eight bytes long"))?;
         let id = LeaseId(i64::from_be_bytes(id));
-        let mut fields = [0_i64; 3];
-        let mut rest = value;
-        while !rest.is_empty() {
-            let tag = varint::take_truncating(&mut rest)
-                .ok_or_else(|| corrupt("a field's tag is cut"))?;
-            let number = tag >> 3;
-            let wire = tag & 7;
-            let number = match (number, wire) {
-                (ID, WIRE_VARINT) => 0,
-                (TTL, WIRE_VARINT) => 1,
-                (REMAINING_TTL, WIRE_VARINT) => 2,
-                _ => {
-                    field::take_value(&mut rest, wire)
-                        .map_err(|_| corrupt("an unknown field is cut"))?;
-                    continue;
-                }
-            };
-            let value =
-                varint::take_truncating(&mut rest).ok_or_else(|| corrupt("a number is cut"))?;
-            fields[number] = value.cast_signed();
+
+        let mut record = Self { id: LeaseId(0), ttl_seconds: 0, remaining_seconds: 0 };
+        for field in field::iter(value) {
+            match field.map_err(corrupt)? {
+                (ID, Value::Number(id)) => record.id = LeaseId(id.cast_signed()),
+                (TTL, Value::Number(ttl)) => record.ttl_seconds = ttl.cast_signed(),
+                (REMAINING_TTL, Value::Number(ttl)) => record.remaining_seconds = ttl.cast_signed(),
+                _ => {}
+            }
         }
-        if fields[0] != id.0 || id.is_none() {
+
+        if record.id != id || id.is_none() {
             return Err(corrupt("the id does not match the key"));
         }
-        Ok(Self { id, ttl_seconds: fields[1], remaining_seconds: fields[2] })
+        Ok(record)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use crate::error::{ConfChangeError, MembershipError};
 use bytes::Bytes;
+use drystone_types::field::{self, Value};
 use drystone_types::{ConfState, MemberId, varint};
 
 /// The most members of a configuration. Bounds the cost of a message, far above what a quorum can
@@ -92,51 +93,29 @@ impl ConfChange {
     /// When the bytes are no such message, or of an unknown kind.
     pub fn decode(data: &Bytes) -> Result<Self, ConfChangeError> {
         let mut change = Self::default();
-        let mut at = 0;
-        while at < data.len() {
-            let field = at;
-            let malformed = ConfChangeError::Malformed { at: field };
-            let key = take_varint(data, &mut at).ok_or(malformed)?;
-            match key & 7 {
-                0 => {
-                    let value = take_varint(data, &mut at).ok_or(malformed)?;
-                    match key {
-                        KEY_ID => change.id = value,
-                        KEY_KIND => {
-                            change.kind = ConfChangeKind::from_number(value)
-                                .ok_or(ConfChangeError::UnknownKind(value))?;
-                        }
-                        KEY_MEMBER => change.member = MemberId(value),
-                        _ => {}
-                    }
+        let mut rest = &data[..];
+        while !rest.is_empty() {
+            let malformed = ConfChangeError::Malformed { at: data.len() - rest.len() };
+            let key = varint::take(&mut rest).ok_or(malformed)?;
+            // `take_value` would drop the bits of a number or a length above the 64th.
+            if matches!(key & 7, 0 | 2) {
+                let mut ahead = rest;
+                varint::take(&mut ahead).ok_or(malformed)?;
+            }
+
+            match (key, field::take_value(&mut rest, key & 7).map_err(|_| malformed)?) {
+                (KEY_ID, Value::Number(id)) => change.id = id,
+                (KEY_KIND, Value::Number(kind)) => {
+                    change.kind = ConfChangeKind::from_number(kind)
+                        .ok_or(ConfChangeError::UnknownKind(kind))?;
                 }
-                1 => skip(data, &mut at, 8).ok_or(malformed)?,
-                2 => {
-                    let len = take_varint(data, &mut at).ok_or(malformed)?;
-                    let start = at;
-                    skip(data, &mut at, len).ok_or(malformed)?;
-                    if key == KEY_CONTEXT {
-                        change.context = data.slice(start..at);
-                    }
-                }
-                5 => skip(data, &mut at, 4).ok_or(malformed)?,
-                _ => return Err(malformed),
+                (KEY_MEMBER, Value::Number(member)) => change.member = MemberId(member),
+                (KEY_CONTEXT, Value::Bytes(context)) => change.context = data.slice_ref(context),
+                _ => {}
             }
         }
         Ok(change)
     }
-}
-
-fn take_varint(data: &[u8], at: &mut usize) -> Option<u64> {
-    let mut rest = data.get(*at..)?;
-    let value = varint::take(&mut rest)?;
-    *at = data.len() - rest.len();
-    Some(value)
-}
-
-fn skip(data: &[u8], at: &mut usize, len: u64) -> Option<()> {
-    let end = at.checked_add(usize::try_from(len).ok()?)?;
-    (end <= data.len()).then(|| *at = end)
 }
 
 /// Checks whether `conf` can be a group's configuration. An empty one is valid: a new member has it

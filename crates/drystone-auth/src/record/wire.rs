@@ -1,6 +1,5 @@
 //! The subset of protobuf's encoding that the records need.
 
-use drystone_types::field::{self, Value};
 use drystone_types::varint;
 
 const VARINT: u64 = 0;
@@ -30,20 +29,5 @@ impl Writer {
         varint::put(&mut self.0, field << 3 | BYTES);
         varint::put(&mut self.0, value.len() as u64);
         self.0.extend_from_slice(value);
-    }
-}
-
-/// Reads fields in order.
-#[derive(Debug)]
-pub(super) struct Reader<'a>(&'a [u8]);
-
-impl<'a> Reader<'a> {
-    pub(super) fn new(message: &'a [u8]) -> Self {
-        Self(message)
-    }
-
-    /// The next field's number and value; `None` at the end.
-    pub(super) fn next_field(&mut self) -> Result<Option<(u64, Value<'a>)>, &'static str> {
-        (!self.0.is_empty()).then(|| field::take(&mut self.0)).transpose()
     }
 }

@@ -1,5 +1,7 @@
 //! Protobuf's wire format.
 
+use drystone_types::varint::take_truncating;
+
 #[derive(Clone, Copy)]
 pub(super) enum Value<'a> {
     Varint(i64),
@@ -42,28 +44,16 @@ pub(super) fn numbered<const N: usize>(message: &[u8]) -> Option<[Option<Value<'
 }
 
 fn field<'a>(rest: &mut &'a [u8]) -> Option<(usize, Value<'a>)> {
-    let tag = usize::try_from(varint(rest)?).ok()?;
+    let tag = usize::try_from(take_truncating(rest)?).ok()?;
     let value = match tag & 7 {
-        0 => Value::Varint(varint(rest)?),
+        0 => Value::Varint(take_truncating(rest)?.cast_signed()),
         1 => Value::Fixed(u64::from_le_bytes(rest.split_off(..8)?.try_into().ok()?)),
         2 => {
-            let len = usize::try_from(varint(rest)?).ok()?;
+            let len = usize::try_from(take_truncating(rest)?).ok()?;
             Value::Bytes(rest.split_off(..len)?)
         }
         5 => Value::Fixed(u32::from_le_bytes(rest.split_off(..4)?.try_into().ok()?).into()),
         _ => return None,
     };
     (tag >= 8).then_some((tag >> 3, value))
-}
-
-fn varint(rest: &mut &[u8]) -> Option<i64> {
-    let mut value = 0;
-    for shift in (0..64).step_by(7) {
-        let byte = *rest.split_off_first()?;
-        value |= i64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
 }
