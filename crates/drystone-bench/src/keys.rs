@@ -89,12 +89,7 @@ impl Keys {
 
 /// The range of all keys with a prefix.
 pub(crate) fn under(prefix: &[u8]) -> (Bytes, Bytes) {
-    let mut end = prefix.to_vec();
-    while end.pop_if(|last| *last == u8::MAX).is_some() {}
-    match end.last_mut() {
-        Some(last) => *last += 1,
-        None => end.push(0),
-    }
+    let end = drystone_types::prefix_end(prefix).unwrap_or_else(|| vec![0]);
     let start = if prefix.is_empty() { vec![0] } else { prefix.to_vec() };
     (start.into(), end.into())
 }

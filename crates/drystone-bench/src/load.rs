@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
+use parking_lot::Mutex;
 use tonic::Status;
 
 use crate::args::Common;
@@ -48,13 +49,13 @@ impl Recorder {
 
     pub(crate) fn time(&self, worker: usize, took: Duration) {
         let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-        unpoisoned(&self.shards[worker % SHARDS]).saturating_record(nanos);
+        self.shards[worker % SHARDS].lock().saturating_record(nanos);
         self.done.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(crate) fn error(&self, status: &Status) {
         self.failed.fetch_add(1, Ordering::Relaxed);
-        let mut errors = unpoisoned(&self.errors);
+        let mut errors = self.errors.lock();
         let text = format!("{:?}: {}", status.code(), status.message());
         let room = errors.len() < ERROR_TEXTS_MAX;
         if room || errors.contains_key(&text) {
@@ -69,22 +70,18 @@ impl Recorder {
     }
 
     pub(crate) fn errors(&self) -> BTreeMap<String, u64> {
-        unpoisoned(&self.errors).clone()
+        self.errors.lock().clone()
     }
 
     /// All latencies together.
     pub(crate) fn histogram(&self) -> Histogram<u64> {
-        let mut all = unpoisoned(&self.shards[0]).clone();
+        let mut all = self.shards[0].lock().clone();
         for shard in &self.shards[1..] {
             // All histograms have the same bounds, so this cannot fail.
-            let _ = all.add(&*unpoisoned(shard));
+            let _ = all.add(&*shard.lock());
         }
         all
     }
-}
-
-fn unpoisoned<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// The remaining requests, and when they are due.
@@ -163,7 +160,7 @@ pub(crate) async fn drive<M, F>(
     errors_max: u64,
     make: M,
 ) where
-    M: Fn(usize, Turn) -> F + Clone + Send + Sync + 'static,
+    M: FnOnce(usize, Turn) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = Result<(), Status>> + Send,
 {
     let mut tasks = tokio::task::JoinSet::new();
@@ -173,7 +170,8 @@ pub(crate) async fn drive<M, F>(
         let make = make.clone();
         tasks.spawn(async move {
             while let Some(turn) = budget.turn().await {
-                match make(worker, turn).await {
+                // Each request owns a copy of what `make` has captured.
+                match make.clone()(worker, turn).await {
                     Ok(()) => recorder.time(worker, turn.begun.elapsed()),
                     Err(status) => {
                         recorder.error(&status);

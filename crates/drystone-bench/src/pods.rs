@@ -15,7 +15,7 @@ use tonic::Status;
 
 use crate::Error;
 use crate::args::{Common, Phase, PodsArgs};
-use crate::load::{Budget, Recorder, drive};
+use crate::load::{Budget, Recorder};
 use crate::progress::Progress;
 use crate::work::{Env, Outcome};
 use objects::Objects;
@@ -88,14 +88,7 @@ async fn create(resource: &Arc<Resource>, common: &Common) -> Outcome {
     let _progress = Progress::with_lines("fill", total, recorder.clone());
     let begun = Instant::now();
     let budget = Arc::new(Budget::new(total, common));
-    let resource = resource.clone();
-    let shared = recorder.clone();
-    drive(common.clients as usize, &budget, &recorder, common.errors_max, move |worker, turn| {
-        let index = missing[usize::try_from(turn.request).expect("it is below a length")];
-        let resource = resource.clone();
-        let recorder = shared.clone();
-        async move { resource.write(worker, index, &recorder).await }
-    })
-    .await;
+    let pick = move |request: u64| missing[usize::try_from(request).expect("it is below a length")];
+    update::write(resource, common, common.clients, &budget, &recorder, pick).await;
     Outcome::new(recorder, begun)
 }

@@ -79,8 +79,8 @@ pub(crate) struct Watch {
 
 impl Scan for Revision {
     fn merge(&mut self, fields: &[u8]) -> Option<()> {
-        for field in Fields(fields) {
-            if let (1, Value::Bytes(header)) = field? {
+        for field in field::iter(fields) {
+            if let (1, Value::Bytes(header)) = field.ok()? {
                 self.0 = header_revision(header)?;
             }
         }
@@ -92,8 +92,8 @@ impl Scan for Range {
     fn merge(&mut self, fields: &[u8]) -> Option<()> {
         self.bytes += fields.len() as u64;
         let mut last = None;
-        for field in Fields(fields) {
-            match field? {
+        for field in field::iter(fields) {
+            match field.ok()? {
                 (1, Value::Bytes(header)) => self.revision = header_revision(header)?,
                 (2, Value::Bytes(kv)) => {
                     self.kvs += 1;
@@ -105,8 +105,8 @@ impl Scan for Range {
             }
         }
         if let Some(kv) = last {
-            for field in Fields(kv) {
-                match field? {
+            for field in field::iter(kv) {
+                match field.ok()? {
                     (1, Value::Bytes(key)) => self.last_key = Bytes::copy_from_slice(key),
                     (3, Value::Number(modified)) => self.last_modified = modified.cast_signed(),
                     (4, Value::Number(version)) => self.last_version = version,
@@ -120,8 +120,8 @@ impl Scan for Range {
 
 impl Scan for Chunk {
     fn merge(&mut self, fields: &[u8]) -> Option<()> {
-        for field in Fields(fields) {
-            if let (1, Value::Bytes(range)) = field? {
+        for field in field::iter(fields) {
+            if let (1, Value::Bytes(range)) = field.ok()? {
                 self.0.merge(range)?;
             }
         }
@@ -137,13 +137,13 @@ impl<M: prost::Message + Default + 'static> Scan for Decoded<M> {
 
 impl Scan for Txn {
     fn merge(&mut self, fields: &[u8]) -> Option<()> {
-        for field in Fields(fields) {
-            match field? {
+        for field in field::iter(fields) {
+            match field.ok()? {
                 (1, Value::Bytes(header)) => self.revision = header_revision(header)?,
                 (2, Value::Number(succeeded)) => self.succeeded = succeeded != 0,
                 (3, Value::Bytes(operation)) => {
-                    for field in Fields(operation) {
-                        if let (1, Value::Bytes(range)) = field? {
+                    for field in field::iter(operation) {
+                        if let (1, Value::Bytes(range)) = field.ok()? {
                             let range = Range::scan(range)?;
                             self.seen = range.last_modified;
                             self.seen_version = range.last_version;
@@ -159,8 +159,8 @@ impl Scan for Txn {
 
 impl Scan for Watch {
     fn merge(&mut self, fields: &[u8]) -> Option<()> {
-        for field in Fields(fields) {
-            match field? {
+        for field in field::iter(fields) {
+            match field.ok()? {
                 (3, Value::Number(created)) => self.created = created != 0,
                 (4, Value::Number(canceled)) => self.canceled = canceled != 0,
                 (11, Value::Bytes(event)) => self.stamps.push(stamp(event)?),
@@ -174,10 +174,10 @@ impl Scan for Watch {
 /// The first eight bytes of an event's value.
 fn stamp(event: &[u8]) -> Option<u64> {
     let mut stamp = 0;
-    for field in Fields(event) {
-        if let (2, Value::Bytes(kv)) = field? {
-            for field in Fields(kv) {
-                if let (5, Value::Bytes(value)) = field? {
+    for field in field::iter(event) {
+        if let (2, Value::Bytes(kv)) = field.ok()? {
+            for field in field::iter(kv) {
+                if let (5, Value::Bytes(value)) = field.ok()? {
                     stamp = value.first_chunk().map_or(0, |bytes| u64::from_be_bytes(*bytes));
                 }
             }
@@ -188,30 +188,12 @@ fn stamp(event: &[u8]) -> Option<u64> {
 
 fn header_revision(header: &[u8]) -> Option<i64> {
     let mut revision = 0;
-    for field in Fields(header) {
-        if let (3, Value::Number(number)) = field? {
+    for field in field::iter(header) {
+        if let (3, Value::Number(number)) = field.ok()? {
             revision = number.cast_signed();
         }
     }
     Some(revision)
-}
-
-/// The fields of a protobuf message in order; `None` once for invalid data.
-struct Fields<'a>(&'a [u8]);
-
-impl<'a> Iterator for Fields<'a> {
-    type Item = Option<(u64, Value<'a>)>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        if self.0.is_empty() {
-            return None;
-        }
-        let field = field::take(&mut self.0).ok();
-        if field.is_none() {
-            self.0 = &[];
-        }
-        Some(field)
-    }
 }
 
 #[cfg(test)]

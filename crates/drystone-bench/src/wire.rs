@@ -4,7 +4,6 @@
 //! tables) is larger than the server's own work for a small request, and would be part of the
 //! measurement.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
@@ -14,6 +13,7 @@ use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::header::{CONTENT_TYPE, TE};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri};
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, UnixStream};
@@ -175,17 +175,13 @@ impl Wire {
     /// Converts an error of the call; drops a lost connection.
     fn broken(&self, error: h2::Error) -> Status {
         if error.is_io() || error.is_go_away() || !error.is_reset() {
-            *self.live() = None;
+            *self.live.lock() = None;
         }
         Status::unavailable(error.to_string())
     }
 
-    fn live(&self) -> MutexGuard<'_, Option<SendRequest<Bytes>>> {
-        self.live.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn sender(&self) -> Result<SendRequest<Bytes>, Status> {
-        if let Some(sender) = self.live().clone() {
+        if let Some(sender) = self.live.lock().clone() {
             return Ok(sender);
         }
         let opened = tokio::time::timeout(self.timeout, self.open()).await;
@@ -193,7 +189,7 @@ impl Wire {
         let failed = |reason| Status::unavailable(format!("{}: {reason}", self.endpoint));
         let sender = opened.map_err(failed)?;
         // Several callers may have opened one each: all but the last are closed when unused.
-        *self.live() = Some(sender.clone());
+        *self.live.lock() = Some(sender.clone());
         Ok(sender)
     }
 
@@ -329,19 +325,15 @@ impl Messages {
 
     /// Waits for a frame; `false` at the end of the body.
     async fn more(&mut self) -> Result<bool, Status> {
-        loop {
-            match self.body.data().await {
-                None => return Ok(false),
-                Some(data) => {
-                    let data = data.map_err(lost)?;
-                    self.body.flow_control().release_capacity(data.len()).map_err(lost)?;
-                    if !data.is_empty() {
-                        self.buffer = data;
-                        return Ok(true);
-                    }
-                }
+        while let Some(data) = self.body.data().await {
+            let data = data.map_err(lost)?;
+            self.body.flow_control().release_capacity(data.len()).map_err(lost)?;
+            if !data.is_empty() {
+                self.buffer = data;
+                return Ok(true);
             }
         }
+        Ok(false)
     }
 
     /// Waits for this many bytes; copies them only if they arrive in several frames.

@@ -42,9 +42,8 @@ pub(super) async fn run(env: &Arc<Env>, pods: &Resource) -> Outcome {
     let begun = Instant::now();
     let budget = Arc::new(Budget::new(total, common));
     let shared = lister.clone();
-    drive(env.clients(), &budget, &recorder, common.errors_max, move |worker, _| {
-        let lister = shared.clone();
-        async move { lister.list(lister.env.wire(worker)).await }
+    drive(env.clients(), &budget, &recorder, common.errors_max, move |worker, _| async move {
+        shared.list(shared.env.wire(worker)).await
     })
     .await;
     let paged = Some(lister.is_paged.load(Ordering::Relaxed));

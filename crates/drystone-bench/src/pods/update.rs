@@ -72,7 +72,7 @@ pub(super) async fn run(load: &Pods) -> Result<Outcome, Error> {
     Ok(outcome)
 }
 
-async fn write(
+pub(super) async fn write(
     resource: &Arc<Resource>,
     common: &Common,
     clients: u32,
@@ -84,9 +84,7 @@ async fn write(
     let shared = recorder.clone();
     drive(clients as usize, budget, recorder, common.errors_max, move |worker, turn| {
         let index = pick(turn.request);
-        let resource = resource.clone();
-        let recorder = shared.clone();
-        async move { resource.write(worker, index, &recorder).await }
+        async move { resource.write(worker, index, &shared).await }
     })
     .await;
 }

@@ -36,7 +36,6 @@ pub(crate) async fn fill(env: &Arc<Env>) -> Result<(), Error> {
     let budget = Arc::new(Budget::new(batches, &common));
     let env = env.clone();
     drive(env.clients().min(32), &budget, &recorder, 0, move |worker, turn| {
-        let env = env.clone();
         let first = turn.request * puts;
         let last = (first + puts).min(env.keys.number());
         let put = |place: u64| {

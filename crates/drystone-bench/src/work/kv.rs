@@ -18,7 +18,6 @@ pub(crate) async fn put(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
     let begun = Instant::now();
     let env = env.clone();
     drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
-        let env = env.clone();
         let key = env.keys.key(env.keys.pick(turn.request));
         let value = env.keys.value(turn.request);
         let request = pb::PutRequest { key, value, ..Default::default() };
@@ -41,14 +40,12 @@ pub(crate) async fn range(
     let env = env.clone();
     let shared = recorder.clone();
     drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
-        let env = env.clone();
         let single = || (env.keys.key(env.keys.pick(turn.request)), Default::default());
         let (key, range_end) = if is_single { single() } else { env.keys.all() };
         let serializable = env.common.serializable;
         let request =
             pb::RangeRequest { key, range_end, serializable, count_only, ..Default::default() };
-        let recorder = shared.clone();
-        async move { note(&recorder, env.wire(worker).call(Call::Range, &request).await?) }
+        async move { note(&shared, env.wire(worker).call(Call::Range, &request).await?) }
     })
     .await;
     Outcome::new(recorder, begun)
@@ -68,12 +65,9 @@ pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
     let env = env.clone();
     let known: Arc<[AtomicI64]> = (0..env.keys.number()).map(|_| AtomicI64::new(0)).collect();
     let conflicts = Arc::new(AtomicU64::new(0));
-    let shared = conflicts.clone();
+    let counted = conflicts.clone();
     drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
-        let env = env.clone();
         let place = env.keys.pick(turn.request);
-        let known = known.clone();
-        let conflicts = shared.clone();
         let at = usize::try_from(place).unwrap_or(0);
         let seen = known[at].load(Ordering::Relaxed);
         let request = guarded(&env, place, turn.request, seen);
@@ -83,7 +77,7 @@ pub(crate) async fn txn(env: &Arc<Env>, budget: Arc<Budget>, recorder: Arc<Recor
             // Responses may arrive out of order, so the known revision only increases.
             known[at].fetch_max(revision, Ordering::Relaxed);
             if !txn.succeeded {
-                conflicts.fetch_add(1, Ordering::Relaxed);
+                counted.fetch_add(1, Ordering::Relaxed);
             }
             Ok(())
         }

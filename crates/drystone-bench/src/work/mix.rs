@@ -13,7 +13,7 @@ use super::kv::{guarded, note};
 use super::{Env, Outcome};
 use crate::Error;
 use crate::args::MixArgs;
-use crate::load::{Budget, Recorder, drive};
+use crate::load::{Budget, Recorder, Turn, drive};
 use crate::scan::{Txn, Watch};
 use crate::wire::Call;
 
@@ -51,11 +51,9 @@ pub(crate) async fn mix(
     let begun = Instant::now();
     let budget = Arc::new(Budget::new(env.common.total(), &env.common));
     let shared = mix.clone();
-    drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, turn| {
-        let mix = shared.clone();
-        async move { mix.request(worker, turn.request).await }
-    })
-    .await;
+    let request =
+        move |worker: usize, turn: Turn| async move { shared.request(worker, turn.request).await };
+    drive(env.clients(), &budget, &recorder, env.common.errors_max, request).await;
     let mut outcome = Outcome::new(recorder, begun);
     outcome.conflicts = Some(mix.conflicts.load(Ordering::Relaxed));
     if !watchers.is_empty() {

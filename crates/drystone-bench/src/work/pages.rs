@@ -59,12 +59,8 @@ pub(crate) async fn page(
     let pages = recorder.clone();
     let done = walks.clone();
     drive(env.clients(), &budget, &recorder, env.common.errors_max, move |worker, _| {
-        let env = env.clone();
         let (first, range_end) = env.keys.all();
         let serializable = env.common.serializable;
-        let open_walks = open_walks.clone();
-        let pages = pages.clone();
-        let done = done.clone();
         async move {
             // Held during the call, but only this worker uses it.
             let mut walk = open_walks[worker].lock().await;

@@ -145,15 +145,13 @@ async fn write(env: &Arc<Env>, args: WatchArgs, shared: &Arc<Shared>, puts: &Arc
     let shared = shared.clone();
     let counted = expected.clone();
     drive(env.clients(), &budget, puts, env.common.errors_max, move |worker, turn| {
-        let env = env.clone();
         let place = watched_place(&env, args, turn.request);
         let listeners = listeners(&env, args, place);
         let value = env.keys.stamped_value(turn.request, nanos(shared.epoch));
         let request = pb::PutRequest { key: env.keys.key(place), value, ..Default::default() };
-        let expected = counted.clone();
         async move {
             env.wire(worker).call::<Revision>(Call::Put, &request).await?;
-            expected.fetch_add(listeners, Ordering::Relaxed);
+            counted.fetch_add(listeners, Ordering::Relaxed);
             Ok(())
         }
     })

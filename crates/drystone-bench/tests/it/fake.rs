@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use drystone_api::etcdserverpb::compare::TargetUnion;
@@ -13,6 +13,7 @@ use drystone_api::etcdserverpb::response_op::Response as Done;
 use drystone_api::etcdserverpb::watch_request::RequestUnion;
 use drystone_api::etcdserverpb::watch_server::{Watch, WatchServer};
 use drystone_api::{etcdserverpb as pb, mvccpb};
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
@@ -21,22 +22,22 @@ use tonic::{Request, Response, Status, Streaming};
 
 #[derive(Clone, Default)]
 pub(crate) struct Fake {
-    state: Arc<Mutex<State>>,
-    failing: bool,
+    pub(crate) state: Arc<Mutex<State>>,
+    pub(crate) failing: bool,
     /// It has no RangeStream.
-    is_old: bool,
+    pub(crate) is_old: bool,
 }
 
 #[derive(Default)]
-struct State {
+pub(crate) struct State {
     revision: i64,
     pairs: BTreeMap<Bytes, mvccpb::KeyValue>,
-    paged: Vec<pb::RangeRequest>,
+    pub(crate) paged: Vec<pb::RangeRequest>,
     /// So many of the next reads and puts fail with "leader changed".
-    interruptions: u32,
+    pub(crate) interruptions: u32,
     watchers: Vec<(i64, Bytes, Bytes, Out)>,
-    compactions: Vec<i64>,
-    omits_prev_kv: bool,
+    pub(crate) compactions: Vec<i64>,
+    pub(crate) omits_prev_kv: bool,
 }
 
 type Out = mpsc::Sender<Result<pb::WatchResponse, Status>>;
@@ -44,26 +45,6 @@ type Answer<T> = Result<Response<T>, Status>;
 type Boxed<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 impl Fake {
-    pub(crate) fn failing() -> Fake {
-        Fake { failing: true, ..Fake::default() }
-    }
-
-    pub(crate) fn old() -> Fake {
-        Fake { is_old: true, ..Fake::default() }
-    }
-
-    pub(crate) fn interrupt(&self, calls: u32) {
-        self.state.lock().unwrap().interruptions = calls;
-    }
-
-    pub(crate) fn omit_prev_kv(&self) {
-        self.state.lock().unwrap().omits_prev_kv = true;
-    }
-
-    pub(crate) fn compactions(&self) -> Vec<i64> {
-        self.state.lock().unwrap().compactions.clone()
-    }
-
     pub(crate) async fn serve(&self) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
@@ -77,16 +58,12 @@ impl Fake {
     }
 
     pub(crate) fn pairs(&self) -> Vec<mvccpb::KeyValue> {
-        self.state.lock().unwrap().pairs.values().cloned().collect()
+        self.state.lock().pairs.values().cloned().collect()
     }
 
     /// As in etcd: 1 before the first write.
     pub(crate) fn revision(&self) -> i64 {
-        self.state.lock().unwrap().revision + 1
-    }
-
-    pub(crate) fn paged(&self) -> Vec<pb::RangeRequest> {
-        self.state.lock().unwrap().paged.clone()
+        self.state.lock().revision + 1
     }
 }
 
@@ -163,7 +140,7 @@ impl State {
 #[tonic::async_trait]
 impl Kv for Fake {
     async fn range(&self, request: Request<pb::RangeRequest>) -> Answer<pb::RangeResponse> {
-        let mut state = self.state.lock().unwrap();
+        let mut state = self.state.lock();
         state.check_leader()?;
         Ok(Response::new(state.range(request.get_ref())))
     }
@@ -172,7 +149,7 @@ impl Kv for Fake {
         if self.failing {
             return Err(Status::internal("broken"));
         }
-        let mut state = self.state.lock().unwrap();
+        let mut state = self.state.lock();
         state.check_leader()?;
         state.put(request.into_inner());
         Ok(Response::new(pb::PutResponse { header: state.header(), prev_kv: None }))
@@ -180,7 +157,7 @@ impl Kv for Fake {
 
     async fn txn(&self, request: Request<pb::TxnRequest>) -> Answer<pb::TxnResponse> {
         let txn = request.into_inner();
-        let mut state = self.state.lock().unwrap();
+        let mut state = self.state.lock();
         let holds = |compare: &pb::Compare| {
             let modified = state.pairs.get(&compare.key).map_or(0, |kv| kv.mod_revision);
             compare.target_union == Some(TargetUnion::ModRevision(modified))
@@ -212,11 +189,7 @@ impl Kv for Fake {
         request: Request<pb::DeleteRangeRequest>,
     ) -> Answer<pb::DeleteRangeResponse> {
         let range = request.into_inner();
-        self.state
-            .lock()
-            .unwrap()
-            .pairs
-            .retain(|key, _| *key < range.key || *key >= range.range_end);
+        self.state.lock().pairs.retain(|key, _| *key < range.key || *key >= range.range_end);
         Ok(Response::new(pb::DeleteRangeResponse::default()))
     }
 
@@ -229,7 +202,7 @@ impl Kv for Fake {
         if self.is_old {
             return Err(Status::unimplemented("range_stream"));
         }
-        let mut last = self.state.lock().unwrap().range(request.get_ref());
+        let mut last = self.state.lock().range(request.get_ref());
         let kvs = last.kvs.drain(..last.kvs.len() / 2).collect();
         let chunks = [pb::RangeResponse { kvs, ..Default::default() }, last];
         let chunks = chunks.map(|it| Ok(pb::RangeStreamResponse { range_response: Some(it) }));
@@ -240,7 +213,7 @@ impl Kv for Fake {
         &self,
         request: Request<pb::CompactionRequest>,
     ) -> Answer<pb::CompactionResponse> {
-        self.state.lock().unwrap().compactions.push(request.get_ref().revision);
+        self.state.lock().compactions.push(request.get_ref().revision);
         Ok(Response::new(pb::CompactionResponse::default()))
     }
 }
@@ -262,13 +235,13 @@ impl Watch for Fake {
                 let Some(RequestUnion::CreateRequest(create)) = request.request_union else {
                     continue;
                 };
-                let mut state = state.lock().unwrap();
+                let mut state = state.lock();
                 state.watchers.push((watch_id, create.key, create.range_end, out.clone()));
                 let created = pb::WatchResponse { watch_id, created: true, ..Default::default() };
                 out.try_send(Ok(created)).unwrap();
                 watch_id += 1;
             }
-            state.lock().unwrap().watchers.retain(|(_, _, _, other)| !other.same_channel(&out));
+            state.lock().watchers.retain(|(_, _, _, other)| !other.same_channel(&out));
         });
         Ok(Response::new(Box::pin(ReceiverStream::new(responses))))
     }

@@ -64,7 +64,7 @@ async fn walks_over_pages() {
     // the remainder.
     let walks = report.walks.unwrap().done;
     assert!((10..=13).contains(&walks), "{walks}");
-    let ranges = fake.paged();
+    let ranges = fake.state.lock().paged.clone();
     assert!(ranges.iter().all(|range| range.limit == 100));
     assert!(ranges.iter().any(|range| range.revision == 0));
     assert!(ranges.iter().any(|range| range.revision == fake.revision()));
@@ -99,7 +99,8 @@ async fn watchers() {
 
 #[tokio::test]
 async fn pods_are_created_once_and_listed() {
-    for (fake, paged) in [(Fake::default(), false), (Fake::old(), true)] {
+    let old = Fake { is_old: true, ..Fake::default() };
+    for (fake, paged) in [(Fake::default(), false), (old, true)] {
         assert_eq!(bench(&fake, "pods fill --keys 20 --nodes 5").await.load.done, 20);
         assert_eq!(bench(&fake, "pods fill --keys 30 --nodes 5").await.load.done, 10);
         let report = bench(&fake, "pods list --keys 30 --nodes 5").await;
@@ -125,8 +126,8 @@ async fn each_watcher_gets_each_update_of_pods_and_leases() {
         assert!(updates.leases.done > 0);
         assert_eq!(updates.events.done, 2 * (40 + updates.leases.done));
     }
-    assert_eq!(fake.compactions(), [0; 0]);
-    fake.omit_prev_kv();
+    assert_eq!(fake.state.lock().compactions, [0; 0]);
+    fake.state.lock().omits_prev_kv = true;
     let report = bench(&fake, "pods --keys 10 --nodes 50 --total 5 --no-leases").await;
     assert_eq!(report.error_texts, [("DataLoss: an event has no prev_kv".to_owned(), 15)].into());
 }
@@ -136,14 +137,14 @@ async fn without_metrics_the_time_of_compactions_is_unknown() {
     let fake = Fake::default();
     let line = "pods --keys 10 --nodes 1 --no-leases --total 200 --rate 200 --compact-every 10ms";
     let compactions = bench(&fake, line).await.updates.unwrap().compactions.unwrap();
-    assert_eq!(fake.compactions()[0], 12, "the revision before the first update");
-    assert!(fake.compactions().is_sorted());
+    assert_eq!(fake.state.lock().compactions[0], 12, "the revision before the first update");
+    assert!(fake.state.lock().compactions.is_sorted());
     assert_eq!((compactions.seconds, compactions.per_second_during), (None, None));
 }
 
 #[tokio::test]
 async fn errors_are_reported() {
-    let fake = Fake::failing();
+    let fake = Fake { failing: true, ..Fake::default() };
     let report = bench(&fake, "put --total 9 --keys 1").await;
     assert_eq!((report.load.done, report.load.errors), (0, 9));
     assert_eq!(report.error_texts["Internal: broken"], 9);
@@ -159,7 +160,7 @@ async fn errors_are_reported() {
 async fn only_reads_are_repeated_after_a_change_of_leader() {
     for (load, interruptions, errors) in [("range", 3, 0), ("range", 4, 1), ("put", 1, 1)] {
         let fake = Fake::default();
-        fake.interrupt(interruptions);
+        fake.state.lock().interruptions = interruptions;
         let report = bench(&fake, &format!("{load} --total 1 --no-fill")).await;
         assert_eq!((report.load.done, report.load.errors), (1 - errors, errors), "{load}");
     }
