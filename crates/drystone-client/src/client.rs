@@ -4,13 +4,13 @@ mod unary;
 
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::auth_client::AuthClient;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::{Code, Status};
@@ -54,10 +54,6 @@ pub(crate) enum Repeat {
     /// Writes: retried only when nothing was sent.
     Unsent,
 }
-
-const TEXT_USER_EMPTY: &str = "etcdserver: user name is empty";
-const TEXT_TOKEN_INVALID: &str = "etcdserver: invalid auth token";
-const TEXT_AUTH_OLD: &str = "etcdserver: revision of auth store is old";
 
 impl Client {
     /// Creates a client; it connects on the first call.
@@ -133,8 +129,8 @@ impl Client {
             Config { endpoints: vec![Endpoint::parse(endpoint)?], ..self.config().clone() };
         let member = Client::over(config, self.inner.transport.dial())?;
         // A learner refuses logins.
-        let token = self.inner.token.read().unwrap_or_else(PoisonError::into_inner).clone();
-        *member.inner.token.write().unwrap_or_else(PoisonError::into_inner) = token;
+        let token = self.inner.token.read().clone();
+        *member.inner.token.write() = token;
         Ok(member.with_timeout(self.timeout))
     }
 
@@ -152,7 +148,7 @@ impl Client {
 
     /// The auth token that calls carry now.
     pub fn token(&self) -> Option<String> {
-        let token = self.inner.token.read().unwrap_or_else(PoisonError::into_inner);
+        let token = self.inner.token.read();
         Some(token.as_ref()?.to_str().ok()?.to_owned())
     }
 
@@ -261,13 +257,13 @@ impl Client {
         ));
         let response = self.with_send_deadline(&sent, login).await?;
         let token = metadata(&response.token)?;
-        *self.inner.token.write().unwrap_or_else(PoisonError::into_inner) = Some(token);
+        *self.inner.token.write() = Some(token);
         Ok(())
     }
 
     /// Adds the metadata of every call: token, and whether a leader is required.
     pub(crate) fn describe(&self, metadata: &mut MetadataMap, require_leader: bool) {
-        let token = self.inner.token.read().unwrap_or_else(PoisonError::into_inner);
+        let token = self.inner.token.read();
         if let Some(token) = token.as_ref() {
             metadata.insert("token", token.clone());
         }
@@ -421,11 +417,13 @@ impl Client {
     /// Whether the call had no effect and may succeed after [`Client::authenticate`].
     pub(crate) fn wants_new_token(&self, error: &Error) -> bool {
         match self.inner.config.credentials {
-            Credentials::Password { .. } => [TEXT_USER_EMPTY, TEXT_TOKEN_INVALID, TEXT_AUTH_OLD]
-                .iter()
-                .any(|text| error.is_server(text)),
+            Credentials::Password { .. } => {
+                [EtcdError::UserEmpty, EtcdError::InvalidAuthToken, EtcdError::AuthOldRevision]
+                    .into_iter()
+                    .any(|it| error.is(it))
+            }
             // The user of a certificate is looked up anew for each call.
-            Credentials::None => error.is_server(TEXT_AUTH_OLD),
+            Credentials::None => error.is(EtcdError::AuthOldRevision),
             Credentials::Token(_) => false,
         }
     }
@@ -434,7 +432,7 @@ impl Client {
 /// How often a call is sent again after such a refusal. Each change of users or roles can overtake
 /// it anew (etcd's client: 100 attempts).
 fn refusals_max(error: &Error) -> u32 {
-    if error.is_server(TEXT_AUTH_OLD) { 100 } else { 1 }
+    if error.is(EtcdError::AuthOldRevision) { 100 } else { 1 }
 }
 
 fn metadata(token: &str) -> Result<MetadataValue<Ascii>, Error> {

@@ -1,7 +1,6 @@
 //! Errors, grouped by what the caller can do about them.
 
 use std::error::Error as _;
-use std::fmt;
 
 use drystone_api::errors::EtcdError;
 use tonic::{Code, Status};
@@ -288,16 +287,9 @@ fn chain(status: &Status) -> String {
 }
 
 /// Marks a status that was created here: the request was never sent.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{0}")]
 pub(crate) struct NotSent(pub(crate) String);
-
-impl fmt::Display for NotSent {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl std::error::Error for NotSent {}
 
 impl NotSent {
     pub(crate) fn status(message: String) -> Status {

@@ -72,27 +72,12 @@ impl KeepAlive {
             return Ok(None);
         }
         let answer = match self.dead {
-            None => self.answer().await,
-            Some(dead) => match tokio::time::timeout_at(dead, self.answer()).await {
-                Ok(answer) => answer,
-                Err(_) => {
-                    self.ended = true;
-                    return Ok(None);
-                }
-            },
+            None => Some(self.answer().await),
+            Some(dead) => tokio::time::timeout_at(dead, self.answer()).await.ok(),
         };
-        let response = match answer {
-            Ok(response) => response,
-            Err(error) => {
-                self.ended = true;
-                return Err(error);
-            }
-        };
-        if response.ttl <= 0 {
-            self.ended = true;
-            return Ok(None);
-        }
-        Ok(Some(response))
+        let renewed = answer.transpose().map(|response| response.filter(|it| it.ttl > 0));
+        self.ended = !matches!(renewed, Ok(Some(_)));
+        renewed
     }
 
     /// One renewal, now. If it takes longer than `limit`, the next one goes to another member.

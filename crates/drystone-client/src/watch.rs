@@ -115,8 +115,6 @@ impl Stream {
 /// The most queued requests of a watch: its creation, then progress requests.
 const REQUESTS_MAX: usize = 4;
 
-const TEXT_NO_LEADER: &str = "etcdserver: no leader";
-
 impl Client {
     /// Watches keys. Nothing is sent before the first [`Watch::next`].
     pub fn watch(&self, request: pb::WatchCreateRequest, options: WatchOptions) -> Watch {
@@ -254,7 +252,7 @@ impl Watch {
             return Ok(());
         }
         let again = matches!(error.code(), Code::Unavailable | Code::Internal)
-            && !error.is_server(TEXT_NO_LEADER);
+            && !error.is(EtcdError::NoLeader);
         if (again || elsewhere) && self.backoff.another(&error).await {
             return Ok(());
         }

@@ -211,14 +211,8 @@ impl Node {
     async fn open(&self, windows: Windows) -> Result<Sender, String> {
         let stream = self.dial.dial(&self.endpoint).await.map_err(|e| e.to_string())?;
         let silence = Some(self.silence.clone().drop_guard());
-        self.handshake(
-            ObservedStream { stream, last_error: self.last_error.clone(), silence },
-            windows,
-        )
-        .await
-    }
+        let stream = ObservedStream { stream, last_error: self.last_error.clone(), silence };
 
-    async fn handshake(&self, stream: ObservedStream, windows: Windows) -> Result<Sender, String> {
         let (sender, connection) = http2::Builder::new(TokioExecutor::new())
             .timer(TokioTimer::new())
             .initial_stream_window_size(windows.stream_bytes)

@@ -32,9 +32,11 @@ fn canceled() -> pb::WatchResponse {
     pb::WatchResponse { canceled: true, compact_revision: 7, ..Default::default() }
 }
 
-async fn scripted(fake: &Fake, scripts: impl IntoIterator<Item = WatchScript>) -> Client {
+async fn scripted(scripts: impl IntoIterator<Item = WatchScript>) -> (Fake, Client) {
+    let fake = Fake::default();
     fake.watches.lock().unwrap().extend(scripts);
-    client(&[fake.serve().await])
+    let client = client(&[fake.serve().await]);
+    (fake, client)
 }
 
 fn watch(client: &Client, start_revision: i64) -> Watch {
@@ -60,17 +62,13 @@ fn starts(fake: &Fake) -> Vec<i64> {
 
 #[tokio::test]
 async fn goes_on_after_the_last_event() {
-    let fake = Fake::default();
     let broken = Some(Status::unavailable("gone"));
-    let client = scripted(
-        &fake,
-        [
-            (vec![created(10), events(&[11, 12])], broken.clone()),
-            (vec![created(12)], broken.clone()),
-            (vec![created(14), events(&[13, 14])], Some(Status::internal("odd"))),
-            (vec![created(14), events(&[15]), canceled()], None),
-        ],
-    )
+    let (fake, client) = scripted([
+        (vec![created(10), events(&[11, 12])], broken.clone()),
+        (vec![created(12)], broken.clone()),
+        (vec![created(14), events(&[13, 14])], Some(Status::internal("odd"))),
+        (vec![created(14), events(&[15]), canceled()], None),
+    ])
     .await;
     let mut watch = watch(&client, 0);
     let seen = revisions(&mut watch).await;
@@ -81,16 +79,12 @@ async fn goes_on_after_the_last_event() {
 
 #[tokio::test]
 async fn goes_on_where_it_began_if_nothing_happened() {
-    let fake = Fake::default();
     let broken = Some(Status::unavailable("gone"));
-    let client = scripted(
-        &fake,
-        [
-            (vec![created(10)], broken.clone()),
-            (vec![created(10)], broken),
-            (vec![canceled()], None),
-        ],
-    )
+    let (fake, client) = scripted([
+        (vec![created(10)], broken.clone()),
+        (vec![created(10)], broken),
+        (vec![canceled()], None),
+    ])
     .await;
     revisions(&mut watch(&client, 0)).await;
     assert_eq!(starts(&fake), [0, 11, 11]);
@@ -98,35 +92,29 @@ async fn goes_on_where_it_began_if_nothing_happened() {
 
 #[tokio::test]
 async fn progress_notes_move_the_place_to_go_on_from() {
-    let fake = Fake::default();
     let note = pb::WatchResponse { header: header(40), ..Default::default() };
     let broken = Some(Status::unavailable("gone"));
-    let client =
-        scripted(&fake, [(vec![created(10), note], broken), (vec![canceled()], None)]).await;
+    let (fake, client) =
+        scripted([(vec![created(10), note], broken), (vec![canceled()], None)]).await;
     assert_eq!(revisions(&mut watch(&client, 5)).await, [vec![], vec![]] as [Vec<i64>; 2]);
     assert_eq!(starts(&fake), [5, 41]);
 }
 
 #[tokio::test]
 async fn fragments_are_joined_and_half_ones_dropped() {
-    let fake = Fake::default();
     let broken = Some(Status::unavailable("gone"));
-    let client = scripted(
-        &fake,
-        [(vec![created(1), fragment(events(&[2, 2])), events(&[2])], None), (vec![], None)],
-    )
+    let (_, client) = scripted([
+        (vec![created(1), fragment(events(&[2, 2])), events(&[2])], None),
+        (vec![], None),
+    ])
     .await;
     let mut first = watch(&client, 2);
     assert_eq!(first.next().await.unwrap().unwrap().events.len(), 3);
 
-    let fake = Fake::default();
-    let client = scripted(
-        &fake,
-        [
-            (vec![created(1), fragment(events(&[2, 2]))], broken),
-            (vec![created(1), fragment(events(&[2, 2])), events(&[2]), canceled()], None),
-        ],
-    )
+    let (fake, client) = scripted([
+        (vec![created(1), fragment(events(&[2, 2]))], broken),
+        (vec![created(1), fragment(events(&[2, 2])), events(&[2]), canceled()], None),
+    ])
     .await;
     assert_eq!(revisions(&mut watch(&client, 2)).await, [vec![2, 2, 2], vec![]]);
     assert_eq!(starts(&fake), [2, 2]);
@@ -134,9 +122,8 @@ async fn fragments_are_joined_and_half_ones_dropped() {
 
 #[tokio::test]
 async fn no_leader_ends_it() {
-    let fake = Fake::default();
     let end = Some(Status::unavailable("etcdserver: no leader"));
-    let client = scripted(&fake, [(vec![created(1)], end)]).await;
+    let (fake, client) = scripted([(vec![created(1)], end)]).await;
     let mut watch = watch(&client, 0);
     assert!(watch.next().await.unwrap_err().is_server("etcdserver: no leader"));
     assert_eq!(watch.next().await.unwrap(), None);
@@ -145,8 +132,7 @@ async fn no_leader_ends_it() {
 
 #[tokio::test]
 async fn progress_can_be_requested_before_the_watch_exists() {
-    let fake = Fake::default();
-    let client = scripted(&fake, [(vec![created(1)], None)]).await;
+    let (fake, client) = scripted([(vec![created(1)], None)]).await;
     let mut watch = watch(&client, 0);
     watch.request_progress();
     let note = watch.next().await.unwrap().unwrap();
