@@ -5,4 +5,4 @@ mod help;
 
 pub(crate) use command::{Action, Command, Resolved, resolve};
 pub(crate) use drystone_go::flags::{Flag, Kind, ParseError, Values};
-pub(crate) use help::{help, list, usage};
+pub(crate) use help::{help, usage};

@@ -24,7 +24,7 @@ mod watch;
 
 pub(crate) use range::prefix_end;
 
-use crate::cli::{self, Action};
+use crate::cli::Action;
 use crate::context::Context;
 use crate::exit::{Exit, Failure};
 use crate::tree::GLOBAL;
@@ -119,7 +119,7 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
             Ok(Exit::SUCCESS)
         }
         Action::Options => {
-            let flags = cli::list(GLOBAL);
+            let flags = drystone_go::flags::help(&[], GLOBAL);
             context.out(format!("Flags that every command takes:\n\n{flags}"))?;
             Ok(Exit::SUCCESS)
         }

@@ -2,10 +2,11 @@
 //! error names no cause.
 
 use std::io::{self, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use drystone_client::{Client, Transport};
+use parking_lot::Mutex;
 
 use crate::exit::{Exit, Failure};
 use crate::print::log_line;
@@ -19,12 +20,12 @@ pub(crate) struct Connections(Arc<Mutex<Vec<Transport>>>);
 
 impl Connections {
     pub(crate) fn add(&self, client: &Client) {
-        lock(&self.0).push(client.transport());
+        self.0.lock().push(client.transport());
     }
 
     /// For a command that shows their errors itself.
     pub(crate) fn stop_logging(&self) {
-        lock(&self.0).clear();
+        self.0.lock().clear();
     }
 
     /// Runs a command. While it runs and when it has failed, logs each new error of a client that
@@ -66,7 +67,7 @@ impl Connections {
 
     fn errors(&self) -> Vec<String> {
         let mut errors: Vec<String> =
-            lock(&self.0).iter().filter_map(Transport::connection_errors).flatten().collect();
+            self.0.lock().iter().filter_map(Transport::connection_errors).flatten().collect();
         errors.sort();
         errors.dedup();
         errors
@@ -81,28 +82,24 @@ impl SharedWriter {
     /// Takes over `writer`, which goes on working.
     pub(crate) fn share(writer: &mut Box<dyn Write + Send>) -> SharedWriter {
         let shared = SharedWriter(Arc::new(Mutex::new(Box::new(io::sink()))));
-        *lock(&shared.0) = std::mem::replace(writer, Box::new(shared.clone()));
+        *shared.0.lock() = std::mem::replace(writer, Box::new(shared.clone()));
         shared
     }
 
     /// The writer that was shared.
     pub(crate) fn take(self) -> Box<dyn Write + Send> {
-        std::mem::replace(&mut *lock(&self.0), Box::new(io::sink()))
+        std::mem::replace(&mut *self.0.lock(), Box::new(io::sink()))
     }
 }
 
 impl Write for SharedWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        lock(&self.0).write(bytes)
+        self.0.lock().write(bytes)
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        lock(&self.0).flush()
+        self.0.lock().flush()
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -2,8 +2,7 @@
 //! reproduced exactly.
 
 mod argify;
-mod errno;
 
 pub(crate) use argify::{is_space, split_args};
 pub(crate) use drystone_go::{format_duration, parse_i64, quote, read, scan_quoted};
-pub(crate) use errno::io_error;
+pub(crate) use drystone_types::text::io_error;

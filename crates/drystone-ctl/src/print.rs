@@ -42,16 +42,6 @@ impl Format {
             _ => Err(Failure::feature("unsupported output format")),
         }
     }
-
-    fn name(self) -> &'static str {
-        match self {
-            Format::Simple => "simple",
-            Format::Json => "json",
-            Format::Fields => "fields",
-            Format::Table => "table",
-            Format::Protobuf => "protobuf",
-        }
-    }
 }
 
 /// A response with the data that its output needs.
@@ -134,7 +124,8 @@ impl Printer {
         if offered.contains(&self.format) {
             return Ok(());
         }
-        Err(Failure::feature(format!("{} not supported as output format", self.format.name())))
+        let name = format!("{:?}", self.format).to_lowercase();
+        Err(Failure::feature(format!("{name} not supported as output format")))
     }
 
     /// The bytes to print.

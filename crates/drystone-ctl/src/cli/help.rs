@@ -1,63 +1,32 @@
 //! Help and usage texts.
 
-use std::fmt::Write as _;
+use drystone_go::flags;
 
-use super::{Command, Flag, Kind};
+use super::{Command, Flag};
 
 /// The output of `--help` for a command.
 pub(crate) fn help(program: &str, path: &[&'static Command]) -> String {
     let about = path.last().map_or("", |command| command.about);
-    let mut out = format!("{about}\n\n{}", usage(program, path));
-    let _ = match path {
-        [only] if only.children.is_empty() => {
-            write!(out, "\nFlags as for ctl:\n{}", list(only.shared))
-        }
-        _ => writeln!(out, "\nUse \"{program} options\" for the flags that every command takes."),
+    let more = match path {
+        [only] if only.children.is_empty() => String::new(),
+        _ => format!("\nUse \"{program} options\" for the flags that every command takes.\n"),
     };
-    out
+    format!("{about}\n\n{}{more}", usage(program, path))
 }
 
 /// The text after an error about an invalid flag.
 pub(crate) fn usage(program: &str, path: &[&'static Command]) -> String {
-    let Some((command, _)) = path.split_last() else { return String::new() };
-    let names: Vec<&str> = path.iter().skip(1).map(|command| command.name).collect();
-    let parts: Vec<&str> = [program].into_iter().chain(names).collect();
-    let name = parts.join(" ");
-    let mut out = String::from("Usage:\n");
-    if command.children.is_empty() {
-        let arguments = match command.arguments {
-            "" => String::new(),
-            arguments => format!(" {arguments}"),
-        };
-        let _ = writeln!(out, "  {name}{arguments} [flags]");
-    } else {
-        let _ = writeln!(out, "  {name} [command]\n\nAvailable Commands:");
-        for child in command.children {
-            let _ = writeln!(out, "  {:<14}{}", child.name, child.about);
-        }
-    }
-    let shared = path.iter().skip(1).flat_map(|command| command.shared);
-    let flags: Vec<Flag> = command.flags.iter().chain(shared).copied().collect();
-    let _ = write!(out, "\nFlags:\n{}", list(&flags));
-    let _ = writeln!(out, "  -h, --help   help for {}", command.name);
-    out
-}
+    let Some(command) = path.last() else { return String::new() };
+    let mut words = vec![program];
+    words.extend(path[1..].iter().map(|command| command.name));
+    words.push(command.arguments);
+    words.push(if command.children.is_empty() { "[flags]" } else { "[command]" });
+    words.retain(|word| !word.is_empty());
 
-/// One line per flag.
-pub(crate) fn list(flags: &[Flag]) -> String {
-    let mut out = String::new();
-    for flag in flags {
-        let short = flag.short.map_or("    ".to_owned(), |short| format!("-{short}, "));
-        let kind = match flag.kind {
-            Kind::Bool => String::new(),
-            kind => format!(" {}", kind.name()),
-        };
-        let default = match (flag.kind, flag.shown_default()) {
-            (_, None) => String::new(),
-            (Kind::Text, Some(default)) => format!(" (default {default:?})"),
-            (_, Some(default)) => format!(" (default {default})"),
-        };
-        let _ = writeln!(out, "  {short}--{}{kind}   {}{default}", flag.name, flag.about);
-    }
-    out
+    // `options` lists the global flags, but `drystone ui` has no such subcommand.
+    let shown = if path[0].children.is_empty() { path } else { &path[1..] };
+    let shared = shown.iter().flat_map(|command| command.shared);
+    let all: Vec<Flag> = command.flags.iter().chain(shared).copied().collect();
+    let children = Vec::from_iter(command.children.iter().map(|child| (child.name, child.about)));
+    format!("Usage:\n  {}\n\n{}", words.join(" "), flags::help(&children, &all))
 }

@@ -3,14 +3,13 @@
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 
+use super::exact_args;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::print::{Answer, RPC};
 
 pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if !context.args().is_empty() {
-        return Err(Failure::arguments("alarm list command accepts no arguments"));
-    }
+    let [] = exact_args(context, "alarm list command accepts no arguments")?;
     let session = context.session(RPC, Limit::Command).await?;
     let request = pb::AlarmRequest::default();
     let response = session.client.alarm(request).await?;
@@ -19,9 +18,7 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
 
 /// Clears all alarms, one by one: the server has no wildcard.
 pub(crate) async fn disarm(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if !context.args().is_empty() {
-        return Err(Failure::arguments("alarm disarm command accepts no arguments"));
-    }
+    let [] = exact_args(context, "alarm disarm command accepts no arguments")?;
     let session = context.session(RPC, Limit::Command).await?;
     let request = pb::AlarmRequest::default();
     let set = session.client.alarm(request).await?;

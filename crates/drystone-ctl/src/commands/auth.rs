@@ -2,6 +2,7 @@
 
 use drystone_api::etcdserverpb as pb;
 
+use super::exact_args;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure};
 use crate::print::{ANY, Answer, STATUS};
@@ -10,7 +11,7 @@ const ROOT: &str = "root";
 
 /// Enables auth. If root lacks its role, the role is created and granted first.
 pub(crate) async fn enable(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    none(context, "enable")?;
+    let [] = exact_args(context, "auth enable command does not accept any arguments")?;
     let session = context.session(ANY, Limit::Command).await?;
     let client = &session.client;
     let refused = client.auth_enable(pb::AuthEnableRequest {}).await.err();
@@ -22,8 +23,7 @@ pub(crate) async fn enable(context: &mut Context<'_>) -> Result<Exit, Failure> {
             let grant =
                 pb::AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() };
             client.user_grant_role(grant).await?;
-            let again = client.auth_enable(pb::AuthEnableRequest {}).await;
-            again?;
+            client.auth_enable(pb::AuthEnableRequest {}).await?;
         }
         Some(error) => return Err(Failure::call(&error)),
     }
@@ -32,24 +32,16 @@ pub(crate) async fn enable(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn disable(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    none(context, "disable")?;
+    let [] = exact_args(context, "auth disable command does not accept any arguments")?;
     let session = context.session(ANY, Limit::Command).await?;
-    let disabled = session.client.auth_disable(pb::AuthDisableRequest {}).await;
-    disabled?;
+    session.client.auth_disable(pb::AuthDisableRequest {}).await?;
     context.out("Authentication Disabled\n")?;
     Ok(Exit::SUCCESS)
 }
 
 pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    none(context, "status")?;
+    let [] = exact_args(context, "auth status command does not accept any arguments")?;
     let session = context.session(STATUS, Limit::Command).await?;
     let response = session.client.auth_status(pb::AuthStatusRequest {}).await?;
     context.finish(&session, Answer::AuthStatus(&response))
-}
-
-fn none(context: &Context<'_>, name: &str) -> Result<(), Failure> {
-    if context.args().is_empty() {
-        return Ok(());
-    }
-    Err(Failure::arguments(format!("auth {name} command does not accept any arguments")))
 }

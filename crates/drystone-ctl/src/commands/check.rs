@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Error};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressStyle};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::range::bounds;
@@ -92,8 +92,7 @@ pub(crate) async fn datascale(context: &mut Context<'_>) -> Result<Exit, Failure
     bar.finish_and_clear();
     let after = resident_bytes(context, &first, "after").await?;
     // Deleting millions of keys takes as long as it takes.
-    let deleted = check.clients[0].delete_range(check.all()).await;
-    let deleted = deleted?;
+    let deleted = check.clients[0].delete_range(check.all()).await?;
     check.clean_up(context, deleted.header).await?;
     let Some(after) = after else { return Ok(Exit::ERROR) };
     let (lines, passed) = verdict::datascale(&results, after - before);
@@ -110,15 +109,8 @@ fn size(flags: &Values) -> Result<Size, Failure> {
 
 /// A bar on standard error, which is drawn only on a terminal.
 fn bar(context: &Context<'_>, total: u64, template: &str) -> ProgressBar {
-    let target = match context.shows_progress {
-        true => ProgressDrawTarget::stderr(),
-        false => ProgressDrawTarget::hidden(),
-    };
-    let bar = ProgressBar::with_draw_target(Some(total), target);
-    match ProgressStyle::with_template(template) {
-        Ok(style) => bar.with_style(style),
-        Err(_) => bar,
-    }
+    let bar = if context.shows_progress { ProgressBar::new(total) } else { ProgressBar::hidden() };
+    bar.with_style(ProgressStyle::with_template(template).expect("the templates are valid"))
 }
 
 async fn resident_bytes(

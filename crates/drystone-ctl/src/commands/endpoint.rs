@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use drystone_api::etcdserverpb as pb;
 use drystone_client::{Client, Code, Error};
+use futures::future::join_all;
 
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Exit, Failure, call_message};
@@ -17,11 +18,8 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let mut answers = Vec::new();
     let mut failed = false;
     for endpoint in endpoints {
-        let answer = match settings.client(std::slice::from_ref(&endpoint)).await {
-            Ok(client) => client.status(pb::StatusRequest {}).await.map_err(|e| call_message(&e)),
-            Err(failure) => Err(failure.message),
-        };
-        match answer {
+        let call = |client: Client| async move { client.status(pb::StatusRequest {}).await };
+        match ask(&settings, &endpoint, call).await {
             Ok(status) => answers.push((endpoint, status)),
             Err(reason) => {
                 failed = true;
@@ -34,19 +32,13 @@ pub(crate) async fn status(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn hash_kv(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let revision = context.flags.int("rev");
+    let request = pb::HashKvRequest { revision: context.flags.int("rev") };
     let (settings, endpoints) = endpoints(context, ENDPOINTS).await?;
     let mut answers = Vec::new();
     let mut failure = None;
     for endpoint in endpoints {
-        let answer = match settings.client(std::slice::from_ref(&endpoint)).await {
-            Ok(client) => {
-                let request = pb::HashKvRequest { revision };
-                client.hash_kv(request).await.map_err(|e| call_message(&e))
-            }
-            Err(failure) => Err(failure.message),
-        };
-        match answer {
+        let call = |client: Client| async move { client.hash_kv(request).await };
+        match ask(&settings, &endpoint, call).await {
             Ok(hash) => answers.push((endpoint, hash)),
             Err(reason) => {
                 context.err(format!("Failed to get the hash of endpoint {endpoint} ({reason})"));
@@ -61,14 +53,8 @@ pub(crate) async fn hash_kv(context: &mut Context<'_>) -> Result<Exit, Failure> 
 pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let (settings, endpoints) = endpoints(context, ENDPOINTS).await?;
     // All concurrently, so that one without a response does not delay the others.
-    let mut checks = tokio::task::JoinSet::new();
-    for (place, endpoint) in endpoints.into_iter().enumerate() {
-        let settings = settings.clone();
-        checks.spawn(async move { (place, check(&settings, endpoint).await) });
-    }
-    let mut results = checks.join_all().await;
-    results.sort_by_key(|(place, _)| *place);
-    let (all, clients): (Vec<Health>, Vec<_>) = results.into_iter().map(|(_, it)| it).unzip();
+    let checks = endpoints.into_iter().map(|endpoint| check(&settings, endpoint));
+    let (all, clients): (Vec<Health>, Vec<_>) = join_all(checks).await.into_iter().unzip();
     if settings.printer.format == Format::Simple {
         let (healthy, ill): (Vec<Health>, Vec<Health>) =
             all.iter().cloned().partition(|health| health.healthy);
@@ -96,16 +82,12 @@ pub(crate) async fn health(context: &mut Context<'_>) -> Result<Exit, Failure> {
 /// One server after the other, because an etcd blocks while it defragments.
 pub(crate) async fn defrag(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let (settings, endpoints) = endpoints(context, ANY).await?;
+    let request = pb::DefragmentRequest {};
     let mut exit = Exit::SUCCESS;
     for endpoint in endpoints {
         let begun = Instant::now();
-        let answer = match settings.client(std::slice::from_ref(&endpoint)).await {
-            Ok(client) => {
-                let request = pb::DefragmentRequest {};
-                client.defragment(request).await.map_err(|e| call_message(&e))
-            }
-            Err(failure) => Err(failure.message),
-        };
+        let call = |client: Client| async move { client.defragment(request).await };
+        let answer = ask(&settings, &endpoint, call).await;
         let took = format_duration(begun.elapsed());
         match answer {
             Ok(_) => context
@@ -119,6 +101,17 @@ pub(crate) async fn defrag(context: &mut Context<'_>) -> Result<Exit, Failure> {
         }
     }
     Ok(exit)
+}
+
+/// Makes a call on one endpoint. The error is the reason to print.
+async fn ask<T, F: Future<Output = Result<T, Error>>>(
+    settings: &Settings,
+    endpoint: &str,
+    call: impl FnOnce(Client) -> F,
+) -> Result<T, String> {
+    let client =
+        settings.client(&[endpoint.to_owned()]).await.map_err(|failure| failure.message)?;
+    call(client).await.map_err(|error| call_message(&error))
 }
 
 /// The health of an endpoint, and its client if it is healthy.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::range_request::{SortOrder, SortTarget};
 
+use super::exact_args;
 use super::range::{range, serializable};
 use crate::cli::Values;
 use crate::context::{Context, Limit};
@@ -79,14 +80,10 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     let session = context.open(&settings).await?;
     let response = if context.flags.bool("stream") {
-        match session.client.range_stream(request).await {
-            Ok(chunks) => chunks.merged().await,
-            Err(refused) => Err(refused),
-        }
+        session.client.range_stream(request).await?.merged().await?
     } else {
-        session.client.range(request).await
+        session.client.range(request).await?
     };
-    let response = response?;
     context.finish(&session, Answer::Get(&response, GetStyle { value_only }))
 }
 
@@ -194,11 +191,8 @@ pub(crate) fn del_request(flags: &Values) -> Result<pb::DeleteRangeRequest, Fail
 }
 
 pub(crate) async fn compaction(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let [revision] = context.args() else {
-        return Err(Failure::arguments("compaction command needs 1 argument"));
-    };
-    let revision = go::parse_i64(&String::from_utf8_lossy(revision))
-        .map_err(|reason| Failure::new(Exit::ERROR, reason))?;
+    let [revision] = exact_args(context, "compaction command needs 1 argument")?;
+    let revision = go::parse_i64(&revision).map_err(|reason| Failure::new(Exit::ERROR, reason))?;
     let request = pb::CompactionRequest { revision, physical: context.flags.bool("physical") };
     let session = context.session(ANY, Limit::Command).await?;
     session.client.compact(request).await?;

@@ -3,16 +3,15 @@
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Error;
 
+use super::exact_args;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure, call_message};
 use crate::go;
 use crate::print::{Answer, Format, RPC, WithKeys};
 
 pub(crate) async fn grant(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let [ttl] = context.args() else {
-        return Err(Failure::arguments("lease grant command needs TTL argument"));
-    };
-    let ttl = drystone_go::read::seconds(&String::from_utf8_lossy(ttl))
+    let [ttl] = exact_args(context, "lease grant command needs TTL argument")?;
+    let ttl = drystone_go::read::seconds(&ttl)
         .map_err(|reason| Failure::arguments(format!("bad TTL ({reason})")))?;
     let session = context.session(RPC, Limit::Command).await?;
     let request = pb::LeaseGrantRequest { ttl, id: 0 };
@@ -73,8 +72,8 @@ pub(crate) async fn keep_alive(context: &mut Context<'_>) -> Result<Exit, Failur
 
 /// The only argument, as a lease's id.
 fn lease_id(context: &Context<'_>, otherwise: &str) -> Result<i64, Failure> {
-    let [id] = context.args() else { return Err(Failure::arguments(otherwise)) };
-    go::read::lease_id(&String::from_utf8_lossy(id)).map_err(|reason| {
+    let [id] = exact_args(context, otherwise)?;
+    go::read::lease_id(&id).map_err(|reason| {
         Failure::arguments(format!("bad lease ID arg ({reason}), expecting ID in Hex"))
     })
 }

@@ -2,6 +2,7 @@
 
 use drystone_api::etcdserverpb as pb;
 
+use super::exact_args;
 use super::priority;
 use super::range::serializable;
 use crate::context::{Context, Limit};
@@ -32,9 +33,6 @@ pub(crate) async fn add(context: &mut Context<'_>) -> Result<Exit, Failure> {
         }
     };
     let peer_ur_ls = peer_urls(context)?;
-    for url in &peer_ur_ls {
-        check_url(url).map_err(|reason| Failure::new(Exit::ERROR, reason))?;
-    }
     let is_learner = context.flags.bool("learner");
     let session = context.session(CHANGES, Limit::Command).await?;
     let request = pb::MemberAddRequest { peer_ur_ls, is_learner };
@@ -66,9 +64,6 @@ pub(crate) async fn update(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let priority = priority::given(context)?;
     let keeps_urls = priority.is_some() && !context.flags.changed("peer-urls");
     let peer_ur_ls = if keeps_urls { Vec::new() } else { peer_urls(context)? };
-    for url in &peer_ur_ls {
-        check_url(url).map_err(|reason| Failure::new(Exit::ERROR, reason))?;
-    }
     let session = context.session(CHANGES, Limit::Command).await?;
     // First, because a cluster that refuses it must stay unchanged.
     if let Some(priority) = priority {
@@ -104,10 +99,8 @@ pub(crate) async fn promote(context: &mut Context<'_>) -> Result<Exit, Failure> 
 
 /// Sends the request to the endpoint that leads.
 pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let [target] = context.args() else {
-        return Err(Failure::arguments("move-leader command needs 1 argument"));
-    };
-    let to = go::read::id(&String::from_utf8_lossy(target)).map_err(Failure::arguments)?;
+    let [target] = exact_args(context, "move-leader command needs 1 argument")?;
+    let to = go::read::id(&target).map_err(Failure::arguments)?;
     let settings = context.settings(CHANGES, Limit::Command, false)?;
     let endpoints = context.endpoints(&settings).await?;
     for endpoint in &endpoints {
@@ -127,10 +120,8 @@ pub(crate) async fn move_leader(context: &mut Context<'_>) -> Result<Exit, Failu
 
 /// The only argument, as a member's id.
 fn member_id(context: &Context<'_>) -> Result<u64, Failure> {
-    let [id] = context.args() else {
-        return Err(Failure::arguments("member ID is not provided"));
-    };
-    go::read::id(&String::from_utf8_lossy(id)).map_err(|reason| {
+    let [id] = exact_args(context, "member ID is not provided")?;
+    go::read::id(&id).map_err(|reason| {
         Failure::arguments(format!("bad member ID arg ({reason}), expecting ID in Hex"))
     })
 }
@@ -139,6 +130,9 @@ fn peer_urls(context: &Context<'_>) -> Result<Vec<String>, Failure> {
     let urls = context.flags.list("peer-urls").to_vec();
     if urls.is_empty() {
         return Err(Failure::arguments("member peer urls not provided"));
+    }
+    for url in &urls {
+        check_url(url).map_err(|reason| Failure::new(Exit::ERROR, reason))?;
     }
     Ok(urls)
 }

@@ -13,6 +13,7 @@ use drystone_client::{Client, Code, Error};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, interval_at};
 
+use super::exact_args;
 use crate::cli::Values;
 use crate::context::{Context, Limit};
 use crate::exit::{Exit, Failure, call_message};
@@ -34,10 +35,7 @@ const SOURCE_REPLACED: &str = "the source no longer has the history that was mir
     restored or replaced. Delete the mirrored keys at the destination, and start again without --rev";
 
 pub(crate) async fn make_mirror(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let [destination] = context.args() else {
-        return Err(Failure::arguments("make-mirror takes one destination argument"));
-    };
-    let destination = String::from_utf8_lossy(destination).into_owned();
+    let [destination] = exact_args(context, "make-mirror takes one destination argument")?;
     let names = Names::from_flags(&context.flags)?;
     let ops_max = usize::try_from(context.flags.int("max-txn-ops")).unwrap_or(0).max(1);
     let start = match context.flags.int("rev") {

@@ -50,11 +50,7 @@ pub(crate) fn bounds(
 
 /// The first key after all keys with this prefix.
 pub(crate) fn prefix_end(prefix: &[u8]) -> Bytes {
-    let kept = prefix.iter().rposition(|&byte| byte != 0xff);
-    let Some(last) = kept else { return Bytes::from_static(OPEN_END) };
-    let mut end = prefix[..=last].to_vec();
-    end[last] += 1;
-    end.into()
+    drystone_types::prefix_end(prefix).map_or(Bytes::from_static(OPEN_END), Bytes::from)
 }
 
 /// `--consistency`: whether a single member may answer a read.

@@ -38,9 +38,7 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if !context.args().is_empty() {
-        return Err(Failure::arguments("role list command requires no arguments"));
-    }
+    let [] = exact_args(context, "role list command requires no arguments")?;
     let session = context.session(RPC, Limit::None).await?;
     let response = session.client.role_list(pb::AuthRoleListRequest {}).await?;
     context.finish(&session, Answer::RoleList(&response))

@@ -3,6 +3,7 @@
 mod part;
 
 use std::ffi::OsString;
+use std::future::pending;
 use std::os::unix::ffi::OsStringExt as _;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -56,15 +57,7 @@ async fn download(
     tokio::select! {
         saved = receive(context, &client, path) => saved,
         () = signals.received() => Err(Failure::new(Exit::INTERRUPTED, "context canceled")),
-        () = deadline(client.config().timeouts.call) => Err(Failure::call(&Error::Deadline)),
-    }
-}
-
-/// Returns after `limit`; never without one.
-async fn deadline(limit: Option<Duration>) {
-    match limit {
-        Some(limit) => tokio::time::sleep(limit).await,
-        None => std::future::pending().await,
+        Err(late) = client.with_deadline(pending::<Result<(), Error>>()) => Err(late.into()),
     }
 }
 

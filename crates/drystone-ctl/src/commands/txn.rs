@@ -4,6 +4,7 @@ use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::compare::{CompareResult, CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::request_op::Request;
 
+use super::exact_args;
 use super::kv::{del_request, get_request, needs_input, put_request};
 use crate::cli::{self, Command, Values};
 use crate::context::{Context, Limit};
@@ -17,9 +18,7 @@ use crate::tree::ROOT;
 mod tests;
 
 pub(crate) async fn txn(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if !context.args().is_empty() {
-        return Err(Failure::arguments("txn command does not accept argument"));
-    }
+    let [] = exact_args(context, "txn command does not accept argument")?;
     let session = context.session(RPC, Limit::None).await?;
     let request = read_txn(context)?;
     let response = session.client.txn(request).await?;
@@ -143,12 +142,9 @@ fn spaces(text: &[u8]) -> Option<&[u8]> {
 fn operation(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     let shown = String::from_utf8_lossy(line);
     let args = go::split_args(line).ok_or_else(|| Failure::input("invalid syntax"))?;
-    let [name, args @ ..] = args.as_slice() else {
+    let Some((name, args @ [_, ..])) = args.split_first() else {
         return Err(Failure::input(format!("invalid txn compare request: {shown}")));
     };
-    if args.is_empty() {
-        return Err(Failure::input(format!("invalid txn compare request: {shown}")));
-    }
     let invalid = || Failure::input(format!("invalid txn request: {shown}"));
     let name = String::from_utf8_lossy(name);
     let commands = ROOT.children.iter().filter(|command| OPERATIONS.contains(&command.name));

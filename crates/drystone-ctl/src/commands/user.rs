@@ -70,9 +70,7 @@ pub(crate) async fn get(context: &mut Context<'_>) -> Result<Exit, Failure> {
 }
 
 pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    if !context.args().is_empty() {
-        return Err(Failure::arguments("user list command requires no arguments"));
-    }
+    let [] = exact_args(context, "user list command requires no arguments")?;
     let session = context.session(NAMES, Limit::None).await?;
     let response = session.client.user_list(pb::AuthUserListRequest {}).await?;
     context.finish(&session, Answer::UserList(&response))

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::response_op::Response;
 use drystone_api::mvccpb::{Event, KeyValue};
+use drystone_types::text::escape_json_as_go;
 
 use super::{Answer, Health};
 use crate::go;
@@ -118,24 +119,9 @@ pub(crate) fn log_line(fields: &[(&str, &str)]) -> String {
 
 /// A string with Go's additional escapes for HTML.
 fn text(out: &mut String, value: &str) {
-    out.push('"');
-    for c in value.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            '\u{0}'..='\u{1f}' | '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
-                let _ = write!(out, "\\u{:04x}", u32::from(c));
-            }
-            '\u{fffd}' => out.push_str("\\ufffd"),
-            c => out.push(c),
-        }
-    }
-    out.push('"');
+    let quoted = serde_json::Value::from(value).to_string();
+    // Go writes this escape for invalid UTF-8, which has become U+FFFD by now.
+    out.push_str(&escape_json_as_go(&quoted).replace('\u{fffd}', "\\ufffd"));
 }
 
 fn base64(out: &mut String, value: &[u8]) {
@@ -153,6 +139,18 @@ fn header_fields(o: &mut Object<'_>, header: &pb::ResponseHeader) {
 
 fn header(out: &mut String, header: &pb::ResponseHeader) {
     object(out, |o| header_fields(o, header));
+}
+
+/// A response: its header, if it has one, and then the fields that `fill` writes.
+fn message(
+    out: &mut String,
+    head: &Option<pb::ResponseHeader>,
+    fill: impl FnOnce(&mut Object<'_>),
+) {
+    object(out, |o| {
+        o.some("header", head, header);
+        fill(o);
+    });
 }
 
 fn pair(out: &mut String, kv: &KeyValue) {
@@ -179,9 +177,7 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
             o.all_num("TTL", response.ttl);
             o.all_text("Error", &response.error);
         }),
-        Answer::LeaseRevoke(response, _) => {
-            object(out, |o| o.some("header", &response.header, header));
-        }
+        Answer::LeaseRevoke(response, _) => message(out, &response.header, |_| {}),
         Answer::LeaseTimeToLive(response, _) => object(out, |o| {
             header_fields(o, &response.header.unwrap_or_default());
             o.all_num("id", response.id);
@@ -203,37 +199,29 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
             o.all_num("ID", response.id);
             o.all_num("TTL", response.ttl);
         }),
-        Answer::Alarm(response) => object(out, |o| {
-            o.some("header", &response.header, header);
-            if !response.alarms.is_empty() {
-                array(o.name("alarms"), &response.alarms, |out, alarm| {
-                    object(out, |o| {
-                        o.num("memberID", alarm.member_id);
-                        o.num("alarm", alarm.alarm);
-                    });
+        Answer::Alarm(response) => message(out, &response.header, |o| {
+            o.list("alarms", &response.alarms, |out, alarm| {
+                object(out, |o| {
+                    o.num("memberID", alarm.member_id);
+                    o.num("alarm", alarm.alarm);
                 });
-            }
+            });
         }),
-        Answer::AuthStatus(response) => object(out, |o| {
-            o.some("header", &response.header, header);
+        Answer::AuthStatus(response) => message(out, &response.header, |o| {
             o.bool("enabled", response.enabled);
             o.num("authRevision", response.auth_revision);
         }),
-        Answer::Changed(head, _) => object(out, |o| o.some("header", head, header)),
-        Answer::UserGet(response, _) => object(out, |o| {
-            o.some("header", &response.header, header);
-            o.texts("roles", &response.roles);
-        }),
-        Answer::UserList(response) => object(out, |o| {
-            o.some("header", &response.header, header);
-            o.texts("users", &response.users);
-        }),
-        Answer::RoleList(response) => object(out, |o| {
-            o.some("header", &response.header, header);
-            o.texts("roles", &response.roles);
-        }),
-        Answer::RoleGet(response, _) => object(out, |o| {
-            o.some("header", &response.header, header);
+        Answer::Changed(head, _) => message(out, head, |_| {}),
+        Answer::UserGet(response, _) => {
+            message(out, &response.header, |o| o.texts("roles", &response.roles))
+        }
+        Answer::UserList(response) => {
+            message(out, &response.header, |o| o.texts("users", &response.users))
+        }
+        Answer::RoleList(response) => {
+            message(out, &response.header, |o| o.texts("roles", &response.roles))
+        }
+        Answer::RoleGet(response, _) => message(out, &response.header, |o| {
             o.list("perm", &response.perm, |out, perm| {
                 object(out, |o| {
                     o.num("permType", perm.perm_type);
@@ -242,29 +230,15 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
                 });
             });
         }),
-        Answer::MemberList(response) if hex => {
-            members_hex(out, response.header, None, &response.members);
-        }
-        Answer::MemberChange(change) if hex => {
+        Answer::MemberList(response) => members(out, response.header, None, &response.members, hex),
+        Answer::MemberChange(change) => {
             let added = change.added.map(|(member, _)| member);
-            members_hex(out, change.header, added, change.members);
+            members(out, change.header, added, change.members, hex);
         }
-        Answer::MemberChange(change) => object(out, |o| {
-            o.some("header", &change.header, header);
-            if let Some((added, _)) = change.added {
-                member(o.name("member"), added, |o| o.num("ID", added.id));
-            }
-            o.list("members", change.members, |out, m| member(out, m, |o| o.num("ID", m.id)));
-        }),
         Answer::MoveLeader { .. } => object(out, |_| {}),
-        Answer::Downgrade(response, _) => object(out, |o| {
-            o.some("header", &response.header, header);
-            o.text("version", &response.version);
-        }),
-        Answer::MemberList(response) => object(out, |o| {
-            o.some("header", &response.header, header);
-            o.list("members", &response.members, |out, m| member(out, m, |o| o.num("ID", m.id)));
-        }),
+        Answer::Downgrade(response, _) => {
+            message(out, &response.header, |o| o.text("version", &response.version))
+        }
         Answer::EndpointHealth(all) => array(out, all, health),
         Answer::EndpointStatus([]) | Answer::EndpointHashKv([]) => out.push_str("null"),
         Answer::EndpointStatus(all) => array(out, all, |out, (endpoint, response)| {
@@ -283,15 +257,11 @@ fn write_answer(out: &mut String, answer: Answer<'_>, hex: bool) {
 }
 
 fn put(out: &mut String, response: &pb::PutResponse) {
-    object(out, |o| {
-        o.some("header", &response.header, header);
-        o.some("prev_kv", &response.prev_kv, pair);
-    });
+    message(out, &response.header, |o| o.some("prev_kv", &response.prev_kv, pair));
 }
 
 fn range(out: &mut String, response: &pb::RangeResponse) {
-    object(out, |o| {
-        o.some("header", &response.header, header);
+    message(out, &response.header, |o| {
         o.list("kvs", &response.kvs, pair);
         o.bool("more", response.more);
         o.num("count", response.count);
@@ -299,16 +269,14 @@ fn range(out: &mut String, response: &pb::RangeResponse) {
 }
 
 fn delete_range(out: &mut String, response: &pb::DeleteRangeResponse) {
-    object(out, |o| {
-        o.some("header", &response.header, header);
+    message(out, &response.header, |o| {
         o.num("deleted", response.deleted);
         o.list("prev_kvs", &response.prev_kvs, pair);
     });
 }
 
 fn txn(out: &mut String, response: &pb::TxnResponse) {
-    object(out, |o| {
-        o.some("header", &response.header, header);
+    message(out, &response.header, |o| {
         o.bool("succeeded", response.succeeded);
         o.list("responses", &response.responses, |out, op| {
             object(out, |o| o.some("Response", &op.response, operation));
@@ -350,9 +318,13 @@ fn event(out: &mut String, event: &Event) {
     });
 }
 
-fn member(out: &mut String, member: &pb::Member, id: impl FnOnce(&mut Object<'_>)) {
+fn member(out: &mut String, member: &pb::Member, hex: bool) {
     object(out, |o| {
-        id(o);
+        if hex {
+            o.all_text("ID", &format!("{:x}", member.id));
+        } else {
+            o.num("ID", member.id);
+        }
         o.text("name", &member.name);
         o.texts("peerURLs", &member.peer_ur_ls);
         o.texts("clientURLs", &member.client_ur_ls);
@@ -360,28 +332,33 @@ fn member(out: &mut String, member: &pb::Member, id: impl FnOnce(&mut Object<'_>
     });
 }
 
-/// With ids as strings, because tools that use floating-point numbers would round them.
-fn members_hex(
+/// With `--hex`, etcdctl prints IDs as strings, which tools that use floating-point numbers do not
+/// round. It then omits neither the header nor an empty list.
+fn members(
     out: &mut String,
-    header: Option<pb::ResponseHeader>,
+    head: Option<pb::ResponseHeader>,
     added: Option<&pb::Member>,
-    members: &[pb::Member],
+    all: &[pb::Member],
+    hex: bool,
 ) {
     object(out, |o| {
-        let header = header.unwrap_or_default();
-        object(o.name("header"), |o| {
-            o.all_text("cluster_id", &format!("{:x}", header.cluster_id));
-            o.all_text("member_id", &format!("{:x}", header.member_id));
-            o.num("revision", header.revision);
-            o.num("raft_term", header.raft_term);
-        });
-        if let Some(added) = added {
-            let id = format!("{:x}", added.id);
-            member(o.name("member"), added, |o| o.all_text("ID", &id));
+        if hex {
+            let head = head.unwrap_or_default();
+            object(o.name("header"), |o| {
+                o.all_text("cluster_id", &format!("{:x}", head.cluster_id));
+                o.all_text("member_id", &format!("{:x}", head.member_id));
+                o.num("revision", head.revision);
+                o.num("raft_term", head.raft_term);
+            });
+        } else {
+            o.some("header", &head, header);
         }
-        array(o.name("members"), members, |out, m| {
-            member(out, m, |o| o.all_text("ID", &format!("{:x}", m.id)));
-        });
+        if let Some(added) = added {
+            member(o.name("member"), added, hex);
+        }
+        if hex || !all.is_empty() {
+            array(o.name("members"), all, |out, one| member(out, one, hex));
+        }
     });
 }
 
@@ -395,8 +372,7 @@ fn health(out: &mut String, health: &Health) {
 }
 
 fn status(out: &mut String, status: &pb::StatusResponse) {
-    object(out, |o| {
-        o.some("header", &status.header, header);
+    message(out, &status.header, |o| {
         o.text("version", &status.version);
         o.num("dbSize", status.db_size);
         o.num("leader", status.leader);
@@ -418,8 +394,7 @@ fn status(out: &mut String, status: &pb::StatusResponse) {
 }
 
 fn hash_kv(out: &mut String, response: &pb::HashKvResponse) {
-    object(out, |o| {
-        o.some("header", &response.header, header);
+    message(out, &response.header, |o| {
         o.num("hash", response.hash);
         o.num("compact_revision", response.compact_revision);
         o.num("hash_revision", response.hash_revision);

@@ -1,11 +1,10 @@
 //! The format `simple`, for people and for scripts that read lines.
 
-use std::io::Write as _;
-
 use drystone_api::authpb::{Permission, permission};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::response_op::Response;
 use drystone_api::mvccpb::{Event, KeyValue};
+use drystone_types::text::hex;
 
 use super::{Answer, GetStyle, Health, MemberChange, WithKeys, alarm_name, lease_hex, rows};
 use crate::commands::prefix_end;
@@ -29,15 +28,7 @@ impl Simple {
     }
 
     fn bytes(&mut self, bytes: &[u8]) {
-        if self.hex {
-            for byte in bytes {
-                // Writing to a vector cannot fail.
-                let _ = write!(self.out, "\\x{byte:02x}");
-            }
-            self.out.push(b'\n');
-        } else {
-            self.line(bytes);
-        }
+        if self.hex { self.line(hex(bytes)) } else { self.line(bytes) }
     }
 
     fn pair(&mut self, kv: &KeyValue, style: GetStyle) {

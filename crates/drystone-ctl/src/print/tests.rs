@@ -52,6 +52,11 @@ fn golden(line: &str) -> String {
         + "\n"
 }
 
+#[track_caller]
+fn assert_json(answer: Answer<'_>, line: &str) {
+    assert_eq!(json(answer), golden(line));
+}
+
 fn get(response: &pb::RangeResponse) -> Answer<'_> {
     Answer::Get(response, GetStyle::default())
 }
@@ -90,52 +95,42 @@ fn sample_txn() -> pb::TxnResponse {
 #[test]
 fn json_of_keys() {
     let put = pb::PutResponse { header: header(3), prev_kv: Some(kv("foo", 2, 2, 1, "bar")) };
-    assert_eq!(
-        json(Answer::Put(&put)),
-        golden(
-            r#"{"header":{H,"revision":3,"raft_term":2},"prev_kv":{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,"value":"YmFy"}}"#
-        )
+    assert_json(
+        Answer::Put(&put),
+        r#"{"header":{H,"revision":3,"raft_term":2},"prev_kv":{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,"value":"YmFy"}}"#,
     );
-    assert_eq!(
-        json(get(&sample_get())),
-        golden(
-            r#"{"header":{H,"revision":3,"raft_term":2},"kvs":[{"key":"Zm9v","create_revision":2,"mod_revision":3,"version":2,"value":"YmFyMg=="}],"count":1}"#
-        )
+    assert_json(
+        get(&sample_get()),
+        r#"{"header":{H,"revision":3,"raft_term":2},"kvs":[{"key":"Zm9v","create_revision":2,"mod_revision":3,"version":2,"value":"YmFyMg=="}],"count":1}"#,
     );
     let none = pb::RangeResponse { header: header(3), ..Default::default() };
-    assert_eq!(json(get(&none)), golden(r#"{"header":{H,"revision":3,"raft_term":2}}"#));
+    assert_json(get(&none), r#"{"header":{H,"revision":3,"raft_term":2}}"#);
     let limited = pb::RangeResponse {
         header: header(5),
         kvs: vec![kv("p1", 4, 4, 1, "x")],
         more: true,
         count: 2,
     };
-    assert_eq!(
-        json(get(&limited)),
-        golden(
-            r#"{"header":{H,"revision":5,"raft_term":2},"kvs":[{"key":"cDE=","create_revision":4,"mod_revision":4,"version":1,"value":"eA=="}],"more":true,"count":2}"#
-        )
+    assert_json(
+        get(&limited),
+        r#"{"header":{H,"revision":5,"raft_term":2},"kvs":[{"key":"cDE=","create_revision":4,"mod_revision":4,"version":1,"value":"eA=="}],"more":true,"count":2}"#,
     );
     let del = pb::DeleteRangeResponse {
         header: header(6),
         deleted: 1,
         prev_kvs: vec![kv("p1", 4, 4, 1, "x")],
     };
-    assert_eq!(
-        json(Answer::Del(&del)),
-        golden(
-            r#"{"header":{H,"revision":6,"raft_term":2},"deleted":1,"prev_kvs":[{"key":"cDE=","create_revision":4,"mod_revision":4,"version":1,"value":"eA=="}]}"#
-        )
+    assert_json(
+        Answer::Del(&del),
+        r#"{"header":{H,"revision":6,"raft_term":2},"deleted":1,"prev_kvs":[{"key":"cDE=","create_revision":4,"mod_revision":4,"version":1,"value":"eA=="}]}"#,
     );
 }
 
 #[test]
 fn json_of_transactions() {
-    assert_eq!(
-        json(Answer::Txn(&sample_txn())),
-        golden(
-            r#"{"header":{H,"revision":7,"raft_term":2},"succeeded":true,"responses":[{"Response":{"response_put":{"header":{"revision":7}}}},{"Response":{"response_range":{"header":{"revision":7},"kvs":[{"key":"Zm9v","create_revision":2,"mod_revision":7,"version":3,"value":"eg=="}],"count":1}}},{"Response":{"response_delete_range":{"header":{"revision":7},"deleted":1}}}]}"#
-        )
+    assert_json(
+        Answer::Txn(&sample_txn()),
+        r#"{"header":{H,"revision":7,"raft_term":2},"succeeded":true,"responses":[{"Response":{"response_put":{"header":{"revision":7}}}},{"Response":{"response_range":{"header":{"revision":7},"kvs":[{"key":"Zm9v","create_revision":2,"mod_revision":7,"version":3,"value":"eg=="}],"count":1}}},{"Response":{"response_delete_range":{"header":{"revision":7},"deleted":1}}}]}"#,
     );
 }
 
@@ -150,22 +145,18 @@ fn json_of_watches() {
         ],
         ..Default::default()
     };
-    assert_eq!(
-        json(Answer::Watch(&events)),
-        golden(
-            r#"{"Header":{H,"revision":9,"raft_term":2},"Events":[{"kv":{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,"value":"YmFy"}},{"kv":{"key":"Zm9v","create_revision":2,"mod_revision":3,"version":2,"value":"YmFyMg=="},"prev_kv":{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,"value":"YmFy"}}],"CompactRevision":0,"Canceled":false,"Created":false,"CancelReason":""}"#
-        )
+    assert_json(
+        Answer::Watch(&events),
+        r#"{"Header":{H,"revision":9,"raft_term":2},"Events":[{"kv":{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,"value":"YmFy"}},{"kv":{"key":"Zm9v","create_revision":2,"mod_revision":3,"version":2,"value":"YmFyMg=="},"prev_kv":{"key":"Zm9v","create_revision":2,"mod_revision":2,"version":1,"value":"YmFy"}}],"CompactRevision":0,"Canceled":false,"Created":false,"CancelReason":""}"#,
     );
     let deleted = pb::WatchResponse {
         header: header(34),
         events: vec![event(1, kv("w1", 0, 34, 0, ""), Some(kv("w1", 31, 33, 3, "c")))],
         ..Default::default()
     };
-    assert_eq!(
-        json(Answer::Watch(&deleted)),
-        golden(
-            r#"{"Header":{H,"revision":34,"raft_term":2},"Events":[{"type":1,"kv":{"key":"dzE=","mod_revision":34},"prev_kv":{"key":"dzE=","create_revision":31,"mod_revision":33,"version":3,"value":"Yw=="}}],"CompactRevision":0,"Canceled":false,"Created":false,"CancelReason":""}"#
-        )
+    assert_json(
+        Answer::Watch(&deleted),
+        r#"{"Header":{H,"revision":34,"raft_term":2},"Events":[{"type":1,"kv":{"key":"dzE=","mod_revision":34},"prev_kv":{"key":"dzE=","create_revision":31,"mod_revision":33,"version":3,"value":"Yw=="}}],"CompactRevision":0,"Canceled":false,"Created":false,"CancelReason":""}"#,
     );
     let compacted = pb::WatchResponse {
         header: header(0),
@@ -173,11 +164,9 @@ fn json_of_watches() {
         compact_revision: 8,
         ..Default::default()
     };
-    assert_eq!(
-        json(Answer::Watch(&compacted)),
-        golden(
-            r#"{"Header":{H,"raft_term":2},"Events":null,"CompactRevision":8,"Canceled":true,"Created":false,"CancelReason":""}"#
-        )
+    assert_json(
+        Answer::Watch(&compacted),
+        r#"{"Header":{H,"raft_term":2},"Events":null,"CompactRevision":8,"Canceled":true,"Created":false,"CancelReason":""}"#,
     );
 }
 
@@ -186,30 +175,25 @@ const LEASE: i64 = 7587899040188134416;
 #[test]
 fn json_of_leases() {
     let grant = pb::LeaseGrantResponse { header: header(7), id: LEASE, ttl: 600, error: "".into() };
-    assert_eq!(
-        json(Answer::LeaseGrant(&grant)),
-        golden(r#"{H,"revision":7,"raft_term":2,"ID":7587899040188134416,"TTL":600,"Error":""}"#)
+    assert_json(
+        Answer::LeaseGrant(&grant),
+        r#"{H,"revision":7,"raft_term":2,"ID":7587899040188134416,"TTL":600,"Error":""}"#,
     );
     let renewed = pb::LeaseKeepAliveResponse { header: header(8), id: LEASE, ttl: 600 };
-    assert_eq!(
-        json(Answer::LeaseKeepAlive(&renewed)),
-        golden(r#"{H,"revision":8,"raft_term":2,"ID":7587899040188134416,"TTL":600}"#)
+    assert_json(
+        Answer::LeaseKeepAlive(&renewed),
+        r#"{H,"revision":8,"raft_term":2,"ID":7587899040188134416,"TTL":600}"#,
     );
-    assert_eq!(
-        json(Answer::LeaseTimeToLive(&sample_ttl(), WithKeys(true))),
-        golden(
-            r#"{H,"revision":8,"raft_term":2,"id":7587899040188134416,"ttl":599,"granted-ttl":600,"keys":["bGs="]}"#
-        )
+    assert_json(
+        Answer::LeaseTimeToLive(&sample_ttl(), WithKeys(true)),
+        r#"{H,"revision":8,"raft_term":2,"id":7587899040188134416,"ttl":599,"granted-ttl":600,"keys":["bGs="]}"#,
     );
-    assert_eq!(
-        json(Answer::LeaseTimeToLive(&dead_lease(), WithKeys(false))),
-        golden(r#"{H,"revision":8,"raft_term":2,"id":2748,"ttl":-1,"granted-ttl":0,"keys":null}"#)
+    assert_json(
+        Answer::LeaseTimeToLive(&dead_lease(), WithKeys(false)),
+        r#"{H,"revision":8,"raft_term":2,"id":2748,"ttl":-1,"granted-ttl":0,"keys":null}"#,
     );
     let none = pb::LeaseLeasesResponse { header: header(9), leases: Vec::new() };
-    assert_eq!(
-        json(Answer::LeaseList(&none)),
-        golden(r#"{H,"revision":9,"raft_term":2,"leases":[]}"#)
-    );
+    assert_json(Answer::LeaseList(&none), r#"{H,"revision":9,"raft_term":2,"leases":[]}"#);
 }
 
 #[test]
@@ -223,11 +207,9 @@ fn alarms_in_each_format() {
         simple(Answer::Alarm(&list)),
         "memberID:10276657743932975437 alarm:NOSPACE\nmemberID:7 alarm:CORRUPT\n"
     );
-    assert_eq!(
-        json(Answer::Alarm(&list)),
-        golden(
-            r#"{"header":{H,"revision":9,"raft_term":2},"alarms":[{"memberID":10276657743932975437,"alarm":1},{"memberID":7,"alarm":2}]}"#
-        )
+    assert_json(
+        Answer::Alarm(&list),
+        r#"{"header":{H,"revision":9,"raft_term":2},"alarms":[{"memberID":10276657743932975437,"alarm":1},{"memberID":7,"alarm":2}]}"#,
     );
     let text = fields(Answer::Alarm(&list));
     assert!(text.ends_with("\"MemberID\" : 7\n\"AlarmType\" : CORRUPT\n\n"), "{text}");
@@ -300,11 +282,9 @@ fn sample_health() -> Vec<Health> {
 
 #[test]
 fn json_of_members_and_endpoints() {
-    assert_eq!(
-        json(Answer::MemberList(&sample_members())),
-        golden(
-            r#"{"header":{H,"raft_term":2},"members":[{"ID":10276657743932975437,"name":"default","peerURLs":["http://localhost:2380"],"clientURLs":["http://localhost:2379"]}]}"#
-        )
+    assert_json(
+        Answer::MemberList(&sample_members()),
+        r#"{"header":{H,"raft_term":2},"members":[{"ID":10276657743932975437,"name":"default","peerURLs":["http://localhost:2380"],"clientURLs":["http://localhost:2379"]}]}"#,
     );
     assert_eq!(
         render(Format::Json, true, Answer::MemberList(&sample_members())),
@@ -312,17 +292,13 @@ fn json_of_members_and_endpoints() {
             r#"{"header":{"cluster_id":"cdf818194e3a8c32","member_id":"8e9e05c52164694d","raft_term":2},"members":[{"ID":"8e9e05c52164694d","name":"default","peerURLs":["http://localhost:2380"],"clientURLs":["http://localhost:2379"]}]}"#
         )
     );
-    assert_eq!(
-        json(Answer::EndpointStatus(&sample_status())),
-        golden(
-            r#"[{"Endpoint":"127.0.0.1:2379","Status":{"header":{H,"revision":9,"raft_term":2},"version":"3.7.1","dbSize":20480,"leader":10276657743932975437,"raftIndex":17,"raftTerm":2,"raftAppliedIndex":17,"dbSizeInUse":16384,"storageVersion":"3.7.0","dbSizeQuota":2147483648,"downgradeInfo":{}}}]"#
-        )
+    assert_json(
+        Answer::EndpointStatus(&sample_status()),
+        r#"[{"Endpoint":"127.0.0.1:2379","Status":{"header":{H,"revision":9,"raft_term":2},"version":"3.7.1","dbSize":20480,"leader":10276657743932975437,"raftIndex":17,"raftTerm":2,"raftAppliedIndex":17,"dbSizeInUse":16384,"storageVersion":"3.7.0","dbSizeQuota":2147483648,"downgradeInfo":{}}}]"#,
     );
-    assert_eq!(
-        json(Answer::EndpointHashKv(&sample_hash())),
-        golden(
-            r#"[{"Endpoint":"127.0.0.1:2379","HashKV":{"header":{H,"revision":9,"raft_term":2},"hash":3478766899,"compact_revision":-1,"hash_revision":9}}]"#
-        )
+    assert_json(
+        Answer::EndpointHashKv(&sample_hash()),
+        r#"[{"Endpoint":"127.0.0.1:2379","HashKV":{"header":{H,"revision":9,"raft_term":2},"hash":3478766899,"compact_revision":-1,"hash_revision":9}}]"#,
     );
     assert_eq!(
         json(Answer::EndpointHealth(&sample_health())),

@@ -22,6 +22,9 @@ use tokio::task::AbortHandle;
 /// gRPC's number and text of an error.
 type Refusal = (u32, &'static str);
 
+/// The status that a call ends with, unless its connection fails first.
+type Ended = Result<Result<(), Refusal>, h2::Error>;
+
 const UNAVAILABLE: u32 = 14;
 
 /// Longer than any wait of a test that succeeds.
@@ -227,10 +230,7 @@ impl Fake {
             "Watch" => self.watch(first, &mut out).await?,
             "LeaseKeepAlive" => self.keep_alive(first, &mut requests, &mut out).await?,
             method => match self.unary(method, first) {
-                Ok(answer) => {
-                    out.send_data(frame(&answer), false)?;
-                    Ok(())
-                }
+                Ok(answer) => out.send_data(frame(&answer), false).map(Ok)?,
                 Err(refusal) => Err(refusal),
             },
         };
@@ -242,10 +242,7 @@ impl Fake {
         out.send_trailers(trailers)
     }
 
-    async fn snapshot(
-        &self,
-        out: &mut SendStream<Bytes>,
-    ) -> Result<Result<(), Refusal>, h2::Error> {
+    async fn snapshot(&self, out: &mut SendStream<Bytes>) -> Ended {
         let (pieces, end) = {
             let state = self.state();
             (state.snapshot.clone(), state.snapshot_end)
@@ -259,11 +256,7 @@ impl Fake {
         }
     }
 
-    async fn watch(
-        &self,
-        request: Bytes,
-        out: &mut SendStream<Bytes>,
-    ) -> Result<Result<(), Refusal>, h2::Error> {
+    async fn watch(&self, request: Bytes, out: &mut SendStream<Bytes>) -> Ended {
         let request = pb::WatchRequest::decode(request).unwrap().request_union;
         let Some(RequestUnion::CreateRequest(request)) = request else { panic!("{request:?}") };
         let mut changed = self.changed.subscribe();
@@ -303,7 +296,7 @@ impl Fake {
         first: Bytes,
         requests: &mut Frames,
         out: &mut SendStream<Bytes>,
-    ) -> Result<Result<(), Refusal>, h2::Error> {
+    ) -> Ended {
         let mut request = Some(first);
         while let Some(renewal) = request {
             let id = pb::LeaseKeepAliveRequest::decode(renewal).unwrap().id;

@@ -35,17 +35,8 @@ fn pieces(bytes: &[u8]) -> Vec<pb::SnapshotResponse> {
 }
 
 async fn save(fake: &Fake, file: &Path, flags: &[&str]) -> (u8, String, String) {
-    save_with(fake, file, flags, &[]).await
-}
-
-async fn save_with(
-    fake: &Fake,
-    file: &Path,
-    flags: &[&str],
-    env: &[(&str, &str)],
-) -> (u8, String, String) {
     let args = ["snapshot", "save", file.to_str().unwrap(), "--endpoints", &fake.address];
-    ran(Case { args: &[&args[..], flags].concat(), env, stdin: "" }).await
+    ran(Case { args: &[&args[..], flags].concat(), env: &[], stdin: "" }).await
 }
 
 fn names(folder: &TempDir) -> Vec<String> {
@@ -173,7 +164,8 @@ async fn only_a_given_timeout_ends_it() {
     let deadline = (5, String::new(), "Error: context deadline exceeded\n".to_owned());
     assert_eq!(save(&fake, &file, &["--command-timeout", "50ms"]).await, deadline);
     let env = &[("ETCDCTL_COMMAND_TIMEOUT", "50ms")];
-    assert_eq!(save_with(&fake, &file, &[], env).await, deadline);
+    let args = &["snapshot", "save", file.to_str().unwrap(), "--endpoints", &fake.address];
+    assert_eq!(ran(Case { args, env, stdin: "" }).await, deadline);
     assert_eq!(names(&folder), [""; 0]);
 }
 

@@ -12,6 +12,7 @@ use drystone_types::etcd::HASHED_BYTES_MAX;
 use tokio::task::JoinSet;
 
 use super::state::{self, MemberList, Sample};
+use crate::commands::exact_args;
 use crate::context::{Context, Limit, Settings};
 use crate::exit::{Failure, call_message};
 use crate::print::Format;
@@ -170,9 +171,7 @@ impl fmt::Display for Member {
 
 impl Survey {
     pub(super) async fn take(context: &mut Context<'_>) -> Result<Self, Failure> {
-        if !context.args().is_empty() {
-            return Err(Failure::arguments("the commands of migrate take no arguments"));
-        }
+        let [] = exact_args(context, "the commands of migrate take no arguments")?;
         let formats = [Format::Simple, Format::Table, Format::Json];
         let settings = context.settings(&formats, Limit::Command, false)?;
         let given = context.endpoints(&settings).await?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
+use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::mvccpb::event::EventType;
@@ -32,9 +33,6 @@ const TXN_BYTES_MAX: usize = 1536 << 10;
 
 /// The most bytes that an operation needs in a transaction besides its own.
 const OP_FRAME_BYTES: usize = 8;
-
-pub(super) const TEXT_NO_LEASE: &str = "etcdserver: requested lease not found";
-const TEXT_COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 /// Where a mirror starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -174,7 +172,7 @@ impl Copier {
 
     async fn take(&mut self, response: pb::WatchResponse) -> Result<(), Error> {
         if response.compact_revision != 0 {
-            let message = TEXT_COMPACTED.to_owned();
+            let message = EtcdError::Compacted.message().to_owned();
             return Err(Error::Server { code: Code::OutOfRange, message });
         }
         if response.canceled {
@@ -219,7 +217,7 @@ impl Copier {
                 self.total.fetch_add(count, Ordering::Relaxed);
                 Ok(())
             }
-            Err(error) if error.is_server(TEXT_NO_LEASE) => {
+            Err(error) if error.is(EtcdError::LeaseNotFound) => {
                 self.leases.check_all();
                 Err(lost("a lease has expired at the destination"))
             }

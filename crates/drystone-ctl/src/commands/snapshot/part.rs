@@ -7,6 +7,7 @@ use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
 use drystone_api::etcdserverpb as pb;
+use drystone_go::rotation::folder_of;
 
 use crate::exit::{Exit, Failure};
 use crate::go;
@@ -119,8 +120,7 @@ impl PartFile {
         }
         let renamed = fs::rename(&self.path, &self.target);
         renamed.map_err(step(&format!("rename {} to", self.path.display()), &self.target))?;
-        let folder = self.target.parent().filter(|folder| !folder.as_os_str().is_empty());
-        let synced = File::open(folder.unwrap_or(Path::new("."))).and_then(|it| it.sync_all());
+        let synced = File::open(folder_of(&self.target)).and_then(|it| it.sync_all());
         let synced = synced.or_else(|error| match error.kind() {
             // The folder may not be read, or its file system does not sync folders. Those with a
             // journal also write the new name when the file is synced.

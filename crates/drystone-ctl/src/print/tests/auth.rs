@@ -32,11 +32,9 @@ fn what_a_role_may() {
         header: header(9),
         perm: vec![permission(Type::Readwrite, "a", "b")],
     };
-    assert_eq!(
-        json(Answer::RoleGet(&one, "r")),
-        golden(
-            r#"{"header":{H,"revision":9,"raft_term":2},"perm":[{"permType":2,"key":"YQ==","range_end":"Yg=="}]}"#
-        )
+    assert_json(
+        Answer::RoleGet(&one, "r"),
+        r#"{"header":{H,"revision":9,"raft_term":2},"perm":[{"permType":2,"key":"YQ==","range_end":"Yg=="}]}"#,
     );
     assert!(
         fields(Answer::RoleGet(&one, "r"))
@@ -58,13 +56,13 @@ fn users_roles_and_auth_status() {
     let message = "Authentication Status: true\nAuthRevision: 24\n";
     assert_eq!(simple(Answer::AuthStatus(&status)), message);
     let off = pb::AuthStatusResponse { header: header(9), enabled: false, auth_revision: 1 };
-    assert_eq!(
-        json(Answer::AuthStatus(&off)),
-        golden(r#"{"header":{H,"revision":9,"raft_term":2},"authRevision":1}"#)
+    assert_json(
+        Answer::AuthStatus(&off),
+        r#"{"header":{H,"revision":9,"raft_term":2},"authRevision":1}"#,
     );
     assert_eq!(simple(Answer::Changed(&header(9), "User u created")), "User u created\n");
-    assert_eq!(
-        json(Answer::Changed(&header(9), "User u created")),
-        golden(r#"{"header":{H,"revision":9,"raft_term":2}}"#)
+    assert_json(
+        Answer::Changed(&header(9), "User u created"),
+        r#"{"header":{H,"revision":9,"raft_term":2}}"#,
     );
 }
