@@ -57,6 +57,7 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     let config = settings::connecting(&values).await?;
     let connector = settings::connector(&config)?;
     let upstream = Arc::new(upstream::Upstream::new(config, connector)?);
+
     let namespace = namespace::Namespace::new(values.text("namespace"));
     let cache: Arc<cache::Cache> = Arc::default();
     let newest = values.bool("experimental-serializable-ordering").then(Arc::default);
@@ -69,10 +70,15 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
         newest,
     };
     let watch = watch::WatchService::new(upstream.clone(), namespace.clone());
-    let lease =
-        lease::LeaseService::new(upstream.clone(), namespace.clone(), leases.clone(), cache);
+    let lease = lease::LeaseService {
+        upstream: upstream.clone(),
+        namespace: namespace.clone(),
+        owners: leases.clone(),
+        cache,
+    };
     let locks = locks::LockService { upstream: upstream.clone(), namespace, leases };
     let router = router::Router::new(kv, watch.clone(), lease, locks, advertised.clone());
+
     let pages = pages::Pages { upstream: upstream.clone(), router: router.clone(), watch };
     let http2 = settings::http2(&values);
     let room = Arc::new(Semaphore::new(process::connections_max(1)));
@@ -81,17 +87,12 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     let mut serving = JoinSet::new();
     let metrics = values.text("metrics-addr");
     if !metrics.is_empty() {
-        let is_secure = metrics.starts_with("https://");
-        if is_secure && service.tls.is_none() {
-            bail!("cannot listen on TLS for {metrics}: KeyFile and CertFile are not presented");
-        }
+        let service = metrics_service(metrics, &service)?;
         let (_, address) = metrics.split_once("://").unwrap_or(("", metrics));
-        let listener =
-            listen::bind(listen::resolve(&unescape_zone(address.trim_end_matches('/')))?)?;
-        let tls = if is_secure { service.tls.clone() } else { None };
-        let service = listener::Service { router: None, tls, ..service.clone() };
-        serving.spawn(listener::serve(listener, service, stop.clone()));
+        let address = listen::resolve(&unescape_zone(address.trim_end_matches('/')))?;
+        serving.spawn(listener::serve(listen::bind(address)?, service, stop.clone()));
     }
+
     let address = values.text("listen-addr");
     serving.spawn(listener::serve(listen::bind(listen::resolve(address)?)?, service, stop));
     tracing::info!(address, "started gRPC proxy");
@@ -106,4 +107,14 @@ async fn serve(values: Values, stop: tokio::sync::watch::Receiver<bool>) -> anyh
     background.spawn(async move { advertised.register(upstream).await });
     while serving.join_next().await.is_some() {}
     Ok(())
+}
+
+/// The service for `--metrics-addr`. It has no router, so that port gives no access to keys.
+fn metrics_service(url: &str, main: &listener::Service) -> anyhow::Result<listener::Service> {
+    let is_secure = url.starts_with("https://");
+    if is_secure && main.tls.is_none() {
+        bail!("cannot listen on TLS for {url}: KeyFile and CertFile are not presented");
+    }
+    let tls = if is_secure { main.tls.clone() } else { None };
+    Ok(listener::Service { router: None, tls, ..main.clone() })
 }

@@ -1,6 +1,6 @@
 //! The log of a proxy: one JSON object per line on standard error, with etcd's names.
 
-use chrono::{SecondsFormat, Utc};
+use chrono::{DateTime, SecondsFormat, Utc};
 use serde_json::{Map, Value, json};
 use std::fmt;
 use std::io::Write as _;
@@ -38,15 +38,16 @@ impl<S: Subscriber> Layer<S> for Lines {
         let mut line = Map::new();
         let level = event.metadata().level().as_str().to_lowercase();
         line.insert("level".to_owned(), Value::String(level));
-        line.insert(
-            "ts".to_owned(),
-            Utc::now().to_rfc3339_opts(SecondsFormat::Micros, true).into(),
-        );
+        line.insert("ts".to_owned(), timestamp(Utc::now()).into());
         let message = fields.0.remove("message").unwrap_or_default();
         line.insert("msg".to_owned(), message);
         line.extend(fields.0);
         let _ = writeln!(std::io::stderr().lock(), "{}", Value::Object(line));
     }
+}
+
+fn timestamp(time: DateTime<Utc>) -> String {
+    time.to_rfc3339_opts(SecondsFormat::Micros, true)
 }
 
 struct Fields(Map<String, Value>);
@@ -70,5 +71,16 @@ impl Visit for Fields {
 
     fn record_bool(&mut self, field: &Field, value: bool) {
         self.0.insert(field.name().replace('_', "-"), json!(value));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timestamps_are_etcds() {
+        let time = DateTime::from_timestamp(1_700_000_000, 0).unwrap();
+        assert_eq!(timestamp(time), "2023-11-14T22:13:20.000000Z");
     }
 }

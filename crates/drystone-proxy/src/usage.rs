@@ -1,7 +1,6 @@
 //! Help texts, manual pages and the common start of both commands.
 
-use drystone_go::flags::{self, Flag, Kind, ParseError, Values};
-use std::fmt::Write as _;
+use drystone_go::flags::{self, Flag, ParseError, Values};
 use std::io::Write as _;
 use std::process::ExitCode;
 
@@ -43,29 +42,17 @@ impl Program {
     }
 
     fn group_help(&self) -> String {
-        let Self { name, group_about, about, .. } = self;
-        format!(
-            "{group_about}\n\nUsage:\n  drystone {name} [command]\n\nAvailable Commands:\n  \
-             start       {about}\n\nFlags:\n  -h, --help   help for {name}\n\nUse \"drystone {name} \
-             [command] --help\" for more information about a command.\n"
-        )
+        let Self { name, group_about, about, .. } = *self;
+        let commands = flags::help(&[("start", about)], &[]);
+        format!("{group_about}\n\nUsage:\n  drystone {name} [command]\n\n{commands}")
     }
 
     fn usage(&self) -> String {
-        let left = |flag: &Flag| format!("--{} {}", flag.name, flag.kind.name());
-        let width = self.flags.iter().map(|flag| left(flag).len()).max().unwrap_or_default();
-        let mut text = format!("Usage:\n  drystone {} start [flags]\n\nFlags:\n", self.name);
-        let _ = writeln!(text, "  -h, --{:<width$}help for start", "help", width = width);
-        for flag in self.flags {
-            let _ = write!(text, "      {:<width$}  {}", left(flag), flag.about);
-            let _ = match (flag.shown_default().is_none(), flag.kind) {
-                (true, _) => writeln!(text),
-                (false, Kind::Text) => writeln!(text, " (default {:?})", flag.default),
-                (false, Kind::List) => writeln!(text, " (default [{}])", flag.default),
-                (false, _) => writeln!(text, " (default {})", flag.default),
-            };
-        }
-        text
+        format!(
+            "Usage:\n  drystone {} start [flags]\n\n{}",
+            self.name,
+            flags::help(&[], self.flags)
+        )
     }
 }
 

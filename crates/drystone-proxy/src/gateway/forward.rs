@@ -3,14 +3,11 @@
 use super::backends::Backends;
 use crate::process;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 
-/// Pause after a connection could not be accepted, as when descriptors ran out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// A connection has one file on each side.
 const FILES_PER_CONNECTION: u64 = 2;
 
@@ -29,28 +26,16 @@ pub(crate) async fn serve(
     connections.spawn(async move { retried.retry_failed().await });
     loop {
         // Beyond the limit clients wait in the listener's queue.
-        let accepted = async {
-            let room = room.clone().acquire_owned().await;
-            (room, listener.accept().await)
-        };
-        let (room, accepted) = tokio::select! {
+        let (client, room) = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => return Ok(()),
             Some(_) = connections.join_next() => continue,
-            accepted = accepted => accepted,
+            accepted = crate::listen::accept(&listener, &room) => accepted,
         };
-        match accepted {
-            Ok((client, _)) => {
-                let backends = backends.clone();
-                connections.spawn(async move {
-                    forward(client, &backends).await;
-                    drop(room);
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        let backends = backends.clone();
+        connections.spawn(async move {
+            forward(client, &backends).await;
+            drop(room);
+        });
     }
 }
 

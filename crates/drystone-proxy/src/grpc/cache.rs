@@ -6,9 +6,9 @@
 use super::identity::Identity;
 use bytes::Bytes;
 use drystone_api::etcdserverpb::{RangeRequest, RangeResponse};
+use parking_lot::Mutex;
 use prost::Message as _;
 use std::collections::{BTreeMap, HashMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Limits of the cache.
@@ -86,21 +86,17 @@ pub(crate) struct Reading {
 }
 
 impl Cache {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes that a read begins, before it is sent.
     pub(crate) fn begin(&self, identity: &Identity, request: &RangeRequest) -> Reading {
         // An answer serves both kinds of reads.
         let serializable = RangeRequest { serializable: true, ..request.clone() };
         let span = Span { key: request.key.clone(), end: request.range_end.clone() };
         let key = (identity.clone(), serializable.encode_to_vec().into());
-        Reading { key, span, writes: self.state().writes_count }
+        Reading { key, span, writes: self.0.lock().writes_count }
     }
 
     pub(crate) fn find(&self, reading: &Reading, now: Instant) -> Option<RangeResponse> {
-        let state = self.state();
+        let state = self.0.lock();
         let kept = state.answers.get(&reading.key)?;
         (now.saturating_duration_since(kept.at) < AGE_MAX).then(|| kept.answer.clone())
     }
@@ -111,7 +107,7 @@ impl Cache {
         if bytes > ANSWER_BYTES_MAX {
             return;
         }
-        let mut state = self.state();
+        let mut state = self.0.lock();
         let oldest = state.writes_count - state.writes.len() as u64;
         let overtaken = reading.writes < oldest
             || state
@@ -137,7 +133,7 @@ impl Cache {
 
     /// Removes all answers that a write may have changed.
     pub(crate) fn invalidate(&self, spans: impl IntoIterator<Item = Span>) {
-        let mut state = self.state();
+        let mut state = self.0.lock();
         for span in spans {
             let changed = state.answers.iter().filter(|(_, kept)| kept.span.overlaps(&span));
             let changed: Vec<Key> = changed.map(|(key, _)| key.clone()).collect();
@@ -210,7 +206,7 @@ mod tests {
         cache.keep(overtaken, &RangeResponse::default(), now);
         assert!(!has("u", now));
         cache.keep(other, &RangeResponse::default(), now);
-        assert_eq!(cache.state().answers.len(), 1);
+        assert_eq!(cache.0.lock().answers.len(), 1);
     }
 
     #[test]
@@ -221,7 +217,7 @@ mod tests {
             let request = RangeRequest { limit: i64::try_from(n).unwrap(), ..read("a", "") };
             cache.keep(cache.begin(&identity("t"), &request), &RangeResponse::default(), now);
         }
-        let state = cache.state();
+        let state = cache.0.lock();
         assert_eq!((state.answers.len(), state.order.len()), (ANSWERS_MAX, ANSWERS_MAX));
         assert_eq!(state.bytes, state.answers.values().map(|kept| kept.bytes).sum::<usize>());
     }

@@ -78,6 +78,11 @@ pub(crate) fn relayed(status: &Status) -> Status {
     Status::with_details(status.code(), status.message(), status.details().to_vec().into())
 }
 
+/// The message of a server's response without its headers, or its error for the client.
+pub(crate) fn message<T>(response: Result<tonic::Response<T>, Status>) -> Result<T, Status> {
+    response.map(tonic::Response::into_inner).map_err(|status| relayed(&status))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

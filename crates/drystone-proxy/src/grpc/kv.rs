@@ -1,7 +1,7 @@
 //! Reads and writes of keys.
 
 use super::cache::{Cache, Span};
-use super::identity::{Identity, passed_on, relayed};
+use super::identity::{Identity, message, passed_on, relayed};
 use super::lease_owners::LeaseOwners;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
@@ -76,8 +76,7 @@ impl KvService {
         request: RangeRequest,
     ) -> Result<RangeResponse, Status> {
         let request = self.request(metadata, request)?;
-        let answer = self.client().range(request).await;
-        Ok(answer.map_err(|status| relayed(&status))?.into_inner())
+        message(self.client().range(request).await)
     }
 
     /// Whether an answer is as new as all before it.
@@ -130,7 +129,7 @@ impl Kv for KvService {
             let linearizable = RangeRequest { serializable: false, ..range };
             answer = self.read(metadata, linearizable).await?;
         }
-        self.namespace.strip_range(&mut answer);
+        self.namespace.strip_pairs(&mut answer.kvs);
         self.cache.keep(reading, &answer, Instant::now());
         Ok(Response::new(answer))
     }
@@ -145,13 +144,12 @@ impl Kv for KvService {
         self.namespace.range(&mut range.key, &mut range.range_end);
         let request = self.request(metadata, range)?;
         let (transport, counted) = self.upstream.own_transport(share).await?;
-        let answer = self.client_over(transport).range_stream(request).await;
-        let parts = answer.map_err(|status| relayed(&status))?.into_inner();
+        let parts = message(self.client_over(transport).range_stream(request).await)?;
         let namespace = self.namespace.clone();
         let parts = parts.map(move |part| {
             let _until_the_end = &counted;
             let mut part = part.map_err(|status| relayed(&status))?;
-            part.range_response.iter_mut().for_each(|part| namespace.strip_range(part));
+            part.range_response.iter_mut().for_each(|part| namespace.strip_pairs(&mut part.kvs));
             Ok(part)
         });
         Ok(Response::new(Box::pin(parts)))
@@ -163,9 +161,8 @@ impl Kv for KvService {
         self.leases.may_attach(&metadata, put.lease).await?;
         self.namespace.key(&mut put.key);
         let _written = self.written(vec![Span { key: put.key.clone(), end: "".into() }]);
-        let answer = self.client().put(self.request(metadata, put)?).await;
-        let mut answer = answer.map_err(|status| relayed(&status))?.into_inner();
-        self.namespace.strip_put(&mut answer);
+        let mut answer = message(self.client().put(self.request(metadata, put)?).await)?;
+        self.namespace.strip_pairs(&mut answer.prev_kv);
         Ok(Response::new(answer))
     }
 
@@ -178,9 +175,9 @@ impl Kv for KvService {
         self.namespace.range(&mut delete.key, &mut delete.range_end);
         let span = Span { key: delete.key.clone(), end: delete.range_end.clone() };
         let _written = self.written(vec![span]);
-        let answer = self.client().delete_range(self.request(metadata, delete)?).await;
-        let mut answer = answer.map_err(|status| relayed(&status))?.into_inner();
-        self.namespace.strip_delete(&mut answer);
+        let mut answer =
+            message(self.client().delete_range(self.request(metadata, delete)?).await)?;
+        self.namespace.strip_pairs(&mut answer.prev_kvs);
         Ok(Response::new(answer))
     }
 
@@ -195,8 +192,7 @@ impl Kv for KvService {
             self.leases.may_attach(&metadata, lease).await?;
         }
         let _written = self.written(spans);
-        let answer = self.client().txn(self.request(metadata, txn)?).await;
-        let mut answer = answer.map_err(|status| relayed(&status))?.into_inner();
+        let mut answer = message(self.client().txn(self.request(metadata, txn)?).await)?;
         self.namespace.strip_txn(&mut answer);
         Ok(Response::new(answer))
     }
@@ -208,7 +204,7 @@ impl Kv for KvService {
         let metadata = passed_on(request.metadata());
         // Reads of older revisions fail from now on.
         let _written = self.written(vec![Span::all()]);
-        let answer = self.client().compact(self.request(metadata, request.into_inner())?).await;
-        Ok(Response::new(answer.map_err(|status| relayed(&status))?.into_inner()))
+        let request = self.request(metadata, request.into_inner())?;
+        message(self.client().compact(request).await).map(Response::new)
     }
 }

@@ -26,22 +26,13 @@ type Answer = Result<pb::LeaseKeepAliveResponse, Status>;
 /// The service.
 #[derive(Clone, Debug)]
 pub(crate) struct LeaseService {
-    upstream: Arc<Upstream>,
-    namespace: Namespace,
-    owners: Arc<LeaseOwners>,
-    cache: Arc<Cache>,
+    pub(crate) upstream: Arc<Upstream>,
+    pub(crate) namespace: Namespace,
+    pub(crate) owners: Arc<LeaseOwners>,
+    pub(crate) cache: Arc<Cache>,
 }
 
 impl LeaseService {
-    pub(crate) fn new(
-        upstream: Arc<Upstream>,
-        namespace: Namespace,
-        owners: Arc<LeaseOwners>,
-        cache: Arc<Cache>,
-    ) -> Self {
-        Self { upstream, namespace, owners, cache }
-    }
-
     /// Adds an answer for each lease to `answers`, in their order, up to the first error.
     async fn renew(
         &self,

@@ -3,14 +3,15 @@
 //! Ids of leases are the same for the whole cluster, and revoking or renewing a lease decides about
 //! all its keys. So a lease whose keys are all outside the namespace does not exist for its clients.
 
-use super::identity::{passed_on, relayed};
+use super::identity::{message, passed_on};
 use super::namespace::Namespace;
 use super::upstream::Upstream;
 use drystone_api::errors::EtcdError;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
 use drystone_api::etcdserverpb::lease_client::LeaseClient;
+use parking_lot::Mutex;
 use std::collections::{HashSet, VecDeque};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tonic::metadata::MetadataMap;
 use tonic::{Code, Extensions, Request, Status};
 
@@ -49,7 +50,7 @@ impl LeaseOwners {
     /// Notes a lease that was granted here. Only for ids that a server chose: another client may choose
     /// the same id when the lease has ended.
     pub(crate) fn granted(&self, id: i64) {
-        let mut granted = self.granted.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut granted = self.granted.lock();
         if self.namespace.is_set() && granted.ids.insert(id) {
             granted.oldest_first.push_back(id);
             if granted.ids.len() > GRANTED_MAX
@@ -61,7 +62,7 @@ impl LeaseOwners {
     }
 
     fn was_granted(&self, id: i64) -> bool {
-        self.granted.lock().unwrap_or_else(PoisonError::into_inner).ids.contains(&id)
+        self.granted.lock().ids.contains(&id)
     }
 
     /// Whether a lease does not exist for the client with this metadata.
@@ -105,8 +106,7 @@ impl LeaseOwners {
         let request = Request::from_parts(passed_on(metadata), Extensions::new(), request);
         let mut client = LeaseClient::new(self.upstream.transport())
             .max_decoding_message_size(self.upstream.config().response_bytes_max);
-        let answer = client.lease_time_to_live(request).await;
-        let mut keys = answer.map_err(|status| relayed(&status))?.into_inner().keys;
+        let mut keys = message(client.lease_time_to_live(request).await)?.keys;
         let all = keys.len();
         self.namespace.keep_own(&mut keys);
         Ok(match keys.len() {

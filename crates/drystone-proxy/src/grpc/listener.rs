@@ -23,8 +23,6 @@ use tokio::task::JoinSet;
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
-/// Pause after a connection could not be accepted, as when descriptors ran out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 /// Timeout for the headers of an HTTP/1 request.
 const HEAD_MAX: Duration = Duration::from_secs(30);
 /// How long open calls may go on when the proxy stops. Watches do not end by themselves.
@@ -67,29 +65,17 @@ pub(crate) async fn serve(
     let mut connections = JoinSet::new();
     let stopping = stop.clone();
     loop {
-        let accepted = async {
-            let room = service.room.clone().acquire_owned().await;
-            (room, listener.accept().await)
-        };
-        let (room, accepted) = tokio::select! {
+        let (stream, room) = tokio::select! {
             _ = stop.wait_for(|stop| *stop) => break,
             Some(_) = connections.join_next() => continue,
-            accepted = accepted => accepted,
+            accepted = crate::listen::accept(&listener, &service.room) => accepted,
         };
-        match accepted {
-            Ok((stream, _)) => {
-                let service = service.clone();
-                let stopping = stopping.clone();
-                connections.spawn(async move {
-                    service.open(stream, stopping).await;
-                    drop(room);
-                });
-            }
-            Err(error) => {
-                tracing::warn!(%error, "failed to accept a connection");
-                tokio::time::sleep(ACCEPT_PAUSE).await;
-            }
-        }
+        let service = service.clone();
+        let stopping = stopping.clone();
+        connections.spawn(async move {
+            service.open(stream, stopping).await;
+            drop(room);
+        });
     }
     drop(listener);
     let ended = async { while connections.join_next().await.is_some() {} };

@@ -1,6 +1,6 @@
 //! Locks and elections in a namespace. Their names are the beginnings of their keys.
 
-use super::identity::{forwarded, relayed};
+use super::identity::{forwarded, message, relayed};
 use super::lease_owners::LeaseOwners;
 use super::namespace::Namespace;
 use super::upstream::Upstream;
@@ -42,11 +42,6 @@ impl LockService {
             self.namespace.key(&mut leader.key);
         }
     }
-}
-
-/// A server's message without the headers of its answer.
-fn message<T>(answer: Result<Response<T>, Status>) -> Result<T, Status> {
-    answer.map(Response::into_inner).map_err(|status| relayed(&status))
 }
 
 #[async_trait]

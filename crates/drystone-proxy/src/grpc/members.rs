@@ -1,7 +1,7 @@
 //! The member list that clients get: this proxy, or all proxies that registered under a prefix, so
 //! that clients that follow the list do not go around the proxy.
 
-use super::identity::{forwarded, relayed};
+use super::identity::{forwarded, message};
 use super::upstream::Upstream;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::{Member, MemberListRequest, MemberListResponse};
@@ -38,8 +38,7 @@ impl Advertised {
     ) -> Result<MemberListResponse, Status> {
         if self.url.is_empty() {
             let request = forwarded(request);
-            let answer = ClusterClient::new(upstream.transport()).member_list(request).await;
-            return Ok(answer.map_err(|status| relayed(&status))?.into_inner());
+            return message(ClusterClient::new(upstream.transport()).member_list(request).await);
         }
         let mut members = match &self.resolver {
             Some((prefix, _)) => registered(upstream, prefix).await.unwrap_or_default(),

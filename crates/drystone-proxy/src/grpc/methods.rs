@@ -51,3 +51,22 @@ impl Kind {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_method_of_etcd_is_served() {
+        let is_own = |it: &Method| {
+            it.path().starts_with("/drystonepb.") || it.path().starts_with("/activitypb.")
+        };
+        let of_etcd = Vec::from_iter(Method::ALL.iter().copied().filter(|it| !is_own(it)));
+        assert_eq!(of_etcd.len(), 52);
+
+        for method in of_etcd {
+            assert!(Kind::of(method, false).is_some(), "{method:?}");
+            assert!(Kind::of(method, true).is_some(), "{method:?} in a namespace");
+        }
+    }
+}

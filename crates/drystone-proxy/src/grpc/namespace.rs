@@ -1,12 +1,11 @@
 //! `--namespace`: a prefix on all keys, which clients do not see.
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_api::etcdserverpb::response_op::Response as Answer;
-use drystone_api::etcdserverpb::{
-    DeleteRangeResponse, PutResponse, RangeResponse, RequestOp, ResponseOp, TxnRequest, TxnResponse,
-};
+use drystone_api::etcdserverpb::{RequestOp, ResponseOp, TxnRequest, TxnResponse};
 use drystone_api::mvccpb::KeyValue;
+use drystone_types::prefix_end;
 
 /// The end of ranges without an upper limit.
 const OPEN_END: &[u8] = &[0];
@@ -44,7 +43,7 @@ impl Namespace {
         }
         self.key(key);
         if end.as_ref() == OPEN_END {
-            *end = self.end();
+            *end = prefix_end(&self.0).map_or(Bytes::from_static(OPEN_END), Bytes::from);
         } else if !end.is_empty() {
             *end = self.joined(end);
         }
@@ -64,19 +63,7 @@ impl Namespace {
     }
 
     fn joined(&self, key: &[u8]) -> Bytes {
-        let mut joined = BytesMut::with_capacity(self.0.len() + key.len());
-        joined.put_slice(&self.0);
-        joined.put_slice(key);
-        joined.freeze()
-    }
-
-    /// The first key after the namespace.
-    fn end(&self) -> Bytes {
-        let last = self.0.iter().rposition(|byte| *byte != u8::MAX);
-        let Some(last) = last else { return Bytes::from_static(OPEN_END) };
-        let mut end = self.0[..=last].to_vec();
-        end[last] += 1;
-        end.into()
+        [&self.0[..], key].concat().into()
     }
 
     /// Every key in a transaction, in its nested ones too. Decoding limits how deep those are.
@@ -103,24 +90,12 @@ impl Namespace {
         }
     }
 
-    pub(crate) fn strip_range(&self, answer: &mut RangeResponse) {
-        self.strip_pairs(&mut answer.kvs);
-    }
-
-    pub(crate) fn strip_put(&self, answer: &mut PutResponse) {
-        self.strip_pairs(&mut answer.prev_kv);
-    }
-
-    pub(crate) fn strip_delete(&self, answer: &mut DeleteRangeResponse) {
-        self.strip_pairs(&mut answer.prev_kvs);
-    }
-
     pub(crate) fn strip_txn(&self, answer: &mut TxnResponse) {
         for ResponseOp { response } in &mut answer.responses {
             match response {
-                Some(Answer::ResponseRange(range)) => self.strip_range(range),
-                Some(Answer::ResponsePut(put)) => self.strip_put(put),
-                Some(Answer::ResponseDeleteRange(delete)) => self.strip_delete(delete),
+                Some(Answer::ResponseRange(range)) => self.strip_pairs(&mut range.kvs),
+                Some(Answer::ResponsePut(put)) => self.strip_pairs(&mut put.prev_kv),
+                Some(Answer::ResponseDeleteRange(delete)) => self.strip_pairs(&mut delete.prev_kvs),
                 Some(Answer::ResponseTxn(txn)) => self.strip_txn(txn),
                 None => {}
             }
@@ -131,7 +106,7 @@ impl Namespace {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use drystone_api::etcdserverpb::{Compare, PutRequest};
+    use drystone_api::etcdserverpb::{Compare, PutRequest, RangeResponse};
 
     fn range(prefix: &[u8], key: &'static [u8], end: &'static [u8]) -> (Vec<u8>, Vec<u8>) {
         let namespace = Namespace(Bytes::copy_from_slice(prefix));
@@ -175,7 +150,7 @@ mod tests {
     fn answers_have_the_clients_keys() {
         let pair = KeyValue { key: "n/a".into(), ..KeyValue::default() };
         let mut answer = RangeResponse { kvs: vec![pair], ..RangeResponse::default() };
-        Namespace::new("n/").strip_range(&mut answer);
+        Namespace::new("n/").strip_pairs(&mut answer.kvs);
         assert_eq!(answer.kvs[0].key, "a");
         let mut keys = vec![Bytes::from("n/b"), Bytes::from("other")];
         Namespace::new("n/").keep_own(&mut keys);

@@ -1,7 +1,7 @@
 //! Which calls the proxy answers itself, which it only forwards, and which it refuses.
 
 use super::cache::{Cache, Span};
-use super::identity::{forwarded, passed_on, relayed};
+use super::identity::{forwarded, message, passed_on};
 use super::kv::KvService;
 use super::lease::LeaseService;
 use super::locks::LockService;
@@ -124,8 +124,7 @@ async fn list_alarms(
     if request.get_ref().action != AlarmAction::Get as i32 {
         return Err(beyond_namespace("changing an alarm"));
     }
-    let answer = MaintenanceClient::new(upstream.transport()).alarm(forwarded(request)).await;
-    Ok(answer.map_err(|status| relayed(&status))?.into_inner())
+    message(MaintenanceClient::new(upstream.transport()).alarm(forwarded(request)).await)
 }
 
 /// Serves one method of a service whose other methods are forwarded.

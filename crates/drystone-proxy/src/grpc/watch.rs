@@ -79,6 +79,6 @@ impl Watch for WatchService {
         let (queue, responses) = Queue::new();
         let steps = requests::steps(self.0.clone(), identity, queue.clone(), request.into_inner());
         let task = tokio::spawn(stream::ClientStream::new(queue).run(steps));
-        Ok(Response::new(responses.with_task(task.abort_handle())))
+        Ok(Response::new(responses.with_task(task)))
     }
 }

@@ -34,18 +34,24 @@ impl Watch for LastFirst {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn watches_are_created_at_the_same_time_and_answered_in_order() {
+/// A proxy in front of [`LastFirst`], which answers the key 6 first.
+async fn start() -> (Proxy, drystone_client::Client) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let server = Server::builder().add_service(WatchServer::new(LastFirst(watch::Sender::new(6))));
     tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
-    let (_proxy, client) = Proxy::start(&[address], &[]).await;
+    Proxy::start(&[address], &[]).await
+}
 
-    let create = |key: u8, watch_id| {
-        let create = WatchCreateRequest { key: vec![key].into(), watch_id, ..Default::default() };
-        RequestUnion::CreateRequest(create)
-    };
+fn create(key: u8, watch_id: i64) -> RequestUnion {
+    let create = WatchCreateRequest { key: vec![key].into(), watch_id, ..Default::default() };
+    RequestUnion::CreateRequest(create)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn watches_are_created_at_the_same_time_and_answered_in_order() {
+    let (_proxy, client) = start().await;
+
     let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 });
     // Each request, and the id, `created` and `canceled` of its answer.
     let (requests, expected): (Vec<_>, Vec<_>) = [
@@ -72,19 +78,11 @@ async fn watches_are_created_at_the_same_time_and_answered_in_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn thousands_of_short_requests_may_wait_while_the_member_is_slow() {
     const CANCELS: usize = 20_000;
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let server = Server::builder().add_service(WatchServer::new(LastFirst(watch::Sender::new(6))));
-    tokio::spawn(server.serve_with_incoming(TcpIncoming::from(listener)));
-    let (_proxy, client) = Proxy::start(&[address], &[]).await;
+    let (_proxy, client) = start().await;
 
-    let create = |key: u8| {
-        let create = WatchCreateRequest { key: vec![key].into(), ..Default::default() };
-        RequestUnion::CreateRequest(create)
-    };
     let cancel = RequestUnion::CancelRequest(WatchCancelRequest { watch_id: 7 });
     // Key 5 is answered only after key 6, which another stream asks for when all these are sent.
-    let unions = std::iter::once(create(5)).chain(std::iter::repeat_n(cancel, CANCELS));
+    let unions = std::iter::once(create(5, 0)).chain(std::iter::repeat_n(cancel, CANCELS));
     let (sent, all_sent) = tokio::sync::oneshot::channel();
     let requests = stream::iter(unions).then(|union| async {
         // So that each has a frame of its own, as with Go's client.
@@ -96,7 +94,7 @@ async fn thousands_of_short_requests_may_wait_while_the_member_is_slow() {
     let mut watches = WatchClient::new(client.transport());
     let mut answers = watches.watch(requests).await.unwrap().into_inner();
     tokio::time::timeout(ANSWER_MAX, all_sent).await.unwrap().unwrap();
-    let other = stream::iter([WatchRequest { request_union: Some(create(6)) }]);
+    let other = stream::iter([WatchRequest { request_union: Some(create(6, 0)) }]);
     let _other = watches.watch(other.chain(stream::pending())).await.unwrap();
     let answer = tokio::time::timeout(ANSWER_MAX, answers.message()).await.unwrap();
     assert!(answer.unwrap().unwrap().created);

@@ -8,10 +8,11 @@ use crate::grpc::namespace::Namespace;
 use crate::grpc::upstream::Upstream;
 use drystone_api::etcdserverpb::{ResponseHeader, WatchResponse};
 use drystone_api::raw;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Notify, oneshot, watch};
-use tokio::task::AbortHandle;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 /// Pause before a lost watch is opened again; it doubles up to the second value.
@@ -24,7 +25,7 @@ const ASK_AGAIN: Duration = Duration::from_millis(200);
 #[derive(Debug)]
 pub(crate) struct Group {
     shared: Arc<Shared>,
-    task: AbortHandle,
+    _task: AbortOnDropHandle<()>,
 }
 
 #[derive(Debug)]
@@ -50,12 +51,6 @@ pub(crate) struct Membership {
     detached: oneshot::Receiver<i64>,
 }
 
-impl Shared {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Group {
     /// Shares a watch that delivers every event after revision `last`.
     pub(crate) fn start(
@@ -69,23 +64,23 @@ impl Group {
         let progress = watch::Sender::new((0, None));
         let shared = Arc::new(Shared { state, progress, ask: Notify::new() });
         let run = Run { shared: shared.clone(), subject, upstream, namespace };
-        let task = tokio::spawn(run.run(feed)).abort_handle();
-        Arc::new(Self { shared, task })
+        let task = AbortOnDropHandle::new(tokio::spawn(run.run(feed)));
+        Arc::new(Self { shared, _task: task })
     }
 
     /// Whether watchers can still join.
     pub(crate) fn is_live(&self) -> bool {
-        self.shared.state().ended.is_none()
+        self.shared.state.lock().ended.is_none()
     }
 
     /// Whether a watcher is still in the group.
     pub(crate) fn contains(&self, id: u64) -> bool {
-        self.shared.state().broadcast.contains(id)
+        self.shared.state.lock().broadcast.contains(id)
     }
 
     /// Why the watch ended, for the clients.
     pub(crate) fn ended(&self) -> Option<Status> {
-        self.shared.state().ended.clone().filter(|status| !is_transient(status))
+        self.shared.state.lock().ended.clone().filter(|status| !is_transient(status))
     }
 
     /// Adds a watcher that has every event up to `at`, or `None` if it would miss events.
@@ -95,7 +90,7 @@ impl Group {
         options: Options,
         queue: &Queue,
     ) -> Option<Membership> {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         self.add(&mut state, at, options, queue)
     }
 
@@ -109,7 +104,7 @@ impl Group {
         options: Options,
         queue: &Queue,
     ) -> Result<Membership, i64> {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         let header = created.header.get_or_insert_default();
         header.revision = header.revision.max(state.broadcast.last());
         let at = header.revision;
@@ -152,12 +147,6 @@ impl Group {
     }
 }
 
-impl Drop for Group {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
-}
-
 impl Membership {
     pub(crate) fn group(&self) -> &Arc<Group> {
         &self.group
@@ -172,7 +161,7 @@ impl Membership {
 
 impl Drop for Membership {
     fn drop(&mut self) {
-        self.group.shared.state().broadcast.leave(self.id);
+        self.group.shared.state.lock().broadcast.leave(self.id);
     }
 }
 
@@ -200,7 +189,7 @@ impl Run {
                 }
             }
             tokio::time::sleep(pause).await;
-            let next = self.shared.state().broadcast.last() + 1;
+            let next = self.shared.state.lock().broadcast.last() + 1;
             match Feed::open(&self.upstream, &self.subject, next).await {
                 Ok((answer, _)) if answer.canceled => break canceled(),
                 Ok((_, opened)) => {
@@ -211,7 +200,7 @@ impl Run {
                 Err(status) => break status,
             }
         };
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         state.ended = Some(status);
         state.broadcast.detach_all();
         drop(state);
@@ -250,7 +239,7 @@ impl Run {
         }
         let encode = |event| Encoded::new(event, &self.namespace);
         let events: Vec<Encoded> = response.events.into_iter().map(encode).collect();
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         for (_, subscriber) in state.broadcast.members() {
             subscriber.header = header;
         }
@@ -259,7 +248,7 @@ impl Run {
 
     /// Passes on what the server says from time to time, to the watchers that want it.
     fn notify_progress(&self, response: &WatchResponse) {
-        let mut state = self.shared.state();
+        let mut state = self.shared.state.lock();
         for (at, subscriber) in state.broadcast.members() {
             if subscriber.options.progress_notify && at <= response.revision() {
                 let watch_id = subscriber.options.watch_id;

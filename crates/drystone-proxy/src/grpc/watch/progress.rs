@@ -3,7 +3,8 @@
 use super::group::Group;
 use super::watcher::Place;
 use drystone_api::etcdserverpb::ResponseHeader;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 /// First and longest pause until it is tried again, while watchers catch up.
@@ -19,7 +20,7 @@ pub(super) async fn progress(places: Vec<Arc<Mutex<Place>>>, start: i64) -> Opti
     loop {
         let mut members = Vec::new();
         for place in &places {
-            match place.lock().unwrap_or_else(PoisonError::into_inner).clone() {
+            match place.lock().clone() {
                 Place::Own => {}
                 Place::Ended => return None,
                 Place::Group(group, id) => members.push((group, id)),

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
-use tokio::task::AbortHandle;
+use tokio::task::JoinHandle;
 use tokio_stream::Stream;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
 
 /// Bytes that may wait for one client.
@@ -35,21 +36,12 @@ pub(crate) struct Room(Option<OwnedSemaphorePermit>);
 pub(crate) struct Responses {
     items: mpsc::UnboundedReceiver<Item>,
     /// The task that fills the queue. It ends with this value.
-    _task: Option<Filler>,
-}
-
-#[derive(Debug)]
-struct Filler(AbortHandle);
-
-impl Drop for Filler {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
+    _task: Option<AbortOnDropHandle<()>>,
 }
 
 impl Responses {
-    pub(crate) fn with_task(self, task: AbortHandle) -> Self {
-        Self { _task: Some(Filler(task)), ..self }
+    pub(crate) fn with_task(self, task: JoinHandle<()>) -> Self {
+        Self { _task: Some(AbortOnDropHandle::new(task)), ..self }
     }
 }
 

@@ -2,8 +2,9 @@
 
 use super::feed::Subject;
 use super::group::Group;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// The place for the shared watch of one subject.
 #[derive(Debug, Default)]
@@ -26,31 +27,27 @@ pub(crate) struct SlotUse {
 }
 
 impl Slots {
-    fn map(&self) -> MutexGuard<'_, HashMap<Subject, Arc<Slot>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn of(&self, subject: Subject) -> SlotUse {
-        let slot = self.map().entry(subject.clone()).or_default().clone();
+        let slot = self.0.lock().entry(subject.clone()).or_default().clone();
         SlotUse { slots: self.clone(), subject, slot }
     }
 
     /// How many different subjects are watched.
     pub(crate) fn count(&self) -> usize {
-        self.map().len()
+        self.0.lock().len()
     }
 }
 
 impl SlotUse {
     /// The shared watch, if there is one that can be joined.
     pub(crate) fn group(&self) -> Option<Arc<Group>> {
-        let group = self.slot.group.lock().unwrap_or_else(PoisonError::into_inner);
+        let group = self.slot.group.lock();
         group.clone().filter(|group| group.is_live())
     }
 
     /// Locks the place of the shared watch, if there is none. So only one watcher starts it.
     pub(crate) fn vacancy(&self) -> Option<MutexGuard<'_, Option<Arc<Group>>>> {
-        let group = self.slot.group.lock().unwrap_or_else(PoisonError::into_inner);
+        let group = self.slot.group.lock();
         group.as_ref().is_none_or(|group| !group.is_live()).then_some(group)
     }
 
@@ -61,7 +58,7 @@ impl SlotUse {
 
 impl Drop for SlotUse {
     fn drop(&mut self) {
-        let mut map = self.slots.map();
+        let mut map = self.slots.0.lock();
         // One count is the map's and one is this value's.
         if Arc::strong_count(&self.slot) <= 2 {
             map.remove(&self.subject);

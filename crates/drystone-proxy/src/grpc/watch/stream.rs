@@ -9,21 +9,16 @@ use drystone_api::etcdserverpb::ResponseHeader;
 use drystone_api::raw::WatchResponse;
 use futures::future::{BoxFuture, Fuse, FusedFuture as _, FutureExt as _};
 use futures::stream::{BoxStream, StreamExt as _};
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
-use tokio::task::JoinHandle;
+use std::sync::Arc;
+use tokio_util::task::AbortOnDropHandle;
 
 /// A watcher and its task, which ends with the value.
 struct Running {
-    task: JoinHandle<()>,
+    task: AbortOnDropHandle<()>,
     place: Arc<Mutex<Place>>,
     start_revision: i64,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        self.task.abort();
-    }
 }
 
 /// One stream.
@@ -99,7 +94,7 @@ impl ClientStream {
             Ok(Some((header, next))) => {
                 self.header = header;
                 let place = watcher.place.clone();
-                let task = tokio::spawn(watcher.run(next));
+                let task = AbortOnDropHandle::new(tokio::spawn(watcher.run(next)));
                 self.watchers.insert(watch_id, Running { task, place, start_revision });
             }
             Ok(None) => {}

@@ -9,7 +9,8 @@ use super::{Shared, broadcast::Dated as _};
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::{RangeRequest, ResponseHeader, WatchResponse};
 use drystone_api::raw;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::Status;
@@ -66,7 +67,7 @@ pub(crate) enum Prepared {
 
 impl Watcher {
     fn set(&self, place: Place) {
-        *self.place.lock().unwrap_or_else(PoisonError::into_inner) = place;
+        *self.place.lock() = place;
     }
 
     /// Asks the servers, and sends nothing to the client. The permit is for reading history.
@@ -284,6 +285,9 @@ impl Watcher {
                 self.queue.send(vec![plain(response, self.options.watch_id)]).await;
                 return Ok(None);
             }
+
+            // `at` passes a revision only after its events are in the client's queue. The next
+            // source resumes after `at`, so no event is lost or repeated.
             let now = response.revision();
             if is_progress(&response) {
                 permit = None;
@@ -307,6 +311,9 @@ impl Watcher {
                     drop(permit.take());
                 }
             }
+
+            // Join the group as soon as possible. If there is none and this watch has caught up,
+            // its feed starts one.
             if let Some(membership) = self.try_join(at) {
                 return Ok(Some(EventSource::Share(membership)));
             }
