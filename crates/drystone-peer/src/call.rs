@@ -13,9 +13,8 @@ use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::future::Future;
 use std::time::Duration;
-use tokio::task::AbortHandle;
 use tokio::time::timeout;
-use tokio_util::task::TaskTracker;
+use tokio_util::task::{AbortOnDropHandle, TaskTracker};
 
 pub(crate) type Body = UnsyncBoxBody<Bytes, Box<dyn Error + Send + Sync>>;
 
@@ -42,15 +41,9 @@ pub(crate) struct Limits {
 #[derive(Debug)]
 pub(crate) struct Connection {
     sender: SendRequest<Body>,
-    driver: AbortHandle,
+    _driver: AbortOnDropHandle<()>,
     host: HeaderValue,
     limits: Limits,
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.driver.abort();
-    }
 }
 
 impl Connection {
@@ -76,7 +69,7 @@ impl Connection {
         });
         let host = HeaderValue::from_str(url.authority())
             .map_err(|_| CallError::Malformed("a URL that HTTP can name"))?;
-        Ok(Self { sender, driver: driver.abort_handle(), host, limits })
+        Ok(Self { sender, _driver: AbortOnDropHandle::new(driver), host, limits })
     }
 
     /// Whether another request may be sent.

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use drystone_go::origin::{self, Origin};
 use drystone_types::{ClusterId, MemberId};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
+use http::response::Parts;
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode};
 use hyper::body::Incoming;
 use pool::Pools;
@@ -157,9 +158,8 @@ impl Fetch {
         &self,
         url: &PeerUrl,
     ) -> Result<(ClusterInfo, HeaderMap), CallError> {
-        let (answer, body) = self.send(url, OutgoingRequest::get("/members")).await?;
-        let members = members_from_json(&accept(&answer, &body)?)
-            .map_err(|_| CallError::Malformed("a list of members"))?;
+        let (answer, body) = self.get(url, "/members").await?;
+        let members = parse_members(&body)?;
         let cluster = headers::parse_member(headers::text(&answer.headers, &headers::CLUSTER_ID));
         let cluster = cluster.ok_or(CallError::Malformed("marked with a cluster id"))?;
         if members.is_empty() {
@@ -173,9 +173,8 @@ impl Fetch {
     /// # Errors
     /// When the call failed, or the response is no version.
     pub async fn version(&self, url: &PeerUrl) -> Result<VersionInfo, CallError> {
-        let (answer, body) = self.send(url, OutgoingRequest::get("/version")).await?;
-        serde_json::from_slice(&accept(&answer, &body)?)
-            .map_err(|_| CallError::Malformed("a version"))
+        let (_, body) = self.get(url, "/version").await?;
+        serde_json::from_slice(&body).map_err(|_| CallError::Malformed("a version"))
     }
 
     /// `GET /version`: the highest feature level that the member at `url` supports. It is 0 for etcd
@@ -184,8 +183,7 @@ impl Fetch {
     /// # Errors
     /// When the call failed.
     pub async fn feature_level(&self, url: &PeerUrl) -> Result<u32, CallError> {
-        let (answer, body) = self.send(url, OutgoingRequest::get("/version")).await?;
-        accept(&answer, &body)?;
+        let (answer, _) = self.get(url, "/version").await?;
         Ok(headers::text(&answer.headers, &headers::FEATURE_LEVEL).parse().unwrap_or(0))
     }
 
@@ -194,8 +192,7 @@ impl Fetch {
     /// # Errors
     /// When a call failed.
     pub async fn program(&self, url: &PeerUrl) -> Result<Program, CallError> {
-        let (answer, body) = self.send(url, OutgoingRequest::get("/raft/probing")).await?;
-        accept(&answer, &body)?;
+        let (answer, _) = self.get(url, "/raft/probing").await?;
         if headers::native_snapshot(&answer.headers) {
             return Ok(match headers::text(&answer.headers, &headers::OPEN_TO_ETCD).parse() {
                 Ok(is_open_to_etcd) => Program::Drystone { is_open_to_etcd },
@@ -216,8 +213,7 @@ impl Fetch {
         member: MemberId,
         url: &PeerUrl,
     ) -> Result<Option<Vec<MemberId>>, CallError> {
-        let (answer, body) = self.send(url, OutgoingRequest::get("/raft/probing")).await?;
-        accept(&answer, &body)?;
+        let (answer, _) = self.get(url, "/raft/probing").await?;
 
         let ids = headers::text(&answer.headers, &headers::REACHABLE).split(',');
         let mut ids = ids.filter_map(headers::parse_member);
@@ -242,8 +238,7 @@ impl Fetch {
     /// # Errors
     /// When the call failed, or the response is neither `true` nor `false`.
     pub async fn downgrade_enabled(&self, url: &PeerUrl) -> Result<bool, CallError> {
-        let (answer, body) = self.send(url, OutgoingRequest::get("/downgrade/enabled")).await?;
-        let body = accept(&answer, &body)?;
+        let (_, body) = self.get(url, "/downgrade/enabled").await?;
         let text = std::str::from_utf8(&body).unwrap_or_default().trim();
         text.parse().map_err(|_| CallError::Malformed("true or false"))
     }
@@ -386,11 +381,7 @@ impl Fetch {
                     .find(|known| text.contains(&known.to_string()))
                     .unwrap_or_else(|| PromoteRefused::Other(text.trim_end().to_owned())),
             )),
-            _ => {
-                let body = accept(&answer, &body)?;
-                let members = members_from_json(&body);
-                Ok(members.map_err(|_| CallError::Malformed("a list of members"))?)
-            }
+            _ => Ok(parse_members(&accept(&answer, &body)?)?),
         }
     }
 
@@ -440,10 +431,7 @@ impl Fetch {
             StatusCode::SERVICE_UNAVAILABLE => ReplaceRefused::Later(text()),
             StatusCode::CONFLICT => ReplaceRefused::Never(text()),
             StatusCode::PRECONDITION_FAILED => return Err(CallError::ClusterMismatch.into()),
-            _ => {
-                let members = members_from_json(&accept(&answer, &body)?);
-                return Ok(members.map_err(|_| CallError::Malformed("a list of members"))?);
-            }
+            _ => return Ok(parse_members(&accept(&answer, &body)?)?),
         };
         Err(FetchError::Refused(refused))
     }
@@ -452,8 +440,14 @@ impl Fetch {
         &self,
         url: &PeerUrl,
         outgoing: OutgoingRequest,
-    ) -> Result<(http::response::Parts, Bytes), CallError> {
+    ) -> Result<(Parts, Bytes), CallError> {
         self.in_time(self.send_without_timeout(url, outgoing)).await
+    }
+
+    /// A `GET` request that must succeed.
+    async fn get(&self, url: &PeerUrl, path: &str) -> Result<(Parts, Bytes), CallError> {
+        let (head, body) = self.send(url, OutgoingRequest::get(path)).await?;
+        accept(&head, &body).map(|body| (head, body))
     }
 
     async fn in_time<T, E: From<CallError>>(
@@ -469,7 +463,7 @@ impl Fetch {
         &self,
         url: &PeerUrl,
         outgoing: OutgoingRequest,
-    ) -> Result<(http::response::Parts, Bytes), CallError> {
+    ) -> Result<(Parts, Bytes), CallError> {
         exchange(&mut self.connect(url).await?, outgoing).await
     }
 
@@ -484,7 +478,7 @@ impl Fetch {
 async fn exchange(
     connection: &mut Connection,
     outgoing: OutgoingRequest,
-) -> Result<(http::response::Parts, Bytes), CallError> {
+) -> Result<(Parts, Bytes), CallError> {
     let OutgoingRequest { method, path, headers, body } = outgoing;
     let bytes = body.len();
     let body = if body.is_empty() { empty() } else { full(body) };
@@ -495,7 +489,7 @@ async fn exchange(
 }
 
 /// The body of a successful response.
-fn accept(head: &http::response::Parts, body: &Bytes) -> Result<Bytes, CallError> {
+fn accept(head: &Parts, body: &Bytes) -> Result<Bytes, CallError> {
     if head.status == StatusCode::OK {
         return Ok(body.clone());
     }
@@ -504,4 +498,8 @@ fn accept(head: &http::response::Parts, body: &Bytes) -> Result<Bytes, CallError
     }
     let text = String::from_utf8_lossy(&body[..body.len().min(1024)]).trim_end().to_owned();
     Err(CallError::Status { status: head.status.as_u16(), text })
+}
+
+fn parse_members(body: &[u8]) -> Result<Vec<MemberInfo>, CallError> {
+    members_from_json(body).map_err(|_| CallError::Malformed("a list of members"))
 }

@@ -1,5 +1,6 @@
 //! Information about members and the cluster, in etcd's JSON.
 
+use drystone_types::text::escape_json_as_go;
 use drystone_types::{ClusterId, MemberId};
 use serde::{Deserialize, Deserializer, Serialize};
 
@@ -131,25 +132,8 @@ fn null_is_empty<'de, D: Deserializer<'de>>(input: D) -> Result<Vec<String>, D::
     Ok(Option::deserialize(input)?.unwrap_or_default())
 }
 
-/// Go's encoder escapes these characters inside strings; outside of strings JSON does not contain
-/// them.
-fn escape_as_go(json: &str) -> String {
-    let mut out = String::with_capacity(json.len());
-    for c in json.chars() {
-        match c {
-            '<' => out.push_str("\\u003c"),
-            '>' => out.push_str("\\u003e"),
-            '&' => out.push_str("\\u0026"),
-            '\u{2028}' => out.push_str("\\u2028"),
-            '\u{2029}' => out.push_str("\\u2029"),
-            _ => out.push(c),
-        }
-    }
-    out
-}
-
 fn to_json<T: Serialize>(value: &T) -> String {
-    escape_as_go(&serde_json::to_string(value).expect("strings and numbers always serialize"))
+    escape_json_as_go(&serde_json::to_string(value).expect("strings and numbers always serialize"))
 }
 
 /// The body of `/members`: ascending by id, with a newline at the end.

@@ -2,10 +2,11 @@
 //!
 //! The rules are those of etcd's `rafthttp/msgappv2_codec.go`.
 
+use super::frames::encode_frame;
 use super::message::append_of;
 use super::{CodecError, Item, take_length};
 use bytes::{Buf, BufMut, BytesMut};
-use drystone_raft::codec::{decode_entry, decode_message, encode_entry, encode_message};
+use drystone_raft::codec::{decode_entry, decode_message, encode_entry};
 use drystone_raft::{Message, MessageKind};
 use drystone_types::{Entry, LogIndex, MemberId, Term};
 
@@ -54,10 +55,7 @@ impl MsgAppEncoder {
             && message.context.is_empty();
         if !follows {
             out.put_u8(FULL);
-            let start = out.len();
-            out.put_u64(0);
-            let length = encode_message(message, out) as u64;
-            out[start..start + 8].copy_from_slice(&length.to_be_bytes());
+            encode_frame(message, out);
             self.context = Context::after(message);
             return;
         }

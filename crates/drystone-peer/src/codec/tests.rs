@@ -25,6 +25,15 @@ fn append(term: u64, log_term: u64, index: u64, entries: Vec<Entry>, commit: u64
     message
 }
 
+fn encode_msgapp(messages: &[Message]) -> BytesMut {
+    let mut encoder = MsgAppEncoder::new();
+    let mut out = BytesMut::new();
+    for message in messages {
+        encoder.encode(message, &mut out);
+    }
+    out
+}
+
 fn decode_all(
     mut decode: impl FnMut(&mut BytesMut) -> Result<Option<Item>, CodecError>,
     bytes: &[u8],
@@ -143,9 +152,7 @@ fn broken_streams_end() {
 
 #[test]
 fn a_count_allocates_nothing() {
-    let mut encoder = MsgAppEncoder::new();
-    let mut out = BytesMut::new();
-    encoder.encode(&append(5, 4, 10, vec![], 9), &mut out);
+    let mut out = encode_msgapp(&[append(5, 4, 10, vec![], 9)]);
     out.put_u8(1);
     out.put_u64(u64::MAX);
     assert_eq!(decode_msgapp(&out, 9).unwrap().len(), 1, "it waits for entries");
@@ -309,12 +316,7 @@ proptest! {
 
     #[test]
     fn appends_round_trip(appends in any_appends(), step in 1usize..60) {
-        let mut encoder = MsgAppEncoder::new();
-        let mut out = BytesMut::new();
-        for message in &appends {
-            encoder.encode(message, &mut out);
-        }
-        let items = decode_msgapp(&out, step).unwrap();
+        let items = decode_msgapp(&encode_msgapp(&appends), step).unwrap();
         prop_assert_eq!(items, appends.into_iter().map(Item::Message).collect::<Vec<_>>());
     }
 
@@ -338,11 +340,7 @@ proptest! {
         byte in any::<u8>(),
         step in 1usize..60,
     ) {
-        let mut encoder = MsgAppEncoder::new();
-        let mut out = BytesMut::new();
-        for message in &appends {
-            encoder.encode(message, &mut out);
-        }
+        let mut out = encode_msgapp(&appends);
         let at = at.index(out.len());
         out[at] = byte;
         let _ = decode_msgapp(&out, step);

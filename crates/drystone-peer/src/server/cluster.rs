@@ -1,6 +1,6 @@
 //! Requests between members about the cluster.
 
-use super::{Answer, reply};
+use super::{Answer, Outcome, reply};
 use crate::call::{Body, collect};
 use crate::clock::to_rfc3339;
 use crate::digest::{DigestAnswer, DigestRequest, REVISIONS_MAX, to_json};
@@ -79,10 +79,8 @@ async fn refuse_for_room(shared: &Arc<Shared>, announced: Option<u64>) -> Option
 }
 
 /// `GET /members`
-pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Answer {
-    if let Some(refused) = reply::refuse_method(request, "GET") {
-        return refused;
-    }
+pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Outcome {
+    reply::require_method(request.method(), "GET")?;
     let shared = &transport.shared;
     let json = members_to_json(&shared.handler.members());
     let mut answer = reply::body("application/json", json);
@@ -97,41 +95,27 @@ pub(crate) fn members<B>(transport: &Inner, request: &Request<B>) -> Answer {
     if let Some(hash) = shared.config.token_hash {
         answer.headers_mut().insert(TOKEN_HASH, value(&hash));
     }
-    reply::with_cluster(answer, shared.config.cluster)
+    Ok(reply::with_cluster(answer, shared.config.cluster))
 }
 
 /// `GET /version`
-pub(crate) fn version<B>(transport: &Inner, request: &Request<B>) -> Answer {
-    if let Some(refused) = reply::refuse_method(request, "GET") {
-        return refused;
-    }
+pub(crate) fn version<B>(transport: &Inner, request: &Request<B>) -> Outcome {
+    reply::require_method(request.method(), "GET")?;
     let handler = &transport.shared.handler;
     let mut answer = reply::body("application/json", version_to_json(&handler.version()));
     answer.headers_mut().insert(FEATURE_LEVEL, value(&handler.feature_level()));
-    answer
+    Ok(answer)
 }
 
 /// `GET /members/hashkv`, with a body.
-pub(crate) async fn hash_kv(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refused) = reply::refuse_method(&request, "GET") {
-        return refused;
-    }
-    let answer = answer_hash_kv(transport, request).await.unwrap_or_else(|refused| refused);
-    reply::with_cluster(answer, transport.shared.config.cluster)
-}
-
-async fn answer_hash_kv(
-    transport: &Arc<Inner>,
-    request: Request<Incoming>,
-) -> Result<Answer, Answer> {
+pub(crate) async fn hash_kv(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     let is_withheld = is_from_etcd(request.headers()) && transport.shared.handler.is_open_to_etcd();
     let body = read_in_cluster(transport, request).await?;
     let bad = |text| reply::text(StatusCode::BAD_REQUEST, text);
     if is_withheld {
         return Err(bad("this member is Drystone, and compares its hash with etcd's itself"));
     }
-    let revision =
-        hash_kv_request_from_json(&body).map_err(|_| bad("error unmarshalling request"))?;
+    let revision = hash_kv_request_from_json(&body).map_err(|_| reply::malformed())?;
     let mut hashing = transport.shared.handler.hash_kv(revision);
     match timeout(PROGRESS_PAUSE, &mut hashing).await {
         Ok(Ok(hash)) => Ok(reply::body("application/json", hash_kv_to_json(&hash))),
@@ -160,22 +144,10 @@ fn slow_hash(hashing: BoxFuture<'static, Result<HashKv, HashKvRefused>>) -> Body
 }
 
 /// `GET /drystone/digest`, with a body.
-pub(crate) async fn digest(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refused) = reply::refuse_method(&request, "GET") {
-        return refused;
-    }
-    let answer = answer_digest(transport, request).await.unwrap_or_else(|refused| refused);
-    reply::with_cluster(answer, transport.shared.config.cluster)
-}
-
-async fn answer_digest(
-    transport: &Arc<Inner>,
-    request: Request<Incoming>,
-) -> Result<Answer, Answer> {
+pub(crate) async fn digest(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     let body = read_in_cluster(transport, request).await?;
     let bad = |text| reply::text(StatusCode::BAD_REQUEST, text);
-    let asked: DigestRequest =
-        serde_json::from_slice(&body).map_err(|_| bad("error unmarshalling request"))?;
+    let asked: DigestRequest = serde_json::from_slice(&body).map_err(|_| reply::malformed())?;
     if asked.revisions.len() > REVISIONS_MAX {
         return Err(bad("too many revisions; request at most 256 at a time"));
     }
@@ -185,18 +157,12 @@ async fn answer_digest(
 }
 
 /// `POST /drystone/commit`
-pub(crate) async fn commit(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refused) = reply::refuse_method(&request, "POST") {
-        return refused;
+pub(crate) async fn commit(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    read_in_cluster(transport, request).await?;
+    match transport.shared.handler.prove_commit().await {
+        Ok(proof) => Ok(reply::body("application/json", to_json(&proof))),
+        Err(reason) => Err(reply::text(StatusCode::SERVICE_UNAVAILABLE, &reason)),
     }
-    let answer = match read_in_cluster(transport, request).await {
-        Err(refused) => refused,
-        Ok(_) => match transport.shared.handler.prove_commit().await {
-            Ok(proof) => reply::body("application/json", to_json(&proof)),
-            Err(reason) => reply::text(StatusCode::SERVICE_UNAVAILABLE, &reason),
-        },
-    };
-    reply::with_cluster(answer, transport.shared.config.cluster)
 }
 
 /// Reads the body of a request that only members of this cluster may make.
@@ -227,21 +193,7 @@ pub(crate) async fn promote(
     request: Request<Incoming>,
     id: &str,
     is_proven: bool,
-) -> Answer {
-    if let Some(refused) = reply::refuse_method(&request, "POST") {
-        return refused;
-    }
-    let answer = answer_promote(transport, request, id, is_proven).await;
-    let answer = answer.unwrap_or_else(|refused| refused);
-    reply::with_cluster(answer, transport.shared.config.cluster)
-}
-
-async fn answer_promote(
-    transport: &Arc<Inner>,
-    request: Request<Incoming>,
-    id: &str,
-    is_proven: bool,
-) -> Result<Answer, Answer> {
+) -> Outcome {
     let shared = &transport.shared;
     let Ok(id) = id.parse::<u64>() else {
         let shown: String = id.chars().take(64).collect();
@@ -254,8 +206,7 @@ async fn answer_promote(
     let origin = Origin::from_headers(request.headers());
 
     let body = read_in_cluster(transport, request).await?;
-    let common_name = common_name_from_json(&body)
-        .map_err(|_| reply::text(StatusCode::BAD_REQUEST, "error unmarshalling request"))?;
+    let common_name = common_name_from_json(&body).map_err(|_| reply::malformed())?;
     if common_name.is_some() && !is_proven {
         tracing::warn!(
             "ignored the common name in a forwarded request, because its sender was not \
@@ -284,17 +235,9 @@ fn refuse_promote(error: &PromoteRefused) -> Answer {
 }
 
 /// `GET /downgrade/enabled`
-pub(crate) async fn downgrade_enabled<B>(transport: &Arc<Inner>, request: &Request<B>) -> Answer {
-    if let Some(refused) = reply::refuse_method(request, "GET") {
-        return refused;
-    }
-    let shared = &transport.shared;
-    let answer = match shared.handler.downgrade_enabled().await {
-        Ok(enabled) => reply::body("text/plain", enabled.to_string()),
-        Err(reason) => reply::text(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            &format!("failed linearized read: {reason}"),
-        ),
-    };
-    reply::with_cluster(answer, shared.config.cluster)
+pub(crate) async fn downgrade_enabled(transport: &Inner) -> Outcome {
+    let enabled = transport.shared.handler.downgrade_enabled().await.map_err(|reason| {
+        reply::text(StatusCode::INTERNAL_SERVER_ERROR, &format!("failed linearized read: {reason}"))
+    })?;
+    Ok(reply::body("text/plain", enabled.to_string()))
 }

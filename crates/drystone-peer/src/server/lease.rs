@@ -1,13 +1,13 @@
 //! Lease calls that followers forward to the leader (etcd's `leasehttp`).
 
-use super::{Answer, reply};
+use super::{Answer, Outcome, reply};
 use crate::call::collect;
 use crate::transport::Inner;
 use crate::{CallError, LeaseRefused, renewals};
 use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseKeepAliveRequest;
 use drystone_api::leasepb::{LeaseInternalRequest, LeaseInternalResponse};
-use http::{Request, StatusCode};
+use http::{Method, Request, StatusCode};
 use hyper::body::Incoming;
 use prost::Message as _;
 use std::sync::Arc;
@@ -16,60 +16,39 @@ use std::sync::Arc;
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// `POST /leases`
-pub(crate) async fn keep_alive(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    let body = match read(transport, request).await {
-        Ok(body) => body,
-        Err(refused) => return refused,
-    };
-    let Ok(request) = LeaseKeepAliveRequest::decode(body) else {
-        return reply::text(StatusCode::BAD_REQUEST, "error unmarshalling request");
-    };
-    match transport.shared.handler.lease_keep_alive(request).await {
-        Ok(answer) => reply::body("application/protobuf", answer.encode_to_vec()),
-        Err(error) => refuse(&error, StatusCode::BAD_REQUEST),
-    }
+pub(crate) async fn keep_alive(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    let body = read(transport, request).await?;
+    let request = LeaseKeepAliveRequest::decode(body).map_err(|_| reply::malformed())?;
+    let renewed = transport.shared.handler.lease_keep_alive(request).await;
+    let renewed = renewed.map_err(|error| refuse(&error, StatusCode::BAD_REQUEST))?;
+    Ok(reply::body("application/protobuf", renewed.encode_to_vec()))
 }
 
 /// `POST /drystone/leases`
-pub(crate) async fn renew(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    let body = match read(transport, request).await {
-        Ok(body) => body,
-        Err(refused) => return refused,
-    };
-    let Some(ids) = renewals::decode(&body) else {
-        return reply::text(StatusCode::BAD_REQUEST, "error unmarshalling request");
-    };
-    let Some(renewing) = transport.shared.handler.renew_leases(ids) else {
-        return reply::not_found();
-    };
-    match renewing.await {
-        Ok(ttls) => reply::body("application/octet-stream", renewals::encode(&ttls)),
-        Err(error) => refuse(&error, StatusCode::BAD_REQUEST),
-    }
+pub(crate) async fn renew(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    let body = read(transport, request).await?;
+    let ids = renewals::decode(&body).ok_or_else(reply::malformed)?;
+    let renewing = transport.shared.handler.renew_leases(ids).ok_or_else(reply::not_found)?;
+    let ttls = renewing.await.map_err(|error| refuse(&error, StatusCode::BAD_REQUEST))?;
+    Ok(reply::body("application/octet-stream", renewals::encode(&ttls)))
 }
 
 /// `POST /leases/internal`
-pub(crate) async fn time_to_live(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    let body = match read(transport, request).await {
-        Ok(body) => body,
-        Err(refused) => return refused,
-    };
-    let request = LeaseInternalRequest::decode(body);
-    let Some(request) = request.ok().and_then(|request| request.lease_time_to_live_request) else {
-        return reply::text(StatusCode::BAD_REQUEST, "error unmarshalling request");
-    };
-    match transport.shared.handler.lease_time_to_live(request).await {
-        Ok(answer) => {
-            let answer = LeaseInternalResponse { lease_time_to_live_response: Some(answer) };
-            reply::body("application/protobuf", answer.encode_to_vec())
-        }
-        Err(error) => refuse(&error, StatusCode::INTERNAL_SERVER_ERROR),
-    }
+pub(crate) async fn time_to_live(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    let body = read(transport, request).await?;
+    let request = LeaseInternalRequest::decode(body).map_err(|_| reply::malformed())?;
+    let request = request.lease_time_to_live_request.ok_or_else(reply::malformed)?;
+
+    let found = transport.shared.handler.lease_time_to_live(request).await;
+    let found = found.map_err(|error| refuse(&error, StatusCode::INTERNAL_SERVER_ERROR))?;
+    let response = LeaseInternalResponse { lease_time_to_live_response: Some(found) };
+    Ok(reply::body("application/protobuf", response.encode_to_vec()))
 }
 
 async fn read(transport: &Inner, request: Request<Incoming>) -> Result<Bytes, Answer> {
-    if let Some(refused) = reply::refuse_lease_method(&request) {
-        return Err(refused);
+    // etcd's lease handlers spell this refusal differently from its others.
+    if request.method() != Method::POST {
+        return Err(reply::text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed"));
     }
     let pause_max = transport.shared.config.read_timeout;
     collect(request.into_body(), REQUEST_BYTES_MAX, pause_max).await.map_err(|error| {

@@ -1,6 +1,6 @@
 //! `/raft`, `/raft/snapshot`, the streams and reverse connections.
 
-use super::{Answer, reply};
+use super::{Answer, Outcome, reply};
 use crate::call::{collect, empty};
 use crate::codec::decode_message;
 use crate::headers::{
@@ -23,6 +23,7 @@ use http::{HeaderMap, Request, Response, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper_util::rt::TokioIo;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -44,7 +45,7 @@ impl NotDelivered {
 }
 
 /// The checks common to all raft requests: versions, then the cluster and its history.
-fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
+fn check_sender(shared: &Shared, headers: &HeaderMap) -> Result<(), Answer> {
     let own = shared.config.version;
     let versions = (version(headers, &SERVER_VERSION), version(headers, &MIN_CLUSTER_VERSION));
     let may_talk =
@@ -57,8 +58,9 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
                 "request sent was ignored by remote peer due to server version incompatibility"
             );
         }
-        return Some(reply::text(StatusCode::PRECONDITION_FAILED, "incompatible version"));
+        return Err(reply::text(StatusCode::PRECONDITION_FAILED, "incompatible version"));
     }
+
     if text(headers, &crate::headers::CLUSTER_ID) != shared.config.cluster.to_string() {
         if shared.refusal_pace.is_due() {
             tracing::warn!(
@@ -67,8 +69,9 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
                 "request cluster ID mismatch"
             );
         }
-        return Some(reply::text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
+        return Err(reply::text(StatusCode::PRECONDITION_FAILED, "cluster ID mismatch"));
     }
+
     if let Some(version) = versions.0
         && is_from_etcd(headers)
         && let Some(reason) = shared.handler.refuses_etcd(version)
@@ -77,11 +80,15 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
             let remote_member = text(headers, &SERVER_FROM);
             tracing::error!(remote_member, reason, "refused a member that runs etcd");
         }
-        return Some(reply::text(StatusCode::PRECONDITION_FAILED, &reason));
+        return Err(reply::text(StatusCode::PRECONDITION_FAILED, &reason));
     }
+
+    // Clusters that were bootstrapped or restored with the same flags share their ID. Raft cannot
+    // tell their logs apart, so the remaining checks must.
     if let Some(refused) = refuse_history(shared, headers) {
-        return Some(refused);
+        return Err(refused);
     }
+
     let remote = text(headers, &RESTORED_STATE);
     let local = text(&shared.headers, &RESTORED_STATE);
     if remote != local && !remote.is_empty() && !local.is_empty() {
@@ -94,9 +101,9 @@ fn refuse_stranger(shared: &Shared, headers: &HeaderMap) -> Option<Answer> {
                  members from one snapshot file, or with the flags that `backup restore` prints"
             );
         }
-        return Some(reply::text(StatusCode::PRECONDITION_FAILED, "restored from other data"));
+        return Err(reply::text(StatusCode::PRECONDITION_FAILED, "restored from other data"));
     }
-    None
+    Ok(())
 }
 
 /// Tells the handler the history of the sender, and refuses a sender with another one.
@@ -129,24 +136,20 @@ fn remember(transport: &Inner, headers: &HeaderMap) {
 }
 
 /// `GET /raft/stream/<kind>/<from>`
-pub(crate) fn stream<B>(transport: &Arc<Inner>, request: &Request<B>, path: &str) -> Answer {
+pub(crate) fn stream<B>(transport: &Arc<Inner>, request: &Request<B>, path: &str) -> Outcome {
     let shared = &transport.shared;
-    if let Some(refused) = reply::refuse_method(request, "GET") {
-        return refused;
-    }
+    reply::require_method(request.method(), "GET")?;
     let answer = open_stream(transport, request.headers(), path).unwrap_or_else(|refused| refused);
     let mut answer = reply::with_cluster(answer, shared.config.cluster);
     answer.headers_mut().insert(SERVER_VERSION, value(&shared.config.version));
     add_history(answer.headers_mut(), shared.handler.history().as_deref());
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
-    answer
+    Ok(answer)
 }
 
-fn open_stream(transport: &Arc<Inner>, headers: &HeaderMap, path: &str) -> Result<Answer, Answer> {
+fn open_stream(transport: &Arc<Inner>, headers: &HeaderMap, path: &str) -> Outcome {
     let shared = &transport.shared;
-    if let Some(refused) = refuse_stranger(shared, headers) {
-        return Err(refused);
-    }
+    check_sender(shared, headers)?;
     let (kind, from) = path.rsplit_once('/').unwrap_or((path, ""));
     let kind = StreamKind::ALL.into_iter().find(|known| known.name() == kind);
     let kind = kind.ok_or_else(|| reply::text(StatusCode::NOT_FOUND, "invalid path"))?;
@@ -178,17 +181,12 @@ fn known_sender(
 }
 
 /// `POST /drystone/reverse`: keeps the connection for a later call to its sender.
-pub(crate) fn reverse(transport: &Inner, request: Request<Incoming>) -> Answer {
+pub(crate) fn reverse(transport: &Inner, request: Request<Incoming>) -> Outcome {
+    reply::require_method(request.method(), "POST")?;
     let headers = request.headers();
-    let refused = reply::refuse_method(&request, "POST");
-    if let Some(refused) = refused.or_else(|| refuse_stranger(&transport.shared, headers)) {
-        return refused;
-    }
+    check_sender(&transport.shared, headers)?;
     let from = parse_member(text(headers, &SERVER_FROM)).unwrap_or_default();
-    let peer = match known_sender(transport, headers, from) {
-        Ok(peer) => peer,
-        Err(refused) => return refused,
-    };
+    let peer = known_sender(transport, headers, from)?;
 
     let sender = Arc::clone(&peer);
     peer.spawn(async move {
@@ -204,27 +202,14 @@ pub(crate) fn reverse(transport: &Inner, request: Request<Incoming>) -> Answer {
     *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
     response.headers_mut().insert(CONNECTION, value(&"upgrade"));
     response.headers_mut().insert(UPGRADE, value(&crate::reverse::PROTOCOL));
-    response
+    Ok(response)
 }
 
 /// `POST /raft`
-pub(crate) async fn message(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refused) = reply::refuse_method(&request, "POST") {
-        return refused;
-    }
-    let answer = take_message(transport, request).await.unwrap_or_else(|refused| refused);
-    reply::with_cluster(answer, transport.shared.config.cluster)
-}
-
-async fn take_message(
-    transport: &Arc<Inner>,
-    request: Request<Incoming>,
-) -> Result<Answer, Answer> {
+pub(crate) async fn message(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     let shared = &transport.shared;
     let (head, body) = request.into_parts();
-    if let Some(refused) = refuse_stranger(shared, &head.headers) {
-        return Err(refused);
-    }
+    check_sender(shared, &head.headers)?;
     remember(transport, &head.headers);
     let config = &shared.config;
     let body = collect(body, config.frame_bytes_max, config.read_timeout).await;
@@ -252,32 +237,17 @@ async fn take_message(
 }
 
 /// `POST /raft/snapshot`
-pub(crate) async fn snapshot(transport: &Arc<Inner>, request: Request<Incoming>) -> Answer {
-    if let Some(refused) = reply::refuse_method(&request, "POST") {
-        return refused;
-    }
-    let answer = take_snapshot(transport, request).await.unwrap_or_else(reply::closing);
-    let mut answer = reply::with_cluster(answer, transport.shared.config.cluster);
+pub(crate) async fn snapshot(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
+    let mut answer = take_snapshot(transport, request).await.unwrap_or_else(reply::closing);
     answer.headers_mut().insert(NATIVE_SNAPSHOT, NATIVE_SNAPSHOT_1);
-    answer
-}
-
-async fn take_snapshot(
-    transport: &Arc<Inner>,
-    request: Request<Incoming>,
-) -> Result<Answer, Answer> {
-    let mut incoming = IncomingSnapshot { shared: &transport.shared, from: None, ended: false };
-    let began = Instant::now();
-    let outcome = take_in(transport, request, &mut incoming).await;
-    incoming.end(if outcome.is_ok() { Phase::Done(began.elapsed()) } else { Phase::Failed });
-    outcome
+    Ok(answer)
 }
 
 /// Reports the end of an incoming transfer, also when its connection is lost.
 struct IncomingSnapshot<'a> {
     shared: &'a Shared,
     from: Option<MemberId>,
-    ended: bool,
+    end: Phase,
 }
 
 impl IncomingSnapshot<'_> {
@@ -290,31 +260,23 @@ impl IncomingSnapshot<'_> {
         self.from = Some(from);
         self.report(Phase::Begun);
     }
-
-    fn end(&mut self, phase: Phase) {
-        if !std::mem::replace(&mut self.ended, true) {
-            self.report(phase);
-        }
-    }
 }
 
 impl Drop for IncomingSnapshot<'_> {
     fn drop(&mut self) {
-        self.end(Phase::Failed);
+        self.report(self.end);
     }
 }
 
-async fn take_in(
-    transport: &Arc<Inner>,
-    request: Request<Incoming>,
-    incoming: &mut IncomingSnapshot<'_>,
-) -> Result<Answer, Answer> {
+async fn take_snapshot(transport: &Arc<Inner>, request: Request<Incoming>) -> Outcome {
     let shared = &transport.shared;
+    let began = Instant::now();
+    let mut incoming = IncomingSnapshot { shared, from: None, end: Phase::Failed };
+
     let (head, body) = request.into_parts();
-    if let Some(refused) = refuse_stranger(shared, &head.headers) {
-        return Err(refused);
-    }
+    check_sender(shared, &head.headers)?;
     remember(transport, &head.headers);
+
     let unsupported = || {
         let text = "only native snapshots are taken (X-Drystone-Snapshot: 1)";
         reply::text(StatusCode::NOT_IMPLEMENTED, text)
@@ -323,6 +285,8 @@ async fn take_in(
         true => None,
         false => Some(shared.handler.for_etcd().ok_or_else(unsupported)?),
     };
+
+    // The permit is held until the member has the files, which limits the disk space of transfers.
     let Ok(permit) = Arc::clone(&transport.snapshot_receives).try_acquire_owned().map(Arc::new)
     else {
         if converter.is_some() {
@@ -331,6 +295,8 @@ async fn take_in(
         let text = "failed to save KV snapshot (another one is being received)";
         return Err(reply::text(StatusCode::INTERNAL_SERVER_ERROR, text));
     };
+
+    // The raft message comes first, so a refused sender writes nothing to disk.
     let admit = |message: &Message| {
         if message.kind != MessageKind::Snapshot {
             return Err(reply::text(StatusCode::BAD_REQUEST, "wrong raft message type"));
@@ -344,7 +310,15 @@ async fn take_in(
         Some(converter) => etcd::receive(shared, body, admit, converter, permit.clone()).await,
         None => receive(shared, body, admit).await,
     };
-    let (message, dir) = received.map_err(|error| match error {
+    let (message, dir) = received.map_err(refuse_snapshot)?;
+
+    hand_over(shared, message, dir).await?;
+    incoming.end = Phase::Done(began.elapsed());
+    Ok(reply::no_content())
+}
+
+fn refuse_snapshot(error: ReceiveError) -> Answer {
+    match error {
         ReceiveError::Refused(answer) => answer,
         ReceiveError::Message(reason) => {
             let text = format!("failed to decode raft message ({reason})");
@@ -355,7 +329,12 @@ async fn take_in(
             let text = format!("failed to save KV snapshot ({reason})");
             reply::text(StatusCode::INTERNAL_SERVER_ERROR, &text)
         }
-    })?;
+    }
+}
+
+/// Gives a complete snapshot to the member. If the member refuses it, nothing else refers to the
+/// directory, so it is deleted. Both happen in one task, which a lost connection cannot cancel.
+async fn hand_over(shared: &Shared, message: Message, dir: PathBuf) -> Result<(), Answer> {
     let from = message.from;
     let handler = Arc::clone(&shared.handler);
     let handed_on = shared.tasks.spawn_blocking_on(
@@ -368,10 +347,11 @@ async fn take_in(
         },
         &shared.runtime,
     );
+
     match handed_on.await {
         Ok(Ok(())) => {
             tracing::info!(peer = %from, "received and saved a snapshot");
-            Ok(reply::no_content())
+            Ok(())
         }
         Ok(Err(refused)) => Err(NotDelivered::Refused(refused)
             .answer(&format!("failed to process raft message ({refused})"))),

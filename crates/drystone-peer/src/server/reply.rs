@@ -6,7 +6,7 @@ use crate::headers::CLUSTER_ID;
 use bytes::Bytes;
 use drystone_types::ClusterId;
 use http::header::{ALLOW, CONNECTION, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
-use http::{HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderValue, Method, Response, StatusCode};
 
 /// Text and a newline, as Go's `http.Error`.
 pub(crate) fn text(status: StatusCode, text: &str) -> Answer {
@@ -22,20 +22,19 @@ pub(crate) fn not_found() -> Answer {
     text(StatusCode::NOT_FOUND, "404 page not found")
 }
 
-/// `None` if the request has the method that its path requires.
-pub(crate) fn refuse_method<B>(request: &Request<B>, method: &'static str) -> Option<Answer> {
-    if request.method().as_str() == method {
-        return None;
+/// Refuses a request whose method is not the one that its path requires.
+pub(crate) fn require_method(given: &Method, allowed: &'static str) -> Result<(), Answer> {
+    if given.as_str() == allowed {
+        return Ok(());
     }
     let mut answer = text(StatusCode::METHOD_NOT_ALLOWED, "Method Not Allowed");
-    answer.headers_mut().insert(ALLOW, HeaderValue::from_static(method));
-    Some(answer)
+    answer.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
+    Err(answer)
 }
 
-/// Like [`refuse_method`], with the text of etcd's lease handlers.
-pub(crate) fn refuse_lease_method<B>(request: &Request<B>) -> Option<Answer> {
-    let refused = request.method() != Method::POST;
-    refused.then(|| text(StatusCode::METHOD_NOT_ALLOWED, "Method not allowed"))
+/// For a body that cannot be decoded.
+pub(crate) fn malformed() -> Answer {
+    text(StatusCode::BAD_REQUEST, "error unmarshalling request")
 }
 
 pub(crate) fn body(content_type: &'static str, body: impl Into<Bytes>) -> Answer {

@@ -203,16 +203,14 @@ async fn post(
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
     let answer = connection.start(Method::POST, "/raft/snapshot", headers, body)?;
     tokio::pin!(answer);
+
     // While bytes are sent, the connection's write timeout applies; afterwards, this one.
-    let early = tokio::select! {
-        answer = &mut answer => Some(answer),
-        _ = taken => None,
+    let after = config.snapshot_settle_timeout;
+    let answer = tokio::select! {
+        answer = &mut answer => answer,
+        _ = taken => timeout(after, &mut answer).await.map_err(|_| CallError::ReadTimeout { after })?,
     };
-    let after: Duration = config.snapshot_settle_timeout;
-    let answer = match early {
-        Some(answer) => answer,
-        None => timeout(after, answer).await.map_err(|_| CallError::ReadTimeout { after })?,
-    };
+
     let answer = match answer {
         Ok(answer) => answer,
         Err(error) => {
@@ -253,29 +251,19 @@ fn paced(
     bytes_per_second: u64,
     all_taken: oneshot::Sender<()>,
 ) -> Body {
-    struct State {
-        pieces: mpsc::Receiver<Piece>,
-        next_at: Instant,
-        all_taken: Option<oneshot::Sender<()>>,
-    }
-    let state = State { pieces, next_at: Instant::now(), all_taken: Some(all_taken) };
-    let frames = stream::unfold(state, move |mut state| async move {
-        let Some(piece) = state.pieces.recv().await else {
-            if let Some(all_taken) = state.all_taken.take() {
-                // There is no receiver any more when the response came early.
-                let _ = all_taken.send(());
-            }
-            return None;
-        };
+    // The state is dropped after the last piece, and that wakes the receiver of `all_taken`.
+    let state = (pieces, Instant::now(), all_taken);
+    let frames = stream::unfold(state, move |(mut pieces, mut next_at, all_taken)| async move {
+        let piece = pieces.recv().await?;
         if bytes_per_second > 0 {
-            sleep_until(state.next_at).await;
+            sleep_until(next_at).await;
             let bytes = piece.as_ref().map_or(0, Bytes::len) as u64;
             let nanos = u128::from(bytes) * 1_000_000_000 / u128::from(bytes_per_second);
             let pause = Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX));
             // Time that the network did not use is not caught up.
-            state.next_at = state.next_at.max(Instant::now()) + pause;
+            next_at = next_at.max(Instant::now()) + pause;
         }
-        Some((piece.map(Frame::data).map_err(Into::into), state))
+        Some((piece.map(Frame::data).map_err(Into::into), (pieces, next_at, all_taken)))
     });
     BodyExt::boxed_unsync(StreamBody::new(frames))
 }

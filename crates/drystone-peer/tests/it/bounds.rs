@@ -1,8 +1,7 @@
 //! Limits of what a peer can make this member read: security advisories of etcd for the peer port.
 
 use crate::harness::*;
-use crate::snapshots::{snapshot_at, wire};
-use bytes::{BufMut, BytesMut};
+use crate::snapshots::{post, snapshot_at, wire};
 use drystone_peer::Config;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -38,14 +37,9 @@ async fn etcd_3_7_1_a_call_about_a_lease_is_read_up_to_64_kib() {
 async fn etcd_3_7_1_the_message_before_a_snapshot_is_at_most_64_mib() {
     let b = Node::start(B).await;
     let headers = with(raft_headers(A), "X-Drystone-Snapshot", "1");
-    let announce = |length: u64| {
-        let (address, headers) = (b.address.clone(), headers.clone());
-        async move {
-            let mut body = BytesMut::new();
-            body.put_u64(length);
-            body.put_slice(b"the beginning");
-            raw(&address, "POST", "/raft/snapshot", &headers, &body).await
-        }
+    let announce = async |length: u64| {
+        let body = [&length.to_be_bytes()[..], &b"the beginning"[..]].concat();
+        post(&b, &headers, &body).await
     };
     for length in [ENVELOPE_BYTES_MAX + 1, 1 << 40, u64::MAX] {
         let answer = announce(length).await;
@@ -132,11 +126,7 @@ async fn etcd_18055_snapshots_in_quick_succession_come_in_whole_or_not_at_all() 
     const ROUNDS: u64 = 30;
     let b = Node::start(B).await;
     let headers = with(raft_headers(A), "X-Drystone-Snapshot", "1");
-    let send = |index: u64| {
-        let (address, headers) = (b.address.clone(), headers.clone());
-        let body = wire(&snapshot_at(index), &vec![b'd'; 30_000]);
-        async move { raw(&address, "POST", "/raft/snapshot", &headers, &body).await }
-    };
+    let send = async |index| post(&b, &headers, &wire(&snapshot_at(index), &[b'd'; 30_000])).await;
     let mut taken = Vec::new();
     for round in 1..=ROUNDS {
         let indexes = [2 * round, 2 * round + 1];

@@ -12,6 +12,7 @@ use drystone_raft::{Message, MessageKind};
 use drystone_types::{ClusterId, Entry, EntryKind, LogIndex, MemberId, Term};
 use futures::future::BoxFuture;
 use std::collections::BTreeSet;
+use std::future::ready;
 use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
@@ -56,6 +57,14 @@ pub(crate) struct Member {
     /// Permits for hashes at [`SLOW_REVISION`] to end; each one in progress holds a reference to
     /// this.
     pub(crate) slow_hashes: Arc<Semaphore>,
+}
+
+impl Member {
+    pub(crate) fn new(id: MemberId) -> Arc<Self> {
+        let dir = tempfile::tempdir().unwrap();
+        let slow_hashes = Arc::new(Semaphore::new(0));
+        Arc::new(Self { id, seen: Mutex::default(), script: Mutex::default(), dir, slow_hashes })
+    }
 }
 
 /// A revision whose hash does not end before it gets a permit.
@@ -146,33 +155,29 @@ impl Answers for Member {
         &self,
         request: LeaseKeepAliveRequest,
     ) -> BoxFuture<'static, Result<LeaseKeepAliveResponse, LeaseRefused>> {
-        Box::pin(async move {
-            match request.id {
-                7 => Ok(LeaseKeepAliveResponse { header: None, id: 7, ttl: 60 }),
-                8 => Err(LeaseRefused::ApplyTimeout),
-                9 => Err(LeaseRefused::Other("not a primary lessor".into())),
-                _ => Err(LeaseRefused::NotFound),
-            }
-        })
+        Box::pin(ready(match request.id {
+            7 => Ok(LeaseKeepAliveResponse { header: None, id: 7, ttl: 60 }),
+            8 => Err(LeaseRefused::ApplyTimeout),
+            9 => Err(LeaseRefused::Other("not a primary lessor".into())),
+            _ => Err(LeaseRefused::NotFound),
+        }))
     }
 
     fn lease_time_to_live(
         &self,
         request: LeaseTimeToLiveRequest,
     ) -> BoxFuture<'static, Result<LeaseTimeToLiveResponse, LeaseRefused>> {
-        Box::pin(async move {
-            match request.id {
-                7 => Ok(LeaseTimeToLiveResponse {
-                    id: 7,
-                    ttl: 50,
-                    granted_ttl: 60,
-                    keys: if request.keys { vec!["k".into()] } else { vec![] },
-                    ..LeaseTimeToLiveResponse::default()
-                }),
-                9 => Err(LeaseRefused::Other("not a primary lessor".into())),
-                _ => Err(LeaseRefused::NotFound),
-            }
-        })
+        Box::pin(ready(match request.id {
+            7 => Ok(LeaseTimeToLiveResponse {
+                id: 7,
+                ttl: 50,
+                granted_ttl: 60,
+                keys: if request.keys { vec!["k".into()] } else { vec![] },
+                ..LeaseTimeToLiveResponse::default()
+            }),
+            9 => Err(LeaseRefused::Other("not a primary lessor".into())),
+            _ => Err(LeaseRefused::NotFound),
+        }))
     }
 
     fn hash_kv(&self, revision: i64) -> BoxFuture<'static, Result<HashKv, HashKvRefused>> {
@@ -202,46 +207,37 @@ impl Answers for Member {
         id: MemberId,
         caller: ForwardedClient,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, PromoteRefused>> {
-        let members = self.members();
-        Box::pin(async move {
-            match (id.0, caller.token.as_deref(), caller.common_name.as_deref()) {
-                (1, Some("secret"), _) | (5, None, Some("root \u{e9}\n")) => Ok(members),
-                (2, ..) => Err(PromoteRefused::NotLearner),
-                (3, ..) => Err(PromoteRefused::NotReady),
-                (4, ..) => Err(PromoteRefused::NotFound),
-                _ => Err(PromoteRefused::Other("no".into())),
-            }
-        })
+        Box::pin(ready(match (id.0, caller.token.as_deref(), caller.common_name.as_deref()) {
+            (1, Some("secret"), _) | (5, None, Some("root \u{e9}\n")) => Ok(self.members()),
+            (2, ..) => Err(PromoteRefused::NotLearner),
+            (3, ..) => Err(PromoteRefused::NotReady),
+            (4, ..) => Err(PromoteRefused::NotFound),
+            _ => Err(PromoteRefused::Other("no".into())),
+        }))
     }
 
     fn replace_member(
         &self,
         replacement: Replacement,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, ReplaceRefused>> {
-        let members = self.members();
-        Box::pin(async move {
-            match (replacement.old.0, replacement.new.0) {
-                (1, 0x10) if replacement.name == "m" && replacement.peer_urls.len() == 1 => {
-                    Ok(members)
-                }
-                (2, _) => Err(ReplaceRefused::Later("busy".into())),
-                (3, _) => Err(ReplaceRefused::Never("no".into())),
-                _ => Err(ReplaceRefused::NotLeader),
+        Box::pin(ready(match (replacement.old.0, replacement.new.0) {
+            (1, 0x10) if replacement.name == "m" && replacement.peer_urls.len() == 1 => {
+                Ok(self.members())
             }
-        })
+            (2, _) => Err(ReplaceRefused::Later("busy".into())),
+            (3, _) => Err(ReplaceRefused::Never("no".into())),
+            _ => Err(ReplaceRefused::NotLeader),
+        }))
     }
 
     fn promote_replacement(
         &self,
         id: MemberId,
     ) -> BoxFuture<'static, Result<Vec<MemberInfo>, ReplaceRefused>> {
-        let members = self.members();
-        Box::pin(async move {
-            match id.0 {
-                0x10 => Ok(members),
-                _ => Err(ReplaceRefused::Later("behind".into())),
-            }
-        })
+        Box::pin(ready(match id.0 {
+            0x10 => Ok(self.members()),
+            _ => Err(ReplaceRefused::Later("behind".into())),
+        }))
     }
 
     fn downgrade_enabled(&self) -> BoxFuture<'static, Result<bool, String>> {
@@ -283,13 +279,7 @@ impl Node {
     pub(crate) fn on(mut config: Config, listener: TcpListener) -> Self {
         let address = listener.local_addr().unwrap().to_string();
         config.peer_urls = vec![format!("http://{address}").parse().unwrap()];
-        let member = Arc::new(Member {
-            id: config.member,
-            seen: Mutex::default(),
-            script: Mutex::default(),
-            dir: tempfile::tempdir().unwrap(),
-            slow_hashes: Arc::new(Semaphore::new(0)),
-        });
+        let member = Member::new(config.member);
         let transport =
             Transport::new(config, Arc::clone(&member) as _, Arc::new(TcpDialer)).unwrap();
         let serving = transport.clone();

@@ -69,9 +69,8 @@ async fn posted_messages() {
     let removed = MemberId(0xdead);
     a.member.script.lock().unwrap().removed.insert(removed);
     let good = raft_headers(B);
-    let post = |headers: Vec<(String, String)>, body: BytesMut| {
-        let address = a.address.clone();
-        async move { raw(&address, "POST", "/raft", &headers, &body).await }
+    let post = async |headers: Vec<(String, String)>, body: BytesMut| {
+        raw(&a.address, "POST", "/raft", &headers, &body).await
     };
     let sound = body(&heartbeat(B, A, 1));
 

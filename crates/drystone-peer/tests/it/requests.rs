@@ -9,6 +9,7 @@ use drystone_peer::{
 };
 use drystone_types::{ClusterId, MemberId};
 use futures::future::BoxFuture;
+use std::fmt::Debug;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +17,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 fn fetch() -> Fetch {
     Fetch::new(Arc::new(TcpDialer), Duration::from_secs(5))
+}
+
+#[track_caller]
+fn refused<T: Debug, R: std::error::Error + 'static>(outcome: Result<T, FetchError<R>>) -> R {
+    match outcome {
+        Err(FetchError::Refused(refused)) => refused,
+        other => panic!("{other:?}"),
+    }
 }
 
 #[tokio::test]
@@ -69,37 +78,26 @@ async fn a_connection_that_the_server_accepted_is_served() {
 #[tokio::test]
 async fn leases() {
     let a = Node::start(A).await;
-    let keep = |id| {
-        let url = a.url();
-        async move { fetch().lease_keep_alive(&url, LeaseKeepAliveRequest { id }).await }
-    };
+    let keep = async |id| fetch().lease_keep_alive(&a.url(), LeaseKeepAliveRequest { id }).await;
     assert_eq!(keep(7).await.unwrap().ttl, 60);
-    let refused = |error| match error {
-        FetchError::Refused(refused) => refused,
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(refused(keep(1).await.unwrap_err()), LeaseRefused::NotFound);
-    assert_eq!(refused(keep(8).await.unwrap_err()), LeaseRefused::ApplyTimeout);
+    assert_eq!(refused(keep(1).await), LeaseRefused::NotFound);
+    assert_eq!(refused(keep(8).await), LeaseRefused::ApplyTimeout);
     let other = LeaseRefused::Other("not a primary lessor".into());
-    assert_eq!(refused(keep(9).await.unwrap_err()), other);
+    assert_eq!(refused(keep(9).await), other);
 
     // This handler takes no batches, like etcd.
     assert_eq!(fetch().renew_leases(&a.url(), &[7, 1, 7]).await.unwrap(), [60, 0, 60]);
-    assert_eq!(refused(fetch().renew_leases(&a.url(), &[7, 9]).await.unwrap_err()), other);
+    assert_eq!(refused(fetch().renew_leases(&a.url(), &[7, 9]).await), other);
 
-    let read = |id| {
-        let url = a.url();
+    let read = async |id| {
         let request = LeaseTimeToLiveRequest { id, keys: true };
-        async move { fetch().lease_time_to_live(&url, request).await }
+        fetch().lease_time_to_live(&a.url(), request).await
     };
     let lease = read(7).await.unwrap();
     assert_eq!((lease.ttl, lease.granted_ttl, lease.keys.len()), (50, 60, 1));
-    assert_eq!(refused(read(1).await.unwrap_err()), LeaseRefused::NotFound);
+    assert_eq!(refused(read(1).await), LeaseRefused::NotFound);
 
-    let post = |path: &'static str, body: Vec<u8>| {
-        let address = a.address.clone();
-        async move { raw(&address, "POST", path, &[], &body).await }
-    };
+    let post = async |path: &str, body: Vec<u8>| raw(&a.address, "POST", path, &[], &body).await;
     let answer = post("/leases", vec![8, 7]).await;
     assert_eq!((answer.status, answer.header("Content-Type")), (200, Some("application/protobuf")));
     for (path, body, status, text) in [
@@ -125,15 +123,7 @@ async fn hashes() {
     let a = Node::start(A).await;
     let hash = fetch().hash_kv(&a.url(), CLUSTER, 7).await.unwrap();
     assert_eq!((hash.hash, hash.compact_revision, hash.hash_revision), (3_248_259_889, 5, 7));
-    let refusal = |revision| {
-        let url = a.url();
-        async move {
-            match fetch().hash_kv(&url, CLUSTER, revision).await {
-                Err(FetchError::Refused(refused)) => refused,
-                other => panic!("{other:?}"),
-            }
-        }
-    };
+    let refusal = async |revision| refused(fetch().hash_kv(&a.url(), CLUSTER, revision).await);
     assert_eq!(refusal(1).await, HashKvRefused::Compacted);
     assert_eq!(refusal(9).await, HashKvRefused::Future);
     let stranger = fetch().hash_kv(&a.url(), ClusterId(1), 7).await;
@@ -194,11 +184,10 @@ async fn a_new_member_is_marked_as_new() {
 #[tokio::test]
 async fn a_member_that_lost_its_data_is_replaced_by_the_leader() {
     let a = Node::start(A).await;
-    let replace = |old, new| {
-        let url = a.url();
+    let replace = async |old, new| {
         let (name, peer_urls) = ("m".to_owned(), vec!["http://127.0.0.1:2380".to_owned()]);
         let replacement = Replacement { name, peer_urls, old: MemberId(old), new: MemberId(new) };
-        async move { fetch().replace_member(&url, CLUSTER, &replacement).await }
+        fetch().replace_member(&a.url(), CLUSTER, &replacement).await
     };
     assert_eq!(replace(1, 0x10).await.unwrap().len(), 1);
     for (old, wanted) in [
@@ -206,10 +195,7 @@ async fn a_member_that_lost_its_data_is_replaced_by_the_leader() {
         (3, ReplaceRefused::Never("no".into())),
         (4, ReplaceRefused::NotLeader),
     ] {
-        match replace(old, 0x10).await {
-            Err(FetchError::Refused(refused)) => assert_eq!(refused, wanted),
-            other => panic!("{other:?}"),
-        }
+        assert_eq!(refused(replace(old, 0x10).await), wanted);
     }
     let promote = fetch().promote_replacement(&a.url(), CLUSTER, MemberId(0x10)).await;
     assert_eq!(promote.unwrap().len(), 1);
@@ -231,10 +217,9 @@ async fn a_member_that_lost_its_data_is_replaced_by_the_leader() {
 #[tokio::test]
 async fn promotions() {
     let a = Node::start(A).await;
-    let promote = |id, token: Option<&str>| {
-        let url = a.url();
+    let promote = async |id, token: Option<&str>| {
         let caller = ForwardedClient { token: token.map(str::to_owned), common_name: None };
-        async move { fetch().promote_member(&url, MemberId(id), &caller).await }
+        fetch().promote_member(&a.url(), MemberId(id), &caller).await
     };
     assert_eq!(promote(1, Some("secret")).await.unwrap().len(), 1);
     for (id, expected) in [
@@ -242,10 +227,7 @@ async fn promotions() {
         (3, PromoteRefused::NotReady),
         (4, PromoteRefused::NotFound),
     ] {
-        match promote(id, None).await {
-            Err(FetchError::Refused(refused)) => assert_eq!(refused, expected),
-            other => panic!("{other:?}"),
-        }
+        assert_eq!(refused(promote(id, None).await), expected);
     }
     let other = promote(1, None).await;
     assert!(matches!(other, Err(FetchError::Call(CallError::Status { status: 500, .. }))));
@@ -279,12 +261,11 @@ impl Dial for To {
 #[tokio::test]
 async fn a_common_name_is_taken_from_who_has_proven_to_be_a_member_alone() {
     let a = Node::start(A).await;
-    let promote = |is_proven, name: &str| {
+    let promote = async |is_proven, name: &str| {
         let dialer = Arc::new(To { transport: a.transport.clone(), is_proven });
         let fetch = Fetch::new(dialer, Duration::from_secs(5));
         let caller = ForwardedClient { token: None, common_name: Some(name.to_owned()) };
-        let url = a.url();
-        async move { fetch.promote_member(&url, MemberId(5), &caller).await }
+        fetch.promote_member(&a.url(), MemberId(5), &caller).await
     };
     assert_eq!(promote(true, "root \u{e9}\n").await.unwrap().len(), 1);
     for (is_proven, name) in [(true, "alice"), (true, ""), (false, "root \u{e9}\n")] {

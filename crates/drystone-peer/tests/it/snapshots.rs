@@ -35,15 +35,17 @@ fn noise(bytes: usize, mut seed: u64) -> Vec<u8> {
         .collect()
 }
 
-fn offer(node: &Node, dir: &Path, files: &[(&str, Vec<u8>)]) {
+fn offer(node: &Node, files: &[(&str, Vec<u8>)]) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
     let mut source = Vec::new();
     for (n, (name, data)) in files.iter().enumerate() {
-        let path = dir.join(n.to_string());
+        let path = dir.path().join(n.to_string());
         std::fs::write(&path, data).unwrap();
         let bytes = data.len() as u64;
         source.push(SnapshotFile { name: (*name).to_owned(), path, bytes });
     }
     node.member.script.lock().unwrap().source = source;
+    dir
 }
 
 fn entries(dir: &Path) -> Vec<String> {
@@ -59,6 +61,17 @@ fn reports(node: &Node) -> Vec<bool> {
     node.member.seen.lock().unwrap().snapshots.iter().map(|(_, delivered)| *delivered).collect()
 }
 
+/// Sends a snapshot and waits for its report.
+async fn send(node: &Node) {
+    let before = reports(node).len();
+    node.transport.send(vec![message()]);
+    eventually("a report", || reports(node).len() == before + 1).await;
+}
+
+pub(crate) async fn post(node: &Node, headers: &[(String, String)], body: &[u8]) -> Raw {
+    raw(&node.address, "POST", "/raft/snapshot", headers, body).await
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn several_megabytes_arrive_whole() {
     let (a, b) = pair().await;
@@ -68,10 +81,8 @@ async fn several_megabytes_arrive_whole() {
         ("empty", Vec::new()),
         ("deep/er/000008.blob", noise((1 << 20) + 12_345, 2)),
     ];
-    let dir = tempfile::tempdir().unwrap();
-    offer(&a, dir.path(), &files);
-    a.transport.send(vec![message()]);
-    eventually("a report", || !reports(&a).is_empty()).await;
+    let _files = offer(&a, &files);
+    send(&a).await;
     assert_eq!(reports(&a), [true]);
     let received = std::mem::take(&mut b.member.seen.lock().unwrap().received);
     assert_eq!(received.len(), 1);
@@ -85,8 +96,7 @@ async fn several_megabytes_arrive_whole() {
     assert_eq!((a.status(B).snapshots_sent, a.status(B).snapshots_in_flight), (1, 0));
 
     // The same snapshot again gets another name, since the first may be in use.
-    a.transport.send(vec![message()]);
-    eventually("a report", || reports(&a).len() == 2).await;
+    send(&a).await;
     assert_eq!(entries(b.member.dir.path()).len(), 2);
     a.stop().await;
     b.stop().await;
@@ -97,11 +107,9 @@ async fn a_pace_is_kept() {
     let a = Node::with(Config { snapshot_bytes_per_second: 1 << 20, ..fast(A) }).await;
     let b = Node::start(B).await;
     a.knows(&b);
-    let dir = tempfile::tempdir().unwrap();
-    offer(&a, dir.path(), &[("f", noise(512 << 10, 3))]);
+    let _files = offer(&a, &[("f", noise(512 << 10, 3))]);
     let began = Instant::now();
-    a.transport.send(vec![message()]);
-    eventually("a report", || !reports(&a).is_empty()).await;
+    send(&a).await;
     assert_eq!(reports(&a), [true]);
     assert!(began.elapsed() > Duration::from_millis(350), "{:?}", began.elapsed());
     a.stop().await;
@@ -111,23 +119,18 @@ async fn a_pace_is_kept() {
 #[tokio::test]
 async fn what_the_member_refuses_or_the_source_breaks_leaves_nothing() {
     let (a, b) = pair().await;
-    let dir = tempfile::tempdir().unwrap();
-    offer(&a, dir.path(), &[("f", noise(100_000, 4))]);
+    let _files = offer(&a, &[("f", noise(100_000, 4))]);
     b.member.script.lock().unwrap().refuse = Some(StepRefused::Stopped);
-    a.transport.send(vec![message()]);
-    eventually("a report", || reports(&a).len() == 1).await;
+    send(&a).await;
     b.member.script.lock().unwrap().refuse = None;
 
     // A file that is shorter than announced, a missing one, one with an invalid name.
     a.member.script.lock().unwrap().source[0].bytes += 1;
-    a.transport.send(vec![message()]);
-    eventually("a report", || reports(&a).len() == 2).await;
+    send(&a).await;
     a.member.script.lock().unwrap().source[0].path.push("gone");
-    a.transport.send(vec![message()]);
-    eventually("a report", || reports(&a).len() == 3).await;
-    offer(&a, dir.path(), &[("../f", noise(10, 5))]);
-    a.transport.send(vec![message()]);
-    eventually("a report", || reports(&a).len() == 4).await;
+    send(&a).await;
+    let _files = offer(&a, &[("../f", noise(10, 5))]);
+    send(&a).await;
     assert_eq!(reports(&a), [false; 4]);
     eventually("nothing left", || entries(b.member.dir.path()).is_empty()).await;
     assert!(b.member.seen.lock().unwrap().received.is_empty());
@@ -169,8 +172,7 @@ async fn room(node: &Node) {
     let headers = with(raft_headers(A), "X-Drystone-Snapshot", "1");
     let probe = wire(&heartbeat(A, B, 1), b"x");
     for _ in 0..1000 {
-        let answer = raw(&node.address, "POST", "/raft/snapshot", &headers, &probe).await;
-        if answer.status == 400 {
+        if post(node, &headers, &probe).await.status == 400 {
             return;
         }
     }
@@ -181,27 +183,23 @@ async fn room(node: &Node) {
 async fn broken_and_interrupted_transfers_leave_nothing() {
     let b = Node::start(B).await;
     let headers = with(raft_headers(A), "X-Drystone-Snapshot", "1");
-    let post = |headers: Vec<(String, String)>, body: BytesMut| {
-        let address = b.address.clone();
-        async move { raw(&address, "POST", "/raft/snapshot", &headers, &body).await }
-    };
     let sound = wire(&message(), &noise(50_000, 6));
     let nothing_left = || entries(b.member.dir.path()).is_empty();
 
     let mut corrupt = sound.clone();
     let middle = corrupt.len() / 2;
     corrupt[middle] ^= 1;
-    let answer = post(headers.clone(), corrupt).await;
+    let answer = post(&b, &headers, &corrupt).await;
     assert_eq!(answer.status, 500);
     assert!(answer.body.starts_with("failed to save KV snapshot (checksum mismatch"), "{answer:?}");
     assert!(nothing_left());
 
-    let answer = post(headers.clone(), BytesMut::from(&sound[..sound.len() - 1])).await;
+    let answer = post(&b, &headers, &sound[..sound.len() - 1]).await;
     let text = "failed to save KV snapshot (unexpected EOF)\n";
     assert_eq!((answer.status, answer.body.as_str()), (500, text));
     let mut longer = sound.clone();
     longer.put_u8(0);
-    assert_eq!(post(headers.clone(), longer).await.status, 500);
+    assert_eq!(post(&b, &headers, &longer).await.status, 500);
     assert!(nothing_left());
 
     // The sender crashes half way.
@@ -210,7 +208,7 @@ async fn broken_and_interrupted_transfers_leave_nothing() {
     let sender = send_raw(&b.address, "POST", path, &headers, sound.len(), half).await;
     eventually("a partial directory", || !nothing_left()).await;
     // Meanwhile no other one is accepted.
-    let answer = post(headers.clone(), sound.clone()).await;
+    let answer = post(&b, &headers, &sound).await;
     assert_eq!(answer.status, 500);
     assert!(answer.body.contains("another one is being received"), "{answer:?}");
     drop(sender);
@@ -225,7 +223,7 @@ async fn broken_and_interrupted_transfers_leave_nothing() {
     drop(sender);
     assert!(b.member.seen.lock().unwrap().received.is_empty());
 
-    let answer = post(headers.clone(), sound.clone()).await;
+    let answer = post(&b, &headers, &sound).await;
     assert_eq!((answer.status, answer.body.as_str()), (204, ""), "the sound one passes");
     assert_eq!(b.member.seen.lock().unwrap().received.len(), 1);
     b.stop().await;
@@ -235,27 +233,23 @@ async fn broken_and_interrupted_transfers_leave_nothing() {
 async fn refusals() {
     let b = Node::start(B).await;
     let headers = with(raft_headers(A), "X-Drystone-Snapshot", "1");
-    let post = |headers: Vec<(String, String)>, body: BytesMut| {
-        let address = b.address.clone();
-        async move { raw(&address, "POST", "/raft/snapshot", &headers, &body).await }
-    };
     let sound = wire(&message(), b"x");
     // An etcd does not send the header, and sends a bbolt file.
-    let answer = post(raft_headers(A), sound.clone()).await;
+    let answer = post(&b, &raft_headers(A), &sound).await;
     assert_eq!(answer.status, 501);
     assert!(answer.body.contains("native snapshots"), "{answer:?}");
-    let answer = post(with(headers.clone(), "X-Etcd-Cluster-ID", "1"), sound.clone()).await;
+    let answer = post(&b, &with(headers.clone(), "X-Etcd-Cluster-ID", "1"), &sound).await;
     assert_eq!((answer.status, answer.body.as_str()), (412, "cluster ID mismatch\n"));
-    let answer = post(headers.clone(), wire(&heartbeat(A, B, 1), b"x")).await;
+    let answer = post(&b, &headers, &wire(&heartbeat(A, B, 1), b"x")).await;
     assert_eq!((answer.status, answer.body.as_str()), (400, "wrong raft message type\n"));
     let mut misrouted = message();
     misrouted.to = A;
-    assert_eq!(post(headers.clone(), wire(&misrouted, b"x")).await.status, 403);
+    assert_eq!(post(&b, &headers, &wire(&misrouted, b"x")).await.status, 403);
     b.member.script.lock().unwrap().removed.insert(A);
-    assert_eq!(post(headers.clone(), sound).await.status, 403);
+    assert_eq!(post(&b, &headers, &sound).await.status, 403);
     let mut huge = BytesMut::new();
     huge.put_u64(1 << 60);
-    let answer = post(headers.clone(), huge).await;
+    let answer = post(&b, &headers, &huge).await;
     assert_eq!(answer.status, 400);
     assert!(answer.body.starts_with("failed to decode raft message ("), "{answer:?}");
     let answer = raw(&b.address, "GET", "/raft/snapshot", &headers, b"").await;
@@ -305,8 +299,7 @@ async fn a_peer_without_native_snapshots_gets_none() {
     });
     let a = Node::start(A).await;
     a.transport.add_remote(B, vec![url]);
-    a.transport.send(vec![message()]);
-    eventually("a report", || !reports(&a).is_empty()).await;
+    send(&a).await;
     assert_eq!(reports(&a), [false]);
     assert_eq!(a.status(B).snapshots_failed, 1);
     assert!(seen.try_recv().is_err(), "nothing was posted");
@@ -322,8 +315,7 @@ async fn a_receiver_may_pause_for_longer_than_a_stream() {
     let url = format!("http://{}", listener.local_addr().unwrap()).parse().unwrap();
     let write_timeout = Duration::from_millis(100);
     let a = Node::with(Config { write_timeout, ..fast(A) }).await;
-    let dir = tempfile::tempdir().unwrap();
-    offer(&a, dir.path(), &[("f", noise(32 << 20, 8))]);
+    let _files = offer(&a, &[("f", noise(32 << 20, 8))]);
     a.transport.add_remote(B, vec![url]);
     a.transport.send(vec![message()]);
 
@@ -353,11 +345,9 @@ async fn a_receiver_may_pause_for_longer_than_a_stream() {
 #[tokio::test]
 async fn a_receiver_without_room_is_sent_nothing() {
     let (a, b) = pair().await;
-    let dir = tempfile::tempdir().unwrap();
-    offer(&a, dir.path(), &[("f", noise(100_000, 9))]);
+    let _files = offer(&a, &[("f", noise(100_000, 9))]);
     b.member.script.lock().unwrap().room_bytes = Some(99_999);
-    a.transport.send(vec![message()]);
-    eventually("a report", || !reports(&a).is_empty()).await;
+    send(&a).await;
     assert_eq!(reports(&a), [false]);
     let headers = [("X-Drystone-Snapshot-Bytes".to_owned(), "100000".to_owned())];
     let answer = raw(&b.address, "GET", "/raft/probing", &headers, b"").await;
@@ -367,8 +357,7 @@ async fn a_receiver_without_room_is_sent_nothing() {
     assert!(a.streams_to(B), "the member is well otherwise");
 
     b.member.script.lock().unwrap().room_bytes = Some(100_000);
-    a.transport.send(vec![message()]);
-    eventually("a report", || reports(&a).len() == 2).await;
+    send(&a).await;
     assert_eq!(reports(&a), [false, true]);
     a.stop().await;
     b.stop().await;
@@ -379,8 +368,7 @@ async fn a_transfer_ends_with_its_transport() {
     let a = Node::with(Config { snapshot_bytes_per_second: 1000, ..fast(A) }).await;
     let b = Node::start(B).await;
     a.knows(&b);
-    let dir = tempfile::tempdir().unwrap();
-    offer(&a, dir.path(), &[("f", noise(1 << 20, 7))]);
+    let _files = offer(&a, &[("f", noise(1 << 20, 7))]);
     a.transport.send(vec![message()]);
     eventually("it began", || !entries(b.member.dir.path()).is_empty()).await;
     let member = std::sync::Arc::clone(&a.member);

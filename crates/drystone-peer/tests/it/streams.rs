@@ -274,14 +274,7 @@ async fn nothing_runs_after_the_end() {
 
 #[test]
 fn a_runtime_is_needed() {
-    let member = Arc::new(Member {
-        id: A,
-        seen: Default::default(),
-        script: Default::default(),
-        dir: tempfile::tempdir().unwrap(),
-        slow_hashes: Arc::new(tokio::sync::Semaphore::new(0)),
-    });
-    let made = Transport::new(fast(A), member, Arc::new(TcpDialer));
+    let made = Transport::new(fast(A), Member::new(A), Arc::new(TcpDialer));
     assert!(matches!(made, Err(drystone_peer::ConfigError::NoRuntime)));
 }
 
