@@ -3,13 +3,13 @@
 use crate::bundle::Bundle;
 use crate::certificate::Certificate;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
-use crate::pair::FixedCertificate;
 use crate::refusal::{explain, is_refused_remotely};
 use crate::san::{Resolver, SystemResolver};
 use crate::verify::ClientVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Rejected, Settings, san};
 use rustls::ServerConfig;
 use rustls::server::NoServerSessionStorage;
+use rustls::sign::SingleCertAndKey;
 use std::fmt;
 use std::io;
 use std::net::IpAddr;
@@ -33,12 +33,7 @@ struct Shared {
     materials: TlsFiles,
     names: Arc<dyn Resolver>,
     /// Held while files are checked, so that many concurrent handshakes occupy only one thread.
-    built: Mutex<Option<Built>>,
-}
-
-struct Built {
-    of: LoadedFiles,
-    configs: Configs,
+    built: Mutex<Option<(LoadedFiles, Configs)>>,
 }
 
 #[derive(Clone)]
@@ -132,10 +127,12 @@ impl Acceptor {
         let hello = started.client_hello();
         let server_name = hello.server_name().map(str::to_owned);
         let is_ours = hello.alpn().is_none_or(|mut known| known.any(|p| PROTOCOLS.contains(&p)));
+
         let configs = self.configs().await?;
         let config = if is_ours { configs.usual } else { configs.silent };
         let stream = started.into_stream(config).await;
         let stream = stream.map_err(|error| rejected(&error, server_name.clone()))?;
+
         let (_, connection) = stream.get_ref();
         // A certificate that the client sent was verified, or none was requested.
         let shown = connection.peer_certificates().and_then(|certs| certs.first());
@@ -148,6 +145,7 @@ impl Acceptor {
         {
             san::check(&leaf.extensions.names, remote, &self.shared.names).await?;
         }
+
         let far_end = HandshakeInfo {
             http2: connection.alpn_protocol() == Some(PROTOCOLS[0]),
             server_name,
@@ -166,11 +164,11 @@ impl Acceptor {
         });
         let found =
             looked.await.map_err(|error| Error::Refused { reason: error.to_string() })??;
-        if let Some(built) = built.as_ref().filter(|built| built.of.same(&found)) {
-            return Ok(built.configs.clone());
+        if let Some((_, configs)) = built.as_ref().filter(|(files, _)| files.same(&found)) {
+            return Ok(configs.clone());
         }
         let configs = configs(&self.shared.materials, &found)?;
-        *built = Some(Built { of: found, configs: configs.clone() });
+        *built = Some((found, configs.clone()));
         Ok(configs)
     }
 }
@@ -195,7 +193,7 @@ fn configs(materials: &TlsFiles, found: &LoadedFiles) -> Result<Configs, Error> 
         builder.with_no_client_auth()
     };
     let pair = found.pair.as_ref().ok_or(Error::NoPair)?;
-    let mut config = builder.with_cert_resolver(Arc::new(FixedCertificate(pair.key.clone())));
+    let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(pair.key.clone())));
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     let silent = Arc::new(config.clone());

@@ -2,7 +2,7 @@
 
 use crate::bundle::Bundle;
 use crate::materials::{LoadedFiles, Side, TlsFiles};
-use crate::pair::{self, FixedCertificate};
+use crate::pair;
 use crate::refusal::explain;
 use crate::verify::ServerVerifier;
 use crate::{Error, Expiry, HANDSHAKE_MAX, Pair, Settings};
@@ -10,6 +10,7 @@ use drystone_types::text::with_sources;
 use rustls::ClientConfig;
 use rustls::client::Resumption;
 use rustls::pki_types::ServerName;
+use rustls::sign::SingleCertAndKey;
 use std::fmt;
 use std::io;
 use std::sync::Arc;
@@ -185,7 +186,7 @@ fn config(shared: &Shared, found: &LoadedFiles) -> Result<ClientConfig, Error> {
         .with_custom_certificate_verifier(Arc::new(verifier));
     let mut config = match &found.pair {
         Some(pair) => {
-            builder.with_client_cert_resolver(Arc::new(FixedCertificate(pair.key.clone())))
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pair.key.clone())))
         }
         None => builder.with_no_client_auth(),
     };

@@ -3,10 +3,7 @@
 use crate::certificate::Certificate;
 use crate::files::{Watched, WhileInvalid};
 use crate::{Error, Pair, key, pem_file};
-use rustls::SignatureScheme;
-use rustls::client::ResolvesClientCert;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use std::path::Path;
 use std::sync::Arc;
@@ -51,24 +48,4 @@ pub(crate) fn shown(pair: &Pair, cert: &[u8], key: &[u8]) -> Result<CertifiedPai
 /// The certificates of a PEM file; at least one.
 pub(crate) fn certificates(path: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, Error> {
     pem_file::sections(path, pem, "CERTIFICATE", "no certificate")
-}
-
-/// Presents the same certificate in every handshake.
-#[derive(Debug)]
-pub(crate) struct FixedCertificate(pub(crate) Arc<CertifiedKey>);
-
-impl ResolvesServerCert for FixedCertificate {
-    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        Some(self.0.clone())
-    }
-}
-
-impl ResolvesClientCert for FixedCertificate {
-    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
-        Some(self.0.clone())
-    }
-
-    fn has_certs(&self) -> bool {
-        true
-    }
 }

@@ -32,25 +32,14 @@ enum Named {
 /// The prefix of every suite's name.
 const PREFIX: &str = "TLS_";
 
-/// The supported suites of TLS 1.2, and etcd's short names of two of them.
-const SERVED: &[(&str, CipherSuite)] = &[
-    ("ECDHE_RSA_WITH_AES_128_GCM_SHA256", CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256),
-    ("ECDHE_RSA_WITH_AES_256_GCM_SHA384", CipherSuite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384),
-    (
-        "ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256",
-        CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-    ("ECDHE_RSA_WITH_CHACHA20_POLY1305", CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256),
-    ("ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256),
-    ("ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384),
-    (
-        "ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
-    (
-        "ECDHE_ECDSA_WITH_CHACHA20_POLY1305",
-        CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
-    ),
+/// The supported suites of TLS 1.2. rustls and Go use the same names.
+const SERVED: &[CipherSuite] = &[
+    CipherSuite::TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,
+    CipherSuite::TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384,
+    CipherSuite::TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+    CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,
+    CipherSuite::TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384,
+    CipherSuite::TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
 ];
 
 /// The suites of TLS 1.3.
@@ -78,7 +67,9 @@ const WEAK: &[&str] = &[
 
 fn named(name: &str) -> Option<Named> {
     let rest = name.strip_prefix(PREFIX)?;
-    if let Some((_, suite)) = SERVED.iter().find(|(served, _)| *served == rest) {
+    // etcd also accepts the ChaCha20 suites without their hash.
+    let full = if name.ends_with("_POLY1305") { format!("{name}_SHA256") } else { name.to_owned() };
+    if let Some(suite) = SERVED.iter().find(|suite| suite.as_str() == Some(full.as_str())) {
         return Some(Named::Served(*suite));
     }
     if OF_TLS13.contains(&rest) {
