@@ -48,6 +48,7 @@ pub(super) fn merge(
     let mut old = Vec::new();
     let has_backup = !values.text("backup-url").is_empty()
         || environment.get(&variable("backup-url")).is_some_and(|url| !url.is_empty());
+
     for (name, value) in environment.iter().filter(|(name, _)| name.starts_with("ETCD_")) {
         if name == VERSION {
             notes.push(Note::warn("cannot set special environment variable").with("key", VERSION));
@@ -63,19 +64,21 @@ pub(super) fn merge(
         if value.is_empty() {
             continue;
         }
+
         if !has_backup
             && flag.name.starts_with("backup-")
             && !is_usable_for_backup(flag, value, values)
         {
             // People's own backup scripts use these names, for a count or for minutes.
-            let note = Note::warn("ignored environment variable: --backup-url is not set");
-            notes.push(note.with("environment-variable", name));
+            notes.push(ignored(name, "--backup-url is not set"));
             continue;
         }
         if is_old(spelling) {
             old.push((name, value, *flag));
             continue;
         }
+
+        // As in etcd, a variable must not repeat a flag of the command line.
         if let Some(before) = values.given(flag.name) {
             if before.spelled == format!("--{spelling}") {
                 return Err(UsageError::shadowed(name));
@@ -88,21 +91,28 @@ pub(super) fn merge(
         })?;
         take(name, value, flag, values, notes);
     }
+
     // After all others, so that the current name of a flag takes precedence over an old one.
     for (name, value, flag) in old {
-        let usable = match values.given(flag.name) {
-            Some(given) => Err(format!("{} is also set", given.spelled)),
-            None => flag.kind.check(value),
-        };
-        match usable {
-            Ok(()) => take(name, value, flag, values, notes),
-            Err(reason) => {
-                let note = Note::warn(format!("ignored environment variable: {reason}"));
-                notes.push(note.with("environment-variable", name));
-            }
-        }
+        take_old(name, value, flag, values, notes);
     }
     Ok(())
+}
+
+/// Takes a variable with a flag's old name, or warns if it cannot be used.
+fn take_old(name: &str, value: &str, flag: &Flag, values: &mut Values, notes: &mut Vec<Note>) {
+    let usable = match values.given(flag.name) {
+        Some(given) => Err(format!("{} is also set", given.spelled)),
+        None => flag.kind.check(value),
+    };
+    match usable {
+        Ok(()) => take(name, value, flag, values, notes),
+        Err(reason) => notes.push(ignored(name, &reason)),
+    }
+}
+
+fn ignored(name: &str, reason: &str) -> Note {
+    Note::warn(format!("ignored environment variable: {reason}")).with("environment-variable", name)
 }
 
 fn is_usable_for_backup(flag: &Flag, value: &str, values: &Values) -> bool {

@@ -12,6 +12,7 @@ use super::note::Note;
 use super::usage::UsageError;
 use super::values::{Given, Source, Values};
 use super::yaml::{self, Node};
+use drystone_types::text::io_error;
 use std::fs::File;
 use std::io::Read;
 
@@ -179,7 +180,7 @@ fn take_all(path: &str, text: &str, notes: &mut Vec<Note>) -> Result<Values, Usa
 }
 
 fn load(path: &str) -> Result<String, String> {
-    let failed = |verb: &str, error: &std::io::Error| format!("{verb} {path}: {}", go_text(error));
+    let failed = |verb: &str, error: &std::io::Error| format!("{verb} {path}: {}", io_error(error));
     let file = File::open(path).map_err(|error| failed("open", &error))?;
     let mut bytes = Vec::new();
     file.take(FILE_BYTES_MAX + 1)
@@ -190,16 +191,6 @@ fn load(path: &str) -> Result<String, String> {
     }
     drystone_types::text::decode(&bytes)
         .map_err(|error| format!("error converting YAML to JSON: yaml: {error} ({path})"))
-}
-
-/// The system's error message as Go writes it: in lower case, without the error number.
-fn go_text(error: &std::io::Error) -> String {
-    let text = error.to_string();
-    let text = text.split(" (os error").next().unwrap_or_default();
-    let mut letters = text.chars();
-    letters.next().map_or_else(String::new, |first| {
-        first.to_lowercase().collect::<String>() + letters.as_str()
-    })
 }
 
 fn take_block(

@@ -153,15 +153,10 @@ impl Gates {
 
 /// A line for each gate, for the help.
 pub(super) fn help() -> String {
-    let mut lines: Vec<String> = GATES
-        .iter()
-        .map(|gate| (gate.name, gate.stage, gate.default))
-        .chain([(ALL_ALPHA, Stage::Alpha, false), (ALL_BETA, Stage::Beta, false)])
-        .map(|(name, stage, default)| {
-            let stage = if stage == Stage::Alpha { "ALPHA" } else { "BETA" };
-            format!("    {name}=true|false ({stage} - default={default})\n")
-        })
-        .collect();
+    let line = |Feature { name, stage, open }| {
+        format!("    {name}=true|false ({stage} - default={open})\n")
+    };
+    let mut lines = Vec::from_iter(Gates::default().features().into_iter().map(line));
     lines.sort();
     lines.concat()
 }

@@ -8,9 +8,7 @@ use super::numbers::parse_duration;
 use super::urls::{default_host, parts};
 use super::usage::UsageError;
 use super::values::Values;
-use super::{
-    AuditConfig, AutoCompaction, ClusterState, Config, ProcessConfig, RepairConfig, log, urls,
-};
+use super::{AuditConfig, AutoCompaction, ClusterState, Config, ProcessConfig, RepairConfig, log};
 use super::{bootstrap, checks, environment, file, help};
 use drystone_types::auth::{COST_MAX, COST_MIN, TokenSpec};
 use std::collections::BTreeMap;
@@ -189,42 +187,15 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
     let name = values.text("name").to_owned();
     let gates = checks::gates(values, notes)?;
     checks::check(values, &gates, notes)?;
-    let listening = [
-        "listen-peer-urls",
-        "listen-client-urls",
-        "listen-client-http-urls",
-        "listen-metrics-urls",
-    ];
-    for list in listening {
-        for url in values.urls(list) {
-            if !url.starts_with("unix") {
-                urls::bind_address(&url)
-                    .map_err(|reason| UsageError::config(format!("--{list}: {reason}")))?;
-            }
-        }
-    }
+
     let heartbeat = values.uint("heartbeat-interval").max(1);
     let election = values.uint("election-timeout");
     let peer_urls = advertised(values, "initial-advertise-peer-urls", "listen-peer-urls", notes);
-    let data_dir = match values.text("data-dir") {
-        "" => {
-            let dir = format!("{name}.etcd");
-            let message = "'data-dir' was empty; using default";
-            notes.push(Note::warn(message).with("data-dir", dir.as_str()));
-            PathBuf::from(dir)
-        }
-        dir => PathBuf::from(dir),
-    };
+    let data_dir = data_dir(values, &name, notes);
     let wal_dir = Some(values.text("wal-dir")).filter(|dir| !dir.is_empty()).map(PathBuf::from);
-    let interval = match values.duration("watch-progress-notify-interval") {
-        Duration::ZERO => Duration::from_secs(600),
-        short if short < PROGRESS_INTERVAL_MIN => {
-            notes.push(Note::warn("--watch-progress-notify-interval raised to 100ms"));
-            PROGRESS_INTERVAL_MIN
-        }
-        interval => interval,
-    };
+    let interval = progress_interval(values, notes);
     let (bootstrap, initial_cluster) = bootstrap::bootstrap(values, &name, &peer_urls)?;
+
     Ok(Config {
         bootstrap,
         initial_cluster,
@@ -264,10 +235,7 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
         defrag_threshold_bytes: values
             .uint("bootstrap-defrag-threshold-megabytes")
             .saturating_mul(1 << 20),
-        quota_backend_bytes: match values.int("quota-backend-bytes") {
-            0 => QUOTA_BYTES_DEFAULT,
-            quota => quota,
-        },
+        quota_backend_bytes: non_zero(values.int("quota-backend-bytes"), QUOTA_BYTES_DEFAULT),
         quota_warning_percent: u8::try_from(values.uint("quota-warning-percent")).unwrap_or(100),
         max_txn_ops: values.size("max-txn-ops"),
         max_request_bytes: values.size("max-request-bytes"),
@@ -326,6 +294,29 @@ fn config(values: &Values, notes: &mut Vec<Note>) -> Result<Config, UsageError> 
     })
 }
 
+fn data_dir(values: &Values, name: &str, notes: &mut Vec<Note>) -> PathBuf {
+    match values.text("data-dir") {
+        "" => {
+            let dir = format!("{name}.etcd");
+            let message = "'data-dir' was empty; using default";
+            notes.push(Note::warn(message).with("data-dir", dir.as_str()));
+            PathBuf::from(dir)
+        }
+        dir => PathBuf::from(dir),
+    }
+}
+
+fn progress_interval(values: &Values, notes: &mut Vec<Note>) -> Duration {
+    match values.duration("watch-progress-notify-interval") {
+        Duration::ZERO => Duration::from_secs(600),
+        short if short < PROGRESS_INTERVAL_MIN => {
+            notes.push(Note::warn("--watch-progress-notify-interval raised to 100ms"));
+            PROGRESS_INTERVAL_MIN
+        }
+        interval => interval,
+    }
+}
+
 /// A timeout on peer connections, raised to the minimum, as in etcd.
 fn raft_timeout(values: &Values, name: &str, notes: &mut Vec<Note>) -> Duration {
     let given = values.duration(name);
@@ -348,8 +339,8 @@ fn bcrypt_cost(values: &Values, notes: &mut Vec<Note>) -> u32 {
     }
 }
 
-fn non_zero(value: u64, default: u64) -> u64 {
-    if value == 0 { default } else { value }
+fn non_zero<T: Default + PartialEq>(value: T, default: T) -> T {
+    if value == T::default() { default } else { value }
 }
 
 /// etcd's rule: a plain number means hours in periodic mode and revisions in revision mode, and

@@ -20,43 +20,6 @@ pub struct TlsConfig {
     pub self_signed_years: u64,
 }
 
-/// Names of the flags for clients, or for peers.
-struct Names {
-    cert: &'static str,
-    key: &'static str,
-    client_cert: &'static str,
-    client_key: &'static str,
-    trusted_ca: &'static str,
-    client_cert_auth: &'static str,
-    crl: &'static str,
-    allowed_cn: Option<&'static str>,
-    allowed_hostname: &'static str,
-}
-
-const CLIENT: Names = Names {
-    cert: "cert-file",
-    key: "key-file",
-    client_cert: "client-cert-file",
-    client_key: "client-key-file",
-    trusted_ca: "trusted-ca-file",
-    client_cert_auth: "client-cert-auth",
-    crl: "client-crl-file",
-    allowed_cn: None,
-    allowed_hostname: "client-cert-allowed-hostname",
-};
-
-const PEER: Names = Names {
-    cert: "peer-cert-file",
-    key: "peer-key-file",
-    client_cert: "peer-client-cert-file",
-    client_key: "peer-client-key-file",
-    trusted_ca: "peer-trusted-ca-file",
-    client_cert_auth: "peer-client-cert-auth",
-    crl: "peer-crl-file",
-    allowed_cn: Some("peer-cert-allowed-cn"),
-    allowed_hostname: "peer-cert-allowed-hostname",
-};
-
 /// Reads the TLS flags and checks them against the listen URLs.
 ///
 /// # Errors
@@ -64,8 +27,8 @@ const PEER: Names = Names {
 pub(super) fn tls(values: &Values) -> Result<TlsConfig, UsageError> {
     let skips = values.bool("peer-skip-client-san-verification");
     let mut config = TlsConfig {
-        client: settings(values, &CLIENT).map_err(refused)?,
-        peer: settings(values, &PEER).map_err(refused)?,
+        client: settings(values, "", "client-").map_err(refused)?,
+        peer: settings(values, "peer-", "peer-").map_err(refused)?,
         client_auto: values.bool("auto-tls"),
         peer_auto: values.bool("peer-auto-tls"),
         self_signed_years: match values.uint("self-signed-cert-validity") {
@@ -75,6 +38,7 @@ pub(super) fn tls(values: &Values) -> Result<TlsConfig, UsageError> {
         },
     };
     config.peer.check_remote_address = !skips;
+    config.peer.allowed_cns = values.list("peer-cert-allowed-cn");
     let domain = values.text("discovery-srv");
     if !domain.is_empty() && config.peer.trusted_ca.is_none() {
         // As in etcd: peers need a certificate for the domain. etcd checks this only at the first
@@ -87,26 +51,26 @@ pub(super) fn tls(values: &Values) -> Result<TlsConfig, UsageError> {
     Ok(config)
 }
 
-fn settings(values: &Values, names: &Names) -> Result<Settings, Error> {
-    let text = |name| values.text(name);
-    let path = |name| Some(text(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let list = |name| values.list(name);
-    let version_max = text("tls-max-version");
+/// The settings for clients or for peers. Most of their flags begin with `prefix`, which is empty
+/// for clients. Two begin with `side`.
+fn settings(values: &Values, prefix: &str, side: &str) -> Result<Settings, Error> {
+    let text = |name: &str| values.text(&format!("{prefix}{name}"));
+    let path = |text: &str| (!text.is_empty()).then(|| PathBuf::from(text));
+    let version_max = values.text("tls-max-version");
     Ok(Settings {
-        pair: Pair::of(text(names.cert), text(names.key))?,
-        client_pair: Pair::for_dialling(text(names.client_cert), text(names.client_key))?,
-        trusted_ca: path(names.trusted_ca),
-        client_cert_auth: values.bool(names.client_cert_auth),
-        allowed_cns: names.allowed_cn.map(list).unwrap_or_default(),
-        allowed_hostnames: list(names.allowed_hostname),
-        crl: path(names.crl),
-        version_min: match text("tls-min-version") {
+        pair: Pair::of(text("cert-file"), text("key-file"))?,
+        client_pair: Pair::for_dialling(text("client-cert-file"), text("client-key-file"))?,
+        trusted_ca: path(text("trusted-ca-file")),
+        client_cert_auth: values.bool(&format!("{prefix}client-cert-auth")),
+        allowed_hostnames: values.list(&format!("{side}cert-allowed-hostname")),
+        crl: path(values.text(&format!("{side}crl-file"))),
+        version_min: match values.text("tls-min-version") {
             // An empty value in a file means the default.
             "" => drystone_tls::Version::Tls12,
             version => version.parse()?,
         },
         version_max: (!version_max.is_empty()).then(|| version_max.parse()).transpose()?,
-        suites: list("cipher-suites"),
+        suites: values.list("cipher-suites"),
         ..Settings::default()
     })
 }
