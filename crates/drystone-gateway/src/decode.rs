@@ -23,7 +23,7 @@ pub(crate) enum DecodeError {
     #[error("proto: (line {}:{}): error parsing {name}, oneof {choice} is already set", .at.0, .at.1)]
     SecondChoice { at: (usize, usize), name: String, choice: String },
     #[error("proto: (line {}:{}): invalid value for {kind} field {field}: {token}", .at.0, .at.1)]
-    InvalidValue { at: (usize, usize), kind: &'static str, field: String, token: String },
+    InvalidValue { at: (usize, usize), kind: String, field: String, token: String },
 }
 
 /// Extra bits after the last byte are dropped, as in Go.
@@ -303,25 +303,11 @@ fn bytes_of(text: &str) -> Option<Bytes> {
     decoded.ok().map(Bytes::from)
 }
 
-fn kind_name(kind: &Kind) -> &'static str {
+fn kind_name(kind: &Kind) -> String {
     match kind {
-        Kind::Double => "double",
-        Kind::Float => "float",
-        Kind::Int32 => "int32",
-        Kind::Int64 => "int64",
-        Kind::Uint32 => "uint32",
-        Kind::Uint64 => "uint64",
-        Kind::Sint32 => "sint32",
-        Kind::Sint64 => "sint64",
-        Kind::Fixed32 => "fixed32",
-        Kind::Fixed64 => "fixed64",
-        Kind::Sfixed32 => "sfixed32",
-        Kind::Sfixed64 => "sfixed64",
-        Kind::Bool => "bool",
-        Kind::String => "string",
-        Kind::Bytes => "bytes",
-        Kind::Message(_) => "message",
-        Kind::Enum(_) => "enum",
+        Kind::Enum(_) => "enum".to_owned(),
+        // prost-reflect prints a scalar type as `.proto` files spell it.
+        scalar => format!("{scalar:?}"),
     }
 }
 

@@ -2,6 +2,7 @@
 //! as strings.
 
 use bytes::Bytes;
+use drystone_types::text::escape_json_as_go;
 use prost_reflect::{DynamicMessage, FieldDescriptor, SerializeOptions};
 use serde::Serialize;
 use tonic::{Code, Status};
@@ -115,29 +116,8 @@ fn is_zero(code: &i32) -> bool {
 /// Stream responses are encoded again with Go's `encoding/json`, which escapes characters with a
 /// meaning in HTML and JavaScript. They only occur in strings.
 fn line(name: &str, json: &[u8]) -> Bytes {
-    let mut line = Vec::with_capacity(json.len() + 16);
-    line.extend_from_slice(b"{\"");
-    line.extend_from_slice(name.as_bytes());
-    line.extend_from_slice(b"\":");
-    let mut rest = json;
-    while let Some((first, tail)) = rest.split_first() {
-        let (escape, length) = match (first, tail) {
-            (b'<', _) => ("\\u003c", 1),
-            (b'>', _) => ("\\u003e", 1),
-            (b'&', _) => ("\\u0026", 1),
-            (0xe2, [0x80, 0xa8, ..]) => ("\\u2028", 3),
-            (0xe2, [0x80, 0xa9, ..]) => ("\\u2029", 3),
-            _ => {
-                line.push(*first);
-                rest = tail;
-                continue;
-            }
-        };
-        line.extend_from_slice(escape.as_bytes());
-        rest = &rest[length..];
-    }
-    line.extend_from_slice(b"}\n");
-    line.into()
+    let json = escape_json_as_go(&String::from_utf8_lossy(json));
+    format!("{{\"{name}\":{json}}}\n").into()
 }
 
 /// The HTTP status for a gRPC code.

@@ -11,7 +11,7 @@ pub const JSON_DEPTH_MAX: usize = 400;
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 pub(crate) enum SyntaxError {
     #[error("invalid character {} {context}", quoted(*.found))]
-    InvalidCharacter { found: u8, context: &'static str },
+    InvalidCharacter { found: u8, context: String },
     #[error("exceeded max depth")]
     TooDeep,
     #[error("unexpected EOF")]
@@ -227,7 +227,8 @@ impl Scanner {
         byte: u8,
     ) -> Result<Step, SyntaxError> {
         if literal.as_bytes()[read] != byte {
-            return wrong(byte, expected_letter(literal, read));
+            let expected = &literal[read..=read];
+            return wrong(byte, &format!("in literal {literal} (expecting '{expected}')"));
         }
         if read + 1 == literal.len() {
             return Ok(self.value_ended());
@@ -258,23 +259,8 @@ impl Scanner {
     }
 }
 
-fn wrong(found: u8, context: &'static str) -> Result<Step, SyntaxError> {
-    Err(SyntaxError::InvalidCharacter { found, context })
-}
-
-/// The text for the letter of `literal` that was expected at `read`.
-fn expected_letter(literal: &str, read: usize) -> &'static str {
-    match (literal, read) {
-        ("true", 1) => "in literal true (expecting 'r')",
-        ("true", 2) => "in literal true (expecting 'u')",
-        ("true", _) => "in literal true (expecting 'e')",
-        ("false", 1) => "in literal false (expecting 'a')",
-        ("false", 2) => "in literal false (expecting 'l')",
-        ("false", 3) => "in literal false (expecting 's')",
-        ("false", _) => "in literal false (expecting 'e')",
-        ("null", 1) => "in literal null (expecting 'u')",
-        _ => "in literal null (expecting 'l')",
-    }
+fn wrong(found: u8, context: &str) -> Result<Step, SyntaxError> {
+    Err(SyntaxError::InvalidCharacter { found, context: context.to_owned() })
 }
 
 /// A byte as quoted by Go: one above ASCII is shown as the character with that number.
