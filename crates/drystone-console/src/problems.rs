@@ -199,37 +199,11 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
     let metric = |name| health.metrics.get(&member.id).map_or(0.0, |scrape| scrape.total(name));
     let is_recent = |name| now_ms() as f64 / 1e3 - metric(name) < INCIDENT_SHOWN_SECONDS;
     let it = |what: &str| format!("Member {} {what}", member.name);
-    let status = match (&member.reached, health.presence(member)) {
-        (Ok(reached), _) => &reached.status,
-        (Err(error), _) if error.kind() == ErrorKind::Denied => {
-            return vec![unknown(
-                it("does not show its status"),
-                "That needs a user with the role root.",
-            )];
-        }
-        (Err(_), Presence::SeenByPeers) => {
-            return vec![unknown(
-                it("cannot be reached from here"),
-                "Other members are connected to it. For its figures, add its address to `--endpoints`.",
-            )];
-        }
-        (Err(error), Presence::Down) => {
-            return vec![warning(
-                it("does not answer"),
-                format!(
-                    "No member is connected to it either. Start it, or check its network. The error: {error}."
-                ),
-            )];
-        }
-        (Err(error), _) => {
-            return vec![warning(
-                it("does not answer"),
-                format!(
-                    "Start it. If it runs, add its address to `--endpoints`. The error: {error}."
-                ),
-            )];
-        }
+    let status = match &member.reached {
+        Ok(reached) => &reached.status,
+        Err(error) => return vec![of_silent_member(health, member, error)],
     };
+
     let mut problems = Vec::new();
     if status.errors.iter().any(|error| error.starts_with("quarantined")) {
         let advice =
@@ -247,6 +221,7 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
             "That is normal after a restart. If it stays so, check its disk, CPU and network.",
         ));
     }
+
     if sync_ms > Some(SYNC_MS_MAX) {
         problems.push(warning(it("has a slow disk"), "A sync of its log takes more than 100 ms. Stop other work on that disk, or use a faster one."));
     }
@@ -254,6 +229,7 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
         let advice = "Too few other members are up to date. Start or repair them.";
         problems.push(warning("Every write waits for an arbiter", advice));
     }
+
     if metric("drystone_log_damaged") > 0.0 {
         problems.push(warning(
             it("has a damaged log"),
@@ -279,6 +255,7 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
             "A line of the trail names the part. The other members' trails have it.",
         ));
     }
+
     if let Some(offset_ms) =
         health.clock_offsets_ms.get(&member.id).filter(|it| it.abs() > CLOCK_OFFSET_MS_MAX)
     {
@@ -293,6 +270,24 @@ pub(crate) fn of_member(health: &Health, member: &Member, sync_ms: Option<f64>) 
         ));
     }
     problems
+}
+
+/// Why a member has given no status.
+fn of_silent_member(health: &Health, member: &Member, error: &drystone_client::Error) -> Problem {
+    let it = |what: &str| format!("Member {} {what}", member.name);
+    if error.kind() == ErrorKind::Denied {
+        return unknown(it("does not show its status"), "That needs a user with the role root.");
+    }
+
+    let advice = match health.presence(member) {
+        Presence::SeenByPeers => {
+            let advice = "Other members are connected to it. For its figures, add its address to `--endpoints`.";
+            return unknown(it("cannot be reached from here"), advice);
+        }
+        Presence::Down => "No member is connected to it either. Start it, or check its network.",
+        _ => "Start it. If it runs, add its address to `--endpoints`.",
+    };
+    warning(it("does not answer"), format!("{advice} The error: {error}."))
 }
 
 #[cfg(test)]
