@@ -41,9 +41,18 @@ impl Kv {
     /// an election and a failover: 10 s or more with the server's defaults.
     pub async fn session(&self, ttl: Duration) -> Result<Session, Error> {
         let ttl = i64::try_from(ttl.as_millis().div_ceil(1_000)).unwrap_or(i64::MAX);
-        let sent = Instant::now();
+        let mut sent = Instant::now();
         let granted = self.client.lease_grant(LeaseGrantRequest { ttl, id: 0 }).await?;
         let ttl = seconds(granted.ttl);
+
+        // After an outage or a slow sync, little of the TTL is certain to be left. A renewal restarts it.
+        if sent.elapsed() > ttl / 2 {
+            let renewal_sent = Instant::now();
+            if let Ok(1..) = self.client.keep_alive(granted.id).renew_within(ttl).await {
+                sent = renewal_sent;
+            }
+        }
+
         let lease = Arc::new(Lease {
             kv: self.clone(),
             id: granted.id,

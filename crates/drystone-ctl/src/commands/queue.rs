@@ -181,14 +181,9 @@ struct Place {
 impl Place {
     async fn new(client: &Client, name: &[u8], ttl: i64) -> Result<Place, Failure> {
         let ttl = Duration::from_secs(ttl.max(0).unsigned_abs());
-        loop {
-            // A session's TTL counts from its first attempt, so it can run out while the cluster is down.
-            let lease = client.kv().session(ttl).await?;
-            if lease.is_alive() {
-                let key = own_key(name, lease.lease());
-                return Ok(Place { client: client.clone(), lease, key });
-            }
-        }
+        let lease = client.kv().session(ttl).await?;
+        let key = own_key(name, lease.lease());
+        Ok(Place { client: client.clone(), lease, key })
     }
 
     /// Waits until `acquire` has reached the front of the queue. Leaves it on an error or a signal.

@@ -41,3 +41,16 @@ fn any_client_on_tonic_gets_etcd_s_answers() {
         assert_eq!(refused.message(), "etcdserver: key is not provided");
     });
 }
+
+#[test]
+fn a_session_whose_grant_outlasts_its_ttl_is_alive() {
+    Simulation::run(1, async |sim| {
+        let kv = sim.host().client().with_timeout(None).kv();
+        kv.put("a", "").await.unwrap();
+        (0..3).for_each(|member| sim.pause(member, Duration::from_secs(4)));
+
+        let began = tokio::time::Instant::now();
+        assert!(kv.session(Duration::from_secs(3)).await.unwrap().is_alive());
+        assert!(began.elapsed() > Duration::from_secs(3));
+    });
+}
