@@ -13,11 +13,14 @@ pub fn check_files(config: &Config) -> anyhow::Result<()> {
         drystone_archive::Key::read(file)?;
     }
     let tokens = drystone_access::tokens::Tokens::open(&config.auth_token, config.auth_token_ttl);
-    let missing = io::Error::from_raw_os_error(rustix::io::Errno::NOENT.raw_os_error()).to_string();
     let errors = [certificates(config).err(), tokens.err()];
-    errors
-        .into_iter()
-        .flatten()
-        .find(|error| !format!("{error:#}").contains(&missing))
-        .map_or(Ok(()), Err)
+    errors.into_iter().flatten().find(|error| !is_missing_file(error)).map_or(Ok(()), Err)
+}
+
+fn is_missing_file(error: &anyhow::Error) -> bool {
+    let cause = match error.downcast_ref() {
+        Some(drystone_tls::Error::Read { source, .. }) => Some(&**source),
+        _ => error.downcast_ref::<io::Error>(),
+    };
+    cause.is_some_and(|cause| cause.kind() == io::ErrorKind::NotFound)
 }
