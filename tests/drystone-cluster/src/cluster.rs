@@ -4,11 +4,11 @@
 //! Every wait is limited by a field of [`Limits`]. A process is killed, by its own id, when its
 //! [`Member`] is dropped.
 
+use crate::Program;
 use crate::member::{self, Member, Place};
-use crate::{Program, free_ports};
 use drystone_api::etcdserverpb::{MemberListRequest, RangeRequest, StatusRequest};
 use drystone_client::{Client, Config, Retries};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::time::Instant;
@@ -176,36 +176,22 @@ impl Cluster {
             .prefix("drystone-cluster-")
             .tempdir_in(parent)
             .map_err(HarnessError::io("cannot make a temporary directory"))?;
-        let count = launch.members.max(1);
-        let ports =
-            free_ports(count * 2).map_err(HarnessError::io("cannot find free loopback ports"))?;
-        let mut places = Vec::with_capacity(count);
-        for n in 0..count {
-            let dir = dir.path().join(member::name(n));
-            std::fs::create_dir_all(&dir)
-                .map_err(HarnessError::io(format!("cannot make {}", dir.display())))?;
-            places.push(Place {
-                launcher: Vec::new(),
-                client_address: format!("127.0.0.1:{}", ports[2 * n]),
-                peer_address: format!("127.0.0.1:{}", ports[2 * n + 1]),
-                data_dir: dir.join("data"),
-                log_path: dir.join("log"),
-            });
-        }
+        let places =
+            (0..launch.members.max(1)).map(|n| Place::local(&dir.path().join(member::name(n))));
+        let places = places.collect::<Result<_, _>>()?;
         Cluster::spawn_on(program, launch, places, Some(dir))
     }
 
     /// Starts a new cluster with one member on each of these places, regardless of
     /// [`Launch::members`], and waits until every member answers a linearizable read.
-    /// `dir` is removed when the cluster goes.
+    /// The members stay in the order of their places.
     pub async fn start_on(
         program: &Program,
         launch: &Launch,
         places: Vec<Place>,
-        dir: Option<TempDir>,
     ) -> Result<Cluster, HarnessError> {
-        let mut cluster = Cluster::spawn_on(program, launch, places, dir)?;
-        cluster.ready().await?;
+        let mut cluster = Cluster::spawn_on(program, launch, places, None)?;
+        cluster.learn_ids().await?;
         Ok(cluster)
     }
 
@@ -229,16 +215,19 @@ impl Cluster {
         Ok(Cluster { members, limits: launch.limits, cluster_id: 0, dir })
     }
 
-    /// Waits until every member answers a linearizable read, and learns their ids.
+    /// Waits until every member answers a linearizable read, and sorts the members by id.
     pub async fn ready(&mut self) -> Result<(), HarnessError> {
+        self.learn_ids().await?;
+        self.members.sort_by_key(Member::id);
+        Ok(())
+    }
+
+    /// Waits until every member serves, and reads their ids.
+    async fn learn_ids(&mut self) -> Result<(), HarnessError> {
         for member in &mut self.members {
             member.ready().await?;
         }
-        self.learn_ids().await
-    }
 
-    /// Reads the members' ids, and sorts by them.
-    async fn learn_ids(&mut self) -> Result<(), HarnessError> {
         let until = Instant::now() + self.limits.start;
         loop {
             let listed = self.members[0]
@@ -257,11 +246,11 @@ impl Cluster {
                     .iter()
                     .find(|found| found.peer_ur_ls.contains(&peer_url))
                     .filter(|found| !found.client_ur_ls.is_empty());
-                member.set_id(found.map(|found| found.id));
+                member.id = found.map_or(0, |found| found.id);
             }
             self.cluster_id = listed.header.map(|header| header.cluster_id).unwrap_or_default();
             if self.members.iter().all(|member| member.id() != 0) {
-                break;
+                return Ok(());
             }
             if Instant::now() > until {
                 let member = &self.members[0];
@@ -274,8 +263,6 @@ impl Cluster {
             }
             tokio::time::sleep(member::POLL).await;
         }
-        self.members.sort_by_key(Member::id);
-        Ok(())
     }
 
     /// The id of the cluster.
@@ -283,40 +270,7 @@ impl Cluster {
         self.cluster_id
     }
 
-    /// One more member, on free ports, with the addresses of the others. It has to be added to the
-    /// cluster before it is started.
-    pub fn prepare(&self, program: &Program, launch: &Launch) -> Result<Member, HarnessError> {
-        let dir = self.dir.as_ref().map(TempDir::path).unwrap_or(Path::new(""));
-        let dir = dir.join(format!("one-more-{}", self.members.len()));
-        std::fs::create_dir_all(&dir)
-            .map_err(HarnessError::io(format!("cannot make {}", dir.display())))?;
-        let ports = free_ports(2).map_err(HarnessError::io("cannot find free loopback ports"))?;
-        let place = Place {
-            launcher: Vec::new(),
-            client_address: format!("127.0.0.1:{}", ports[0]),
-            peer_address: format!("127.0.0.1:{}", ports[1]),
-            data_dir: dir.join("data"),
-            log_path: dir.join("log"),
-        };
-        let mut member = Member::new(program, self.members.len(), place, launch);
-        let all: Vec<String> = self.members.iter().chain([&member]).map(Member::entry).collect();
-        member.expect_cluster(&all.join(","));
-        Ok(member)
-    }
-
-    /// Adds a member, under the id that the cluster gave it.
-    pub fn add_member(&mut self, mut member: Member, id: u64) {
-        member.set_id(Some(id));
-        self.members.push(member);
-        self.members.sort_by_key(Member::id);
-    }
-
-    /// Removes a member; its process ends when the returned value is dropped.
-    pub fn remove_member(&mut self, n: usize) -> Member {
-        self.members.remove(n)
-    }
-
-    /// The members, in the order of their ids.
+    /// The members, in the order of their ids, or of the places given to [`Cluster::start_on`].
     pub fn members(&self) -> &[Member] {
         &self.members
     }

@@ -47,6 +47,22 @@ pub struct Place {
     pub log_path: PathBuf,
 }
 
+impl Place {
+    /// Free loopback ports, with the data and the log in `dir`, which is created.
+    pub fn local(dir: &Path) -> Result<Place, HarnessError> {
+        std::fs::create_dir_all(dir)
+            .map_err(HarnessError::io(format!("cannot make {}", dir.display())))?;
+        let ports = free_ports(2).map_err(HarnessError::io("cannot find free loopback ports"))?;
+        Ok(Place {
+            launcher: Vec::new(),
+            client_address: format!("127.0.0.1:{}", ports[0]),
+            peer_address: format!("127.0.0.1:{}", ports[1]),
+            data_dir: dir.join("data"),
+            log_path: dir.join("log"),
+        })
+    }
+}
+
 /// One member of a cluster: its process, data directory and log.
 #[derive(Debug)]
 pub struct Member {
@@ -56,7 +72,7 @@ pub struct Member {
     flags: Vec<String>,
     limits: Limits,
     initial_cluster: String,
-    id: u64,
+    pub(crate) id: u64,
     child: Option<Process>,
     proxy: Option<Proxy>,
     proxy_child: Option<Process>,
@@ -99,10 +115,6 @@ impl Member {
     /// Sets the `--initial-cluster` of its next start.
     pub fn expect_cluster(&mut self, initial: &str) {
         initial.clone_into(&mut self.initial_cluster);
-    }
-
-    pub(crate) fn set_id(&mut self, id: Option<u64>) {
-        self.id = id.unwrap_or(0);
     }
 
     /// Flags for the next starts of this member, in place of those the cluster gave it.

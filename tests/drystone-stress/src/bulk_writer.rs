@@ -1,34 +1,42 @@
 //! Writers that fill a store, or keep it busy, and count what was acknowledged.
 
+use crate::load::pace;
 use crate::members::retrying_client;
 use anyhow::Context as _;
 use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
+use futures::future::try_join_all;
+use futures::{FutureExt as _, TryStreamExt as _, stream};
 use rand::rngs::SmallRng;
 use rand::{RngCore as _, SeedableRng as _};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::cell::Cell;
 use std::time::Duration;
-use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
+const RETRIES_MAX: u32 = 20;
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// One client for so many writes per second, but a few at least.
 const WRITES_PER_CLIENT: u32 = 10;
 const CLIENTS_MIN: u32 = 4;
 
+/// A value that starts with `random_bytes` incompressible bytes. The rest is zeros.
+pub(crate) fn value(seed: u64, bytes: usize, random_bytes: usize) -> Bytes {
+    let mut value = vec![0; bytes];
+    SmallRng::seed_from_u64(seed).fill_bytes(&mut value[..random_bytes]);
+    value.into()
+}
+
 /// Writes the same keys again and again, with new values.
-#[derive(Clone, Debug)]
 pub(crate) struct BulkWriter {
     client: Client,
     keys: u64,
     value_bytes: usize,
-    random_bytes: usize,
-    next: Arc<AtomicU64>,
-    /// Writes that were acknowledged.
-    pub(crate) acks: Arc<AtomicU64>,
-    stopped: Arc<AtomicBool>,
+    /// By default the whole value, so that a snapshot is as large as its contents.
+    pub(crate) random_bytes: usize,
+    begun: Cell<u64>,
+    pub(crate) acknowledged: Cell<u64>,
 }
 
 impl BulkWriter {
@@ -38,116 +46,66 @@ impl BulkWriter {
             keys: keys.max(1),
             value_bytes,
             random_bytes: value_bytes,
-            next: Arc::new(AtomicU64::new(0)),
-            acks: Arc::new(AtomicU64::new(0)),
-            stopped: Arc::new(AtomicBool::new(false)),
+            begun: Cell::new(0),
+            acknowledged: Cell::new(0),
         }
-    }
-
-    /// Makes only this share of each value random, and the rest zeros.
-    pub(crate) fn with_random_percent(self, percent: u8) -> BulkWriter {
-        BulkWriter { random_bytes: self.value_bytes * usize::from(percent.min(100)) / 100, ..self }
     }
 
     /// One put, retried until it is acknowledged.
-    async fn write(&self, number: u64) -> anyhow::Result<()> {
-        let mut left: u32 = 20;
-        let key = format!("bulk/{:08}", number % self.keys);
-        // Bytes that do not compress, so that a snapshot is as large as what it holds.
-        let mut value = vec![0; self.value_bytes];
-        SmallRng::seed_from_u64(number).fill_bytes(&mut value[..self.random_bytes]);
-        let value = Bytes::from(value);
-        loop {
-            let key = key.clone().into();
-            let value = value.clone();
-            let put = pb::PutRequest { key, value, ..Default::default() };
-            match self.client.put(put).await {
-                Ok(_) => {
-                    self.acks.fetch_add(1, Ordering::Relaxed);
-                    return Ok(());
-                }
-                Err(error) if left == 0 => {
-                    return Err(error).context("a write fails again and again");
-                }
-                Err(_) => tokio::time::sleep(RETRY_PAUSE).await,
-            }
-            left -= 1;
-        }
-    }
+    async fn write(&self) -> anyhow::Result<()> {
+        let number = self.begun.replace(self.begun.get() + 1);
+        let key = format!("bulk/{:08}", number % self.keys).into();
+        let value = value(number, self.value_bytes, self.random_bytes);
+        let put = pb::PutRequest { key, value, ..Default::default() };
 
-    /// How many writes were begun.
-    pub(crate) fn begun(&self) -> u64 {
-        self.next.load(Ordering::Relaxed)
-    }
-
-    /// Ends the writes of [`BulkWriter::write_at`].
-    pub(crate) async fn stop(&self, mut tasks: JoinSet<anyhow::Result<()>>) -> anyhow::Result<()> {
-        self.stopped.store(true, Ordering::Release);
-        while let Some(done) = tasks.join_next().await {
-            done.context("a writer panicked")??;
+        let mut retries = 0..RETRIES_MAX;
+        while let Err(error) = self.client.put(put.clone()).await {
+            retries.next().ok_or(error).context("a write keeps failing")?;
+            sleep(RETRY_PAUSE).await;
         }
-        self.stopped.store(false, Ordering::Release);
+        self.acknowledged.update(|count| count + 1);
         Ok(())
     }
 
-    /// Writes until `total` were begun, since the start.
-    pub(crate) async fn write_all(&self, total: u64, clients: u64) -> anyhow::Result<()> {
-        let mut tasks: JoinSet<anyhow::Result<()>> = JoinSet::new();
-        for _ in 0..clients.max(1) {
-            let writer = self.clone();
-            tasks.spawn(async move {
-                loop {
-                    let number = writer.next.fetch_add(1, Ordering::Relaxed);
-                    if number >= total {
-                        return Ok(());
-                    }
-                    writer.write(number).await?;
-                }
-            });
-        }
-        while let Some(done) = tasks.join_next().await {
-            done.context("a writer panicked")??;
-        }
-        Ok(())
-    }
-
-    /// Writes until `total` are done, within a bound.
-    pub(crate) async fn within(
+    /// Makes `count` writes, `clients` at a time. Fails if that takes longer than `max`.
+    pub(crate) async fn fill(
         &self,
+        count: u64,
+        clients: usize,
         max: Duration,
-        total: u64,
-        clients: u64,
     ) -> anyhow::Result<()> {
+        let total = self.begun.get() + count;
         let progress = async {
             loop {
-                tokio::time::sleep(PROGRESS_INTERVAL).await;
-                eprintln!("{} of {total} writes", self.begun());
+                sleep(PROGRESS_INTERVAL).await;
+                eprintln!("{} of {total} writes", self.begun.get());
             }
         };
+
+        let writes = stream::iter((0..count).map(Ok));
         tokio::select! {
-            done = self.write_all(total, clients) => done,
-            _ = tokio::time::timeout(max, progress) => anyhow::bail!("{total} writes took over {max:?}"),
+            done = writes.try_for_each_concurrent(clients, |_| self.write()) => done,
+            _ = timeout(max, progress) => anyhow::bail!("{count} writes took over {max:?}"),
         }
     }
 
-    /// Writes at a pace until it is stopped.
-    pub(crate) fn write_at(&self, per_second: u32) -> JoinSet<anyhow::Result<()>> {
-        let mut tasks = JoinSet::new();
+    /// Writes at a fixed rate until `work` ends. Writes that are in flight then must still succeed.
+    pub(crate) async fn write_during<T>(
+        &self,
+        per_second: u32,
+        work: impl Future<Output = anyhow::Result<T>>,
+    ) -> anyhow::Result<T> {
+        let is_done = Cell::new(false);
         let clients = (per_second / WRITES_PER_CLIENT).max(CLIENTS_MIN);
-        let each = per_second.max(1).div_ceil(clients);
-        for _ in 0..clients {
-            let writer = self.clone();
-            tasks.spawn(async move {
-                let mut turns = tokio::time::interval(Duration::from_secs(1) / each);
-                turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-                while !writer.stopped.load(Ordering::Acquire) {
-                    turns.tick().await;
-                    let number = writer.next.fetch_add(1, Ordering::Relaxed);
-                    writer.write(number).await?;
-                }
-                Ok(())
-            });
-        }
-        tasks
+        let writers = try_join_all((0..clients).map(|_| async {
+            let mut turns = pace(Duration::from_secs(1) / per_second.div_ceil(clients));
+            while !is_done.get() {
+                turns.tick().await;
+                self.write().await?;
+            }
+            Ok(())
+        }));
+
+        Ok(tokio::try_join!(work.inspect(|_| is_done.set(true)), writers)?.0)
     }
 }

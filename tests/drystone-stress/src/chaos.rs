@@ -22,20 +22,21 @@ mod schedule;
 mod trace;
 
 pub use client::run_client;
-pub use figures::Figures;
 pub use schedule::{Fault, FaultTarget, Kind, Round, Schedule};
 
 use crate::load::{self, RecordedWorkload};
+use crate::options::{Server, or_random};
 use crate::recorder::Recorder;
+use crate::report::{self, Report};
 use crate::state::RunState;
-use crate::{report, tools};
+use crate::tools;
 use anyhow::Context as _;
-use drystone_cluster::{Launch, Member, Program, until_signalled};
+use drystone_cluster::{Member, until_signalled};
+use drystone_judge::History;
 use environment::{Environment, Sandbox};
-use finish::RunArtifacts;
+use figures::Figures;
 use indicatif::{ProgressBar, ProgressStyle};
 use injector::FaultInjector;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tempfile::TempDir;
@@ -54,41 +55,35 @@ const WATCH_PAUSE: Duration = Duration::from_secs(3);
 /// log that keeps all entries for the checkers.
 const FLAGS: [&str; 4] = ["--snapshot-count", "500", "--snapshot-catchup-entries", "1000000000"];
 
-/// How a run is done.
-#[derive(Clone, Debug)]
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
-    /// For how long faults are injected.
-    pub time: Duration,
-    /// Members of the cluster, three or more.
-    pub members: usize,
-    /// Seed of the faults and of all that clients choose.
-    pub seed: u64,
+    #[command(flatten)]
+    server: Server,
+    /// Minutes for which faults are injected.
+    #[arg(long, default_value_t = 20)]
+    minutes: u64,
+    /// Members of the cluster.
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(3..=7))]
+    members: u8,
+    /// Seed of the faults and of the clients' choices; random if not given.
+    #[arg(long)]
+    seed: Option<u64>,
     /// Writes per second, over all clients.
-    pub writes_per_second: u32,
+    #[arg(long, default_value_t = 200)]
+    writes_per_second: u32,
     /// Reads per second, over all clients.
-    pub reads_per_second: u32,
-    /// More flags for every member.
-    pub flags: Vec<String>,
-}
-
-/// The result of a run.
-#[derive(Debug)]
-pub struct Outcome {
-    /// What was counted and measured.
-    pub figures: Figures,
-    /// What was wrong; empty if nothing was.
-    pub faults: Vec<String>,
-    /// Logs, file systems and the history, kept if anything was wrong.
-    pub kept: Option<PathBuf>,
+    #[arg(long, default_value_t = 200)]
+    reads_per_second: u32,
 }
 
 /// Runs it, with its progress on standard error. Blocks its thread; must not be called on a
 /// runtime's own.
 ///
 /// # Errors
-/// What kept it from being done; what it found is in the [`Outcome`].
-pub fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
-    in_sandbox(config.members, async |sandbox, dir| run_inside(program, config, sandbox, dir).await)
+/// What kept it from being done; what it found is in the [`Report`].
+pub fn run(config: &Config) -> anyhow::Result<Report> {
+    in_sandbox(config.members.into(), async |sandbox, dir| run_inside(config, sandbox, dir).await)
 }
 
 /// Makes a sandbox for so many members, and runs `clients` in it.
@@ -101,10 +96,9 @@ fn in_sandbox<T: Send>(
     let dir = dir.context("cannot make a temporary directory")?;
     let prefix = format!("drystone-chaos-{}", std::process::id());
     let sandbox = Sandbox::create(&prefix, members, dir.path())?;
-    let namespace = sandbox.network.clients();
     // The threads of the clients live in the clients' namespace, this thread among them.
     let inside = move || {
-        namespace.enter()?;
+        sandbox.network.enter_as_client()?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(CLIENT_THREADS)
             .enable_all()
@@ -116,89 +110,74 @@ fn in_sandbox<T: Send>(
         .map_err(|_| anyhow::anyhow!("the run panicked"))?
 }
 
-async fn run_inside(
-    program: &Program,
-    config: &Config,
-    sandbox: Sandbox,
-    dir: TempDir,
-) -> anyhow::Result<Outcome> {
-    let mut flags: Vec<String> = FLAGS.map(str::to_owned).to_vec();
-    flags.extend_from_slice(&config.flags);
-    let launch = Launch { flags, ..Launch::of(config.members) };
-    let mut environment = Environment::start(sandbox, program, &launch, dir.path()).await?;
-    eprintln!("chaos: {} with seed {}", program.title(), config.seed);
+async fn run_inside(config: &Config, sandbox: Sandbox, dir: TempDir) -> anyhow::Result<Report> {
+    let program = config.server.program()?;
+    let seed = or_random(config.seed);
+    let launch = config.server.launch(config.members.into(), &FLAGS);
+    let mut environment = Environment::start(sandbox, &program, &launch, dir.path()).await?;
+    eprintln!("chaos: {} with seed {seed}", program.title());
+
     let state = Arc::new(RunState::new(environment.cluster.endpoints()));
     let ids = environment.cluster.members().iter().map(Member::id).collect();
-    let recorder = Arc::new(Recorder::new(state.clone(), ids));
-    let load = RecordedWorkload::start(
-        &recorder,
-        &load::Config {
-            seed: config.seed,
-            writers: WRITERS,
-            writes_per_second: config.writes_per_second,
-            reads_per_second: config.reads_per_second,
-            keys: KEYS,
-            leases_and_compactions: true,
-            sort_ties: true,
-            watch_pause: WATCH_PAUSE,
-        },
-    );
-    let mut figures = Figures { program: program.title(), seed: config.seed, ..Figures::default() };
-
-    let injected = inject(&mut environment, &state, &mut figures, config).await;
-    eprintln!("chaos: the load ends, leases expire, watches catch up");
-    let healthy = injected.is_ok();
-    let collected = finish::collect(&mut environment, &recorder, load, healthy, &mut figures).await;
-    figures.took = state.epoch.elapsed();
-    drop(environment);
-    let RunArtifacts { mut history, mut faults } = match collected {
-        Ok(artifacts) => artifacts,
-        Err(error) => {
-            let kept = dir.keep();
-            return Err(error.context(format!("data and logs are kept in {}", kept.display())));
-        }
+    let load = load::Config {
+        seed,
+        writers: WRITERS,
+        writes_per_second: config.writes_per_second,
+        reads_per_second: config.reads_per_second,
+        keys: KEYS,
+        leases_and_compactions: true,
+        sort_ties: true,
+        watch_pause: WATCH_PAUSE,
     };
-    if let Err(why) = injected {
-        faults.push(format!("{why:#}"));
+    let load = RecordedWorkload::start(&Arc::new(Recorder::new(state.clone(), ids)), &load);
+    let mut figures = Figures::default();
+    let injector = FaultInjector::new(&mut environment, &state, &mut figures);
+    let injected = inject(injector, seed, config.minutes.saturating_mul(60)).await;
+
+    eprintln!("chaos: the load ends, leases expire, watches catch up");
+    let mut report = Report::default();
+    let mut history = History::default();
+    let mut done = load.finish(injected, &mut history, &mut report.counts).await;
+    if done.is_ok() {
+        done = finish::collect(&mut environment.cluster, &mut history, &mut report).await;
     }
-    figures.count(&history, &recorder);
+    report.faults.extend(done.err().map(|error| format!("{error:#}")));
+    let took = state.epoch.elapsed();
+    drop(environment);
+
     eprintln!("chaos: checking {} calls", history.operations.len());
     let begun = Instant::now();
-    let checking = tokio::task::spawn_blocking(move || {
-        let verdict = finish::check(&mut history);
-        (history, verdict)
-    });
-    let (history, verdict) = checking.await.context("the checkers panicked")?;
-    figures.checked = begun.elapsed();
-    faults.extend(report::violations(&verdict));
-    let kept = if faults.is_empty() { None } else { Some(dir.keep()) };
-    if let Some(dir) = &kept {
-        report::write(dir, &history, &faults)?;
+    let checking = tokio::task::spawn_blocking(move || (finish::check(&mut history), history));
+    let (verdict, history) = checking.await.context("the checkers panicked")?;
+    report.faults.extend(report::violations(&verdict));
+
+    report.figure("server", program.title());
+    report.figure("seed", seed);
+    report.figure("time", format!("{took:.1?}, and {:.1?} to check", begun.elapsed()));
+    figures.add_to(&mut report, &history);
+    if !report.faults.is_empty() {
+        eprintln!("chaos: the same faults come with --seed {seed}");
+        report.kept = Some(dir.keep());
     }
-    Ok(Outcome { figures, faults, kept })
+    report.save(&history)?;
+    Ok(report)
 }
 
 /// Injects faults until the time is over.
-async fn inject(
-    environment: &mut Environment,
-    state: &Arc<RunState>,
-    figures: &mut Figures,
-    config: &Config,
-) -> anyhow::Result<()> {
-    let seconds = config.time.as_secs();
+async fn inject(mut injector: FaultInjector<'_>, seed: u64, seconds: u64) -> anyhow::Result<()> {
     let style = ProgressStyle::with_template("{wide_bar} {pos}/{len} s, {msg}")
         .context("the progress bar's template is wrong")?;
     let bar = ProgressBar::new(seconds).with_style(style);
     let begun = Instant::now();
-    let mut injector = FaultInjector::new(environment, state, figures, &bar);
-    for round in Schedule::new(config.seed) {
+    injector.bar = bar.clone();
+    for round in Schedule::new(seed) {
         let elapsed = begun.elapsed();
-        if elapsed + ROUND_USUAL > config.time {
+        if elapsed + ROUND_USUAL > Duration::from_secs(seconds) {
             break;
         }
         bar.set_position(elapsed.as_secs());
         let injected: u64 = injector.figures.faults.values().sum();
-        bar.set_message(format!("{injected} faults, {} writes", state.acknowledged()));
+        bar.set_message(format!("{injected} faults, {} writes", injector.state.acknowledged()));
         injector.round(&round).await?;
     }
     bar.finish_and_clear();

@@ -22,13 +22,13 @@
 //!
 //! # Example
 //! ```no_run
-//! use drystone_cluster::Program;
+//! use clap::Parser as _;
 //! use drystone_stress::torture;
 //!
 //! # async fn run() -> anyhow::Result<()> {
-//! let config = torture::Config { leader_kills: 3, all_kills: 1, ..Default::default() };
-//! let outcome = torture::run(&Program::drystone()?, &config).await?;
-//! assert!(outcome.faults.is_empty(), "data and logs are in {:?}", outcome.kept);
+//! let config = torture::Config::parse_from(["torture", "--kills=3", "--all-kills=1"]);
+//! let report = torture::run(&config).await?;
+//! assert!(report.faults.is_empty(), "data and logs are in {:?}", report.kept);
 //! # Ok(())
 //! # }
 //! ```
@@ -41,6 +41,7 @@
 pub mod archive;
 mod bulk_writer;
 pub mod chaos;
+mod churn;
 pub mod client_load;
 mod commit_log;
 pub mod counts;
@@ -50,6 +51,7 @@ mod members;
 pub mod mixed;
 mod normal_client;
 pub mod operator;
+pub mod options;
 mod recorder;
 pub mod rejoin;
 mod report;
@@ -63,4 +65,4 @@ mod volume;
 mod watch_recorder;
 
 pub use operator::torture;
-pub use report::Run;
+pub use report::{Report, Run};

@@ -1,69 +1,38 @@
 //! The memory that a server needs to list all of its keys: in chunks, and at once.
 
+use crate::bulk_writer::value;
+use crate::options::Server;
+use crate::report::{Report, mib};
 use anyhow::{Context as _, ensure};
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::request_op::Request as Op;
 use drystone_client::{Client, Config as ClientConfig, Transport};
-use drystone_cluster::{Cluster, Launch, Limits, Program, Stop, process};
+use drystone_cluster::{Cluster, Limits, Stop, process};
+use futures::{TryStreamExt as _, stream};
 use http_body_util::{BodyExt as _, Full};
 use prost::Message as _;
-use rand::rngs::SmallRng;
-use rand::{RngCore as _, SeedableRng as _};
-use std::fmt;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::task::JoinSet;
 use tokio::time::Instant;
 use tonic::codegen::{Service as _, http};
 
-/// What is listed, and what it may cost.
-#[derive(Clone, Debug)]
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
+    #[command(flatten)]
+    server: Server,
     /// Keys of the store.
-    pub keys: u64,
+    #[arg(long, default_value_t = 1_000_000)]
+    keys: u64,
     /// Bytes of each value.
-    pub value_bytes: usize,
-    /// The most by which a list may raise the server's memory, in bytes.
-    pub rise_bytes_max: u64,
-    /// Also list at once, with a plain `Range`, and hold it to the same.
+    #[arg(long, default_value_t = 1024)]
+    value_bytes: usize,
+    /// By how many MiB a list may raise the server's memory.
+    #[arg(long, default_value_t = 32)]
+    rise_mib_max: u64,
+    /// Also list at once, with a plain `Range`, under the same limit.
+    #[arg(skip = true)]
     pub plain: bool,
-    /// More flags for the server.
-    pub flags: Vec<String>,
-}
-
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            keys: 1_000_000,
-            value_bytes: 1024,
-            rise_bytes_max: 32 << 20,
-            plain: true,
-            flags: Vec::new(),
-        }
-    }
-}
-
-/// One list.
-#[derive(Clone, Debug)]
-struct List {
-    name: &'static str,
-    took: Duration,
-    chunks: u64,
-    bytes: u64,
-    /// Resident bytes before it, and the most while it ran.
-    before: u64,
-    peak: u64,
-}
-
-/// What was seen; [`fmt::Display`] prints it as a table.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    program: String,
-    config: Config,
-    filled: Duration,
-    lists: Vec<List>,
 }
 
 /// Operations of one transaction while the store is filled, and transactions under way at once.
@@ -82,106 +51,66 @@ const REST_MAX: Duration = Duration::from_secs(60);
 /// Flag and length before a gRPC message.
 const FRAME_HEADER_BYTES: usize = 5;
 
-impl List {
-    fn rise(&self) -> u64 {
-        self.peak.saturating_sub(self.before)
-    }
-}
-
-impl Outcome {
-    /// What is wrong, if anything.
-    pub fn faults(&self) -> Vec<String> {
-        let most = self.config.rise_bytes_max;
-        let over = self.lists.iter().filter(|list| list.rise() >= most);
-        over.map(|list| {
-            format!("{}: {} more, not under {}", list.name, mib(list.rise()), mib(most))
-        })
-        .collect()
-    }
-}
-
-fn mib(bytes: u64) -> String {
-    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Config { keys, value_bytes, .. } = self.config;
-        writeln!(
-            f,
-            "{}: {keys} keys of {value_bytes} bytes, written in {:.1?}",
-            self.program, self.filled
-        )?;
-        writeln!(f)?;
-        writeln!(f, "| list | time | messages | bytes | resident before | peak | more |")?;
-        writeln!(f, "|---|---|---|---|---|---|---|")?;
-        for list in &self.lists {
-            let List { name, took, chunks, .. } = list;
-            let [bytes, before, peak, rise] =
-                [list.bytes, list.before, list.peak, list.rise()].map(mib);
-            writeln!(
-                f,
-                "| {name} | {took:.2?} | {chunks} | {bytes} | {before} | {peak} | {rise} |"
-            )?;
-        }
-        Ok(())
-    }
-}
-
 /// Fills a store, restarts its server so that caches are empty, and lists everything.
 ///
 /// # Errors
 /// What kept it from coming to an end; an answer that lacks a key.
-pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
-    let launch = Launch {
-        members: 1,
-        flags: config.flags.clone(),
-        limits: Limits { start: START_MAX, call: CALL_MAX, ..Limits::default() },
-        ..Launch::default()
-    };
-    let mut cluster = Cluster::start(program, &launch).await?;
+pub async fn run(config: &Config) -> anyhow::Result<Report> {
+    let program = config.server.program()?;
+    let mut launch = config.server.launch(1, &[]);
+    launch.limits = Limits { start: START_MAX, call: CALL_MAX, ..Limits::default() };
+    let mut cluster = Cluster::start(&program, &launch).await?;
     let begun = Instant::now();
     fill(&cluster.client(), config).await?;
     let filled = begun.elapsed();
     eprintln!("list: {} keys after {filled:.1?}; the server starts anew", config.keys);
     cluster.member_mut(0).restart(Stop::Terminate).await?;
 
-    let mut lists = Vec::new();
+    let Config { keys, value_bytes, .. } = config;
+    let title = program.title();
+    let lines = vec![
+        format!("{title}: {keys} keys of {value_bytes} bytes, written in {filled:.1?}\n"),
+        "| list | time | messages | bytes | resident before | peak | more |".to_owned(),
+        "|---|---|---|---|---|---|---|".to_owned(),
+    ];
+    let mut report = Report { lines, ..Report::default() };
+
+    let pid = cluster.members()[0].pid().context("the server has no process")?;
+    let rise_max = config.rise_mib_max << 20;
     for name in ["in chunks, first", "in chunks, second"] {
-        lists.push(measured(&cluster, name, || in_chunks(&cluster, config)).await?);
+        measure(name, in_chunks(&cluster, config), pid, rise_max, &mut report).await?;
     }
     if config.plain {
         for name in ["at once, first", "at once, second"] {
-            lists.push(measured(&cluster, name, || at_once(&cluster, config)).await?);
+            measure(name, at_once(&cluster, config), pid, rise_max, &mut report).await?;
         }
     }
-    Ok(Outcome { program: program.title(), config: config.clone(), filled, lists })
+    Ok(report)
 }
 
-async fn measured<A>(
-    cluster: &Cluster,
-    name: &'static str,
-    list: impl FnOnce() -> A,
-) -> anyhow::Result<List>
-where
-    A: Future<Output = anyhow::Result<(u64, u64)>>,
-{
-    let pid = cluster.members()[0].pid().context("the server has no process")?;
+async fn measure(
+    name: &str,
+    list: impl Future<Output = anyhow::Result<(u64, u64)>>,
+    pid: i32,
+    rise_max: u64,
+    report: &mut Report,
+) -> anyhow::Result<()> {
     rest(pid).await;
     process::reset_peak(pid).context("cannot reset the peak of the server's memory")?;
     let before = process::memory(pid).now;
     let begun = Instant::now();
-    let (chunks, bytes) = list().await.with_context(|| format!("a list {name}"))?;
-    let list = List {
-        name,
-        took: begun.elapsed(),
-        chunks,
-        bytes,
-        before,
-        peak: process::memory(pid).peak,
-    };
-    eprintln!("list: {name}: {:.1?}, {} more", list.took, mib(list.rise()));
-    Ok(list)
+    let (chunks, bytes) = list.await.with_context(|| format!("a list {name}"))?;
+    let took = begun.elapsed();
+    let peak = process::memory(pid).peak;
+    let rise = peak.saturating_sub(before);
+
+    eprintln!("list: {name}: {took:.1?}, {} more", mib(rise));
+    let sizes = [bytes, before, peak, rise].map(mib).join(" | ");
+    report.lines.push(format!("| {name} | {took:.2?} | {chunks} | {sizes} |"));
+    if rise >= rise_max {
+        report.faults.push(format!("{name}: {} more, not under {}", mib(rise), mib(rise_max)));
+    }
+    Ok(())
 }
 
 /// Waits until a server's memory is stable, so that its start, or the list before, does not count for
@@ -272,32 +201,18 @@ async fn at_once(cluster: &Cluster, config: &Config) -> anyhow::Result<(u64, u64
 
 /// Writes the keys, several in a transaction, of bytes that do not compress.
 async fn fill(client: &Client, config: &Config) -> anyhow::Result<()> {
-    let next = Arc::new(AtomicU64::new(0));
-    let mut tasks: JoinSet<anyhow::Result<()>> = JoinSet::new();
-    for _ in 0..FILL_CLIENTS {
-        let client = client.clone();
-        let next = next.clone();
-        let config = config.clone();
-        tasks.spawn(async move {
-            loop {
-                let first = next.fetch_add(FILL_OPS, Ordering::Relaxed);
-                if first >= config.keys {
-                    return Ok(());
-                }
-                let puts = (first..config.keys.min(first + FILL_OPS)).map(|n| {
-                    let mut value = vec![0; config.value_bytes];
-                    SmallRng::seed_from_u64(n).fill_bytes(&mut value);
-                    let key = format!("list/{n:012}").into();
-                    let put = pb::PutRequest { key, value: value.into(), ..Default::default() };
-                    pb::RequestOp { request: Some(Op::RequestPut(put)) }
-                });
-                let txn = pb::TxnRequest { success: puts.collect(), ..Default::default() };
-                client.txn(txn).await.context("cannot fill the store")?;
-            }
-        });
-    }
-    while let Some(done) = tasks.join_next().await {
-        done.context("a writer died")??;
-    }
-    Ok(())
+    let put = |n| {
+        let key = format!("list/{n:012}").into();
+        let value = value(n, config.value_bytes, config.value_bytes);
+        let put = pb::PutRequest { key, value, ..Default::default() };
+        pb::RequestOp { request: Some(Op::RequestPut(put)) }
+    };
+    let write = |batch: u64| async move {
+        let success =
+            (batch * FILL_OPS..config.keys.min((batch + 1) * FILL_OPS)).map(put).collect();
+        client.txn(pb::TxnRequest { success, ..Default::default() }).await.map(drop)
+    };
+
+    let batches = stream::iter((0..config.keys.div_ceil(FILL_OPS)).map(Ok));
+    batches.try_for_each_concurrent(FILL_CLIENTS, write).await.context("cannot fill the store")
 }

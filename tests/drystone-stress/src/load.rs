@@ -2,14 +2,15 @@
 //! another, and watches. No two requests that change something are alike, so that each can be found
 //! in the log.
 
-pub(crate) mod leases;
+mod leases;
 mod requests;
 
+use crate::counts::Counts;
 use crate::recorder::{RecordedClient, Recorder, revision};
 use crate::watch_recorder::{self, LastRevisions};
 use anyhow::Context as _;
 use drystone_api::etcdserverpb as pb;
-use drystone_judge::{Request, Response, WatchStream};
+use drystone_judge::{History, LeaseClock, Request, Response, WatchStream};
 use rand::rngs::SmallRng;
 use rand::{Rng as _, SeedableRng as _};
 pub(crate) use requests::{KEY_PREFIX, KEY_PREFIX_END, key};
@@ -34,6 +35,8 @@ const COMPACT_INTERVAL: Duration = Duration::from_secs(15);
 const REVISIONS_KEPT: i64 = 2_000;
 /// How many revisions back reads of the past go; some of these are compacted.
 const REVISIONS_BACK_MAX: i64 = 3_000;
+/// The longest a lease may live beyond its TTL once the faults are over.
+const LEASE_SLACK: Duration = Duration::from_secs(6);
 /// Limit on the last writes together.
 const LAST_WRITES_MAX: Duration = Duration::from_secs(60);
 
@@ -62,7 +65,7 @@ pub(crate) struct Config {
 /// A running load.
 pub(crate) struct RecordedWorkload {
     recorder: Arc<Recorder>,
-    keys: u16,
+    config: Config,
     clients: JoinSet<()>,
     watches: JoinSet<Vec<WatchStream>>,
     last_revisions: watch::Sender<LastRevisions>,
@@ -75,29 +78,65 @@ impl RecordedWorkload {
         let of_watches = (config.seed, config.keys, config.watch_pause);
         RecordedWorkload {
             recorder: recorder.clone(),
-            keys: config.keys,
+            config: *config,
             clients: clients(recorder, config),
             watches: watch_recorder::start(recorder, &receiver, of_watches),
             last_revisions,
         }
     }
 
-    /// Stops the clients; the watches go on.
-    pub(crate) async fn stop_clients(&mut self) -> anyhow::Result<()> {
+    /// Stops the load, and moves what was recorded into `history` and `counts`, even after an error.
+    ///
+    /// `injected` is the result of the fault injection. After a failure there, the cluster may make no
+    /// progress, so leases and watches are not awaited, and that error is returned.
+    pub(crate) async fn finish(
+        mut self,
+        injected: anyhow::Result<()>,
+        history: &mut History,
+        counts: &mut Counts,
+    ) -> anyhow::Result<()> {
+        let settled = self.settle(injected, history).await;
+        history.operations = self.recorder.take_operations();
+        counts.count(history, &self.recorder);
+        counts.revisions = settled?;
+        Ok(())
+    }
+
+    /// Lets leases expire and watches catch up, and returns the last revision.
+    async fn settle(
+        &mut self,
+        injected: anyhow::Result<()>,
+        history: &mut History,
+    ) -> anyhow::Result<i64> {
+        let settled_at = self.recorder.state.epoch.elapsed();
         self.recorder.state.stop();
         while let Some(done) = self.clients.join_next().await {
             done.context("a client of the load panicked")?;
         }
-        Ok(())
+        injected?;
+
+        if self.config.leases_and_compactions {
+            history.lease_clock = LeaseClock { fastest: 1.0, slack: LEASE_SLACK };
+            let ttl = Duration::from_secs(leases::TTL_SECONDS_MAX.unsigned_abs());
+            tokio::time::sleep(ttl + LEASE_SLACK + Duration::from_secs(1)).await;
+        }
+
+        let revisions = self.write_last().await?;
+        self.last_revisions.send_replace(Some(revisions.clone()));
+        while let Some(done) = self.watches.join_next().await {
+            history.streams.extend(done.context("a watch of the load panicked")?);
+        }
+        history.settled_at = Some(settled_at);
+        Ok(revisions.last().copied().unwrap_or(0))
     }
 
     /// Writes every key once more, so that each watch has a last event to wait for. Gives the
     /// revision of each write.
-    pub(crate) async fn write_last(&self) -> anyhow::Result<Vec<i64>> {
+    async fn write_last(&self) -> anyhow::Result<Vec<i64>> {
         let mut client = self.recorder.client(None);
         let until = Instant::now() + LAST_WRITES_MAX;
         let mut revisions = Vec::new();
-        for number in 0..self.keys {
+        for number in 0..self.config.keys {
             loop {
                 let serial = self.recorder.serial();
                 if let Some(answer) = client.call(put(key(number), serial, (0, true))).await {
@@ -110,19 +149,6 @@ impl RecordedWorkload {
             }
         }
         Ok(revisions)
-    }
-
-    /// Waits until all watches have received the last writes.
-    pub(crate) async fn drain_watches(
-        mut self,
-        last_revisions: Vec<i64>,
-    ) -> anyhow::Result<Vec<WatchStream>> {
-        self.last_revisions.send_replace(Some(last_revisions));
-        let mut streams = Vec::new();
-        while let Some(done) = self.watches.join_next().await {
-            streams.extend(done.context("a watch of the load panicked")?);
-        }
-        Ok(streams)
     }
 }
 
@@ -159,15 +185,15 @@ fn clients(recorder: &Arc<Recorder>, config: &Config) -> JoinSet<()> {
 }
 
 /// Calls at a pace; one that comes late does not make the next ones come sooner.
-fn pace(per_second: u32) -> tokio::time::Interval {
-    let mut turns = tokio::time::interval(Duration::from_secs(1) / per_second);
+pub(crate) fn pace(period: Duration) -> tokio::time::Interval {
+    let mut turns = tokio::time::interval(period);
     turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
     turns
 }
 
 async fn write(mut client: RecordedClient, mut random: SmallRng, (keys, per_second): (u16, u32)) {
     let mut seen: BTreeMap<u16, i64> = BTreeMap::new();
-    let mut turns = pace(per_second);
+    let mut turns = pace(Duration::from_secs(1) / per_second);
     while !client.state().is_stopped() {
         turns.tick().await;
         let number = random.random_range(0..keys);
@@ -202,7 +228,7 @@ async fn read(
     mut random: SmallRng,
     (config, per_second): (Config, u32),
 ) {
-    let mut turns = pace(per_second);
+    let mut turns = pace(Duration::from_secs(1) / per_second);
     while !client.state().is_stopped() {
         turns.tick().await;
         let request = match random.random_range(0..100) {
@@ -224,8 +250,7 @@ async fn read(
 /// without an answer is the cluster's and not that of clients that wait.
 async fn probe(recorder: Arc<Recorder>, keys: u16) {
     let mut probes = JoinSet::new();
-    let mut turns = tokio::time::interval(PROBE_INTERVAL);
-    turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut turns = pace(PROBE_INTERVAL);
     // One set of connections for all probes; each call counts as another client's.
     let all = recorder.client(None);
     while !recorder.state.is_stopped() {
@@ -242,8 +267,7 @@ async fn probe(recorder: Arc<Recorder>, keys: u16) {
 async fn compact(mut client: RecordedClient) {
     // What was written before the load may be compacted already.
     let mut last = client.state().revision();
-    let mut turns = tokio::time::interval(COMPACT_INTERVAL);
-    turns.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let mut turns = pace(COMPACT_INTERVAL);
     while !client.state().is_stopped() {
         let state = client.recorder.state.clone();
         tokio::select! {

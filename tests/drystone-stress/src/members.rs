@@ -1,8 +1,10 @@
 //! Questions to the members of a cluster: who leads, how far each is, whether their data is equal.
 
 use anyhow::{Context as _, bail, ensure};
+use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
-use drystone_client::{Client, Config};
+use drystone_api::mvccpb::Event;
+use drystone_client::{Client, Config, Watch, WatchOptions};
 use drystone_cluster::Cluster;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -20,6 +22,9 @@ const CALL_MAX: Duration = Duration::from_secs(10);
 const SETTLE_MAX: Duration = Duration::from_secs(30);
 /// Limit on one hash, which reads the whole store.
 const HASH_MAX: Duration = Duration::from_secs(600);
+/// As the start and the end of a range: all keys.
+const ALL: Bytes = Bytes::from_static(b"\0");
+const EVENT_MAX: Duration = Duration::from_secs(60);
 const POLL: Duration = Duration::from_millis(20);
 
 /// A client that tries every call once.
@@ -61,8 +66,8 @@ pub(crate) async fn leader(endpoints: &[String]) -> Option<Leader> {
     found
 }
 
-/// The value of a member's metric that has no labels.
-pub(crate) async fn metric(endpoint: &str, name: &str) -> anyhow::Result<f64> {
+/// A member's HTTP response with all its metrics.
+pub(crate) async fn metrics(endpoint: &str) -> anyhow::Result<String> {
     let mut metrics = String::new();
     let scrape = async {
         let mut stream = TcpStream::connect(endpoint).await?;
@@ -70,6 +75,12 @@ pub(crate) async fn metric(endpoint: &str, name: &str) -> anyhow::Result<f64> {
         stream.read_to_string(&mut metrics).await
     };
     tokio::time::timeout(CALL_MAX, scrape).await??;
+    Ok(metrics)
+}
+
+/// The value of a member's metric that has no labels.
+pub(crate) async fn metric(endpoint: &str, name: &str) -> anyhow::Result<f64> {
+    let metrics = metrics(endpoint).await?;
     let value = metrics.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
     Ok(value.with_context(|| format!("{endpoint} has no {name}"))?.parse()?)
 }
@@ -137,4 +148,32 @@ pub(crate) async fn hash(endpoint: &str, revision: i64) -> anyhow::Result<u32> {
             Err(_) => tokio::time::sleep(POLL).await,
         }
     }
+}
+
+pub(crate) async fn all_pairs(client: &Client) -> anyhow::Result<pb::RangeResponse> {
+    let all = pb::RangeRequest { key: ALL, range_end: ALL, ..Default::default() };
+    Ok(client.range(all).await?)
+}
+
+pub(crate) fn watch_from(client: &Client, start_revision: i64, prev_kv: bool) -> Watch {
+    let all = pb::WatchCreateRequest {
+        key: ALL,
+        range_end: ALL,
+        start_revision,
+        prev_kv,
+        ..Default::default()
+    };
+    client.watch(all, WatchOptions::default())
+}
+
+/// The next events of a watch, up to those of `revision`.
+pub(crate) async fn events_until(watch: &mut Watch, revision: i64) -> anyhow::Result<Vec<Event>> {
+    let mut events: Vec<Event> = Vec::new();
+    let revision_of = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
+    while events.last().map_or(0, revision_of) < revision {
+        let response = tokio::time::timeout(EVENT_MAX, watch.next()).await;
+        let response = response.with_context(|| format!("no event of revision {revision}"))??;
+        events.extend(response.filter(|it| !it.canceled).context("the watch ended")?.events);
+    }
+    Ok(events)
 }

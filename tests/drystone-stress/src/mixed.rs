@@ -6,22 +6,22 @@ mod fleet;
 mod log;
 mod steps;
 
-use crate::chaos::finish::{LEASE_SLACK, check};
+use crate::chaos::finish::check;
 use crate::commit_log;
 use crate::counts::Counts;
-use crate::load::{self, RecordedWorkload, leases};
+use crate::load::{self, RecordedWorkload};
 use crate::members::leader;
+use crate::options::{Server, or_random};
 use crate::recorder::Recorder;
-use crate::report;
+use crate::report::{self, Report};
 use crate::state::RunState;
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Member, Program, Stop};
-use drystone_judge::{History, LeaseClock, Request};
+use drystone_judge::{History, Request};
 use fleet::{Fleet, Kinds, MEMBERS};
 use rand::Rng as _;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,52 +32,41 @@ const FILL_VALUE_BYTES: u64 = 128 << 10;
 /// How often the members are asked who leads.
 const LEADER_POLL: Duration = Duration::from_millis(500);
 
-/// How the run is done.
-#[derive(Clone, Debug)]
-#[non_exhaustive]
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
-    /// No step begins after this time.
-    pub time: Duration,
-    /// Seed of the steps and of the clients' choices.
-    pub seed: u64,
-    /// Data that makes conversions and snapshots last.
-    pub store_mib: u64,
-    /// More flags for every member.
-    pub flags: Vec<String>,
-}
-
-impl Default for Config {
-    fn default() -> Config {
-        Config { time: Duration::from_secs(20 * 60), seed: 1, store_mib: 24, flags: Vec::new() }
-    }
-}
-
-/// The result of a run; [`fmt::Display`] prints its counts as tables.
-#[derive(Debug, Default)]
-#[non_exhaustive]
-pub struct Outcome {
-    /// Counts of the load.
-    pub counts: Counts,
-    /// What happened to the members, and how often.
-    pub happened: BTreeMap<String, u64>,
-    /// What was wrong; empty if nothing was.
-    pub faults: Vec<String>,
-    /// Data, logs and the history, kept if anything was wrong.
-    pub kept: Option<PathBuf>,
+    #[command(flatten)]
+    server: Server,
+    /// etcd's binary. Otherwise it is found as for `import`.
+    #[arg(long)]
+    etcd_bin: Option<PathBuf>,
+    /// Minutes for which steps are begun.
+    #[arg(long, default_value_t = 20)]
+    minutes: u64,
+    /// Seed of the steps and of the clients' choices; random if not given.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// MiB of values in the store. With more, conversions and snapshots last longer.
+    #[arg(long, default_value_t = 24)]
+    store_mib: u64,
 }
 
 /// Runs it, with its progress on standard error.
 ///
 /// # Errors
-/// What kept it from being done; what it found is in the [`Outcome`].
-pub async fn run(drystone: &Program, etcd: &Program, config: &Config) -> anyhow::Result<Outcome> {
-    eprintln!("mixed: {} and {}, seed {}", drystone.title(), etcd.title(), config.seed);
-    let mut fleet = Fleet::found(drystone, etcd, config.seed, &config.flags).await?;
+/// What kept it from being done; what it found is in the [`Report`].
+pub async fn run(config: &Config) -> anyhow::Result<Report> {
+    let drystone = config.server.program()?;
+    let etcd = config.etcd_bin.as_ref().map_or_else(Program::etcd, |it| Program::at("etcd", it))?;
+    let seed = or_random(config.seed);
+    eprintln!("mixed: {} and {}, seed {seed}", drystone.title(), etcd.title());
+
+    let mut fleet = Fleet::found(&drystone, &etcd, seed, &config.server.flags).await?;
     let ids = fleet.cluster.members().iter().map(Member::id).collect();
     let recorder = Arc::new(Recorder::new(fleet.state.clone(), ids));
     fill(&mut fleet, &recorder, config.store_mib).await?;
     let load = load::Config {
-        seed: config.seed,
+        seed,
         writers: 4,
         writes_per_second: 40,
         reads_per_second: 42,
@@ -86,29 +75,27 @@ pub async fn run(drystone: &Program, etcd: &Program, config: &Config) -> anyhow:
         sort_ties: false,
         watch_pause: Duration::from_secs(10),
     };
-    let mut load = RecordedWorkload::start(&recorder, &load);
+    let load = RecordedWorkload::start(&recorder, &load);
     let led = tokio::spawn(time_leaders(fleet.state.clone(), fleet.kinds.clone()));
-    let mut done = steps::run(&mut fleet, config.time).await;
-    load.stop_clients().await?;
+    let time = Duration::from_secs(config.minutes.saturating_mul(60));
+    let stepped = steps::run(&mut fleet, time).await;
 
-    let mut outcome = Outcome::default();
+    let mut report = Report::default();
     let mut history = History::default();
+    let mut done = load.finish(stepped, &mut history, &mut report.counts).await;
     if done.is_ok() {
-        done = settle(&mut fleet, load, &mut history, &mut outcome.counts).await;
+        done = compare_and_stop(&mut fleet, &mut report.counts).await;
     }
-    history.operations = recorder.take_operations();
-    outcome.counts.count(&history, &recorder);
     match done.and_then(|()| fleet.log.complete(&mut history)) {
-        Ok(()) => outcome.faults = judge(&mut fleet, &mut history),
-        Err(error) => outcome.faults.push(format!("{error:#}")),
+        Ok(()) => report.faults = judge(&mut fleet, &mut history),
+        Err(error) => report.faults.push(format!("{error:#}")),
     }
-    outcome.happened = fleet.happened;
-    outcome.happened.extend(led.await?.into_iter().map(|(name, time)| (name, time.as_secs())));
-    outcome.kept = if outcome.faults.is_empty() { None } else { fleet.cluster.keep() };
-    if let Some(dir) = &outcome.kept {
-        report::write(dir, &history, &outcome.faults)?;
-    }
-    Ok(outcome)
+
+    fleet.happened.extend(led.await?.into_iter().map(|(name, time)| (name, time.as_secs())));
+    fleet.happened.iter().for_each(|(name, times)| report.figure(name, times));
+    report.kept = if report.faults.is_empty() { None } else { fleet.cluster.keep() };
+    report.save(&history)?;
+    Ok(report)
 }
 
 /// What the checkers find, without the known bugs of etcd, which are counted.
@@ -156,21 +143,10 @@ async fn time_leaders(state: Arc<RunState>, kinds: Kinds) -> BTreeMap<String, Du
     led
 }
 
-/// Lets leases expire, writes every key once more, compares the members and stops them.
-async fn settle(
-    fleet: &mut Fleet,
-    load: RecordedWorkload,
-    history: &mut History,
-    counts: &mut Counts,
-) -> anyhow::Result<()> {
-    history.settled_at = Some(fleet.state.epoch.elapsed());
-    history.lease_clock = LeaseClock { fastest: 1.0, slack: LEASE_SLACK };
-    let ttl = Duration::from_secs(leases::TTL_SECONDS_MAX.unsigned_abs());
-    tokio::time::sleep(ttl + LEASE_SLACK).await;
-    let revisions = load.write_last().await?;
-    history.streams = load.drain_watches(revisions).await?;
+async fn compare_and_stop(fleet: &mut Fleet, counts: &mut Counts) -> anyhow::Result<()> {
     let (revision, hash) = fleet.verify().await?;
-    (counts.revisions, counts.hashes) = (revision, vec![(revision, hash, MEMBERS)]);
+    counts.hashes = vec![(revision, hash, MEMBERS)];
+
     // A member may write its commit index only with later entries. This one changes nothing.
     let last = fleet.status(0).await?.raft_applied_index;
     let nothing = pb::DeleteRangeRequest { key: "nothing".into(), ..Default::default() };
@@ -180,13 +156,4 @@ async fn settle(
     }
     ensure!(fleet.log.end_at(last), "no member's log has entry {last}");
     Ok(())
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}\n| figure | value |\n| --- | --- |", self.counts)?;
-        let happened = self.happened.iter().map(|(name, times)| (name.clone(), times.to_string()));
-        let mut rows = happened.chain(self.counts.rows());
-        rows.try_for_each(|(name, value)| writeln!(f, "| {name} | {value} |"))
-    }
 }

@@ -34,6 +34,7 @@ mod steps;
 pub use plan::Plan;
 pub use presets::{Preset, torture};
 
+use crate::options::{Server, or_random};
 use crate::report::Run;
 use crate::tools;
 use crate::volume;
@@ -42,8 +43,6 @@ use availability::Baseline;
 use cluster::{Operator, Setup};
 use drystone_cluster::{Program, until_signalled};
 use parking_lot::Mutex;
-use std::path::Path;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -55,25 +54,42 @@ const RELAXED_TIMING: [&str; 2] = ["--heartbeat-interval=200", "--election-timeo
 /// Enough for one snapshot. etcd has no table files to fill.
 const ETCD_FIRST_WRITES: u64 = 60;
 
-/// How a run is done.
-#[derive(Clone, Debug)]
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
-    /// For how long new clusters are begun.
-    pub time: Duration,
-    /// Seed of the first cluster; each later one has the next.
-    pub seed: u64,
-    /// How many clusters are begun at most.
-    pub runs_max: u64,
-    /// How many clusters run side by side.
-    pub side_by_side: usize,
-    /// Whether more clusters are begun after a failure.
-    pub keeps_going: bool,
-    /// More flags for every member.
-    pub flags: Vec<String>,
-    /// The etcd that members change to. Without one, those steps are left out.
-    pub etcd: Option<Program>,
-    /// The etcd that follows each plan first. The program must serve wherever that does.
-    pub baseline: Option<Program>,
+    /// The server that is tested.
+    #[command(flatten)]
+    pub server: Server,
+    /// Minutes for which new clusters are begun. One takes one to three minutes.
+    #[arg(long, default_value_t = 20)]
+    minutes: u64,
+    /// Seed of the first cluster; each later one has the next. Random if not given.
+    #[arg(long)]
+    seed: Option<u64>,
+    /// Begin no more clusters than this.
+    #[arg(long)]
+    runs: Option<u64>,
+    /// Clusters that run side by side.
+    #[arg(long, default_value_t = 2, value_parser = clap::value_parser!(u8).range(1..=16))]
+    clusters: u8,
+    /// Go on with a new cluster after a failure, and list all failures at the end.
+    #[arg(long)]
+    keep_going: bool,
+    /// Run each seed on etcd first, and fail wherever etcd serves and Drystone does not. The etcd is
+    /// found as for `import`; its etcdctl and etcdutl must be beside it.
+    #[arg(long)]
+    compare_etcd: bool,
+    /// Print the steps of the seeds, and start nothing.
+    #[arg(long, requires = "runs")]
+    pub dry_run: bool,
+}
+
+impl Config {
+    /// The seed of each cluster. Without `--seed`, each call starts at a new random one.
+    pub fn seeds(&self) -> impl Iterator<Item = u64> + use<> {
+        let first = or_random(self.seed);
+        (0..self.runs.unwrap_or(u64::MAX)).map(move |number| first.wrapping_add(number))
+    }
 }
 
 /// Does the plan of one seed after the other, and reports each when it is over. Blocks its thread,
@@ -90,19 +106,29 @@ pub fn run(
     let dir = tempfile::tempdir().context("cannot make a temporary directory")?;
     machine::compile_injectors(dir.path())?;
 
-    let until = Instant::now() + config.time;
-    let begun = AtomicU64::new(0);
+    let etcd = match Program::etcd() {
+        Err(error) if config.compare_etcd => return Err(error.into()),
+        etcd => etcd.inspect_err(|error| eprintln!("operator: steps are left out: {error}")).ok(),
+    };
+    let common = Setup {
+        etcd,
+        has_volumes: true,
+        injectors: Some(dir.path().to_owned()),
+        ..Setup::new(program, 0, &[EARLY_SNAPSHOTS.to_owned()])
+    };
+
+    let seeds = Mutex::new(config.seeds().peekable());
+    eprintln!("operator: {} from seed {} on", program.title(), seeds.lock().peek().unwrap_or(&0));
+    let until = Instant::now() + Duration::from_secs(config.minutes.saturating_mul(60));
     let runs = Mutex::new(Vec::<Run>::new());
     let next_seed = || {
         let has_failed = runs.lock().iter().any(|run| run.seen.is_err());
-        let number = begun.fetch_add(1, Ordering::Relaxed);
-        let is_over = Instant::now() >= until || number >= config.runs_max;
-        let goes_on = !is_over && (config.keeps_going || !has_failed);
-        goes_on.then(|| config.seed.wrapping_add(number))
+        let goes_on = Instant::now() < until && (config.keep_going || !has_failed);
+        if goes_on { seeds.lock().next() } else { None }
     };
     let one_after_the_other = async || {
         while let Some(seed) = next_seed() {
-            let run = follow(program, config, dir.path(), seed).await;
+            let run = follow(&common, config, seed).await;
             report(&run)?;
             runs.lock().push(run);
         }
@@ -112,31 +138,28 @@ pub fn run(
     let runtime = Handle::current();
     std::thread::scope(|scope| {
         let work = || runtime.block_on(until_signalled(one_after_the_other()));
-        let threads: Vec<_> = (0..config.side_by_side).map(|_| scope.spawn(work)).collect();
+        let threads: Vec<_> = (0..config.clusters).map(|_| scope.spawn(work)).collect();
         threads.into_iter().try_for_each(|thread| thread.join().ok().context("a run panicked")?)
     })?;
     Ok(runs.into_inner())
 }
 
 /// Does the plan of a seed on a new cluster.
-async fn follow(program: &Program, config: &Config, injectors: &Path, seed: u64) -> Run {
+async fn follow(common: &Setup, config: &Config, seed: u64) -> Run {
     let begun = Instant::now();
     let plan = Plan::draw(seed);
-    let mut setup = Setup {
-        options: plan.options,
-        has_volumes: true,
-        injectors: Some(injectors.to_owned()),
-        ..Setup::new(program, plan.members, &[EARLY_SNAPSHOTS.to_owned()])
-    };
+    let mut setup = Setup { members: plan.members, options: plan.options, ..common.clone() };
     // Sync delays are chosen around the default election timeout.
     if !plan.options.has_slow_disks {
         setup.flags.extend(RELAXED_TIMING.map(str::to_owned));
     }
 
     let mut baseline = None;
-    if let Some(etcd) = config.baseline.clone() {
+    if config.compare_etcd
+        && let Some(program) = setup.etcd.clone()
+    {
         let options = plan.options.for_etcd();
-        let mut setup = Setup { program: etcd, is_baseline: true, options, ..setup.clone() };
+        let mut setup = Setup { program, etcd: None, is_baseline: true, options, ..setup.clone() };
         setup.load.first_writes = ETCD_FIRST_WRITES;
         match Baseline::record(setup, seed, &plan.steps).await {
             Ok(recorded) => baseline = Some(recorded),
@@ -144,8 +167,7 @@ async fn follow(program: &Program, config: &Config, injectors: &Path, seed: u64)
         }
     }
 
-    setup.etcd.clone_from(&config.etcd);
-    setup.flags.extend_from_slice(&config.flags);
+    setup.flags.extend_from_slice(&config.server.flags);
     let run = Operator::run(setup, seed, async |operator| {
         operator.check_all().await?;
         let size = format!("{} steps on {} member(s)", plan.steps.len(), plan.members);

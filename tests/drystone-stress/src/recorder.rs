@@ -6,9 +6,10 @@ use drystone_api::errors::EtcdError;
 use drystone_client::{Client, Error};
 use drystone_judge::{Operation, Outcome, Request, Response};
 use drystone_types::MemberId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// Why calls had no answer, by the kind of request, with how many had none.
 pub(crate) type Unanswered = BTreeMap<(&'static str, String), u64>;
@@ -62,10 +63,6 @@ impl Recorder {
         MemberId(self.members[n])
     }
 
-    fn record(&self, operation: Operation) {
-        self.operations.lock().unwrap_or_else(PoisonError::into_inner).push(operation);
-    }
-
     fn record_unanswered(&self, request: &Request, error: &Error) {
         let why = match error {
             Error::Server { message, .. } => message.clone(),
@@ -73,25 +70,23 @@ impl Recorder {
             Error::Lost { .. } => "connection lost".into(),
             error => error.to_string(),
         };
-        let mut unanswered = self.unanswered.lock().unwrap_or_else(PoisonError::into_inner);
-        *unanswered.entry((name(request), why)).or_default() += 1;
+        *self.unanswered.lock().entry((name(request), why)).or_default() += 1;
     }
 
     pub(crate) fn unanswered(&self) -> Unanswered {
-        self.unanswered.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.unanswered.lock().clone()
     }
 
     /// Takes all operations out, in the order of their calls.
     pub(crate) fn take_operations(&self) -> Vec<Operation> {
-        let mut operations = self.operations.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut operations = std::mem::take(&mut *operations);
+        let mut operations = std::mem::take(&mut *self.operations.lock());
         operations.sort_by_key(|operation| operation.called_at);
         operations
     }
 }
 
 /// One client that makes one call after another, each recorded.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct RecordedClient {
     pub(crate) recorder: Arc<Recorder>,
     client: Client,
@@ -104,13 +99,7 @@ pub(crate) struct RecordedClient {
 impl RecordedClient {
     /// Another client over the same connections.
     pub(crate) fn another(&self) -> RecordedClient {
-        RecordedClient {
-            client: self.client.clone(),
-            recorder: self.recorder.clone(),
-            member: self.member,
-            id: self.recorder.client_id(),
-            restarts: self.restarts,
-        }
+        RecordedClient { id: self.recorder.client_id(), ..self.clone() }
     }
 
     pub(crate) fn state(&self) -> &RunState {
@@ -147,7 +136,7 @@ impl RecordedClient {
             // The call may still take effect, beside the next one.
             self.id = self.recorder.client_id();
         }
-        self.recorder.record(Operation {
+        self.recorder.operations.lock().push(Operation {
             client,
             member: MemberId(member),
             proposal: None,

@@ -1,123 +1,28 @@
 //! One member is down for more writes than the log keeps, and must catch up by a snapshot while
 //! writes go on: of a small store, or of one of many gigabytes on a disk that is frozen now and then.
 
-mod stalls;
-
 use crate::bulk_writer::BulkWriter;
 use crate::members::{applied, catch_up, hashes, leader};
-use crate::volume::{Volume, volumes};
+use crate::options::Server;
+use crate::report::{Report, mib};
+use crate::tools;
+use crate::volume::{Freeze, PROGRAMS, Volume};
 use anyhow::Context as _;
 use drystone_api::etcdserverpb::MoveLeaderRequest;
-use drystone_cluster::process::{self, Memory};
-use drystone_cluster::{Cluster, Launch, Limits, Member, Program, Stop};
-use stalls::Stalls;
-use std::fmt;
-use std::path::{Path, PathBuf};
-use std::sync::atomic::Ordering;
+use drystone_cluster::{Cluster, Launch, Place, Program, Stop, process};
+use futures::FutureExt as _;
+use std::path::Path;
 use std::time::Duration;
-use tempfile::TempDir;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-/// How the run is done.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// Writes while the member is down.
-    pub writes: u64,
-    /// Log entries that members keep for slow followers.
-    pub catchup_entries: u64,
-    /// Clients that write at once.
-    pub clients: u64,
-    /// Keys that are written over and over.
-    pub keys: u64,
-    /// Bytes of a value.
-    pub value_bytes: usize,
-    /// How much of each value is random; the rest compresses.
-    pub random_percent: u8,
-    /// Writes per second while it catches up.
-    pub writes_per_second: u32,
-    /// Write every key once before anything happens, so that the store has its size.
-    pub fill: bool,
-    /// For how long its disk is frozen, again and again while it catches up; zero for never. Needs
-    /// root and loop devices.
-    pub stall: Duration,
-    /// The peak of its memory while it catches up over its peak before, at most.
-    pub memory_times_max: Option<f64>,
-    /// Limit on the writes while it is down.
-    pub away_max: Duration,
-    /// Limit on catching up.
-    pub return_max: Duration,
-    /// More flags for every member.
-    pub flags: Vec<String>,
-}
-
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            writes: 200_000,
-            catchup_entries: 5_000,
-            clients: 128,
-            keys: 50_000,
-            value_bytes: 256,
-            random_percent: 100,
-            writes_per_second: 300,
-            fill: false,
-            stall: Duration::ZERO,
-            memory_times_max: None,
-            away_max: Duration::from_secs(15 * 60),
-            return_max: Duration::from_secs(180),
-            flags: Vec::new(),
-        }
-    }
-}
-
-impl Config {
-    /// A member of a store of so many MiB, while so many MiB a second are written.
-    pub fn of_store(mib: u64, mib_per_second: u32) -> Config {
-        let value_bytes = 16 << 10;
-        let values_per_mib: u32 = 64;
-        Config {
-            writes: 20_000,
-            keys: mib.max(1) * u64::from(values_per_mib),
-            value_bytes,
-            writes_per_second: mib_per_second.max(1) * values_per_mib,
-            fill: true,
-            memory_times_max: Some(MEMORY_TIMES_MAX),
-            // Bounds for slow disks: 2 MiB a second to fill the store, 4 to send it.
-            away_max: Duration::from_secs(15 * 60 + mib / 2),
-            return_max: Duration::from_secs(180 + mib / 4),
-            ..Config::default()
-        }
-    }
-
-    fn store_bytes(&self) -> u64 {
-        self.keys * self.value_bytes as u64
-    }
-}
-
-/// What was seen; [`fmt::Display`] prints it as a table.
-#[derive(Clone, Debug)]
-pub struct Outcome {
-    program: String,
-    store_bytes: u64,
-    value_bytes: usize,
-    stalls: u32,
-    sendings: usize,
-    memory_times_max: Option<f64>,
-    writes: u64,
-    away: Duration,
-    writes_on: u64,
-    returned: Duration,
-    bytes: Option<u64>,
-    data_bytes: u64,
-    sender: (Memory, Memory),
-    /// The member that was down: before, and while it caught up.
-    receiver: (Memory, Memory),
-    hashes: Vec<u32>,
-    revision: i64,
-    line: Option<String>,
-    kept: Option<PathBuf>,
-}
-
+/// The member that is stopped.
+const DOWN: usize = 0;
+/// Clients that write at once.
+const CLIENTS: usize = 128;
+/// With `--store-mib`, values have 16 KiB.
+const VALUES_PER_MIB: u32 = 64;
+/// The disk works for this long between two freezes, and before the first.
+const DISK_WORKS: Duration = Duration::from_secs(5);
 /// Writes go on for this long after the member has caught up.
 const AFTER: Duration = Duration::from_secs(2);
 /// Log messages of an installed snapshot, Drystone's and etcd's.
@@ -131,9 +36,86 @@ const MEMORY_TIMES_MAX: f64 = 1.3;
 /// Time of writes at the later pace, before a member's usual memory is read.
 const USUAL: Duration = Duration::from_secs(10);
 
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
+pub struct Config {
+    #[command(flatten)]
+    server: Server,
+    /// Writes while the member is down. Otherwise 200000, or 20000 with --store-mib, whose values
+    /// are larger.
+    #[arg(long)]
+    writes: Option<u64>,
+    /// MiB of keys and values in the store before the member is stopped. With this option the
+    /// member's memory must stay below 1.3 times its earlier peak while it catches up, and one
+    /// snapshot must be enough.
+    #[arg(long)]
+    store_mib: Option<u64>,
+    /// MiB written per second while it catches up.
+    #[arg(long, default_value_t = 5, requires = "store_mib")]
+    mib_per_second: u32,
+    /// How much of each value is random; the rest compresses. The run needs about four times this
+    /// share of the store on disk.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u8).range(1..=100))]
+    random_percent: u8,
+    /// Seconds for which its disk is frozen, again and again while it catches up; 0 for never. Needs
+    /// root and loop devices.
+    #[arg(long, default_value_t = 0)]
+    stall_seconds: u64,
+    /// Log entries that members keep for slow followers.
+    #[arg(long, default_value_t = 5_000)]
+    catchup_entries: u64,
+}
+
+impl Config {
+    /// The size that the store is filled to first; 0 if it starts empty.
+    fn fill_mib(&self) -> u64 {
+        self.store_mib.map_or(0, |mib| mib.max(1))
+    }
+
+    fn value_bytes(&self) -> usize {
+        if self.store_mib.is_some() { (1 << 20) / VALUES_PER_MIB as usize } else { 256 }
+    }
+
+    fn writes_per_second(&self) -> u32 {
+        if self.store_mib.is_some() { self.mib_per_second.max(1) * VALUES_PER_MIB } else { 300 }
+    }
+
+    fn launch(&self, program: &Program) -> Launch {
+        let is_old = program.kind() == "etcd" && program.version() < "3.6";
+        let prefix = if is_old { "experimental-" } else { "" };
+        let catchup = format!("--{prefix}snapshot-catchup-entries={}", self.catchup_entries);
+        let quota = format!("--quota-backend-bytes={}", (4 * self.fill_mib()).max(2048) << 20);
+
+        let mut flags = vec![catchup.as_str()];
+        // An old etcd truncates its log only at a snapshot, by default every 100,000 entries.
+        flags.extend(is_old.then_some("--snapshot-count=10000"));
+        flags.extend(self.store_mib.map(|_| quota.as_str()));
+
+        let mut launch = self.server.launch(3, &flags);
+        // This also limits the catch-up. It allows for a disk that receives only 4 MiB/s.
+        launch.limits.start = Duration::from_secs(180 + self.fill_mib() / 4);
+        launch
+    }
+}
+
+/// The observations that decide whether the run fails.
+#[derive(Clone, Debug)]
+struct Outcome {
+    /// Snapshots that were sent.
+    sendings: usize,
+    /// Writes that were acknowledged during the catch-up.
+    writes_on: u64,
+    /// The member's peak memory during the catch-up, relative to its peak before.
+    memory_times: f64,
+    memory_times_max: Option<f64>,
+    hashes: Vec<u32>,
+    revision: i64,
+    /// The member's log message about the snapshot.
+    line: Option<String>,
+}
+
 impl Outcome {
-    /// What is wrong, if anything.
-    pub fn faults(&self) -> Vec<String> {
+    fn judge(&self, report: &mut Report) {
         let mut faults = Vec::new();
         if self.line.is_none() {
             faults.push("its log has no message about an installed snapshot".to_owned());
@@ -147,220 +129,171 @@ impl Outcome {
         if self.sendings > 1 {
             faults.push(format!("{} snapshots were sent, where one is enough", self.sendings));
         }
-        if let Some(max) = self.memory_times_max
-            && self.memory_times() > max
-        {
-            let times = self.memory_times();
+        let times = self.memory_times;
+        if let Some(max) = self.memory_times_max.filter(|max| times > *max) {
             faults.push(format!(
                 "its memory rose to {times:.2} times its earlier peak, more than {max}"
             ));
         }
-        faults
-    }
 
-    /// The peak of the member's memory while it came back, over its peak before.
-    fn memory_times(&self) -> f64 {
-        let (before, after) = self.receiver;
-        after.peak as f64 / before.peak.max(1) as f64
-    }
-
-    /// Where data and logs are kept, if anything was wrong.
-    pub fn kept(&self) -> Option<&Path> {
-        self.kept.as_deref()
-    }
-}
-
-impl fmt::Display for Outcome {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));
-        let (before, after) = self.sender;
-        let sent = self.bytes.map_or("unknown".to_owned(), mib);
-        for (name, value) in [
-            ("figure", "value".to_owned()),
-            ("---", "---".to_owned()),
-            ("server", self.program.clone()),
-            ("keys and values of the store", mib(self.store_bytes)),
-            ("writes while it was down", format!("{} in {:.1?}", self.writes, self.away)),
-            ("caught up with the leader after", format!("{:.2?}", self.returned)),
-            ("writes acknowledged meanwhile", {
-                let bytes = self.writes_on * self.value_bytes as u64;
-                let pace = mib(bytes / self.returned.as_secs().max(1));
-                format!("{}, {pace} a second", self.writes_on)
-            }),
-            ("its disk was frozen", format!("{} time(s)", self.stalls)),
-            ("snapshots sent", self.sendings.to_string()),
-            ("bytes of the last", sent),
-            ("its data directory", mib(self.data_bytes)),
-            ("sender's memory before", mib(before.now)),
-            ("sender's peak while sending", mib(after.peak)),
-            ("receiver's peak before", mib(self.receiver.0.peak)),
-            ("receiver's peak while it caught up", mib(self.receiver.1.peak)),
-            ("the second over the first", format!("{:.2}", self.memory_times())),
-            ("hashes", format!("{:?} at revision {}", self.hashes, self.revision)),
-            ("log message of the snapshot", self.line.clone().unwrap_or_else(|| "none".into())),
-        ] {
-            writeln!(f, "| {name} | {value} |")?;
-        }
-        for fault in self.faults() {
-            writeln!(f, "| FAULT | {fault} |")?;
-        }
-        Ok(())
+        report.figure("the second over the first", format!("{times:.2}"));
+        report.figure("hashes", format!("{:?} at revision {}", self.hashes, self.revision));
+        report.figure("log message of the snapshot", self.line.as_deref().unwrap_or("none"));
+        faults.iter().for_each(|fault| report.figure("FAULT", fault));
+        report.faults.extend(faults);
     }
 }
 
 /// Runs it, with its progress on standard error.
 ///
 /// # Errors
-/// What kept it from coming to an end; data and logs are kept then too.
-pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
-    let launch = Launch {
-        members: 3,
-        flags: flags(program, config),
-        limits: Limits { start: config.return_max, ..Limits::default() },
-        ..Launch::default()
-    };
-    // Declared before the cluster, so that it is dropped after it.
-    let mut dir = None;
-    let mut disks = Vec::new();
-    let mut cluster = if config.stall.is_zero() {
-        Cluster::start(program, &launch).await?
-    } else {
-        let made = tempfile::Builder::new().prefix("drystone-rejoin-").tempdir()?;
+/// The cluster cannot be started. Later errors are in the [`Report`].
+pub async fn run(config: &Config) -> anyhow::Result<Report> {
+    let program = config.server.program()?;
+    let dir = tempfile::Builder::new().prefix("drystone-rejoin-").tempdir()?;
+    let places = (0..3).map(|n| Place::local(&dir.path().join(format!("member{n}"))));
+    let mut places = places.collect::<Result<Vec<_>, _>>()?;
+
+    // Declared before the cluster, so that it is unmounted after the members have ended.
+    let mut disk = None;
+    if config.stall_seconds > 0 {
+        tools::check_for(&PROGRAMS)?;
         // Space for the store, the snapshot that is received, and old files of compactions.
-        let bytes = 4 * config.store_bytes() + (4 << 30);
-        let (made_disks, places) = volumes(made.path(), 1, bytes)?;
-        (dir, disks) = (Some(made), made_disks);
-        Cluster::start_on(program, &launch, places, None).await?
-    };
-    let done = rejoin(program, config, &mut cluster, &disks).await;
-    let mut keep = || dir.take().map(TempDir::keep).or_else(|| cluster.keep());
-    match done {
-        Ok(outcome) if outcome.faults().is_empty() => Ok(outcome),
-        Ok(outcome) => Ok(Outcome { kept: keep(), ..outcome }),
-        Err(error) => {
-            let kept = keep().unwrap_or_default();
-            Err(error.context(format!("data and logs are kept in {}", kept.display())))
-        }
+        let volume = Volume::create(dir.path(), "disk", (4 * config.fill_mib() + 4096) << 20)?;
+        places[DOWN].data_dir = disk.insert(volume).root().join("data");
     }
+    let mut cluster = Cluster::start_on(&program, &config.launch(&program), places).await?;
+
+    let mut report = Report::default();
+    report.figure("server", program.title());
+    match rejoin(config, &mut cluster, disk.as_ref(), &mut report).await {
+        Ok(outcome) => outcome.judge(&mut report),
+        Err(error) => report.faults.push(format!("{error:#}")),
+    }
+    if !report.faults.is_empty() {
+        report.kept = Some(dir.keep());
+    }
+    Ok(report)
 }
 
-fn flags(program: &Program, config: &Config) -> Vec<String> {
-    // etcd 3.5 and older have it as an experiment.
-    let old = program.kind() == "etcd" && program.version() < "3.6";
-    let name =
-        if old { "--experimental-snapshot-catchup-entries" } else { "--snapshot-catchup-entries" };
-    let mut flags = vec![name.to_owned(), config.catchup_entries.to_string()];
-    if old {
-        // Its log is cut when it makes a snapshot, which is every 100,000 entries by default.
-        flags.extend(["--snapshot-count".to_owned(), "10000".to_owned()]);
+/// Fills the store, kills the member, and writes on. Returns the writer and the member's peak memory.
+async fn fall_behind(
+    config: &Config,
+    cluster: &mut Cluster,
+    report: &mut Report,
+) -> anyhow::Result<(BulkWriter, u64)> {
+    let mut endpoints = cluster.endpoints();
+    if leader(&endpoints).await.context("no leader")?.member == DOWN {
+        let target_id = cluster.members()[DOWN + 1].id();
+        cluster.members()[DOWN].client().move_leader(MoveLeaderRequest { target_id }).await?;
     }
-    if config.fill {
-        let quota = (4 * config.store_bytes()).max(2 << 30);
-        flags.extend(["--quota-backend-bytes".to_owned(), quota.to_string()]);
+    let down = endpoints.remove(DOWN);
+    let pid = cluster.members()[DOWN].pid().context("the member has no process")?;
+
+    let fills = config.store_mib.is_some();
+    let keys = if fills { config.fill_mib() * u64::from(VALUES_PER_MIB) } else { 50_000 };
+    let mut writer = BulkWriter::new(&endpoints, keys, config.value_bytes());
+    writer.random_bytes = config.value_bytes() * usize::from(config.random_percent) / 100;
+    // This allows for a disk that writes only 2 MiB/s.
+    let time_max = Duration::from_secs(15 * 60 + config.fill_mib() / 2);
+    if fills {
+        eprintln!("rejoin: the store is filled with {} MiB", config.fill_mib());
+        writer.fill(keys, CLIENTS, time_max).await?;
+        process::reset_peak(pid).context("cannot reset the peak of the member's memory")?;
+        writer.write_during(config.writes_per_second(), sleep(USUAL).map(Ok)).await?;
     }
-    flags.extend(config.flags.iter().cloned());
-    flags
+    let usual = process::memory(pid).peak;
+
+    cluster.member_mut(DOWN).stop(Stop::Kill).await?;
+    let writes = config.writes.unwrap_or(if fills { 20_000 } else { 200_000 });
+    eprintln!("rejoin: {down} is down, {writes} writes begin");
+    let begun = Instant::now();
+    writer.fill(writes, CLIENTS, time_max).await?;
+
+    report.figure("keys and values of the store", mib(config.fill_mib() << 20));
+    report.figure("writes while it was down", format!("{writes} in {:.1?}", begun.elapsed()));
+    Ok((writer, usual))
 }
 
 async fn rejoin(
-    program: &Program,
     config: &Config,
     cluster: &mut Cluster,
-    disks: &[Volume],
+    disk: Option<&Volume>,
+    report: &mut Report,
 ) -> anyhow::Result<Outcome> {
+    let (writer, usual) = fall_behind(config, cluster, report).await?;
+
     let endpoints = cluster.endpoints();
-    let disk = disks.first();
-    let is_on_disk =
-        |member: &Member| disk.is_some_and(|it| member.data_dir().starts_with(it.root()));
-    let down = cluster.members().iter().position(is_on_disk).unwrap_or(0);
-    if leader(&endpoints).await.context("no leader")?.member == down {
-        let target_id = cluster.members()[(down + 1) % endpoints.len()].id();
-        cluster.members()[down].client().move_leader(MoveLeaderRequest { target_id }).await?;
-    }
-    let others: Vec<String> =
-        endpoints.iter().filter(|other| **other != endpoints[down]).cloned().collect();
-    let writer = BulkWriter::new(&others, config.keys, config.value_bytes)
-        .with_random_percent(config.random_percent);
-    let usual = usual(config, &writer, &cluster.members()[down]).await?;
-    let filled = writer.begun();
-    cluster.member_mut(down).stop(Stop::Kill).await?;
-    eprintln!("rejoin: {} is down, {} writes begin", endpoints[down], config.writes);
-
-    let begun = Instant::now();
-    writer.within(config.away_max, filled + config.writes, config.clients).await?;
-    let took_away = begun.elapsed();
-
     let leader = leader(&endpoints).await.context("no leader")?.member;
-    let sender_pid = cluster.members()[leader].pid().context("the leader has no process")?;
-    let before = process::memory(sender_pid);
-    process::reset_peak(sender_pid).context("cannot reset the peak of the leader's memory")?;
+    let sender = cluster.members()[leader].pid().context("the leader has no process")?;
+    let sender_before = process::memory(sender).now;
+    process::reset_peak(sender).context("cannot reset the peak of the leader's memory")?;
     let goal = applied(&endpoints[leader]).await?;
-    eprintln!("rejoin: {took_away:.1?}; it starts again, and must reach index {goal} under writes");
-    let writers = writer.write_at(config.writes_per_second);
-    let acks = writer.acks.load(Ordering::Relaxed);
-    let begun = Instant::now();
-    cluster.member_mut(down).spawn()?;
-    let stalls = disk.map(|disk| Stalls::begin(disk, config.stall)).transpose()?;
-    catch_up(cluster, down, goal, config.return_max).await?;
-    let returned = begun.elapsed();
-    let stalls = stalls.map_or(Ok(0), Stalls::end)?;
-    let writes_on = writer.acks.load(Ordering::Relaxed) - acks;
-    eprintln!("rejoin: it has caught up after {returned:.2?}");
-    tokio::time::sleep(AFTER).await;
-    writer.stop(writers).await?;
+    eprintln!("rejoin: it starts again, and must reach index {goal} under writes");
 
-    let member = &cluster.members()[down];
-    let receiver = process::memory(member.pid().context("it has no process")?);
+    let mut stalls = 0;
+    let returning = async {
+        writer.acknowledged.set(0);
+        let begun = Instant::now();
+        let time_max = cluster.limits().start;
+        cluster.member_mut(DOWN).spawn()?;
+        tokio::select! {
+            done = catch_up(cluster, DOWN, goal, time_max) => done?,
+            Err(error) = stall(disk, config.stall_seconds, &mut stalls) => return Err(error),
+        }
+        let seen = (begun.elapsed(), writer.acknowledged.get());
+        eprintln!("rejoin: it has caught up after {:.2?}", begun.elapsed());
+        sleep(AFTER).await;
+        Ok(seen)
+    };
+    let (took, writes_on) = writer.write_during(config.writes_per_second(), returning).await?;
+
+    let member = &cluster.members()[DOWN];
+    let peak = process::memory(member.pid().context("it has no process")?).peak;
     let (revision, hashes) = hashes(&endpoints).await?;
-    let sent: Vec<String> =
-        cluster.members().iter().filter_map(|m| last_line(m.log_path(), &[SENT])).collect();
-    Ok(Outcome {
-        program: program.title(),
-        store_bytes: if config.fill { config.store_bytes() } else { 0 },
-        value_bytes: config.value_bytes,
-        stalls,
-        sendings: cluster.members().iter().map(|m| count_lines(m.log_path(), SENDING)).sum(),
-        memory_times_max: config.memory_times_max,
-        writes: config.writes,
-        away: took_away,
-        writes_on,
-        returned,
-        bytes: sent.iter().find_map(|line| number_after(line, "bytes")),
-        data_bytes: process::bytes_below(member.data_dir()),
-        sender: (before, process::memory(sender_pid)),
-        receiver: (usual, receiver),
-        hashes,
-        revision,
-        line: last_line(member.log_path(), &RECEIVED),
-        kept: None,
-    })
+    let logs = || cluster.members().iter().map(|member| member.log_path());
+    let sendings = logs().map(|log| lines_with(log, &[SENDING]).len()).sum();
+    let sent = logs().find_map(|log| number_after(&lines_with(log, &[SENT]).pop()?, "bytes"));
+    let pace = mib(writes_on * config.value_bytes() as u64 / took.as_secs().max(1));
+
+    report.figure("caught up with the leader after", format!("{took:.2?}"));
+    report.figure("writes acknowledged meanwhile", format!("{writes_on}, {pace} a second"));
+    report.figure("its disk was frozen", format!("{stalls} time(s)"));
+    report.figure("snapshots sent", sendings);
+    report.figure("bytes of the last", sent.map_or("unknown".to_owned(), mib));
+    report.figure("its data directory", mib(process::bytes_below(member.data_dir())));
+    report.figure("sender's memory before", mib(sender_before));
+    report.figure("sender's peak while sending", mib(process::memory(sender).peak));
+    report.figure("receiver's peak before", mib(usual));
+    report.figure("receiver's peak while it caught up", mib(peak));
+
+    let memory_times = peak as f64 / usual.max(1) as f64;
+    let memory_times_max = config.store_mib.map(|_| MEMORY_TIMES_MAX);
+    let line = lines_with(member.log_path(), &RECEIVED).pop();
+    Ok(Outcome { sendings, writes_on, memory_times, memory_times_max, hashes, revision, line })
 }
 
-/// Fills the store, writes at the later pace for a while, and reads the member's memory.
-async fn usual(config: &Config, writer: &BulkWriter, member: &Member) -> anyhow::Result<Memory> {
-    let pid = member.pid().context("the member has no process")?;
-    if config.fill {
-        eprintln!("rejoin: the store is filled with {} MiB", config.store_bytes() >> 20);
-        writer.within(config.away_max, config.keys, config.clients).await?;
-        process::reset_peak(pid).context("cannot reset the peak of the member's memory")?;
-        let writers = writer.write_at(config.writes_per_second);
-        tokio::time::sleep(USUAL).await;
-        writer.stop(writers).await?;
+/// Freezes the disk repeatedly. Dropping the future thaws it.
+async fn stall(disk: Option<&Volume>, seconds: u64, count: &mut u32) -> anyhow::Result<()> {
+    let Some(disk) = disk else { return Ok(()) };
+    loop {
+        sleep(DISK_WORKS).await;
+
+        // A freeze first flushes the disk, which must not hold up the writers.
+        let root = disk.root().to_owned();
+        let freeze = tokio::task::spawn_blocking(move || Freeze::begin(&root)).await??;
+        *count += 1;
+        eprintln!("rejoin: the disk is frozen for {seconds}s");
+        sleep(Duration::from_secs(seconds)).await;
+        freeze.thaw()?;
     }
-    Ok(process::memory(pid))
 }
 
-/// The last line of a log that contains one of these texts.
-fn last_line(log: &Path, texts: &[&str]) -> Option<String> {
-    let bytes = std::fs::read(log).ok()?;
-    let log = String::from_utf8_lossy(&bytes);
-    let line = log.lines().rev().find(|line| texts.iter().any(|text| line.contains(text)))?;
-    Some(line.to_owned())
-}
-
-fn count_lines(log: &Path, text: &str) -> usize {
+/// The lines of a log that contain one of these texts.
+fn lines_with(log: &Path, texts: &[&str]) -> Vec<String> {
     let bytes = std::fs::read(log).unwrap_or_default();
-    String::from_utf8_lossy(&bytes).lines().filter(|line| line.contains(text)).count()
+    let has_text = |line: &&str| texts.iter().any(|text| line.contains(text));
+    String::from_utf8_lossy(&bytes).lines().filter(has_text).map(str::to_owned).collect()
 }
 
 /// The number that a log line gives a field: `bytes=7`, `"bytes":7`, `"bytes":"7"`.
@@ -395,34 +328,25 @@ mod tests {
         let log = dir.path().join("log");
         std::fs::write(&log, "a\nb installed a snapshot 1\nc\nd installed a snapshot 2\ne")
             .unwrap();
-        assert_eq!(last_line(&log, &RECEIVED).as_deref(), Some("d installed a snapshot 2"));
-        assert_eq!(last_line(&log, &[SENT]), None);
-        assert_eq!(last_line(&dir.path().join("none"), &RECEIVED), None);
+        assert_eq!(lines_with(&log, &RECEIVED).pop().as_deref(), Some("d installed a snapshot 2"));
+        assert_eq!(lines_with(&log, &[SENT]).pop(), None);
+        assert_eq!(lines_with(&dir.path().join("none"), &RECEIVED).pop(), None);
     }
 
     #[test]
     fn what_counts_as_wrong() {
         let right = Outcome {
-            program: "x".into(),
-            store_bytes: 0,
-            value_bytes: 256,
-            stalls: 0,
             sendings: 1,
-            memory_times_max: Some(1.3),
-            writes: 1,
-            away: Duration::ZERO,
             writes_on: 1,
-            returned: Duration::ZERO,
-            bytes: None,
-            data_bytes: 0,
-            sender: Default::default(),
-            receiver: (Memory { now: 10, peak: 10 }, Memory { now: 9, peak: 13 }),
+            memory_times: 1.3,
+            memory_times_max: Some(1.3),
             hashes: vec![7, 7, 7],
             revision: 2,
             line: Some("installed a snapshot".into()),
-            kept: None,
         };
-        assert_eq!(right.faults(), [] as [&str; 0]);
+        let mut report = Report::default();
+        right.judge(&mut report);
+        assert_eq!(report.faults, [] as [&str; 0]);
         for wrong in [
             Outcome { hashes: vec![7, 7, 8], ..right.clone() },
             Outcome { writes_on: 0, ..right.clone() },
@@ -430,8 +354,10 @@ mod tests {
             Outcome { sendings: 2, ..right.clone() },
             Outcome { memory_times_max: Some(1.2), ..right.clone() },
         ] {
-            assert_eq!(wrong.faults().len(), 1);
-            assert!(wrong.to_string().contains("FAULT"));
+            let mut report = Report::default();
+            wrong.judge(&mut report);
+            assert_eq!(report.faults.len(), 1);
+            assert!(report.to_string().contains("FAULT"));
         }
     }
 }

@@ -1,11 +1,12 @@
 //! The result of a run, and what it leaves behind when something was wrong.
 
+use crate::counts::Counts;
 use anyhow::Context as _;
 use drystone_judge::{History, VIOLATIONS_MAX, Verdict};
 use std::fmt;
 use std::fs::File;
 use std::io::{BufWriter, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// The result of one run; [`fmt::Display`] prints it.
@@ -46,20 +47,62 @@ pub(crate) fn violations(verdict: &Verdict) -> Vec<String> {
     faults
 }
 
-/// Writes what was wrong, and the recorded history, into files of `dir`.
-pub(crate) fn write(dir: &Path, history: &History, faults: &[String]) -> anyhow::Result<()> {
-    let write = |name: &str, lines: &mut dyn Iterator<Item = String>| -> anyhow::Result<()> {
-        let path = dir.join(name);
-        let file = File::create(&path);
-        let file = file.with_context(|| format!("cannot create {}", path.display()))?;
-        let mut file = BufWriter::new(file);
-        for line in lines {
-            writeln!(file, "{line}").with_context(|| format!("cannot write {name}"))?;
+pub(crate) fn mib(bytes: u64) -> String {
+    format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
+}
+
+/// What a subcommand measured and found; [`fmt::Display`] prints the measurements as Markdown.
+#[derive(Debug, Default)]
+pub struct Report {
+    /// Lines that precede the counts and figures.
+    pub lines: Vec<String>,
+    /// Counts of the recorded load, if the subcommand has one.
+    pub counts: Counts,
+    /// Names and values.
+    pub figures: Vec<(String, String)>,
+    /// What was wrong; empty if nothing was.
+    pub faults: Vec<String>,
+    /// Where data and logs are kept after a failure.
+    pub kept: Option<PathBuf>,
+}
+
+impl Report {
+    pub(crate) fn figure(&mut self, name: &str, value: impl fmt::Display) {
+        self.figures.push((name.to_owned(), value.to_string()));
+    }
+
+    /// Adds the faults and the recorded history to the kept files, if there are any.
+    pub(crate) fn save(&self, history: &History) -> anyhow::Result<()> {
+        let Some(dir) = &self.kept else { return Ok(()) };
+        let write = |name: &str, lines: &mut dyn Iterator<Item = String>| {
+            let written = File::create(dir.join(name)).map(BufWriter::new).and_then(|mut file| {
+                for line in lines {
+                    writeln!(file, "{line}")?;
+                }
+                file.flush()
+            });
+            written.with_context(|| format!("cannot write {name} in {}", dir.display()))
+        };
+
+        write("faults.txt", &mut self.faults.iter().cloned())?;
+        write("operations.txt", &mut history.operations.iter().map(|each| format!("{each:?}")))?;
+        write("streams.txt", &mut history.streams.iter().map(|each| format!("{each:?}")))?;
+        write("log.txt", &mut history.log.iter().map(|each| format!("{each:?}")))
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.lines.iter().try_for_each(|line| writeln!(f, "{line}"))?;
+
+        let mut figures = self.figures.clone();
+        if !self.counts.calls.is_empty() {
+            writeln!(f, "{}", self.counts)?;
+            figures.extend(self.counts.rows());
         }
-        file.flush().with_context(|| format!("cannot write {name}"))
-    };
-    write("faults.txt", &mut faults.iter().cloned())?;
-    write("operations.txt", &mut history.operations.iter().map(|each| format!("{each:?}")))?;
-    write("streams.txt", &mut history.streams.iter().map(|each| format!("{each:?}")))?;
-    write("log.txt", &mut history.log.iter().map(|each| format!("{each:?}")))
+        if !figures.is_empty() {
+            writeln!(f, "| figure | value |\n| --- | --- |")?;
+        }
+        figures.iter().try_for_each(|(name, value)| writeln!(f, "| {name} | {value} |"))
+    }
 }

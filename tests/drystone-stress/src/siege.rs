@@ -19,16 +19,16 @@ mod slow_readers;
 mod table;
 
 use crate::normal_client::{Latencies, NormalClient};
+use crate::options;
+use crate::report::Report;
 use attack::{PLANS, Plan};
 use attacker::{Attacker, Seen};
 use busy_thread::BusyThread;
-use drystone_cluster::{Program, process};
+use drystone_cluster::process;
 use server::Server;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
-
-pub use table::Outcome;
 use table::Row;
+use tokio::time::{Instant, sleep};
 
 /// Bytes that a connection may cost the server beside what has limits of its own: its task, bytes
 /// that were read and not parsed, bytes that are not written yet, its HPACK table, and TLS.
@@ -50,46 +50,45 @@ const POLL: Duration = Duration::from_millis(20);
 /// Pause after an attack, in which the server closes its connections.
 const REST: Duration = Duration::from_secs(1);
 
-/// What is done, and what it may cost.
-#[derive(Clone, Debug)]
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
+    #[command(flatten)]
+    server: options::Server,
     /// Requests per second of the normal client.
-    pub rate: u32,
-    /// Length of each period, with and without an attack.
-    pub watched: Duration,
-    /// Periods of each attack.
-    pub rounds: u32,
-    /// Only attacks whose names contain this.
-    pub only: String,
+    #[arg(long, default_value_t = 200)]
+    rate: u32,
+    /// Seconds of each period, with and without the flood.
+    #[arg(long, default_value = "10", value_parser = parse_seconds)]
+    seconds: Duration,
+    /// Periods of each test.
+    #[arg(long, default_value_t = 2)]
+    rounds: u32,
+    /// Run only tests whose names contain this.
+    #[arg(long, default_value = "")]
+    only: String,
     /// No attack has more connections than this.
+    #[arg(skip = usize::MAX)]
     pub connections_max: usize,
     /// The limit on the p99 under attack, as a multiple of the baseline's. Not checked without one.
+    #[arg(skip = 2.0)]
     pub ratio_max: Option<f64>,
-    /// More flags for the server.
-    pub flags: Vec<String>,
 }
 
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            rate: 200,
-            watched: Duration::from_secs(10),
-            rounds: 2,
-            only: String::new(),
-            connections_max: usize::MAX,
-            ratio_max: Some(2.0),
-            flags: Vec::new(),
-        }
-    }
+fn parse_seconds(text: &str) -> anyhow::Result<Duration> {
+    Ok(Duration::try_from_secs_f64(text.parse()?)?)
 }
 
 /// Runs all attacks, one after the other, and prints the result of each.
 ///
 /// # Errors
 /// The server cannot be started, or does not serve without an attack.
-pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
+pub async fn run(config: &Config) -> anyhow::Result<Report> {
+    let program = config.server.program()?;
     process::raise_descriptors();
-    let mut outcome = Outcome::new(program.title(), config.clone());
+    let mut report = Report::default();
+    report.lines.push(table::heading(&program.title(), config));
+
     for secure in [false, true] {
         let plans = PLANS.iter().filter(|plan| plan.is_called(&config.only));
         let plans: Vec<Plan> =
@@ -97,14 +96,16 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> 
         if plans.is_empty() {
             continue;
         }
-        let server = Server::start(program, secure, &config.flags).await?;
+        let server = Server::start(&program, secure, &config.server.flags).await?;
         let client = NormalClient::begin(server.client()?, config.rate).await?;
         for plan in plans {
             let row = measure(&server, &client, plan, config).await?;
-            eprintln!("{}", outcome.add(row));
+            eprintln!("{row}");
+            report.lines.push(row.to_string());
+            report.faults.extend(row.faults(config));
         }
     }
-    Ok(outcome)
+    Ok(report)
 }
 
 /// Runs one attack in turns with a baseline.
@@ -131,21 +132,24 @@ async fn measure(
         if plan.waits_for_settings() {
             drop(client.take());
         }
-        sleep(config.watched).await;
+        sleep(config.seconds).await;
         attacked.add(&client.take());
         seen = attacker.seen();
         share = tokio::task::spawn_blocking(move || attacker.end()).await?;
         sleep(REST).await;
         let busy_thread = BusyThread::begin(share)?;
-        baseline.add(&client.watch(config.watched).await);
+        baseline.add(&client.watch(config.seconds).await);
         tokio::task::spawn_blocking(move || drop(busy_thread)).await?;
     }
     let peak = process::memory(server.pid()?).peak;
-    let counted = server.counts().await?.since(&counted);
+    let counted = server.counts().await?.since(&counted).text();
     Ok(Row {
-        plan,
-        baseline,
-        attacked,
+        name: plan.name,
+        connections: plan.connections,
+        requests: attacked.count(),
+        baseline: [50, 99].map(|percent| baseline.percentile(percent)),
+        attacked: [50, 99].map(|percent| attacked.percentile(percent)),
+        failed: [baseline.failed, attacked.failed].concat(),
         seen,
         before,
         peak,

@@ -3,8 +3,8 @@
 
 use crate::members::client;
 use drystone_client::Client;
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -75,15 +75,11 @@ impl RunState {
         }
     }
 
-    fn gap(&self) -> MutexGuard<'_, Gap> {
-        self.gap.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Counts an acknowledged write.
     pub(crate) fn count_write(&self) {
         self.acknowledged.fetch_add(1, Ordering::Relaxed);
         let now = Instant::now();
-        let mut gap = self.gap();
+        let mut gap = self.gap.lock();
         gap.longest = gap.longest.max(now - gap.last_write);
         gap.last_write = now;
     }
@@ -95,7 +91,7 @@ impl RunState {
 
     /// The longest time without an acknowledged write since the last call of this.
     pub(crate) fn take_gap(&self) -> Duration {
-        let mut gap = self.gap();
+        let mut gap = self.gap.lock();
         let longest = gap.longest.max(gap.last_write.elapsed());
         gap.longest = Duration::ZERO;
         longest

@@ -3,7 +3,6 @@
 
 use crate::tools;
 use anyhow::{Context as _, ensure};
-use drystone_cluster::{Place, free_ports};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -189,32 +188,6 @@ impl Drop for Volume {
             eprintln!("chaos: {} is left mounted: {error:#}", self.root.display());
         }
     }
-}
-
-/// Places for three members. The first `count` are on file systems of their own, of so many bytes.
-pub(crate) fn volumes(
-    dir: &Path,
-    count: usize,
-    bytes: u64,
-) -> anyhow::Result<(Vec<Volume>, Vec<Place>)> {
-    tools::check_for(&PROGRAMS)?;
-    let ports = free_ports(6).context("cannot find free loopback ports")?;
-    let mut volumes = Vec::new();
-    let mut places = Vec::new();
-    for (n, ports) in ports.chunks(2).enumerate() {
-        let name = format!("disk{n}");
-        if n < count {
-            volumes.push(Volume::create(dir, &name, bytes)?);
-        }
-        places.push(Place {
-            launcher: Vec::new(),
-            client_address: format!("127.0.0.1:{}", ports[0]),
-            peer_address: format!("127.0.0.1:{}", ports[1]),
-            data_dir: dir.join(name).join("data"),
-            log_path: dir.join(format!("member{n}.log")),
-        });
-    }
-    Ok((volumes, places))
 }
 
 /// Cuts the power of these file systems at the same instant.

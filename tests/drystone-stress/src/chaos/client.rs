@@ -4,9 +4,10 @@ use super::environment::Environment;
 use super::in_sandbox;
 use super::rules::Cut;
 use crate::client_load::{self, Counts};
+use crate::options::Server;
 use anyhow::Context as _;
 use drystone_client::{Client, Config};
-use drystone_cluster::{Launch, Program, Stop};
+use drystone_cluster::Stop;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -22,10 +23,11 @@ const CALM: Duration = Duration::from_secs(3);
 ///
 /// # Errors
 /// A violation, or what kept the run from being done.
-pub fn run_client(program: &Program, flags: &[String], rounds: usize) -> anyhow::Result<Counts> {
+pub fn run_client(server: &Server, rounds: usize) -> anyhow::Result<Counts> {
     in_sandbox(MEMBERS, async |sandbox, dir| {
-        let launch = Launch { flags: flags.to_vec(), ..Launch::of(MEMBERS) };
-        let mut environment = Environment::start(sandbox, program, &launch, dir.path()).await?;
+        let program = server.program()?;
+        let launch = server.launch(MEMBERS, &[]);
+        let mut environment = Environment::start(sandbox, &program, &launch, dir.path()).await?;
         let config = Config::parse(environment.cluster.endpoints())?;
         let clients = (0..CLIENTS).map(|_| Ok(Client::new(config.clone())?.kv()));
         let clients = clients.collect::<anyhow::Result<Vec<_>>>()?;
@@ -40,9 +42,9 @@ async fn faults(environment: &mut Environment, rounds: usize) -> anyhow::Result<
         for cut in [Some(Cut::Clients(member)), Some(Cut::Isolated(member)), None] {
             sleep(CALM).await;
             if let Some(cut) = cut {
-                environment.cut(cut)?;
+                environment.sandbox.network.cut(cut)?;
                 sleep(FAULT).await;
-                environment.restore(cut)?;
+                environment.sandbox.network.restore(cut)?;
             } else {
                 // The member that was isolated no longer leads, so the next one is killed.
                 let next = (member + 1) % MEMBERS;

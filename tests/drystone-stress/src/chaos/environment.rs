@@ -1,11 +1,9 @@
 //! The environment of a run: namespaces, file systems, and the members in them.
 
 use super::network::Network;
-use super::rules::Cut;
 use crate::state::RunState;
 use crate::volume::{BYTES, Volume, cut_power};
-use anyhow::Context as _;
-use drystone_cluster::{Cluster, HarnessError, Launch, Member, Place, Program, Stop, describe};
+use drystone_cluster::{Cluster, HarnessError, Launch, Place, Program, Stop, describe};
 use rustix::process::Signal;
 use std::path::{Path, PathBuf};
 
@@ -40,14 +38,12 @@ impl Sandbox {
     }
 }
 
-/// Running members. They are numbered in the cluster's order.
+/// Running members. Each has the number of its namespace and file system.
 #[derive(Debug)]
 pub(crate) struct Environment {
     // First, so that processes end before their file systems are unmounted.
     pub(crate) cluster: Cluster,
-    sandbox: Sandbox,
-    /// The host of each member: its namespace and file system.
-    hosts: Vec<usize>,
+    pub(crate) sandbox: Sandbox,
     pub(crate) dir: PathBuf,
 }
 
@@ -60,19 +56,12 @@ impl Environment {
         dir: &Path,
     ) -> anyhow::Result<Environment> {
         let places = sandbox.places(dir);
-        let cluster = Cluster::start_on(program, launch, places, None).await?;
-        let host = |member: &Member| {
-            let addresses = &sandbox.network.addresses.members;
-            let (address, _) = member.client_address().rsplit_once(':')?;
-            addresses.iter().position(|other| other == address)
-        };
-        let hosts: Option<Vec<usize>> = cluster.members().iter().map(host).collect();
-        let hosts = hosts.context("a member has an unknown address")?;
-        Ok(Environment { cluster, sandbox, hosts, dir: dir.to_owned() })
+        let cluster = Cluster::start_on(program, launch, places).await?;
+        Ok(Environment { cluster, sandbox, dir: dir.to_owned() })
     }
 
     pub(crate) fn members(&self) -> usize {
-        self.hosts.len()
+        self.cluster.members().len()
     }
 
     pub(crate) fn name(&self, member: usize) -> &str {
@@ -80,34 +69,7 @@ impl Environment {
     }
 
     pub(crate) fn volume(&self, member: usize) -> &Volume {
-        &self.sandbox.volumes[self.hosts[member]]
-    }
-
-    fn volume_mut(&mut self, member: usize) -> &mut Volume {
-        &mut self.sandbox.volumes[self.hosts[member]]
-    }
-
-    /// The same fault with hosts in place of members.
-    fn on_hosts(&self, cut: Cut) -> Cut {
-        let host = |member: usize| self.hosts[member];
-        match cut {
-            Cut::Isolated(member) => Cut::Isolated(host(member)),
-            Cut::Inbound(member) => Cut::Inbound(host(member)),
-            Cut::Outbound(member) => Cut::Outbound(host(member)),
-            Cut::Between(one, other) => Cut::Between(host(one), host(other)),
-            Cut::Lossy(member, percent) => Cut::Lossy(host(member), percent),
-            Cut::Clients(member) => Cut::Clients(host(member)),
-        }
-    }
-
-    pub(crate) fn cut(&mut self, cut: Cut) -> anyhow::Result<()> {
-        let cut = self.on_hosts(cut);
-        self.sandbox.network.cut(cut)
-    }
-
-    pub(crate) fn restore(&mut self, cut: Cut) -> anyhow::Result<()> {
-        let cut = self.on_hosts(cut);
-        self.sandbox.network.restore(cut)
+        &self.sandbox.volumes[member]
     }
 
     pub(crate) fn signal(&self, members: &[usize], signal: Signal) -> Result<(), HarnessError> {
@@ -150,7 +112,7 @@ impl Environment {
     ) -> anyhow::Result<()> {
         cut_power(members.iter().map(|member| self.volume(*member)))?;
         self.kill(members, state).await?;
-        members.iter().try_for_each(|member| self.volume_mut(*member).unmount())
+        members.iter().try_for_each(|member| self.sandbox.volumes[*member].unmount())
     }
 
     /// Mounts the file systems again and starts the members; how many journals had something to
@@ -158,7 +120,7 @@ impl Environment {
     pub(crate) fn power_on(&mut self, members: &[usize]) -> anyhow::Result<usize> {
         let mut recovered = 0;
         for member in members {
-            recovered += usize::from(self.volume_mut(*member).mount()?);
+            recovered += usize::from(self.sandbox.volumes[*member].mount()?);
         }
         self.start_again(members)?;
         Ok(recovered)
@@ -169,7 +131,7 @@ impl Environment {
         if self.cluster.members()[member].is_running() {
             self.kill(&[member], state).await?;
         }
-        let volume = self.volume_mut(member);
+        let volume = &mut self.sandbox.volumes[member];
         volume.unmount()?;
         volume.repair()?;
         volume.mount()?;

@@ -1,100 +1,55 @@
 //! What a run counted and measured.
 
 use super::schedule::Kind;
-use crate::counts::{Counts, REVOKES, spread};
-use crate::recorder::Recorder;
-use drystone_judge::{Committed, History};
+use crate::counts::{REVOKES, spread};
+use crate::report::Report;
+use drystone_judge::History;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::time::Duration;
 
-/// Figures of one run; [`fmt::Display`] prints them as tables.
 #[derive(Clone, Debug, Default)]
-pub struct Figures {
-    /// Which server.
-    pub program: String,
-    /// Seed of the faults and of what clients chose.
-    pub seed: u64,
-    /// Time of the load.
-    pub took: Duration,
-    /// Time of the checkers.
-    pub checked: Duration,
+pub(crate) struct Figures {
     /// Faults injected, of each kind.
-    pub faults: BTreeMap<Kind, u64>,
+    pub(crate) faults: BTreeMap<Kind, u64>,
     /// Members that stopped with an error under a fault, of each kind.
-    pub stops: BTreeMap<Kind, u64>,
-    /// Rounds of faults after which the cluster served again.
-    pub rounds: u64,
+    pub(crate) stops: BTreeMap<Kind, u64>,
     /// From the end of a round's faults until every member answered and writes were
     /// acknowledged.
-    pub recoveries: Vec<Duration>,
+    pub(crate) recoveries: Vec<Duration>,
     /// The longest time without an acknowledged write, for each round.
-    pub gaps: Vec<Duration>,
+    pub(crate) gaps: Vec<Duration>,
     /// File systems that recovered their journal after a power cut.
-    pub journals: usize,
+    pub(crate) journals: usize,
     /// Faults in which a sync did fail.
-    pub syncs_failed: u64,
+    pub(crate) syncs_failed: u64,
     /// Syncs that were delayed.
-    pub syncs_slowed: u64,
-    /// Counts of the load.
-    pub counts: Counts,
-    /// Committed entries of the log.
-    pub entries: usize,
-    /// Leases that expired.
-    pub expiries: usize,
+    pub(crate) syncs_slowed: u64,
 }
 
 impl Figures {
-    /// Kinds that never came.
-    pub fn missing(&self) -> Vec<Kind> {
-        Kind::ALL.into_iter().filter(|kind| !self.faults.contains_key(kind)).collect()
-    }
-
-    /// Counts what a history holds.
-    pub(super) fn count(&mut self, history: &History, recorder: &Recorder) {
-        self.counts.count(history, recorder);
-        self.entries = history.log.len();
-        let revokes = |entry: &&Committed| {
-            entry.command.as_ref().is_some_and(|command| command.lease_revoke.is_some())
-        };
-        let requested = usize::try_from(self.counts.answered(REVOKES)).unwrap_or(0);
-        self.expiries = history.log.iter().filter(revokes).count().saturating_sub(requested);
-    }
-}
-
-impl fmt::Display for Figures {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "| fault | times | members that stopped with an error |")?;
-        writeln!(f, "| --- | --- | --- |")?;
+    /// Also warns about the kinds of faults that were never injected.
+    pub(crate) fn add_to(&self, report: &mut Report, history: &History) {
+        let mut table = "| fault | times | members that stopped with an error |\n".to_owned();
+        table += "| --- | --- | --- |\n";
         for kind in Kind::ALL {
             let of = |counts: &BTreeMap<Kind, u64>| counts.get(&kind).copied().unwrap_or(0);
-            writeln!(f, "| {kind} | {} | {} |", of(&self.faults), of(&self.stops))?;
+            table += &format!("| {kind} | {} | {} |\n", of(&self.faults), of(&self.stops));
+            if of(&self.faults) == 0 {
+                eprintln!("chaos: the run was too short for: {kind}");
+            }
         }
-        writeln!(f, "\n{}", self.counts)?;
-        let rows = [
-            ("figure", "value".to_owned()),
-            ("---", "---".to_owned()),
-            ("server", self.program.clone()),
-            ("seed", self.seed.to_string()),
-            ("time", format!("{:.1?}, and {:.1?} to check", self.took, self.checked)),
-            ("faults", self.faults.values().sum::<u64>().to_string()),
-            ("rounds", self.rounds.to_string()),
-            ("until all members serve again, after a round", spread(&self.recoveries)),
-            ("no write acknowledged, in a round", spread(&self.gaps)),
-            ("journals recovered after power cuts", self.journals.to_string()),
-            (
-                "syncs failed, syncs delayed",
-                format!("{}, {}", self.syncs_failed, self.syncs_slowed),
-            ),
-            ("leases that expired", self.expiries.to_string()),
-            ("entries of the log", self.entries.to_string()),
-        ];
-        for (name, value) in rows {
-            writeln!(f, "| {name} | {value} |")?;
-        }
-        for (name, value) in self.counts.rows() {
-            writeln!(f, "| {name} | {value} |")?;
-        }
-        Ok(())
+        report.lines.push(table);
+
+        let revokes = history.log.iter().filter_map(|entry| entry.command.as_ref()?.lease_revoke);
+        let expiries = (revokes.count() as u64).saturating_sub(report.counts.answered(REVOKES));
+        let syncs = format!("{}, {}", self.syncs_failed, self.syncs_slowed);
+        report.figure("faults", self.faults.values().sum::<u64>());
+        report.figure("rounds", self.recoveries.len());
+        report.figure("until all members serve again, after a round", spread(&self.recoveries));
+        report.figure("no write acknowledged, in a round", spread(&self.gaps));
+        report.figure("journals recovered after power cuts", self.journals);
+        report.figure("syncs failed, syncs delayed", syncs);
+        report.figure("leases that expired", expiries);
+        report.figure("entries of the log", history.log.len());
     }
 }

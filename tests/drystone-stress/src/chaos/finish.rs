@@ -1,110 +1,41 @@
-//! The end of a run: leases expire, the last writes are done, and the members' logs are read.
+//! The end of a run: the members are compared, and the history is checked against their logs.
 
-use super::environment::Environment;
-use super::figures::Figures;
 use crate::commit_log;
-use crate::load::{RecordedWorkload, leases};
-use crate::members::{client, hash};
-use crate::recorder::Recorder;
+use crate::members::{applied, hashes};
+use crate::report::Report;
 use anyhow::ensure;
-use drystone_api::etcdserverpb as pb;
-use drystone_cluster::Stop;
-use drystone_judge::{History, LeaseClock, Verdict};
-use std::collections::BTreeMap;
-use std::time::Duration;
+use drystone_cluster::{Cluster, Stop};
+use drystone_judge::{History, Verdict};
 
-/// The longest a lease may live beyond its TTL once the faults are over.
-pub(crate) const LEASE_SLACK: Duration = Duration::from_secs(6);
-/// Limit on one request to one member.
-const CALL_MAX: Duration = Duration::from_secs(10);
-
-/// What a run leaves for the checkers, as far as it came.
-#[derive(Debug, Default)]
-pub(super) struct RunArtifacts {
-    pub(super) history: History,
-    /// What is wrong beside what the checkers find.
-    pub(super) faults: Vec<String>,
-}
-
-/// Stops the load and collects the history. `healthy`: the cluster served after every round of
-/// faults. Without that, nothing that needs progress is checked.
+/// Compares the members' hashes, stops the members, and adds their log to the history.
 pub(super) async fn collect(
-    environment: &mut Environment,
-    recorder: &Recorder,
-    mut load: RecordedWorkload,
-    healthy: bool,
-    figures: &mut Figures,
-) -> anyhow::Result<RunArtifacts> {
-    let mut artifacts = RunArtifacts::default();
-    let settled_at = recorder.state.epoch.elapsed();
-    load.stop_clients().await?;
-    let mut commit = None;
-    if healthy {
-        match settle(environment, &load, figures).await {
-            Ok((revisions, index)) => {
-                artifacts.history.settled_at = Some(settled_at);
-                commit = Some(index);
-                artifacts.history.streams = load.drain_watches(revisions).await?;
-            }
-            Err(error) => artifacts.faults.push(format!("{error:#}")),
-        }
-    }
-    artifacts.history.operations = recorder.take_operations();
-    artifacts.history.lease_clock = LeaseClock { fastest: 1.0, slack: LEASE_SLACK };
-    if let Some(commit) = commit
-        && let Err(error) = read_logs(environment, commit, &mut artifacts).await
-    {
-        artifacts.faults.push(format!("{error:#}"));
-    }
-    Ok(artifacts)
-}
+    cluster: &mut Cluster,
+    history: &mut History,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let endpoints = cluster.endpoints();
+    let (last, hashes) = hashes(&endpoints).await?;
+    let are_equal = hashes.iter().all(|hash| *hash == hashes[0]);
+    ensure!(are_equal, "hashes of {endpoints:?} differ at revision {last}: {hashes:?}");
+    report.counts.hashes = vec![(last, hashes[0], hashes.len())];
 
-/// Lets leases expire, writes every key once more, and compares the members' hashes. Gives the
-/// revisions of the last writes, and the last committed index.
-async fn settle(
-    environment: &Environment,
-    load: &RecordedWorkload,
-    figures: &mut Figures,
-) -> anyhow::Result<(Vec<i64>, u64)> {
-    let ttl = Duration::from_secs(u64::try_from(leases::TTL_SECONDS_MAX).unwrap_or(0));
-    tokio::time::sleep(ttl + LEASE_SLACK + Duration::from_secs(1)).await;
-    let revisions = load.write_last().await?;
-    let last = revisions.last().copied().unwrap_or(0);
-    let endpoints = environment.cluster.endpoints();
-    let mut hashes: BTreeMap<u32, Vec<&String>> = BTreeMap::new();
-    for endpoint in &endpoints {
-        hashes.entry(hash(endpoint, last).await?).or_default().push(endpoint);
-    }
-    figures.counts.revisions = last;
-    figures.counts.hashes =
-        hashes.iter().map(|(hash, members)| (last, *hash, members.len())).collect();
-    ensure!(hashes.len() == 1, "hashes of members differ at revision {last}: {hashes:?}");
     let mut commit = 0;
     for endpoint in &endpoints {
-        let member = client(std::slice::from_ref(endpoint), CALL_MAX);
-        commit = commit.max(member.status(pb::StatusRequest {}).await?.raft_applied_index);
+        commit = commit.max(applied(endpoint).await?);
     }
-    Ok((revisions, commit))
-}
 
-/// Stops the members and reads their logs.
-async fn read_logs(
-    environment: &mut Environment,
-    commit: u64,
-    artifacts: &mut RunArtifacts,
-) -> anyhow::Result<()> {
-    let cluster = environment.cluster.id();
+    let cluster_id = cluster.id();
     let mut logs = Vec::new();
-    for n in 0..environment.members() {
-        let member = environment.cluster.member_mut(n);
+    for n in 0..endpoints.len() {
+        let member = cluster.member_mut(n);
         let ended = member.stop(Stop::Terminate).await?;
         if let Some(status) = ended.filter(|status| !stopped_by_request(*status)) {
-            artifacts.faults.push(format!("{} got SIGTERM: {status}", member.name()));
+            report.faults.push(format!("{} got SIGTERM: {status}", member.name()));
         }
-        logs.push(commit_log::read(member.data_dir(), (cluster, member.id()))?);
+        logs.push(commit_log::read(member.data_dir(), (cluster_id, member.id()))?);
     }
-    artifacts.history.log = commit_log::agree(&logs, commit, &mut artifacts.faults);
-    commit_log::assign(&mut artifacts.history);
+    history.log = commit_log::agree(&logs, commit, &mut report.faults);
+    commit_log::assign(history);
     Ok(())
 }
 

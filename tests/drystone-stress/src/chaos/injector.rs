@@ -60,7 +60,7 @@ pub(crate) struct FaultInjector<'a> {
     pub(crate) environment: &'a mut Environment,
     pub(crate) state: &'a RunState,
     pub(crate) figures: &'a mut Figures,
-    pub(crate) bar: &'a ProgressBar,
+    pub(crate) bar: ProgressBar,
     active: Vec<Active>,
     /// Members that had a disk fault, with its kind and when it ended.
     disk_faults: BTreeMap<usize, (Kind, Instant)>,
@@ -71,13 +71,12 @@ impl<'a> FaultInjector<'a> {
         environment: &'a mut Environment,
         state: &'a RunState,
         figures: &'a mut Figures,
-        bar: &'a ProgressBar,
     ) -> FaultInjector<'a> {
         FaultInjector {
             environment,
             state,
             figures,
-            bar,
+            bar: ProgressBar::hidden(),
             active: Vec::new(),
             disk_faults: BTreeMap::new(),
         }
@@ -196,7 +195,7 @@ impl<'a> FaultInjector<'a> {
             Kind::FrozenDisk => Effect::Frozen(environment.volume(first).freeze()?),
             _ => {
                 let cut = self.cut(&fault, first);
-                self.environment.cut(cut)?;
+                self.environment.sandbox.network.cut(cut)?;
                 Effect::Cut(cut)
             }
         };
@@ -265,7 +264,7 @@ impl<'a> FaultInjector<'a> {
             Effect::Killed => self.environment.start_again(&members)?,
             Effect::Stopped => self.environment.signal(&members, Signal::CONT)?,
             Effect::Unpowered => self.figures.journals += self.environment.power_on(&members)?,
-            Effect::Cut(cut) => self.environment.restore(cut)?,
+            Effect::Cut(cut) => self.environment.sandbox.network.restore(cut)?,
             Effect::Failing(tracer) => {
                 let injected = tracer.detach();
                 let names: Vec<&str> =
@@ -329,7 +328,6 @@ impl<'a> FaultInjector<'a> {
         let done =
             done.unwrap_or_else(|_| bail!("{}\n{}", late(), self.environment.cluster.logs()));
         done.context("the cluster does not recover")?;
-        self.figures.rounds += 1;
         self.figures.recoveries.push(begun.elapsed());
         self.figures.gaps.push(self.state.take_gap());
         Ok(())

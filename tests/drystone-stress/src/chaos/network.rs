@@ -7,7 +7,6 @@ use anyhow::Context as _;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 use std::fs::File;
 use std::os::fd::AsFd as _;
-use std::path::{Path, PathBuf};
 
 /// Where `ip netns` keeps its names.
 const NAMES: &str = "/run/netns";
@@ -74,9 +73,12 @@ impl Network {
         vec!["nsenter".into(), net]
     }
 
-    /// The clients' namespace.
-    pub(crate) fn clients(&self) -> Namespace {
-        Namespace { path: Path::new(NAMES).join(self.name("clients")) }
+    /// Moves the calling thread into the clients' namespace, and with it the threads that it starts.
+    pub(crate) fn enter_as_client(&self) -> anyhow::Result<()> {
+        let path = format!("{NAMES}/{}", self.name("clients"));
+        let file = File::open(&path).with_context(|| format!("cannot open {path}"))?;
+        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))
+            .with_context(|| format!("cannot enter {path}"))
     }
 
     /// Begins a fault.
@@ -125,20 +127,4 @@ fn plug(bridge: &str, namespace: &str, port: &str, address: &str) -> anyhow::Res
     tools::run(["ip", "-n", namespace, "addr", "add", &address, "dev", "eth0"])?;
     tools::run(["ip", "-n", namespace, "link", "set", "eth0", "up"])?;
     tools::run(["ip", "-n", namespace, "link", "set", "lo", "up"]).map(drop)
-}
-
-/// A network namespace by its name.
-#[derive(Clone, Debug)]
-pub(crate) struct Namespace {
-    path: PathBuf,
-}
-
-impl Namespace {
-    /// Moves the calling thread into it, and with it the threads that it starts.
-    pub(crate) fn enter(&self) -> anyhow::Result<()> {
-        let file = File::open(&self.path)
-            .with_context(|| format!("cannot open {}", self.path.display()))?;
-        move_into_link_name_space(file.as_fd(), Some(LinkNameSpaceType::Network))
-            .with_context(|| format!("cannot enter {}", self.path.display()))
-    }
 }

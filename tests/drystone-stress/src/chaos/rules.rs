@@ -1,7 +1,5 @@
 //! The rules of each member's packet filter, from the active faults of the network.
 
-use std::fmt::Write as _;
-
 /// One fault of the network. Members are named by their hosts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cut {
@@ -33,76 +31,38 @@ const TABLE: &str = "inet chaos";
 
 /// The whole ruleset of one member, for `nft -f -`: it replaces the one before at once.
 pub(crate) fn ruleset(host: usize, cuts: &[Cut], addresses: &Addresses) -> String {
-    let mut filter = Filter { host, addresses, input: String::new(), output: String::new() };
+    let mut others = addresses.members.clone();
+    others.remove(host);
+    let clients = std::slice::from_ref(&addresses.clients);
+
+    let mut input = String::new();
+    let mut output = String::new();
     for cut in cuts {
-        match *cut {
-            Cut::Isolated(member) if member == host => {
-                filter.drop_from_others();
-                filter.drop_to_others();
-            }
-            Cut::Inbound(member) if member == host => filter.drop_from_others(),
-            Cut::Outbound(member) if member == host => filter.drop_to_others(),
+        let (sources, destinations): (&[String], &[String]) = match *cut {
+            Cut::Isolated(member) if member == host => (&others, &others),
+            Cut::Inbound(member) if member == host => (&others, &[]),
+            Cut::Outbound(member) if member == host => (&[], &others),
+            Cut::Clients(member) if member == host => (clients, clients),
             Cut::Between(one, other) if one == host => {
-                filter.drop_from(&addresses.members[other]);
-                filter.drop_to(&addresses.members[other]);
+                let other = &addresses.members[other..=other];
+                (other, other)
             }
-            Cut::Lossy(member, percent) if member == host => filter.lose(percent),
-            Cut::Clients(member) if member == host => {
-                filter.drop_from(&addresses.clients);
-                filter.drop_to(&addresses.clients);
+            Cut::Lossy(member, percent) if member == host => {
+                input += &format!("    iif != lo numgen random mod 100 < {percent} drop\n");
+                continue;
             }
-            _ => {}
-        }
-    }
-    filter.render()
-}
-
-struct Filter<'a> {
-    host: usize,
-    addresses: &'a Addresses,
-    input: String,
-    output: String,
-}
-
-impl Filter<'_> {
-    fn drop_from(&mut self, address: &str) {
-        let _ = writeln!(self.input, "    ip saddr {address} drop");
+            _ => continue,
+        };
+        input.extend(sources.iter().map(|address| format!("    ip saddr {address} drop\n")));
+        output.extend(destinations.iter().map(|address| format!("    ip daddr {address} drop\n")));
     }
 
-    fn drop_to(&mut self, address: &str) {
-        let _ = writeln!(self.output, "    ip daddr {address} drop");
-    }
-
-    fn drop_from_others(&mut self) {
-        for address in self.others() {
-            self.drop_from(&address);
-        }
-    }
-
-    fn drop_to_others(&mut self) {
-        for address in self.others() {
-            self.drop_to(&address);
-        }
-    }
-
-    fn others(&self) -> Vec<String> {
-        let members = self.addresses.members.iter().enumerate();
-        members.filter(|(n, _)| *n != self.host).map(|(_, address)| address.clone()).collect()
-    }
-
-    fn lose(&mut self, percent: u32) {
-        let _ = writeln!(self.input, "    iif != lo numgen random mod 100 < {percent} drop");
-    }
-
-    fn render(&self) -> String {
-        // Adding it first makes the deletion of a table that is not there yet succeed.
-        format!(
-            "table {TABLE}\ndelete table {TABLE}\ntable {TABLE} {{\n  chain in {{\n    \
-             type filter hook input priority 0;\n{}  }}\n  chain out {{\n    \
-             type filter hook output priority 0;\n{}  }}\n}}\n",
-            self.input, self.output
-        )
-    }
+    // Adding the table first lets the deletion succeed if it did not exist yet.
+    format!(
+        "table {TABLE}\ndelete table {TABLE}\ntable {TABLE} {{\n  chain in {{\n    \
+         type filter hook input priority 0;\n{input}  }}\n  chain out {{\n    \
+         type filter hook output priority 0;\n{output}  }}\n}}\n"
+    )
 }
 
 #[cfg(test)]

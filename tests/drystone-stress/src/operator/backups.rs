@@ -116,7 +116,6 @@ impl Operator {
     /// Runs a cluster from the last snapshot beside the real one, with its id and its archive.
     pub(super) async fn drill(&mut self, time: Duration) -> anyhow::Result<()> {
         let dir = self.dir.join("drill");
-        std::fs::create_dir_all(&dir)?;
         let mut drill = Node::new(&self.setup.program, 0, &self.launcher(self.nodes.len()), &dir)?;
         self.restore_into(0, Source::Snapshot, &drill.data_dir(), &[]).await?;
         let common = self.common_flags();

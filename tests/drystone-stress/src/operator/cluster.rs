@@ -147,10 +147,8 @@ impl Operator {
         let mut node = Node::new(&self.setup.program, n, &self.launcher(n), &self.dir)?;
         node.peer_url = self.peer_url(n, node.process.peer_address());
         node.initial_peer_url.clone_from(&node.peer_url);
-        let disk = format!("disk{n}");
-        std::fs::create_dir(self.dir.join(&disk))?;
         if self.setup.has_volumes {
-            node.volume = Some(Volume::create(&self.dir, &disk, VOLUME_BYTES)?);
+            node.volume = Some(Volume::create(&self.dir, &format!("disk{n}"), VOLUME_BYTES)?);
         }
         self.clients.add_member(node.process.client_address());
         self.nodes.push(node);

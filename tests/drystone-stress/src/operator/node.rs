@@ -95,10 +95,8 @@ impl Node {
     ) -> anyhow::Result<Node> {
         let place = Place {
             launcher: launcher.to_vec(),
-            client_address: free_address()?,
-            peer_address: free_address()?,
-            data_dir: dir.join(format!("disk{n}/data")),
             log_path: dir.join(format!("member{n}.log")),
+            ..Place::local(&dir.join(format!("disk{n}")))?
         };
         let limits = Limits { stop: WAIT_MAX, ..Limits::default() };
         let process = Member::new(program, n, place, &Launch { limits, ..Launch::default() });

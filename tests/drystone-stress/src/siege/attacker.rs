@@ -7,10 +7,10 @@
 use super::attack::{Plan, Transport};
 use anyhow::Context as _;
 use drystone_tls::Connector;
+use parking_lot::Mutex;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -37,14 +37,7 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Duplex for T {}
 
 /// Counters of an attack.
 #[derive(Debug, Default)]
-pub(super) struct Counters {
-    opened: AtomicU64,
-    served: AtomicU64,
-    refused: AtomicU64,
-    ended: AtomicU64,
-    goaways: AtomicU64,
-    sent: AtomicU64,
-}
+pub(super) struct Counters(Mutex<Seen>);
 
 /// The numbers of a [`Counters`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -74,28 +67,20 @@ impl Counters {
             if write.write_all(&piece).await.is_err() {
                 return;
             }
-            self.sent.fetch_add(piece.len() as u64, Ordering::Relaxed);
+            self.0.lock().sent += piece.len() as u64;
         }
     }
 
     pub(super) fn served(&self) {
-        self.served.fetch_add(1, Ordering::Relaxed);
+        self.0.lock().served += 1;
     }
 
     pub(super) fn count_goaway(&self, goaway: bool) {
-        self.goaways.fetch_add(u64::from(goaway), Ordering::Relaxed);
+        self.0.lock().goaways += u64::from(goaway);
     }
 
     pub(super) fn seen(&self) -> Seen {
-        let load = |number: &AtomicU64| number.load(Ordering::Relaxed);
-        Seen {
-            opened: load(&self.opened),
-            served: load(&self.served),
-            refused: load(&self.refused),
-            ended: load(&self.ended),
-            goaways: load(&self.goaways),
-            sent: load(&self.sent),
-        }
+        *self.0.lock()
     }
 }
 
@@ -246,12 +231,12 @@ async fn attack(plan: Plan, target: Arc<Target>, n: usize) {
     for attempt in n.. {
         match timeout(CONNECT_MAX, target.connect(attempt)).await {
             Ok(Ok(stream)) => {
-                target.counters.opened.fetch_add(1, Ordering::Relaxed);
+                target.counters.0.lock().opened += 1;
                 plan.attack.run(&target, stream).await;
-                target.counters.ended.fetch_add(1, Ordering::Relaxed);
+                target.counters.0.lock().ended += 1;
             }
             Ok(Err(_)) | Err(_) => {
-                target.counters.refused.fetch_add(1, Ordering::Relaxed);
+                target.counters.0.lock().refused += 1;
                 sleep(REFUSED_PAUSE).await;
             }
         }

@@ -2,6 +2,7 @@
 
 use super::attack::{Plan, Transport};
 use super::attacker::TlsConnectors;
+use crate::members::metrics;
 use anyhow::Context as _;
 use drystone_api::etcdserverpb::PutRequest;
 use drystone_client::Client;
@@ -11,8 +12,6 @@ use drystone_tls::{Connector, Pair, Settings};
 use futures::{StreamExt as _, TryStreamExt as _};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 
 /// Keys that the attacks list, and bytes of each value.
 const FILL_KEYS: usize = 2_000;
@@ -126,12 +125,7 @@ impl Server {
 
     /// The server's counters, from the metrics listener, which no attack uses.
     pub(super) async fn counts(&self) -> anyhow::Result<Counts> {
-        let mut stream = TcpStream::connect(self.probes).await.context("no metrics")?;
-        let ask = b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n";
-        stream.write_all(ask).await?;
-        let mut answer = Vec::new();
-        stream.read_to_end(&mut answer).await?;
-        Ok(Counts::parse(&String::from_utf8_lossy(&answer)))
+        Ok(Counts::parse(&metrics(&self.probes.to_string()).await.context("no metrics")?))
     }
 }
 

@@ -1,7 +1,8 @@
 //! etcd is killed under load, and Drystone goes on with its converted data directories.
 
-use super::{Writer, check, put};
-use crate::members::{hashes, retrying_client};
+use super::STEP_MAX;
+use crate::churn::Churn;
+use crate::members::{all_pairs, hashes, retrying_client};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -11,13 +12,21 @@ use rand::{Rng as _, SeedableRng as _};
 use std::path::Path;
 use std::time::Duration;
 use tokio::process::Command;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
 
 /// etcd is killed at most this long after it accepts writes.
 const LIFE_MAX: Duration = Duration::from_millis(1500);
 /// Clients that change keys in all ways, besides the one whose writes are counted.
 const CLIENTS: usize = 4;
 const KEYS: u32 = 50;
+const VALUE_BYTES_MAX: usize = 5_000;
+/// One change in so many is a compaction, which keeps so many revisions.
+const COMPACTION_ODDS: u32 = 10;
+const REVISIONS_KEPT: i64 = 20;
+/// Between two counted writes, and after an error.
+const PAUSE: Duration = Duration::from_millis(10);
 
 pub(super) async fn run(
     cluster: &mut Cluster,
@@ -25,21 +34,23 @@ pub(super) async fn run(
     mut random: SmallRng,
 ) -> anyhow::Result<String> {
     cluster.ready().await?;
-    let writer = Writer::start(&cluster.endpoints());
+    let (sender, mut acked) = watch::channel(Vec::new());
     let mut clients = JoinSet::new();
+    clients.spawn(write(retrying_client(&cluster.endpoints()), sender));
     for _ in 0..CLIENTS {
         let client = retrying_client(&cluster.endpoints());
         clients.spawn(change(client, SmallRng::from_rng(&mut random)));
     }
-    writer.goes_on().await?;
+    timeout(STEP_MAX, acked.changed()).await.context("etcd accepts no write")??;
+
     let life = random.random_range(Duration::ZERO..LIFE_MAX);
-    tokio::time::sleep(life).await;
+    sleep(life).await;
     let members = cluster.members().len();
     for n in 0..members {
         cluster.member_mut(n).stop(Stop::Kill).await?;
     }
-    let acked = writer.stop();
     clients.shutdown().await;
+    let acked = acked.borrow().clone();
 
     let mut imported = Vec::new();
     for member in cluster.members() {
@@ -65,7 +76,7 @@ pub(super) async fn run(
         let found = hashes(&cluster.endpoints()).await?;
         ensure!(found == expected, "revision and hash are {found:?}, etcd had {expected:?}");
     }
-    check(cluster.members(), &acked).await?;
+    check(cluster, &acked).await?;
     Ok(format!("{members} member(s) killed after {life:.1?}, {} writes kept", acked.len()))
 }
 
@@ -75,45 +86,44 @@ async fn import(drystone: &Program, from: &Path, to: &Path) -> anyhow::Result<()
     crate::tools::finish(&mut command).await.map(drop)
 }
 
-/// Changes keys until it is cancelled.
-async fn change(client: Client, mut random: SmallRng) {
-    let mut lease = 0;
+/// Changes keys until it is cancelled. Errors are expected once etcd is killed.
+async fn change(client: Client, random: SmallRng) {
+    let mut churn = Churn::new(random, KEYS, VALUE_BYTES_MAX);
     loop {
-        let key = format!("import/{}", random.random_range(0..KEYS));
-        // Errors at the end are expected.
-        let changed = match random.random_range(0..10) {
-            0 => {
-                let grant = pb::LeaseGrantRequest { ttl: 10_000, ..Default::default() };
-                let granted = client.lease_grant(grant).await;
-                granted.map(|granted| lease = granted.id)
-            }
-            1 => {
-                let delete = pb::DeleteRangeRequest { key: key.into(), ..Default::default() };
-                client.delete_range(delete).await.map(drop)
-            }
-            2 => compact(&client).await,
-            3 | 4 => {
-                let value = vec![b'x'; random.random_range(0..5_000)];
-                let put = pb::PutRequest {
-                    key: key.into(),
-                    value: value.into(),
-                    lease,
-                    ..Default::default()
-                };
-                client.put(put).await.map(drop)
-            }
-            _ => put(&client, &key).await,
-        };
-        if changed.is_err() {
-            tokio::time::sleep(Duration::from_millis(10)).await;
+        if churn.step(&client, COMPACTION_ODDS, REVISIONS_KEPT).await.is_err() {
+            sleep(PAUSE).await;
         }
     }
 }
 
-/// Compacts some of the history.
-async fn compact(client: &Client) -> Result<(), drystone_client::Error> {
-    let read = pb::RangeRequest { key: "import/".into(), ..Default::default() };
-    let revision = client.range(read).await?.header.map_or(0, |header| header.revision);
-    let compaction = pb::CompactionRequest { revision: revision - 20, physical: false };
-    client.compact(compaction).await.map(drop)
+/// Writes new keys until it is cancelled, and lists those that were acknowledged.
+async fn write(client: Client, acked: watch::Sender<Vec<String>>) {
+    for key in (0_u64..).map(|n| format!("upkeep/{n:08}")) {
+        if client.put(put(&key)).await.is_ok() {
+            acked.send_modify(|keys| keys.push(key));
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+fn put(key: &str) -> pb::PutRequest {
+    pb::PutRequest { key: key.to_owned().into(), value: "written".into(), ..Default::default() }
+}
+
+/// Checks that every member accepts a write, has all of `keys`, and has the same hash.
+async fn check(cluster: &Cluster, keys: &[String]) -> anyhow::Result<()> {
+    for member in cluster.members() {
+        let name = member.name();
+        let client = member.client();
+        client.put(put("upkeep/last")).await.with_context(|| format!("{name} refuses a write"))?;
+
+        let found = all_pairs(&client).await.context("the keys cannot be read")?.kvs;
+        let missing = keys.iter().filter(|key| !found.iter().any(|pair| pair.key == **key)).count();
+        ensure!(missing == 0, "{name} lacks {missing} acknowledged writes of {}", keys.len());
+    }
+
+    let (revision, hashes) = hashes(&cluster.endpoints()).await?;
+    let are_equal = hashes.iter().all(|hash| *hash == hashes[0]);
+    ensure!(are_equal, "hashes differ at revision {revision}: {hashes:?}");
+    Ok(())
 }

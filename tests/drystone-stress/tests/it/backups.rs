@@ -2,11 +2,11 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use crate::alone;
+use crate::{alone, options};
 use drystone_api::etcdserverpb as pb;
 use drystone_cluster::{Cluster, Launch, Program, Stop};
 use drystone_stress::snapshot;
-use drystone_stress::upkeep::{self, Sequence};
+use drystone_stress::upkeep::Sequence;
 use std::fs;
 use std::io::{PipeReader, PipeWriter, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
@@ -139,14 +139,9 @@ async fn an_interrupted_restore_starts_no_member_and_is_continued() {
 #[tokio::test(flavor = "multi_thread")]
 async fn data_goes_from_etcd_to_drystone_and_back() {
     let _turn = alone().await;
-    let config = upkeep::Config {
-        sequence: Sequence::RoundTrip,
-        runs: 2,
-        seed: 1,
-        flags: vec!["--bcrypt-cost=4".to_owned()],
-        successor: Some(Program::drystone().unwrap()),
-    };
-    for run in upkeep::run(&Program::etcd().unwrap(), &config, |_| Ok(())).await.unwrap() {
+    let trip = Sequence::RoundTrip(Program::drystone().unwrap());
+    for seed in [1, 2] {
+        let run = trip.run(&Program::etcd().unwrap(), &["--bcrypt-cost=4".to_owned()], seed).await;
         assert!(run.seen.is_ok(), "{run}");
     }
 }
@@ -154,16 +149,12 @@ async fn data_goes_from_etcd_to_drystone_and_back() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_snapshot_is_not_held_in_memory() {
     let _turn = alone().await;
-    let config = snapshot::Config {
-        store_mib: 128,
-        puts_per_second: 50,
-        calm: Duration::from_secs(2),
-        dir: None,
-        // So large that it would show if the snapshot filled it.
-        flags: vec!["--block-cache-bytes=268435456".to_owned()],
-    };
-    let outcome = snapshot::run(&Program::drystone().unwrap(), &config).await.unwrap();
-    assert!(outcome.is_memory_bounded(), "{outcome}");
+    // The cache is so large that it would show if the snapshot filled it.
+    let line = "snapshot --store-mib 128 --puts-per-second 50 --calm-seconds 2 \
+                --server-flag=--block-cache-bytes=268435456";
+    let report = snapshot::run(&options(line)).await.unwrap();
+    // The latency limit needs an idle machine.
+    assert!(report.faults.iter().all(|fault| fault.starts_with("the p99")), "{report}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

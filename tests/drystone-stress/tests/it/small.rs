@@ -1,37 +1,23 @@
 //! Kills, a snapshot for a member that was down, and a list of everything.
 
-use crate::alone;
+use crate::{alone, assert_passed, figure, options};
 use drystone_cluster::Program;
 use drystone_stress::{list, rejoin, torture};
 use std::os::unix::fs::PermissionsExt;
-use std::time::Duration;
 
-fn drystone() -> Program {
-    Program::drystone().unwrap_or_else(|error| panic!("{error}"))
-}
-
-/// A light load, and no more kills than the test is about.
-fn torture_config(leader_kills: u32, all_kills: u32) -> torture::Config {
-    torture::Config {
-        leader_kills,
-        all_kills,
-        time_max: Duration::from_secs(180),
-        writes_per_second: 300,
-        reads_per_second: 200,
-        ..torture::Config::default()
-    }
-}
+const LIGHT: &str = "torture --minutes-max 3 --writes-per-second 300 --reads-per-second 200";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn kills_under_load() {
     let _turn = alone().await;
-    let outcome = torture::run(&drystone(), &torture_config(2, 1)).await.unwrap();
-    let (figures, faults) = (&outcome.figures, &outcome.faults);
-    assert!(faults.is_empty(), "kept in {:?}\n{}", outcome.kept, faults.join("\n"));
-    assert_eq!((figures.leader_gaps.len(), figures.all_gaps.len(), figures.kills), (2, 1, 5));
-    let writes = figures.counts.answered("puts");
-    assert!(writes > 100 && figures.counts.answered("linearizable reads") > 100, "{figures}");
-    assert!(figures.counts.events > writes, "{figures}");
+    let config = options(&format!("{LIGHT} --kills 2 --all-kills 1"));
+    let report = torture::run(&config).await.unwrap();
+    assert_passed(&report);
+    let kills = ["kills of the leader", "kills of all members", "processes killed"];
+    assert_eq!(kills.map(|name| figure(&report, name)), [2, 1, 5]);
+    let writes = report.counts.answered("puts");
+    assert!(writes > 100 && report.counts.answered("linearizable reads") > 100, "{report}");
+    assert!(report.counts.events > writes, "{report}");
 }
 
 /// A server that deletes its data at each start: the checkers must notice.
@@ -48,12 +34,12 @@ async fn a_server_that_forgets_is_found_out() {
            last=$arg\n\
          done\n\
          exec '{}' \"$@\"\n",
-        drystone().path().display()
+        Program::drystone().unwrap().path().display()
     );
     std::fs::write(&script, text).unwrap();
     std::fs::set_permissions(&script, PermissionsExt::from_mode(0o755)).unwrap();
-    let forgetful = Program::at("forgetful", &script).unwrap();
-    let outcome = torture::run(&forgetful, &torture_config(0, 1)).await.unwrap();
+    let config = options(&format!("{LIGHT} --kills 0 --all-kills 1 --bin {}", script.display()));
+    let outcome = torture::run(&config).await.unwrap();
     let breaks = |rule: &str| outcome.faults.iter().any(|fault| fault.starts_with(rule));
     assert!(breaks("witness: lost"), "{:#?}", outcome.faults);
     assert!(breaks("revisions: revision-went-back"), "{:#?}", outcome.faults);
@@ -65,21 +51,15 @@ async fn a_server_that_forgets_is_found_out() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_was_down_catches_up_by_a_snapshot() {
     let _turn = alone().await;
-    let config = rejoin::Config {
-        writes: 4_000,
-        catchup_entries: 500,
-        // Otherwise the log is not yet truncated after so few writes.
-        flags: vec!["--snapshot-count".into(), "1000".into()],
-        ..rejoin::Config::default()
-    };
-    let outcome = rejoin::run(&drystone(), &config).await.unwrap();
-    assert!(outcome.faults().is_empty(), "kept in {:?}\n{outcome}", outcome.kept());
+    // With the default snapshot count, so few writes would not truncate the log.
+    let line = "rejoin --writes 4000 --catchup-entries 500 --server-flag=--snapshot-count=1000";
+    assert_passed(&rejoin::run(&options(line)).await.unwrap());
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_list_of_everything_takes_no_memory() {
     let _turn = alone().await;
-    let config = list::Config { keys: 50_000, plain: false, ..list::Config::default() };
-    let outcome = list::run(&drystone(), &config).await.unwrap();
-    assert!(outcome.faults().is_empty(), "{outcome}");
+    let mut config: list::Config = options("list --keys 50000");
+    config.plain = false;
+    assert_passed(&list::run(&config).await.unwrap());
 }

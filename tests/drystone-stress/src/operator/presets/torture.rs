@@ -13,196 +13,121 @@
 mod final_state;
 mod kills;
 
-use crate::counts::{Counts, spread};
 use crate::load::{self, KEYS_MAX, RecordedWorkload};
 use crate::operator::cluster::{Operator, Setup};
+use crate::options::Server;
 use crate::recorder::Recorder;
-use crate::report::{self, Run};
+use crate::report::{self, Report, Run};
 use crate::state::RunState;
 use anyhow::{Context as _, ensure};
-use drystone_cluster::Program;
 use drystone_judge::{History, Verdict};
-use std::fmt;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How the run is done.
-#[derive(Clone, Debug)]
+/// The options of the subcommand.
+#[derive(Clone, Debug, clap::Parser)]
 pub struct Config {
+    #[command(flatten)]
+    server: Server,
     /// How often the leader is killed.
-    pub leader_kills: u32,
-    /// How often all members are killed at once, after that.
-    pub all_kills: u32,
-    /// Members of the cluster.
-    pub members: usize,
-    /// Time after which to give up, from the start of the load.
-    pub time_max: Duration,
-    /// Clients that write.
-    pub writers: u16,
-    /// Writes per second, over all writers.
-    pub writes_per_second: u32,
-    /// Reads per second, over all readers.
-    pub reads_per_second: u32,
+    #[arg(long, default_value_t = 20)]
+    kills: u32,
+    /// How often all members are killed at once.
+    #[arg(long, default_value_t = 5)]
+    all_kills: u32,
+    /// Minutes after which to give up.
+    #[arg(long, default_value_t = 15)]
+    minutes_max: u64,
+    /// Writes per second, over all clients.
+    #[arg(long, default_value_t = 800)]
+    writes_per_second: u32,
+    /// Reads per second, over all clients.
+    #[arg(long, default_value_t = 600)]
+    reads_per_second: u32,
     /// Keys that are written.
-    pub keys: u16,
-    /// From a kill until the member is started again.
-    pub down: Duration,
-    /// From a recovery until the next kill.
-    pub pause: Duration,
-    /// Seed of all that clients choose.
-    pub seed: u64,
-    /// More flags for every member.
-    pub flags: Vec<String>,
+    #[arg(long, default_value_t = 64)]
+    keys: u16,
+    /// Seed of the clients' choices.
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
 }
-
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            leader_kills: 20,
-            all_kills: 5,
-            members: 3,
-            time_max: Duration::from_secs(15 * 60),
-            writers: 8,
-            writes_per_second: 800,
-            reads_per_second: 600,
-            keys: 64,
-            down: Duration::from_millis(500),
-            pause: Duration::from_millis(1500),
-            seed: 1,
-            flags: Vec::new(),
-        }
-    }
-}
-
-/// The result of a run.
-#[derive(Debug)]
-pub struct Outcome {
-    /// What was counted and measured.
-    pub figures: Figures,
-    /// What was wrong; empty if nothing was.
-    pub faults: Vec<String>,
-    /// Data, logs and the history, kept if anything was wrong.
-    pub kept: Option<PathBuf>,
-}
-
-/// Figures of one run; [`fmt::Display`] prints them as tables.
-#[derive(Clone, Debug, Default)]
-pub struct Figures {
-    /// Which server.
-    pub program: String,
-    /// Time of the load.
-    pub took: Duration,
-    /// Processes killed.
-    pub kills: usize,
-    /// Raft's term before the first kill and after the last.
-    pub terms: (u64, u64),
-    /// The longest time without an acknowledged write, for each kill of the leader.
-    pub leader_gaps: Vec<Duration>,
-    /// The same for each kill of all members.
-    pub all_gaps: Vec<Duration>,
-    /// Counts of the load.
-    pub counts: Counts,
-}
-
-/// Pause of the watches that begin again and again.
-const WATCH_PAUSE: Duration = Duration::from_secs(1);
 
 /// Runs it, with its progress on standard error.
 ///
 /// # Errors
-/// What kept it from being done; what it found is in the [`Outcome`].
-pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Outcome> {
-    let mut setup = Setup::new(program, config.members, &config.flags);
+/// What kept it from being done; what it found is in the [`Report`].
+pub async fn run(config: &Config) -> anyhow::Result<Report> {
+    let mut setup = Setup::new(&config.server.program()?, 3, &config.server.flags);
     // The recorded load takes the place of the operator's clients.
     setup.load.writers = 0;
-    let mut figures = Figures { program: program.title(), ..Figures::default() };
+
+    let mut report = Report::default();
     let mut history = History::default();
-    let mut faults = Vec::new();
     let run = Operator::run(setup, config.seed, async |operator| {
-        faults = kill_under_load(operator, config, &mut history, &mut figures).await?;
-        ensure!(faults.is_empty(), "after these steps:");
+        kill_under_load(operator, config, &mut history, &mut report).await?;
+        check(&operator.endpoints(&operator.members()), &mut history, &mut report).await?;
+        ensure!(report.faults.is_empty(), "after these steps:");
         Ok(String::new())
     });
     let Run { seen, kept, .. } = run.await;
-    faults.extend(seen.err());
-    if let Some(dir) = &kept {
-        report::write(dir, &history, &faults)?;
-    }
-    Ok(Outcome { figures, faults, kept })
+
+    report.faults.extend(seen.err());
+    report.kept = kept;
+    report.save(&history)?;
+    Ok(report)
 }
 
-/// What the checkers find wrong.
 async fn kill_under_load(
     operator: &mut Operator,
     config: &Config,
     history: &mut History,
-    figures: &mut Figures,
-) -> anyhow::Result<Vec<String>> {
+    report: &mut Report,
+) -> anyhow::Result<()> {
     let mut ids = Vec::new();
     for n in operator.members() {
         operator.nodes[n].process.ready().await?;
         ids.push(operator.id(n).await?);
     }
+    let program = operator.setup.program.clone();
     let state = Arc::new(RunState::new(operator.endpoints(&operator.members())));
-    eprintln!("torture: {} on {:?}", figures.program, state.endpoints);
-    let recorder = Arc::new(Recorder::new(state.clone(), ids));
-    let mut load =
-        RecordedWorkload::start(&recorder, &load_config(&operator.setup.program, config));
-    let killed =
-        tokio::time::timeout(config.time_max, kills::run(operator, &state, config, figures));
-    let killed = killed.await.with_context(|| format!("not done within {:?}", config.time_max));
-    let checked = match killed {
-        Ok(Ok(())) => finish(load, &recorder, (history, &mut figures.counts)).await,
-        Ok(Err(error)) | Err(error) => {
-            load.stop_clients().await?;
-            history.operations = recorder.take_operations();
-            Err(error)
-        }
-    };
-    figures.took = state.epoch.elapsed();
-    figures.counts.count(history, &recorder);
-    checked
-}
+    eprintln!("torture: {} on {:?}", program.title(), state.endpoints);
 
-fn load_config(program: &Program, config: &Config) -> load::Config {
-    load::Config {
+    let load = load::Config {
         seed: config.seed,
-        writers: config.writers,
+        writers: 8,
         writes_per_second: config.writes_per_second,
         reads_per_second: config.reads_per_second,
         keys: config.keys.clamp(1, KEYS_MAX),
         // The log is rebuilt from events, which do not show leases and compactions.
         leases_and_compactions: false,
         sort_ties: program.kind() != "etcd",
-        watch_pause: WATCH_PAUSE,
-    }
+        watch_pause: Duration::from_secs(1),
+    };
+    let load = RecordedWorkload::start(&Arc::new(Recorder::new(state.clone(), ids)), &load);
+
+    let mut kills = kills::Figures::default();
+    let limit = Duration::from_secs(config.minutes_max.saturating_mul(60));
+    let killed = tokio::time::timeout(limit, kills::run(operator, &state, config, &mut kills));
+    let killed = killed.await.with_context(|| format!("not done within {limit:?}")).flatten();
+    let finished = load.finish(killed, history, &mut report.counts).await;
+
+    report.figure("server", program.title());
+    report.figure("time", format!("{:.1?}", state.epoch.elapsed()));
+    kills.add_to(report);
+    finished
 }
 
-/// Ends the load, and checks the history and the members; what is wrong.
-async fn finish(
-    mut load: RecordedWorkload,
-    recorder: &Recorder,
-    (history, counts): (&mut History, &mut Counts),
-) -> anyhow::Result<Vec<String>> {
-    let settled_at = recorder.state.epoch.elapsed();
-    load.stop_clients().await?;
-    let written = load.write_last().await;
-    let last = written.as_ref().map_or(0, |revisions| revisions.last().copied().unwrap_or(0));
-    let drained = match written {
-        Ok(revisions) => load.drain_watches(revisions).await,
-        Err(error) => Err(error),
-    };
-    history.operations = recorder.take_operations();
-    history.streams = drained?;
-    history.settled_at = Some(settled_at);
-    counts.revisions = last;
-
-    let mut faults = Vec::new();
+/// Checks the members' final state and the recorded history.
+async fn check(
+    endpoints: &[String],
+    history: &mut History,
+    report: &mut Report,
+) -> anyhow::Result<()> {
+    let last = report.counts.revisions;
     eprintln!("torture: reading the history, {last} revisions");
-    let endpoints = &recorder.state.endpoints;
-    let events = final_state::events(endpoints, last, &mut faults).await;
-    counts.hashes = final_state::compare(endpoints, last, &events, &mut faults).await;
+    let events = final_state::events(endpoints, last, &mut report.faults).await;
+    report.counts.hashes = final_state::compare(endpoints, last, &events, &mut report.faults).await;
+
     eprintln!("torture: checking {} calls", history.operations.len());
     let mut checked = std::mem::take(history);
     let checking = tokio::task::spawn_blocking(move || {
@@ -213,32 +138,6 @@ async fn finish(
     });
     let verdicts: [Verdict; 3];
     (*history, verdicts) = checking.await.context("the checkers panicked")?;
-    faults.extend(verdicts.iter().flat_map(report::violations));
-    Ok(faults)
-}
-
-impl fmt::Display for Figures {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(f, "{}", self.counts)?;
-        let (first, last) = self.terms;
-        let rows = [
-            ("figure", "value".to_owned()),
-            ("---", "---".to_owned()),
-            ("server", self.program.clone()),
-            ("time", format!("{:.1?}", self.took)),
-            ("kills of the leader", self.leader_gaps.len().to_string()),
-            ("kills of all members", self.all_gaps.len().to_string()),
-            ("processes killed", self.kills.to_string()),
-            ("elections (terms)", format!("{} ({first} to {last})", last.saturating_sub(first))),
-            ("no write acknowledged, leader killed", spread(&self.leader_gaps)),
-            ("no write acknowledged, all killed", spread(&self.all_gaps)),
-        ];
-        for (name, value) in rows {
-            writeln!(f, "| {name} | {value} |")?;
-        }
-        for (name, value) in self.counts.rows() {
-            writeln!(f, "| {name} | {value} |")?;
-        }
-        Ok(())
-    }
+    report.faults.extend(verdicts.iter().flat_map(report::violations));
+    Ok(())
 }

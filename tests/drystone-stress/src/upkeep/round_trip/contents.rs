@@ -1,6 +1,6 @@
 //! Everything that a snapshot must carry over, as a client sees it.
 
-use super::load::{all_pairs, events_until, watch_from};
+use crate::members::{all_pairs, events_until, watch_from};
 use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
@@ -18,9 +18,9 @@ impl Contents {
             let compacted = found.compact_revision;
             lines.push(format!("hash {hash} at revision {revision}, compacted at {compacted}"));
         }
-        lines.extend(all_pairs(client).await?.iter().map(|pair| format!("{pair:?}")));
+        lines.extend(all_pairs(client).await?.kvs.iter().map(|pair| format!("{pair:?}")));
         let (first, last) = revisions.first().zip(revisions.last()).context("no revisions")?;
-        let events = events_until(&mut watch_from(client, *first), *last).await?;
+        let events = events_until(&mut watch_from(client, *first, false), *last).await?;
         lines.extend(events.iter().map(|event| format!("{event:?}")));
 
         let mut leases = client.lease_leases(pb::LeaseLeasesRequest {}).await?.leases;

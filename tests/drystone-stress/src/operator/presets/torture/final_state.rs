@@ -1,10 +1,10 @@
 //! Whether all members have the same history, keys, hashes and member list at the end.
 
-use crate::load::{KEY_PREFIX, KEY_PREFIX_END};
-use crate::members::{client, hash};
+use crate::members::{all_pairs, client, events_until, hash, watch_from};
+use anyhow::{Context as _, ensure};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::mvccpb::{Event, KeyValue, event::EventType};
-use drystone_client::WatchOptions;
+use drystone_client::Client;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -22,8 +22,9 @@ pub(super) async fn events(
 ) -> Vec<Event> {
     let mut first: Option<Vec<Event>> = None;
     for endpoint in endpoints {
-        let read = tokio::time::timeout(HISTORY_MAX, read_events(endpoint, last)).await;
-        let read = read.unwrap_or_else(|_| Err(format!("not read within {HISTORY_MAX:?}")));
+        let mut watch = watch_from(&client(std::slice::from_ref(endpoint), CALL_MAX), 1, true);
+        let read = tokio::time::timeout(HISTORY_MAX, events_until(&mut watch, last)).await;
+        let read = read.with_context(|| format!("not read within {HISTORY_MAX:?}")).flatten();
         match (read, &first) {
             (Err(why), _) => faults.push(format!("history of {endpoint}: {why}")),
             (Ok(events), None) => first = Some(events),
@@ -41,26 +42,6 @@ pub(super) async fn events(
     first.unwrap_or_default()
 }
 
-async fn read_events(endpoint: &str, last: i64) -> Result<Vec<Event>, String> {
-    let client = client(&[endpoint.to_owned()], CALL_MAX);
-    let everything = pb::WatchCreateRequest {
-        key: vec![0].into(),
-        range_end: vec![0].into(),
-        start_revision: 1,
-        prev_kv: true,
-        ..Default::default()
-    };
-    let mut watch = client.watch(everything, WatchOptions::default());
-    let mut events: Vec<Event> = Vec::new();
-    let revision = |event: &Event| event.kv.as_ref().map_or(0, |pair| pair.mod_revision);
-    while events.last().map_or(0, revision) < last {
-        let response = watch.next().await.map_err(|error| error.to_string())?;
-        let response = response.filter(|response| !response.canceled).ok_or("canceled")?;
-        events.extend(response.events);
-    }
-    Ok(events)
-}
-
 /// Compares the members with each other and with the history. Gives each hash that was found, with
 /// its revision and how many members have it.
 pub(super) async fn compare(
@@ -73,17 +54,9 @@ pub(super) async fn compare(
     let mut lists: BTreeMap<String, Vec<&String>> = BTreeMap::new();
     let mut hashes: BTreeMap<(i64, u32), Vec<&String>> = BTreeMap::new();
     for endpoint in endpoints {
-        match pairs(endpoint, last).await {
-            Ok(pairs) if pairs == expected => {}
-            Ok(pairs) => {
-                let found = pairs.len();
-                let wanted = expected.len();
-                let differs = pairs.iter().zip(&expected).find(|(one, other)| one != other);
-                faults.push(format!(
-                    "{endpoint} lists {found} keys of {wanted}; the first different one: {differs:?}"
-                ));
-            }
-            Err(why) => faults.push(format!("keys of {endpoint}: {why}")),
+        let client = client(std::slice::from_ref(endpoint), CALL_MAX);
+        if let Err(why) = check_pairs(&client, last, &expected).await {
+            faults.push(format!("keys of {endpoint}: {why}"));
         }
         for revision in [last / 3, last / 3 * 2, last] {
             match hash(endpoint, revision).await {
@@ -91,8 +64,11 @@ pub(super) async fn compare(
                 Err(error) => faults.push(format!("{endpoint}: {error:#}")),
             }
         }
-        match member_list(endpoint).await {
-            Ok(list) => lists.entry(list).or_default().push(endpoint),
+        match client.member_list(pb::MemberListRequest { linearizable: true }).await {
+            Ok(mut list) => {
+                list.members.sort_by_key(|member| member.id);
+                lists.entry(format!("{:x?}", list.members)).or_default().push(endpoint);
+            }
             Err(why) => faults.push(format!("member list of {endpoint}: {why}")),
         }
     }
@@ -121,33 +97,16 @@ fn pairs_after(events: &[Event]) -> Vec<KeyValue> {
     pairs.into_values().cloned().collect()
 }
 
-/// All keys by a linearizable read of one member, at exactly the last revision.
-async fn pairs(endpoint: &str, last: i64) -> Result<Vec<KeyValue>, String> {
-    let client = client(&[endpoint.to_owned()], CALL_MAX);
-    let all = pb::RangeRequest {
-        key: KEY_PREFIX.into(),
-        range_end: KEY_PREFIX_END.into(),
-        ..Default::default()
-    };
-    let response = client.range(all).await.map_err(|error| error.to_string())?;
-    let revision = response.header.map_or(0, |header| header.revision);
-    if revision != last {
-        return Err(format!("it is at revision {revision}, not {last}"));
-    }
-    Ok(response.kvs)
-}
+/// A linearizable read must return these pairs, at exactly the last revision.
+async fn check_pairs(client: &Client, last: i64, expected: &[KeyValue]) -> anyhow::Result<()> {
+    let pb::RangeResponse { header, kvs, .. } = all_pairs(client).await?;
+    let revision = header.unwrap_or_default().revision;
+    ensure!(revision == last, "it is at revision {revision}, not {last}");
 
-/// Ids, names and URLs of all members, as this one lists them.
-async fn member_list(endpoint: &str) -> Result<String, String> {
-    let client = client(&[endpoint.to_owned()], CALL_MAX);
-    let request = pb::MemberListRequest { linearizable: true };
-    let mut list = client.member_list(request).await.map_err(|error| error.to_string())?;
-    list.members.sort_by_key(|member| member.id);
-    let one = |member: &pb::Member| {
-        let pb::Member { id, name, peer_ur_ls, client_ur_ls, is_learner } = member;
-        format!("{id:x} {name} {peer_ur_ls:?} {client_ur_ls:?} {is_learner}")
-    };
-    Ok(list.members.iter().map(one).collect::<Vec<_>>().join("; "))
+    let difference = kvs.iter().zip(expected).find(|(one, other)| one != other);
+    ensure!(difference.is_none(), "the first difference is {difference:?}");
+    ensure!(kvs.len() == expected.len(), "it lists {} of {}", kvs.len(), expected.len());
+    Ok(())
 }
 
 #[cfg(test)]

@@ -1,11 +1,44 @@
 //! Kills members, and waits each time until the cluster serves again.
 
-use super::{Config, Figures};
+use super::Config;
+use crate::counts::spread;
 use crate::members::{Leader, leader};
 use crate::operator::cluster::Operator;
 use crate::operator::plan::Step;
+use crate::report::Report;
 use crate::state::RunState;
 use anyhow::{Context as _, ensure};
+use std::time::Duration;
+
+/// From a kill until the member is started again.
+const DOWN: Duration = Duration::from_millis(500);
+/// From a recovery until the next kill.
+const PAUSE: Duration = Duration::from_millis(1500);
+
+#[derive(Default)]
+pub(super) struct Figures {
+    /// Processes killed.
+    kills: usize,
+    /// Raft's term before the first kill and after the last.
+    terms: (u64, u64),
+    /// The longest time without an acknowledged write, for each kill of the leader.
+    leader_gaps: Vec<Duration>,
+    /// The same for each kill of all members.
+    all_gaps: Vec<Duration>,
+}
+
+impl Figures {
+    pub(super) fn add_to(&self, report: &mut Report) {
+        let (first, last) = self.terms;
+        let elections = last.saturating_sub(first);
+        report.figure("kills of the leader", self.leader_gaps.len());
+        report.figure("kills of all members", self.all_gaps.len());
+        report.figure("processes killed", self.kills);
+        report.figure("elections (terms)", format!("{elections} ({first} to {last})"));
+        report.figure("no write acknowledged, leader killed", spread(&self.leader_gaps));
+        report.figure("no write acknowledged, all killed", spread(&self.all_gaps));
+    }
+}
 
 /// Does all kills.
 ///
@@ -19,9 +52,9 @@ pub(super) async fn run(
 ) -> anyhow::Result<()> {
     let first = find_leader(operator, state).await?;
     until_written(operator, state).await?;
-    for round in 0..config.leader_kills + config.all_kills {
-        operator.step(Step::Wait(config.pause)).await?;
-        let (members, gaps) = if round < config.leader_kills {
+    for round in 0..config.kills + config.all_kills {
+        operator.step(Step::Wait(PAUSE)).await?;
+        let (members, gaps) = if round < config.kills {
             (vec![find_leader(operator, state).await?.member], &mut figures.leader_gaps)
         } else {
             (operator.members(), &mut figures.all_gaps)
@@ -31,7 +64,7 @@ pub(super) async fn run(
         operator.kill_at_once(&members).await?;
         members.iter().for_each(|n| state.count_restart(*n));
         figures.kills += members.len();
-        operator.step(Step::Wait(config.down)).await?;
+        operator.step(Step::Wait(DOWN)).await?;
         members.iter().try_for_each(|n| operator.start(*n))?;
         for n in &members {
             operator.nodes[*n].process.ready().await?;
@@ -41,7 +74,7 @@ pub(super) async fn run(
         gaps.push(gap);
         eprintln!("torture: killed members {members:?}; no write was acknowledged for {gap:.2?}");
     }
-    operator.step(Step::Wait(config.pause)).await?;
+    operator.step(Step::Wait(PAUSE)).await?;
     figures.terms = (first.term, find_leader(operator, state).await?.term);
     Ok(())
 }
