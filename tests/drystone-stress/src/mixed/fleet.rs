@@ -26,6 +26,10 @@ pub(super) const LOG_ENTRIES: u64 = 100;
 /// Limit on each wait.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(120);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+// Messages about damaged or diverged data. The tests below fail if one is reworded.
+const QUARANTINED: &str = "quarantined and serves no clients";
+const DIVERGED: &str = "another one differs";
+const ETCD_ALARM: &str = "alarm raised";
 /// No member may log one of these.
 const FORBIDDEN: [&str; 8] = [
     r#""level":"panic""#,
@@ -33,9 +37,9 @@ const FORBIDDEN: [&str; 8] = [
     "panic: ",
     "fatal error: ",
     "panicked at",
-    "it is quarantined",
-    "another one differs",
-    "alarm raised",
+    QUARANTINED,
+    DIVERGED,
+    ETCD_ALARM,
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -232,5 +236,33 @@ impl Fleet {
         }
         ensure!(compacted == [compacted[0]; MEMBERS], "compacted revisions differ: {compacted:?}");
         Ok((revision, hashes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tools;
+
+    /// A passing run never sees these messages, so it cannot notice that they no longer match.
+    #[test]
+    fn drystone_still_logs_the_forbidden_messages() {
+        let server = concat!(env!("CARGO_MANIFEST_DIR"), "/../../crates/drystone-server/src");
+        for (file, message) in [
+            ("member/quarantine.rs", QUARANTINED),
+            ("integrity/digest.rs", DIVERGED),
+            ("migration/agreement.rs", DIVERGED),
+        ] {
+            let source = std::fs::read_to_string(format!("{server}/{file}")).expect(file);
+            let mut calls = source.split("error!(").skip(1).filter_map(|it| it.split_once(");"));
+            let is_logged = calls.any(|(arguments, _)| arguments.contains(message));
+            assert!(is_logged, "{file} no longer logs {message:?}: update FORBIDDEN");
+        }
+    }
+
+    #[test]
+    fn etcd_still_has_the_forbidden_message() {
+        let etcd = Program::etcd().unwrap();
+        tools::run(["grep", "-qF", ETCD_ALARM, tools::path_arg(etcd.path()).unwrap()]).unwrap();
     }
 }
