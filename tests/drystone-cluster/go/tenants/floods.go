@@ -112,6 +112,10 @@ func measureFloods(c cluster) {
 		slices.Sort(readRatios)
 		log.Printf("in a flood of %s, the p99 is %.1f times the calm one for writes, and %.1f for reads: medians of %.1f and %.1f",
 			kind, writeRatios[floodTurns/2], readRatios[floodTurns/2], writeRatios, readRatios)
+
+		worst := max(writeRatios[floodTurns/2], readRatios[floodTurns/2])
+		must.Hold(worst <= *slowdown,
+			"a flood of %s multiplies another tenant's p99 by %.1f; -slowdown-max is %v", kind, worst, *slowdown)
 	}
 
 	// From here on, only errors count.

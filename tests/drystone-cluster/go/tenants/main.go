@@ -20,6 +20,7 @@ var (
 	idleCount  = flag.Int("tenants", 1000, "idle tenants on three members, each with 70 watches")
 	phase      = flag.Duration("phase", 10*time.Second, "how long each load lasts")
 	flooders   = flag.Int("flooders", 256, "concurrent requests of a flood")
+	slowdown   = flag.Float64("slowdown-max", 5, "fail if a flood multiplies another tenant's p99 by more than this")
 	compaction = flag.Duration("compaction-interval", 0, "of the API servers, if not their default")
 	floodKind  = flag.String("flood", "", "internal: be the process that floods")
 )
