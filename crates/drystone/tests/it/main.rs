@@ -17,6 +17,25 @@ mod utl;
 
 use std::process::{Command, Output, Stdio};
 
+const DRYSTONE: &str = env!("CARGO_BIN_EXE_drystone");
+/// Data directories of etcd, by version.
+const ETCD_TESTDATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata");
+
+/// A `PATH` in which `drystone` is the binary under test.
+fn path_with_drystone() -> String {
+    let folder = std::path::Path::new(DRYSTONE).parent().unwrap();
+    format!("{}:{}", folder.display(), std::env::var("PATH").unwrap())
+}
+
+fn free_port() -> u16 {
+    drystone_process::free_ports(1).unwrap()[0]
+}
+
+/// Whether this user may run `unshare` with these arguments.
+fn can_unshare(args: &str) -> bool {
+    Command::new("unshare").args(args.split(' ')).output().is_ok_and(|it| it.status.success())
+}
+
 fn drystone(args: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
     command.args(args);
