@@ -26,6 +26,12 @@ jobs:
             rust: "1.95"
             # Some tests need mounts and network namespaces, and none may be skipped.
             run: sudo -E env "PATH=$PATH" "HOME=$HOME" .ci/run && sudo chown -R "$USER" ~/.cache ~/go
+          # The etcdctl tables and the random streams, which take too long for .ci/run.
+          - name: comparison with etcd
+            rust: "1.95"
+            run: >-
+              cargo xtask test --no-run &&
+              cargo test --workspace --test it -- tables::etcdctl_against tables::a_random_stream
           - { name: semver, rust: "1.95", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }
           # Its cargo cannot read the checkout's configuration, which users of the crates do not get.

@@ -35,6 +35,20 @@ jobs:
               cargo build --locked --release --package drystone &&
               failover="$(tests/drystone-cluster/go/build)/failover -drystone target/release/drystone" &&
               $failover -seed $GITHUB_RUN_NUMBER flap && $failover -seed $GITHUB_RUN_NUMBER flip
+          - name: arbiter
+            packages: strace
+            run: >-
+              cargo build --locked --release --package drystone &&
+              bin=$(tests/drystone-cluster/go/build) &&
+              $bin/failover -drystone target/release/drystone -etcd $bin/etcd -seed $GITHUB_RUN_NUMBER arbiter
+          - name: client languages
+            # The runner already has Node.js, a JDK and Maven.
+            packages: libgrpc++-dev nginx php-cli pkg-config python3-venv rabbitmq-server ruby-grpc
+            run: >-
+              cargo build --locked --package drystone &&
+              tests/drystone-conformance/interop/run target/debug/drystone
+          - name: check perf
+            run: cargo test --locked --package drystone-ctl --test it perf_passes_with_a_fast_server -- --ignored
           - name: memory limit
             run: cargo test --locked --release --package drystone --test it memory::cgroup -- --ignored --nocapture
           - name: fuzzers
@@ -56,6 +70,8 @@ jobs:
       - run: |
           rustup toolchain install 1.95 --profile minimal
           rustup default 1.95
+      - if: matrix.packages
+        run: sudo apt-get update && sudo apt-get install --yes --no-install-recommends ${{ matrix.packages }}
       - name: Run as root, which faults of disks and networks need
         run: sudo -E env "PATH=$PATH" "HOME=$HOME" bash -ec '${{ matrix.run }}'
       - if: failure()
