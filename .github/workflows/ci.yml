@@ -32,6 +32,7 @@ jobs:
             run: >-
               cargo xtask test --no-run &&
               cargo test --workspace --test it -- tables::etcdctl_against tables::a_random_stream
+          - { name: features, rust: "1.95", run: cargo xtask features }
           - { name: semver, rust: "1.95", run: cargo xtask semver }
           - { name: outside, rust: stable, run: cargo xtask outside }
           # Its cargo cannot read the checkout's configuration, which users of the crates do not get.
