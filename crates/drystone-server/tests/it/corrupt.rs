@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use super::{READY_MAX, config, eventually, find, put, three_with};
+use super::{config, eventually, find, put, three_with};
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::compare::{CompareTarget, TargetUnion};
 use drystone_api::etcdserverpb::kv_client::KvClient;
@@ -19,7 +19,6 @@ use drystone_rocks::RocksBackend;
 use drystone_server::{Config, Server};
 use std::ops::{Bound, ControlFlow};
 use std::path::Path;
-use std::time::Duration;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tonic::transport::Channel;
