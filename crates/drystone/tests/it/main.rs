@@ -64,6 +64,20 @@ fn the_first_argument_selects_the_program() {
 }
 
 #[test]
+fn config_check_accepts_missing_keys_but_not_invalid_ones() {
+    for flags in [
+        "--listen-peer-urls=https://127.0.0.1:1 --peer-cert-file=FILE --peer-key-file=FILE",
+        "--auth-token=jwt,sign-method=RS256,priv-key=FILE",
+    ] {
+        for (file, is_accepted) in [("missing.pem", true), ("Cargo.toml", false)] {
+            let command = format!("config check {}", flags.replace("FILE", file));
+            let output = drystone(&Vec::from_iter(command.split(' ')));
+            assert_eq!(output.status.success(), is_accepted, "{command}: {output:?}");
+        }
+    }
+}
+
+#[test]
 fn a_bad_flag_exits_with_etcds_code_and_a_hint() {
     let unknown = drystone(&["--frob=1"]);
     assert_eq!(unknown.status.code(), Some(2));

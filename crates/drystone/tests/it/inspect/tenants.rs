@@ -138,7 +138,7 @@ async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
         "--audit-log-path=$PWD/audit.log",
     ];
     let mut site = with_tenant(&flags).await;
-    let revision = "$(ada get a -w fields | awk '/\"Revision\"/ {print $3}')";
+    let revision = "$(ctl get a -w fields | awk '/\"Revision\"/ {print $3}')";
     let archived = format!(
         "for _ in $(seq 300); do drystone utl backup list file://$PWD/backup -w json | grep -q '\"lastRevision\":'{revision} && break; sleep 0.1; done"
     );
