@@ -1,6 +1,7 @@
 //! `ctl top`, `du`, `history`, `diff`, `revert` and the audit trail against real servers.
 
 mod audit;
+mod lock;
 mod priorities;
 mod revert;
 mod tenants;
