@@ -20,7 +20,6 @@ pub(super) const TERMS: &str = "terms.json";
 pub(super) const QUARANTINE: &str = "quarantine.json";
 const FORCED: &str = "forced.json";
 const SUPERSEDED: &str = "superseded.json";
-const FORCED_PEER: &str = "forced-peer.json";
 /// The field of `identity.json` that tells a damaged id from that of another member.
 const CHECKSUM: &str = "idsChecksum";
 
@@ -142,7 +141,6 @@ impl Layout {
     pub(super) fn clear_identity(&self) -> anyhow::Result<()> {
         remove(self.own_member()?, IDENTITY)?;
         remove(self.own_member()?, SUPERSEDED)?;
-        self.forget_forced_peer()?;
         remove(self.own_member()?, STALE)
     }
 
@@ -213,28 +211,10 @@ impl Layout {
         if is_forced { write(member, FORCED, &json!({})) } else { remove(member, FORCED) }
     }
 
-    /// Durably records that the member at `peer_url` was forced into a cluster without this one. That happens
-    /// once until [`Layout::forget_forced_peer`], so an operator who deletes the record has the last word.
+    /// Durably records that the member at `peer_url` was forced into a cluster without this one.
     #[doc(hidden)]
-    pub fn set_superseded(&self, peer: MemberId, peer_url: &str) -> anyhow::Result<()> {
-        let member = self.own_member()?;
-        if self.forced_peer()? == Some(peer) {
-            return Ok(());
-        }
-        write(member, SUPERSEDED, &json!({"peer": peer_url}))?;
-        write(member, FORCED_PEER, &json!({"member": peer.to_string()}))
-    }
-
-    /// The peer that has last superseded this member.
-    #[doc(hidden)]
-    pub fn forced_peer(&self) -> anyhow::Result<Option<MemberId>> {
-        Ok(read(&self.own_member()?.join(FORCED_PEER), |json| hex(json, "member").map(MemberId))?)
-    }
-
-    /// Lets that peer supersede this member again.
-    #[doc(hidden)]
-    pub fn forget_forced_peer(&self) -> anyhow::Result<()> {
-        remove(self.own_member()?, FORCED_PEER)
+    pub fn set_superseded(&self, peer_url: &str) -> anyhow::Result<()> {
+        write(self.own_member()?, SUPERSEDED, &json!({"peer": peer_url}))
     }
 
     /// Fails after [`Layout::set_superseded`].
@@ -244,9 +224,9 @@ impl Layout {
         if let Some(peer) = read(&path, |json| json["peer"].as_str().map(str::to_owned))? {
             bail!(
                 "the member at {peer} was restarted with --force-new-cluster and runs the cluster without \
-                 this one, which may have writes that it lacks. To join it, move this data directory away \
-                 and use `member add`. To go back to this member's data instead, stop that cluster and \
-                 delete {}",
+                 this one, which may have writes that it lacks. Choose the data to keep. To keep this member's, \
+                 stop that cluster, move its data directories away, and delete {}. To keep that cluster's, \
+                 move this data directory away and use `member add`",
                 path.display()
             );
         }

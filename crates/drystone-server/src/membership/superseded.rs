@@ -2,7 +2,8 @@
 //!
 //! A majority that returns after it was given up would accept writes behind the same endpoints as the forced member.
 //! So it stops, as in etcd. But it may have the only copy of some writes, so it does not count as removed: a file
-//! keeps it from starting, also while the forced member restarts, until an operator has chosen a side.
+//! keeps it from starting, also while the forced member restarts, until an operator has chosen a side. If the forced
+//! member runs after that, this one stops again: nothing shows that clients have stopped using it.
 
 use crate::member::cluster::Cluster;
 use crate::member::transport::parse_urls;
@@ -16,15 +17,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const ASK_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn watch(cluster: Arc<Cluster>, mut stop: watch::Receiver<bool>) {
-    let mut overruled = cluster.layout.forced_peer().ok().flatten();
     while sleep_unless_stopped(CHECK_INTERVAL, &mut stop).await {
-        // Once that peer is back in this cluster, forcing it again is a new decision.
-        let history = overruled.and_then(|peer| cluster.histories.peers.get(peer));
-        let is_back = history.is_some_and(|it| it.id().0 != 0 && it.id() == cluster.history().id());
-        if is_back && cluster.layout.forget_forced_peer().is_ok() {
-            overruled = None;
-        }
-
         if stop_if_superseded(&cluster).await {
             return;
         }
@@ -44,7 +37,7 @@ pub(crate) async fn stop_if_superseded(cluster: &Cluster) -> bool {
         for url in parse_urls(&peer.peer_urls) {
             // A copy from before a forced recovery has another ID too, but never knew this member.
             if cluster.fetch.with_timeout(ASK_TIMEOUT).has_removed(&url, cluster.member).await {
-                let recorded = cluster.layout.set_superseded(peer.member_id(), &url.to_string());
+                let recorded = cluster.layout.set_superseded(&url.to_string());
                 if let Err(error) = recorded.and_then(|()| cluster.layout.refuse_superseded()) {
                     cluster.lifecycle.supersede(&error);
                     return true;

@@ -54,7 +54,6 @@ fn a_copy_at_another_address_is_forced_while_its_cluster_runs() {
 fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down() {
     let mut site = Site::of_three();
     site.terminate(0);
-    site.copy("m0", "before");
     site.ask(1, "put new v");
     site.terminate_all(&[1, 2]);
     site.start(0, ALL, &[FORCE]);
@@ -63,7 +62,7 @@ fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down
     [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
     let both_stop = |site: &mut Site| {
         for log in [1, 2].map(|n| site.refusal(n)) {
-            assert!(log.contains("stop that cluster and delete"), "{log}");
+            assert!(log.contains("stop that cluster, move its data directories away"), "{log}");
             assert!(!log.contains("must be removed") && !log.contains("/proc/self"), "{log}");
         }
     };
@@ -79,26 +78,17 @@ fn members_accept_no_removal_from_a_cluster_that_was_forced_while_they_were_down
     [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
     [1, 2].into_iter().for_each(|n| assert_eq!(site.all_keys(n, "l"), "new old"));
 
-    // A lone member restarts with the flag, and does not stop the side that the operator has chosen.
-    site.start(0, ALL, &[FORCE]);
-    assert_eq!(site.all_keys(0, "l"), "old");
-    site.terminate(1);
-    site.start(1, ALL, &[]);
-    assert_eq!(site.all_keys(1, "l"), "new old");
+    // The forced member has kept its data, so each of its starts would give a second writable cluster.
+    for flags in [&[FORCE][..], &[]] {
+        site.start(0, ALL, flags);
+        assert_eq!(site.all_keys(0, "l"), "old");
+        both_stop(&mut site);
 
-    // It returns to the cluster with its earlier data, and is later forced again.
-    site.lose_disk(0);
-    site.copy("before", "m0");
-    site.start(0, ALL, &[]);
-    assert_eq!(site.all_keys(0, "l"), "new old");
-    for file in ["m1/member/forced-peer.json", "m2/member/forced-peer.json"] {
-        site.awaited(|| if site.path(file).exists() { Err(file.into()) } else { Ok(()) });
+        site.terminate(0);
+        site.shell("rm m1/member/superseded.json m2/member/superseded.json");
+        [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
+        [1, 2].into_iter().for_each(|n| assert_eq!(site.all_keys(n, "l"), "new old"));
     }
-    site.terminate_all(ALL);
-    site.start(0, ALL, &[FORCE]);
-    site.serves_old_key(0);
-    [1, 2].into_iter().for_each(|n| site.start(n, ALL, &[]));
-    both_stop(&mut site);
 }
 
 #[test]
