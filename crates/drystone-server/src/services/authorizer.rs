@@ -77,14 +77,30 @@ impl Authorizer {
         mut request: T,
     ) -> Result<Authorized<T>, EtcdError> {
         let authority = match self.authorize_in_place(caller, &mut request).await {
-            Err(EtcdError::PermissionDenied) if self.cluster.raft.leader().is_some() => {
-                let limit = self.cluster.config.election_timeout();
-                let _ = Box::pin(tokio::time::timeout(limit, self.reader.confirm_read())).await;
+            Err(EtcdError::PermissionDenied) => {
+                self.try_to_catch_up().await;
                 self.check(caller, &mut request)?
             }
             outcome => outcome?,
         };
         Ok(Authorized::new(request, authority))
+    }
+
+    /// Whether the caller is a tenant that this member did not know when it issued `authority`. Until the first
+    /// tenant exists, a certificate needs no user for leases, so its lease IDs were accepted but not translated.
+    pub(crate) async fn has_missed_tenant(&self, authority: &Authority) -> bool {
+        let (Some(who), None) = (authority.who(), authority.tenant()) else { return false };
+        if self.cluster.auth().is_enabled() && self.cluster.auth().user(&who.user).is_none() {
+            self.try_to_catch_up().await;
+        }
+        self.cluster.auth().tenant(&who.user).is_some()
+    }
+
+    async fn try_to_catch_up(&self) {
+        let cluster = &self.cluster;
+        let limit = cluster.config.request_timeout();
+        let leaderless = Box::pin(cluster.raft.leader_becomes(limit, |leader| leader.is_none()));
+        futures::future::select(leaderless, Box::pin(self.reader.confirm_read())).await;
     }
 
     /// [`Self::authorize`] for proposals. Before it denies a request it waits until this member

@@ -233,9 +233,14 @@ impl Lease for LeaseService {
         request: Request<LeaseTimeToLiveRequest>,
     ) -> Result<Response<LeaseTimeToLiveResponse>, Status> {
         let (caller, request) = split(request);
-        let (request, authority) =
-            self.authorizer.authorize_current(&caller, request).await?.into_parts();
+        let authorize = || self.authorizer.authorize_current(&caller, request);
+        let (mut request, mut authority) = authorize().await?.into_parts();
         let mut response = time_to_live(&self.proposer, &request).await?;
+        if response.ttl < 0 && self.authorizer.has_missed_tenant(&authority).await {
+            (request, authority) = authorize().await?.into_parts();
+            response = time_to_live(&self.proposer, &request).await?;
+        }
+
         if let Some(tenant) = authority.tenant().cloned() {
             // This member then knows whose the lease is, unless that has ended meanwhile.
             self.reader.confirm_read().await?;

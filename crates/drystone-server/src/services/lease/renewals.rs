@@ -45,12 +45,8 @@ pub(super) fn serve(
         async move {
             // The header has the revision of the contacted member before the renewal, as in etcd.
             let header = proposer.cluster.header(proposer.cluster.revision());
-            let permitted = permitted(&authorizer, &proposer, &caller, &ids).await;
-            let (in_store, denied) = permitted.unwrap_or_else(|error| (Vec::new(), Some(error)));
-            let (ttls, error) = match renew_all(&proposer, &in_store).await {
-                Ok(ttls) => (ttls, denied),
-                Err(error) => (Vec::new(), Some(error)),
-            };
+            let renewed = renew_permitted(&authorizer, &proposer, &caller, &ids).await;
+            let (ttls, error) = renewed.unwrap_or_else(|error| (Vec::new(), Some(error)));
             let response = move |(id, ttl)| LeaseKeepAliveResponse { header, id, ttl };
             (ids.into_iter().zip(ttls).map(response), error)
         }
@@ -69,17 +65,35 @@ pub(super) fn serve(
     }
 }
 
-/// The ids that leases have in the store, up to the first that the caller may not renew, and why not. It must be
-/// allowed to write all keys that are attached to a lease. For a tenant, the lease of another is 0, which no lease is.
-async fn permitted(
+/// Renews the leases up to the first that the caller may not renew. Returns their TTLs, and that denial.
+async fn renew_permitted(
     authorizer: &Authorizer,
     proposer: &Proposer,
     caller: &Caller,
     ids: &[i64],
 ) -> Result<(Vec<i64>, Option<EtcdError>), EtcdError> {
-    // This check does not depend on the lease.
-    let authorized = authorizer.authorize_current(caller, LeaseKeepAliveRequest::default()).await?;
-    let (_, authority) = authorized.into_parts();
+    let mut is_retry = false;
+    loop {
+        // This check does not depend on the lease.
+        let request = LeaseKeepAliveRequest::default();
+        let (_, authority) = authorizer.authorize_current(caller, request).await?.into_parts();
+        let (in_store, denied) = permitted(proposer, &authority, ids).await?;
+        let ttls = renew_all(proposer, &in_store).await?;
+
+        if is_retry || !ttls.contains(&0) || !authorizer.has_missed_tenant(&authority).await {
+            return Ok((ttls, denied));
+        }
+        is_retry = true;
+    }
+}
+
+/// The ids that leases have in the store, up to the first that the caller may not renew, and why not. It must be
+/// allowed to write all keys that are attached to a lease. For a tenant, the lease of another is 0, which no lease is.
+async fn permitted(
+    proposer: &Proposer,
+    authority: &Authority,
+    ids: &[i64],
+) -> Result<(Vec<i64>, Option<EtcdError>), EtcdError> {
     let mut ids = ids.to_vec();
     if let Some(tenant) = authority.tenant().cloned() {
         let in_store = move |machine: &Machine| {
@@ -87,11 +101,11 @@ async fn permitted(
             ids.map(|id| if machine.is_lease_of_another(&tenant, LeaseId(id)) { 0 } else { id })
                 .collect()
         };
-        return Ok((proposer.inspect(&authority, in_store).await?, None));
+        return Ok((proposer.inspect(authority, in_store).await?, None));
     }
     let Some(who) = authority.who().cloned() else { return Ok((ids, None)) };
     let may_renew = |reply| LeaseBatch::MayRenew(ids.clone(), who, reply);
-    let denial = proposer.ask_in_batch(&authority, may_renew).await?;
+    let denial = proposer.ask_in_batch(authority, may_renew).await?;
     ids.truncate(denial.map_or(usize::MAX, |(at, _)| at));
     Ok((ids, denial.map(|(_, error)| error)))
 }
