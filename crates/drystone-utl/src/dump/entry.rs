@@ -4,7 +4,7 @@
 
 use super::Line;
 use drystone_api::raftpb::{ConfChange, ConfChangeType};
-use drystone_machine::command::{ClusterChange, Command, Proposal, TenancyChange};
+use drystone_machine::command::{AuthCommand, ClusterChange, Command, Proposal, TenancyChange};
 use drystone_types::{Entry, EntryKind};
 use prost::Message;
 use serde_json::json;
@@ -83,6 +83,7 @@ fn describe(command: &Command, entry: &Entry) -> String {
             format!("alarm action={} member={:x} kind={}", it.action, it.member_id, it.alarm)
         }
         Command::Tenancy(change) => describe_tenancy(change),
+        Command::Auth(AuthCommand::Login(it)) => format!("login of {}", it.name.escape_default()),
         Command::LoginAttempt => "login attempt".to_owned(),
         // The fields may hold password hashes.
         Command::Auth(_) | Command::Downgrade(_) | Command::DowngradeTest(_) => {
@@ -110,7 +111,8 @@ fn describe_tenancy(change: &TenancyChange) -> String {
     use TenancyChange as Change;
     let (verb, tenant): (_, &str) = match change {
         Change::SetQuota(it) => {
-            return format!("set quota {} bytes={}", it.prefix.escape_ascii(), it.bytes);
+            let prefix = it.prefix.escape_ascii();
+            return format!("set quota {prefix} bytes={} per-folder={}", it.bytes, it.per_folder);
         }
         Change::RemoveQuota(prefix) => return format!("remove quota {}", prefix.escape_ascii()),
         Change::CompactTenant(it) => {

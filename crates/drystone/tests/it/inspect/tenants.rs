@@ -197,7 +197,9 @@ async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
     member.stop(Stop::Kill).await.unwrap();
     let dump = format!("drystone utl dump log --data-dir {}", member.data_dir().display());
     let log = run(&site, &dump);
-    for line in ["import keys into tenant ada", "reopen migration discard-tenants=true"] {
+    for line in
+        ["login of ada", "import keys into tenant ada", "reopen migration discard-tenants=true"]
+    {
         assert!(log.contains(line), "{line}: {log}");
     }
 }
