@@ -176,6 +176,13 @@ impl Survey {
         let settings = context.settings(&formats, Limit::Command, false)?;
         let given = context.endpoints(&settings).await?;
         let (settings, listed) = list(settings.without_retries(), &given).await?;
+        // A gRPC proxy lists itself instead of the members, without an ID.
+        if listed.iter().any(|member| member.id == 0) {
+            return Err(Failure::arguments(
+                "the endpoint is a gRPC proxy, but migrate must reach each member. Pass the members' client URLs as --endpoints",
+            ));
+        }
+
         let format = settings.printer.format;
         let mut survey = Self { format, members: Vec::new(), unequal_state: Vec::new() };
         let mut rounds = Vec::new();
