@@ -266,3 +266,21 @@ async fn a_follower_releases_only_the_log_that_it_has_found_in_the_archive() {
     write_for(&[&leader], 60).await;
     assert_eq!(follower.last_report().released, LogIndex(archived.0 - 16));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_share_that_is_mounted_between_any_two_requests_is_continued() {
+    for requests in 1..12 {
+        let bucket = Bucket::new(Rules::default());
+        let leader = Member::new(1);
+        let running = leader.run(&bucket, config(3_600, 0));
+        write_for(&[&leader], 3).await;
+        drop(running);
+        write_for(&[&leader], 3).await;
+
+        bucket.unmounted_requests.store(requests, std::sync::atomic::Ordering::Relaxed);
+        let _running = leader.run(&bucket, config(3_600, 0));
+        sleep(60 * SECOND).await;
+        let ends = Vec::from_iter(listings(&bucket).await.iter().map(|it| it.last().index));
+        assert_eq!(ends, [leader.last()], "mounted after {requests} requests");
+    }
+}

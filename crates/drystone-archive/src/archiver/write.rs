@@ -78,6 +78,10 @@ impl<S: Source> Archiver<S> {
         let ends_encryption = self.ends_encryption(newest).await;
         let mut archived_end = None;
         if self.position.is_none() {
+            // A share may have been mounted since the caller looked. The next round then continues its timeline.
+            if newest.is_some() && self.find().await?.is_some() {
+                return Ok(());
+            }
             archived_end = match self.archived_end().await {
                 Err(error) if error.is_damage() || error.is_denied_read() => None,
                 end => end?,
@@ -107,6 +111,11 @@ impl<S: Source> Archiver<S> {
         // the log and look again: the real archive has a timeline to continue.
         if newest.is_none() {
             self.write_head(&position).await?;
+            let ids = self.archive.timeline_ids(self.config.cluster).await?;
+            if ids.iter().any(|id| *id != position.timeline) {
+                // It was mounted just before that write. The new timeline has nothing but that head.
+                return self.archive.remove_notes(self.config.cluster, position.timeline).await;
+            }
         }
 
         let timeline = format!("{:016x}", position.timeline);

@@ -29,6 +29,8 @@ pub(super) struct Bucket {
     hangs: watch::Sender<bool>,
     images_hang: watch::Sender<bool>,
     largest_removal: Arc<AtomicUsize>,
+    /// For this many more requests, it looks empty and refuses writes.
+    pub(super) unmounted_requests: Arc<AtomicUsize>,
 }
 
 impl Bucket {
@@ -40,6 +42,7 @@ impl Bucket {
             hangs,
             images_hang: watch::Sender::new(false),
             largest_removal: Arc::default(),
+            unmounted_requests: Arc::default(),
         }
     }
 
@@ -55,6 +58,11 @@ impl Bucket {
     /// Whether uploads of images wait.
     pub(super) fn hang_images(&self, hang: bool) {
         self.images_hang.send_replace(hang);
+    }
+
+    fn is_unmounted(&self) -> bool {
+        let left = &self.unmounted_requests;
+        left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |it| it.checked_sub(1)).is_ok()
     }
 
     async fn wait_to_upload(&self, path: &Path) {
@@ -93,6 +101,9 @@ impl fmt::Display for Bucket {
 impl ObjectStore for Bucket {
     async fn put_opts(&self, path: &Path, bytes: PutPayload, _: PutOptions) -> Result<PutResult> {
         self.wait_to_upload(path).await;
+        if self.is_unmounted() {
+            return Err(Error::Generic { store: "bucket", source: "not mounted".into() });
+        }
         let mode =
             if self.rules.refuses_replacements { PutMode::Create } else { PutMode::Overwrite };
         self.objects.put_opts(path, bytes, mode.into()).await
@@ -141,6 +152,9 @@ impl ObjectStore for Bucket {
 
     async fn list_with_delimiter(&self, prefix: Option<&Path>) -> Result<ListResult> {
         self.hangs.subscribe().wait_for(|hangs| !hangs).await.map(drop).unwrap();
+        if self.is_unmounted() {
+            return InMemory::new().list_with_delimiter(prefix).await;
+        }
         self.objects.list_with_delimiter(prefix).await
     }
 
