@@ -1,5 +1,6 @@
 //! TLS for clients and members of a complete server.
 
+mod lagging;
 mod probes;
 mod promote;
 

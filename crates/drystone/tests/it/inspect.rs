@@ -266,7 +266,9 @@ async fn a_member_that_hangs_is_avoided_and_a_proxy_is_not_compared_with_a_file(
         "drystone grpc-proxy start --endpoints $ETCDCTL_ENDPOINTS --namespace /ns --listen-addr {proxy} \
          --advertise-client-url {proxy} > log 2>&1 & trap \"kill $!\" EXIT; ETCDCTL_ENDPOINTS={proxy}"
     );
-    site.fails(&format!("{start}; ctl revert '' --to s.db --yes"), 128, "may hide a namespace");
+    let migrate = "ctl migrate status 2>&1 | grep 'is a gRPC proxy'";
+    let script = format!("{start}; ctl get a; {migrate}; ctl revert '' --to s.db --yes");
+    site.fails(&script, 128, "may hide a namespace");
 }
 
 #[tokio::test(flavor = "multi_thread")]
