@@ -18,6 +18,10 @@ async fn own_timeline(
 ) -> Result<Option<(u64, Option<Head>)>, Error> {
     for id in archive.timeline_ids(cluster).await?.into_iter().rev().take(TIMELINES_MAX) {
         let head = archive.head(cluster, id).await?;
+        // A file system keeps the directory of a timeline whose objects are all deleted.
+        if head.is_none() && archive.timeline(cluster, id, false).await?.end().is_none() {
+            continue;
+        }
         if head.is_none_or(|head| [HistoryId::NONE, history].contains(&head.history))
             || mutant!("archive.continued_by_index_and_term")
         {

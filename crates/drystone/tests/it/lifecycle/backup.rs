@@ -411,6 +411,8 @@ fn an_archive_that_is_mounted_late_is_continued() {
     let cluster = fs::read_dir(site.path("archive")).unwrap().next().unwrap().unwrap().path();
     fs::rename(&cluster, site.path("unmounted")).unwrap();
     std::os::unix::fs::symlink(site.path("mounted"), &cluster).unwrap();
+    // A mount in the middle of a round leaves an empty timeline like this one.
+    fs::create_dir(site.path("unmounted/00000fffffffffff")).unwrap();
 
     site.start_archiving(0, &[0], &[]);
     site.wait_for_log(0, "the backup failed");
