@@ -26,10 +26,9 @@ pub(super) const LOG_ENTRIES: u64 = 100;
 /// Limit on each wait.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(120);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
-// Messages about damaged or diverged data. The tests below fail if one is reworded.
+// Messages about damaged or diverged data. The test below fails if one is reworded.
 const QUARANTINED: &str = "quarantined and serves no clients";
 const DIVERGED: &str = "another one differs";
-const ETCD_ALARM: &str = "alarm raised";
 /// No member may log one of these.
 const FORBIDDEN: [&str; 8] = [
     r#""level":"panic""#,
@@ -39,7 +38,8 @@ const FORBIDDEN: [&str; 8] = [
     "panicked at",
     QUARANTINED,
     DIVERGED,
-    ETCD_ALARM,
+    // Only etcd 3.5 logs this. `verify` finds the alarms of every version in the members' status.
+    "alarm raised",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -242,7 +242,6 @@ impl Fleet {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::tools;
 
     /// A passing run never sees these messages, so it cannot notice that they no longer match.
     #[test]
@@ -258,11 +257,5 @@ mod tests {
             let is_logged = calls.any(|(arguments, _)| arguments.contains(message));
             assert!(is_logged, "{file} no longer logs {message:?}: update FORBIDDEN");
         }
-    }
-
-    #[test]
-    fn etcd_still_has_the_forbidden_message() {
-        let etcd = Program::etcd().unwrap();
-        tools::run(["grep", "-qF", ETCD_ALARM, tools::path_arg(etcd.path()).unwrap()]).unwrap();
     }
 }
