@@ -8,7 +8,7 @@ mod listeners;
 mod refusals;
 mod server;
 mod table;
-mod wire;
+pub(crate) mod wire;
 
 use crate::drystone;
 use std::collections::{BTreeMap, BTreeSet};

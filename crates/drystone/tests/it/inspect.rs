@@ -6,26 +6,19 @@ mod revert;
 mod tenants;
 mod top;
 
+use crate::{free_port, path_with_drystone, program as drystone, stdout_of};
 use drystone_client::{Keys, Kv};
 use drystone_cluster::{Cluster, Launch, Program, Stop};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 use tempfile::TempDir;
-
-const WAIT_MAX: Duration = Duration::from_secs(60);
-const BINARY: &str = env!("CARGO_BIN_EXE_drystone");
 
 /// One member, and a directory in which commands run.
 struct Site {
     cluster: Cluster,
     kv: Kv,
     dir: TempDir,
-}
-
-fn drystone() -> Program {
-    Program::at("drystone", BINARY).unwrap()
 }
 
 /// Drystone, and each etcd that was built.
@@ -47,17 +40,12 @@ impl Site {
     }
 
     fn shell(&self, script: &str) -> Command {
-        let path = format!(
-            "{}:{}",
-            Path::new(BINARY).parent().unwrap().display(),
-            std::env::var("PATH").unwrap()
-        );
         let mut shell = Command::new("bash");
         shell
             .args(["-ec", &format!("ctl() {{ drystone ctl \"$@\"; }}; {script}")])
             .current_dir(&self.dir);
         shell
-            .env("PATH", path)
+            .env("PATH", path_with_drystone())
             .env("XDG_STATE_HOME", self.dir.path())
             .env("ETCDCTL_ENDPOINTS", &self.cluster.endpoints()[0])
             .env("ETCDCTL_COMMAND_TIMEOUT", "60s");
@@ -65,9 +53,7 @@ impl Site {
     }
 
     fn run(&self, script: &str) -> String {
-        let output = self.shell(script).output().unwrap();
-        assert!(output.status.success(), "{script}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        stdout_of(&mut self.shell(script))
     }
 
     fn fails(&self, script: &str, code: i32, text: &str) {
@@ -77,11 +63,8 @@ impl Site {
     }
 
     fn wait_for(&self, script: &str) {
-        let began = Instant::now();
-        while !self.shell(script).output().unwrap().status.success() {
-            assert!(began.elapsed() < WAIT_MAX, "{script}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        let succeeds = || self.shell(script).output().unwrap().status.success();
+        drystone_process::awaited(|| succeeds().then_some(()).ok_or_else(|| script.to_owned()));
     }
 
     /// Some fields of the records of one type.
@@ -260,7 +243,7 @@ async fn a_member_that_hangs_is_avoided_and_a_proxy_is_not_compared_with_a_file(
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let both = format!("export ETCDCTL_ENDPOINTS+=,{}", silent.local_addr().unwrap());
     site.run(&format!("{both}; for n in 1 2 3 4; do ctl diff --from 2; done"));
-    let proxy = format!("127.0.0.1:{}", drystone_cluster::free_ports(1).unwrap()[0]);
+    let proxy = format!("127.0.0.1:{}", free_port());
     let start = format!(
         "drystone grpc-proxy start --endpoints $ETCDCTL_ENDPOINTS --namespace /ns --listen-addr {proxy} \
          --advertise-client-url {proxy} > log 2>&1 & trap \"kill $!\" EXIT; ETCDCTL_ENDPOINTS={proxy}"

@@ -14,8 +14,8 @@ mod obstacles;
 mod site;
 mod stale_addresses;
 
-use site::{Site, run};
-use std::os::unix::fs::FileExt as _;
+use crate::{ETCD_TESTDATA, run};
+use site::{Site, etcd_program};
 use std::process::Command;
 
 const EXISTING: &str = "--initial-cluster-state=existing";
@@ -24,8 +24,7 @@ const ALL: &[usize] = &[0, 1, 2];
 
 /// A running member 0, alone, with the key `old`.
 fn founded(flags: &[&str]) -> Site {
-    let mut site = Site::new();
-    site.start(0, &[0], flags);
+    let mut site = Site::started(&[0], flags);
     site.ask(0, "put old v");
     site
 }
@@ -34,8 +33,7 @@ fn founded(flags: &[&str]) -> Site {
 fn saved() -> Site {
     let mut site = founded(&[]);
     site.ask(0, &format!("snapshot save {}", site.text("s.db")));
-    site.kill(0);
-    site.remove("m0");
+    site.lose_disk(0);
     site
 }
 
@@ -109,8 +107,7 @@ fn members_that_join_after_a_restore_of_a_backup_with_a_raised_revision_get_its_
     site.ask(0, "put old v");
     let trial = site.text("trial.db");
     site.awaited(|| run(&["utl", "backup", "export", &url, &trial, "--to-revision=2"]));
-    site.kill(0);
-    site.remove("m0");
+    site.lose_disk(0);
     let bump = ["--bump-revision=1000", "--mark-compacted"];
     restore(&mut site, &[&["backup", "restore", &url], &bump[..]].concat());
     members_come_and_go(site);
@@ -118,13 +115,9 @@ fn members_that_join_after_a_restore_of_a_backup_with_a_raised_revision_get_its_
 
 #[test]
 fn members_that_join_after_an_import_of_what_etcdutl_restored_get_its_keys() {
-    let Some(etcd) = drystone_cluster::built() else {
-        return drystone_process::skip("etcdutl, which is built with Go");
-    };
+    let Some(etcdutl) = etcd_program("etcdutl") else { return };
     let mut site = saved();
-    let mut etcdutl = Command::new(etcd.join("etcdutl"));
-    etcdutl.args(["snapshot", "restore", &site.text("s.db")]).args(site.member_flags(0, &[0]));
-    assert!(etcdutl.output().unwrap().status.success());
+    site.restore_by(Command::new(etcdutl), 0, &[0], &[]);
     std::fs::rename(site.path("m0"), site.path("etcd")).unwrap();
     let (from, to) = (site.text("etcd"), site.text("m0"));
     run(&["utl", "import", "--from-data-dir", &from, "--data-dir", &to]).unwrap();
@@ -167,8 +160,7 @@ fn a_crash_and_other_flags_change_neither_members_nor_leases() {
 
 #[test]
 fn a_repair_ends_after_the_peer_urls_of_the_others_have_changed() {
-    let mut site = Site::new();
-    ALL.iter().for_each(|n| site.start(*n, ALL, &["--damage-scan-interval=300ms"]));
+    let mut site = Site::started(ALL, &["--damage-scan-interval=300ms"]);
     site.ask(0, "put old v");
     site.wait_for_history_id(2);
     let ids = [0, 1].map(|n| site.entry(2, n).unwrap().0);
@@ -186,9 +178,7 @@ fn a_repair_ends_after_the_peer_urls_of_the_others_have_changed() {
 
 #[test]
 fn a_crash_right_after_a_removal_leaves_a_leader() {
-    let mut site = Site::new();
-    site.start(0, &[0, 1], &[]);
-    site.start(1, &[0, 1], &[]);
+    let mut site = Site::started(&[0, 1], &[]);
     site.ask(0, "put old v");
     site.remove_member(1);
     site.kill(0);
@@ -207,13 +197,10 @@ fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
         has_old_key(&site, n);
     }
     let (old, _) = site.entry(1, 0).unwrap();
-    site.kill(0);
-    site.remove("m0");
+    site.lose_disk(0);
     site.ask(1, "put other v");
-    site.start(0, &[0], &["--auto-join"]);
-    assert!(site.refusal(0).contains("id has run before"));
-    site.start(0, ALL, &["--auto-join"]);
-    assert!(site.refusal(0).contains("stale.json"));
+    site.is_advised(0, &[0], &["--auto-join"], "id has run before");
+    site.is_advised(0, ALL, &["--auto-join"], "stale.json");
     site.remove("m0");
     site.start(0, ALL, &["--auto-join"]);
     assert_eq!(site.ask(0, "get old"), "old\nv\n");
@@ -222,25 +209,19 @@ fn a_first_member_that_founds_its_cluster_again_stops_and_can_rejoin() {
 
 #[test]
 fn auto_join_keeps_a_store_if_the_others_have_founded_the_cluster_again() {
-    let mut site = Site::new();
-    ALL.iter().for_each(|n| site.start(*n, ALL, &["--auto-join"]));
+    let mut site = Site::started(ALL, &["--auto-join"]);
     site.ask(2, "put old v");
     ALL.iter().for_each(|n| site.terminate(*n));
     ["m0", "m1", "m2/member/wal"].into_iter().for_each(|lost| site.remove(lost));
     [0, 1].into_iter().for_each(|n| site.start(n, ALL, &["--auto-join"]));
     assert_eq!(site.ask(0, "get old"), "");
-    site.start(2, ALL, &["--auto-join"]);
-    assert!(site.refusal(2).contains("drystone utl export"));
-    let file = site.text("s.db");
-    run(&["utl", "export", "--data-dir", &site.text("m2"), &file]).unwrap();
-    let status = run(&["utl", "snapshot", "status", &file, "-w", "fields"]).unwrap();
-    assert!(status.contains("\"Keys\" : 1\n"), "{status}");
+    site.is_advised(2, ALL, &["--auto-join"], "drystone utl export");
+    assert_eq!(site.exported_keys("m2"), "1");
 }
 
 #[test]
 fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
-    let mut site = Site::new();
-    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    let mut site = Site::started(ALL, &[]);
     site.ask(2, "put old v");
     site.wait_for_history_id(2);
     site.terminate_all(ALL);
@@ -250,12 +231,10 @@ fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
     ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
     site.ask(2, "get old");
     ALL.iter().for_each(|n| site.wait_for_history_id(*n));
-    site.kill(2);
-    site.remove("m2");
+    site.lose_disk(2);
     site.copy("first", "m2");
     site.remove("m2/member/wal");
-    site.start(2, ALL, &["--auto-join"]);
-    assert!(site.refusal(2).contains("restored or founded again"));
+    site.is_advised(2, ALL, &["--auto-join"], "restored or founded again");
     std::fs::remove_file(site.path("m2/member/history.json")).unwrap();
     let (old, _) = site.entry(0, 2).unwrap();
     site.start(2, ALL, &["--auto-join"]);
@@ -265,8 +244,7 @@ fn auto_join_keeps_a_store_unless_the_others_have_shown_its_history() {
 
 #[test]
 fn auto_join_removes_a_store_of_the_history_of_the_others() {
-    let mut site = Site::new();
-    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    let mut site = Site::started(ALL, &[]);
     site.ask(2, "put old v");
     site.wait_for_history_id(2);
     let (old, _) = site.entry(0, 2).unwrap();
@@ -299,8 +277,7 @@ fn an_export_has_the_last_write_after_a_crash_and_the_store_after_the_loss_of_th
     site.ask(0, "put b v");
     site.terminate(0);
     site.remove("wal");
-    site.start(0, &[0], &[&wal_dir]);
-    assert!(site.refusal(0).contains("drystone utl export"));
+    site.is_advised(0, &[0], &[&wal_dir], "drystone utl export");
     let (status, errors) = export(&site.text("store.db"), &[]);
     assert!(
         status.contains("\"Keys\" : 2\n") && errors.contains("store alone"),
@@ -316,8 +293,7 @@ fn a_restored_member_without_its_store_is_refused() {
     site.ask(0, "put new v");
     site.kill(0);
     site.remove("m0/member/store");
-    site.start(0, &[0], &[]);
-    assert!(site.refusal(0).contains("the log cannot rebuild it"));
+    site.is_advised(0, &[0], &[], "the log cannot rebuild it");
 }
 
 #[test]
@@ -326,8 +302,7 @@ fn a_start_changes_nothing_in_a_directory_that_another_start_has_locked() {
     std::fs::create_dir(site.path("m0")).unwrap();
     let dir = std::fs::File::open(site.path("m0")).unwrap();
     dir.lock().unwrap();
-    site.start(0, &[0], &[]);
-    assert!(site.refusal(0).contains("in use by another process"));
+    site.is_advised(0, &[0], &[], "in use by another process");
     assert!(!site.path("m0/member").exists());
 
     dir.unlock().unwrap();
@@ -336,26 +311,21 @@ fn a_start_changes_nothing_in_a_directory_that_another_start_has_locked() {
 
 #[test]
 fn a_member_has_the_log_line_and_the_folder_that_start_scripts_look_for() {
-    let mut site = Site::new();
-    site.start(0, &[0, 1], &[]);
-    site.start(1, &[0, 1], &[]);
-    let line = "established TCP streaming connection with remote peer";
-    site.awaited(|| if site.log(0).contains(line) { Ok(()) } else { Err(line.to_owned()) });
+    let mut site = Site::started(&[0, 1], &[]);
+    site.wait_for_log(0, "established TCP streaming connection with remote peer");
     assert!(site.path("m0/member/snap").is_dir());
 }
 
 #[test]
 fn a_member_logs_a_saved_snapshot_after_snapshot_count_entries() {
     let site = founded(&["--snapshot-count=2"]);
-    let line = "saved snapshot to disk";
-    site.awaited(|| if site.log(0).contains(line) { Ok(()) } else { Err(line.to_owned()) });
+    site.wait_for_log(0, "saved snapshot to disk");
 }
 
 #[test]
 fn a_start_on_files_of_etcd_that_it_cannot_convert_names_the_command_and_changes_nothing() {
     let mut site = Site::new();
-    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.4");
-    assert!(Command::new("cp").args(["-r", etcd, &site.text("m0")]).status().unwrap().success());
+    site.copy(&format!("{ETCD_TESTDATA}/3.4"), "m0");
     let folders = |site: &Site| site.path("m0/member").read_dir().unwrap().count();
     site.start(0, &[0], &[]);
     let log = site.refusal(0);
@@ -363,9 +333,7 @@ fn a_start_on_files_of_etcd_that_it_cannot_convert_names_the_command_and_changes
     assert_eq!(folders(&site), 2);
     site.remove("m0/member/wal");
     for flags in [&[][..], &["--force-new-cluster"]] {
-        site.start(0, &[0], flags);
-        let log = site.refusal(0);
-        assert!(log.contains("drystone utl snapshot restore"), "{log}");
+        site.is_advised(0, &[0], flags, "drystone utl snapshot restore");
         assert_eq!(folders(&site), 1);
     }
 }
@@ -373,8 +341,7 @@ fn a_start_on_files_of_etcd_that_it_cannot_convert_names_the_command_and_changes
 #[test]
 fn a_start_that_fails_on_its_flags_leaves_the_directory_to_etcd() {
     let mut site = Site::new();
-    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
-    assert!(Command::new("cp").args(["-r", etcd, &site.text("m0")]).status().unwrap().success());
+    site.copy(&format!("{ETCD_TESTDATA}/3.7"), "m0");
     let impossible = site.text("m0/member/snap/db/file");
     for flag in [
         "--auth-token=jwt,sign-method=HS256,priv-key=",
@@ -393,14 +360,7 @@ fn a_start_with_a_damaged_log_says_what_to_do_and_that_works() {
     site.ask(0, "put marked damaged-here");
     site.ask(0, "put later v");
     site.terminate(0);
-    let files = site.path("m0/member/wal").read_dir().unwrap().map(|file| file.unwrap().path());
-    let segment =
-        files.filter(|path| path.extension().is_some_and(|it| it == "wal")).min().unwrap();
-    let file = std::fs::File::options().read(true).write(true).open(segment).unwrap();
-    let mut head = vec![0; 256 << 10];
-    file.read_exact_at(&mut head, 0).unwrap();
-    let at = head.windows(12).position(|bytes| bytes == b"damaged-here").unwrap();
-    file.write_all_at(b"X", at as u64).unwrap();
+    site.corrupt_entry("m0/member/wal", "damaged-here");
     site.start(0, &[0], &[]);
     let log = site.refusal(0);
     for part in ["the log is damaged in", "member remove", "--auto-join", "drystone utl export"] {

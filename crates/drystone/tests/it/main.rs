@@ -15,6 +15,7 @@ mod process;
 mod repair;
 mod utl;
 
+use drystone_cluster::Program;
 use std::process::{Command, Output, Stdio};
 
 const DRYSTONE: &str = env!("CARGO_BIN_EXE_drystone");
@@ -27,6 +28,24 @@ fn path_with_drystone() -> String {
     format!("{}:{}", folder.display(), std::env::var("PATH").unwrap())
 }
 
+fn program() -> Program {
+    Program::at("drystone", DRYSTONE).unwrap()
+}
+
+/// Runs a command that must succeed.
+fn stdout_of(command: &mut Command) -> String {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Runs `drystone`. Returns its output, or its errors if it fails.
+fn run(args: &[&str]) -> Result<String, String> {
+    let output = drystone(args);
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
+}
+
 fn free_port() -> u16 {
     drystone_process::free_ports(1).unwrap()[0]
 }
@@ -37,7 +56,7 @@ fn can_unshare(args: &str) -> bool {
 }
 
 fn drystone(args: &[&str]) -> Output {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
+    let mut command = Command::new(DRYSTONE);
     command.args(args);
     // Remove the variables of the environment in which the test runs.
     for (name, _) in std::env::vars() {
@@ -50,17 +69,9 @@ fn drystone(args: &[&str]) -> Output {
 
 #[test]
 fn the_first_argument_selects_the_program() {
-    let version = drystone(&["--version"]);
-    assert!(version.status.success());
-    assert!(String::from_utf8(version.stdout).unwrap().contains("etcd Version: 3.7"));
-
-    let ctl = drystone(&["ctl", "version"]);
-    assert!(ctl.status.success());
-    assert!(String::from_utf8(ctl.stdout).unwrap().starts_with("etcdctl version: "));
-
-    let bench = drystone(&["bench", "--help"]);
-    assert!(bench.status.success());
-    assert!(String::from_utf8(bench.stdout).unwrap().contains("put"));
+    assert!(run(&["--version"]).unwrap().contains("etcd Version: 3.7"));
+    assert!(run(&["ctl", "version"]).unwrap().starts_with("etcdctl version: "));
+    assert!(run(&["bench", "--help"]).unwrap().contains("put"));
 }
 
 #[test]
@@ -81,7 +92,7 @@ fn a_bad_flag_exits_with_etcds_code_and_a_hint() {
 fn a_reader_that_goes_away_changes_no_exit_code() {
     for (args, code) in [(["--frob=1"].as_slice(), 2), (&["--help"], 0), (&["config", "check"], 0)]
     {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
+        let mut command = Command::new(DRYSTONE);
         command.args(args).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
         drop((child.stdout.take(), child.stderr.take()));
@@ -91,34 +102,27 @@ fn a_reader_that_goes_away_changes_no_exit_code() {
 
 #[test]
 fn called_etcdctl_it_is_etcdctl() {
-    let folder = std::env::temp_dir().join(format!("drystone-link-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).unwrap();
-    let link = folder.join("etcdctl");
-    std::os::unix::fs::symlink(env!("CARGO_BIN_EXE_drystone"), &link).unwrap();
-    let version = Command::new(&link).arg("version").output().unwrap();
-    std::fs::remove_dir_all(&folder).unwrap();
-    assert!(String::from_utf8(version.stdout).unwrap().starts_with("etcdctl version: "));
+    let folder = tempfile::tempdir().unwrap();
+    let link = folder.path().join("etcdctl");
+    std::os::unix::fs::symlink(DRYSTONE, &link).unwrap();
+    assert!(stdout_of(Command::new(&link).arg("version")).starts_with("etcdctl version: "));
 }
 
 #[test]
 fn shells_complete_commands_and_flags_of_every_program() {
     for shell in ["bash", "zsh", "fish"] {
-        let script = drystone(&["completion", shell]);
-        assert!(script.status.success());
-        let script = String::from_utf8(script.stdout).unwrap();
+        let script = run(&["completion", shell]).unwrap();
         for arg in ["quota-backend-bytes", "endpoint", "grant-permission", "bench"] {
             assert!(script.contains(arg), "{shell} does not complete {arg}");
         }
     }
-    let unknown = drystone(&["completion", "csh"]);
-    assert!(!unknown.status.success());
+    run(&["completion", "csh"]).unwrap_err();
 }
 
 #[test]
 fn every_command_has_its_manual_page() {
     let folder = tempfile::tempdir().unwrap();
-    let written = drystone(&["man", folder.path().to_str().unwrap()]);
-    assert!(written.status.success(), "{}", String::from_utf8_lossy(&written.stderr));
+    run(&["man", folder.path().to_str().unwrap()]).unwrap();
     let page = std::fs::read_to_string(folder.path().join("drystone.1")).unwrap();
     assert!(page.contains("data\\-dir"), "{page}");
     assert!(!page.contains("max\\-wals"), "a flag without effect stands in the page");

@@ -3,20 +3,17 @@
 mod cgroup;
 mod responses;
 
-use drystone_cluster::{Cluster, Launch, Program};
+use drystone_cluster::{Cluster, Launch};
 use std::time::Duration;
 
 /// Without the mapped binary, which the kernel may drop at any time.
 fn anonymous_mib(pid: i32) -> u64 {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
-    let kib = status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1);
-    kib.unwrap().parse::<u64>().unwrap() >> 10
+    drystone_cluster::process::anonymous_bytes(pid).unwrap() >> 20
 }
 
 #[tokio::test]
 async fn an_idle_member_returns_its_caches_to_the_system() {
-    let program = Program::at("drystone", env!("CARGO_BIN_EXE_drystone")).unwrap();
-    let cluster = Cluster::start(&program, &Launch::of(1)).await.unwrap();
+    let cluster = Cluster::start(&crate::program(), &Launch::of(1)).await.unwrap();
     let (kv, value) = (cluster.client().kv(), vec![7_u8; 64 << 10]);
     for key in 0..2_000 {
         kv.put(key.to_string(), value.clone()).await.unwrap();

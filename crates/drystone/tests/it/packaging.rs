@@ -1,6 +1,6 @@
 //! Checks the files in `packaging/` against the binary and the tools that read them.
 
-use super::drystone;
+use super::{drystone, stdout_of};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -140,10 +140,8 @@ fn the_image_starts_what_is_named_first() {
         (&["etcdutl", "version"], "etcdutl version: "),
         (&["utl", "version"], "etcdutl version: "),
     ] {
-        let entry = Command::new(folder("entrypoint.sh")).args(args).env("PATH", &path).output();
-        let output = entry.unwrap();
-        let stdout = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && stdout.starts_with(begins), "{args:?}: {output:?}");
+        let stdout = stdout_of(Command::new(folder("entrypoint.sh")).args(args).env("PATH", &path));
+        assert!(stdout.starts_with(begins), "{args:?}: {stdout}");
     }
     // Without arguments it is the server, which does not start with invalid settings.
     let mut alone = Command::new(folder("entrypoint.sh"));
@@ -159,19 +157,11 @@ fn the_manifests_are_what_kubernetes_takes() {
         return;
     }
     let venv = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kubernetes-venv");
-    let succeed = |command: &mut Command| {
-        let output = command.output().unwrap();
-        assert!(
-            output.status.success(),
-            "{command:?}: {}",
-            String::from_utf8_lossy(&output.stderr)
-        );
-    };
     let validate = venv.join("bin/kubernetes-validate");
     if !validate.exists() {
-        succeed(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv));
+        stdout_of(Command::new("python3").args(["-m", "venv", "--clear"]).arg(&venv));
         let wanted = ["install", "--quiet", "kubernetes-validate==1.37.0"];
-        succeed(Command::new(venv.join("bin/pip")).args(wanted));
+        stdout_of(Command::new(venv.join("bin/pip")).args(wanted));
     }
-    succeed(Command::new(&validate).arg("--strict").args(files("kubernetes")));
+    stdout_of(Command::new(&validate).arg("--strict").args(files("kubernetes")));
 }

@@ -1,13 +1,12 @@
 //! What Go's runtime gives etcd and its tools: signals and standard environment variables.
 
+use crate::{DRYSTONE, can_unshare, stdout_of};
 use drystone_process::{Process, Urls, awaited, skip};
 use std::io::{self, BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::{fs, thread};
-
-const DRYSTONE: &str = env!("CARGO_BIN_EXE_drystone");
 
 fn ctl(endpoint: &str, words: &str) -> Command {
     let mut command = Command::new(DRYSTONE);
@@ -30,8 +29,7 @@ fn serve(dir: &Path, variables: &[(&str, &str)]) -> (Process, Urls) {
 
 /// Reports the test as skipped if this is false.
 pub(crate) fn has_namespaces() -> bool {
-    let works =
-        Command::new("unshare").args(["-rmpf", "true"]).status().is_ok_and(|it| it.success());
+    let works = can_unshare("-rmpf true");
     if !works {
         skip("unshare with user namespaces");
     }
@@ -50,12 +48,6 @@ pub(crate) fn with_private_mounts(setup: &str) -> Command {
     let mut command = Command::new("unshare");
     command.env_clear().args(["-rm", "sh"]).args(after(setup).get_args());
     command
-}
-
-fn stdout_of(command: &mut Command) -> String {
-    let output = command.output().unwrap();
-    assert!(output.status.success(), "{command:?}: {output:?}");
-    String::from_utf8(output.stdout).unwrap()
 }
 
 #[test]
@@ -81,11 +73,8 @@ fn signals_end_a_command_that_is_the_first_process_of_a_container() {
             Process::start_with_output(&mut command, &output, &dir.path().join("errors")).unwrap();
         container.wait_until(|| fs::read_to_string(&output).unwrap().contains("key"));
 
-        let first = Command::new("pgrep").arg(format!("-P{}", container.pid())).output().unwrap();
-        let first = String::from_utf8(first.stdout).unwrap();
-        assert!(
-            Command::new("kill").args(["-s", signal, first.trim()]).status().unwrap().success()
-        );
+        let first = stdout_of(Command::new("pgrep").arg(format!("-P{}", container.pid())));
+        stdout_of(Command::new("kill").args(["-s", signal, first.trim()]));
         assert_eq!(container.wait_for_end().code(), Some(code), "{words}, {signal}");
     }
 }
@@ -141,10 +130,7 @@ fn ctl_connects_through_https_proxy_or_directly_if_that_fails() {
     });
     let proxied_request = |exceptions| {
         let variables = [("HTTPS_PROXY", proxy.as_str()), ("NO_PROXY", exceptions)];
-        assert_eq!(
-            ctl(&endpoint, "get key").envs(variables).output().unwrap().stdout,
-            b"key\nvalue\n"
-        );
+        assert_eq!(stdout_of(ctl(&endpoint, "get key").envs(variables)), "key\nvalue\n");
         requests.try_recv().ok().map(|mut lines| lines.remove(0))
     };
 

@@ -1,21 +1,14 @@
 //! Real members lose their leader, and repair damaged files.
 
-use drystone_cluster::{Cluster, Launch, Member, Program, Stop};
+use drystone_cluster::{Cluster, Launch, Member, Stop};
 use std::fs;
 use std::io::Read as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
 
-const WAIT_MAX: Duration = Duration::from_secs(90);
-
-async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !is_so() {
-        assert!(began.elapsed() < WAIT_MAX, "{what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    drystone_process::awaited(|| is_so().then_some(()).ok_or_else(|| what.to_owned()));
 }
 
 fn metrics_at(address: &str) -> String {
@@ -33,17 +26,15 @@ fn logged(member: &Member, text: &str) -> usize {
 }
 
 async fn start(members: usize) -> Cluster {
-    let program = Program::at("drystone", env!("CARGO_BIN_EXE_drystone")).unwrap();
     let launch =
         Launch { flags: vec!["--damage-scan-interval=300ms".into()], ..Launch::of(members) };
-    let cluster = Cluster::start(&program, &launch).await.unwrap();
-    until("level 4", || {
+    let cluster = Cluster::start(&crate::program(), &launch).await.unwrap();
+    until("the feature level", || {
         cluster.members().iter().all(|it| has_metric(it, "drystone_feature_level 5"))
-    })
-    .await;
+    });
     cluster.client().kv().put("key", "value").await.unwrap();
     let has_id = |member: &Member| member.data_dir().join("member/history.json").exists();
-    until("the history id", || cluster.members().iter().all(has_id)).await;
+    until("the history id", || cluster.members().iter().all(has_id));
     cluster
 }
 
@@ -68,14 +59,14 @@ fn damage(member: &Member, kind: &str) {
 }
 
 async fn check_repaired(member: &mut Member) {
-    until("a repair", || has_metric(member, "drystone_repair_seconds 1")).await;
+    until("a repair", || has_metric(member, "drystone_repair_seconds 1"));
     member.ready().await.unwrap();
     assert_eq!(member.client().kv().get("key").await.unwrap().unwrap().value, "value");
 }
 
-async fn check_exits(member: &mut Member, text: &str) {
+fn check_exits(member: &mut Member, text: &str) {
     member.spawn().unwrap();
-    until(text, || member.reap().is_some()).await;
+    until(text, || member.reap().is_some());
     assert!(logged(member, text) > 0, "{}", member.log_tail());
 }
 
@@ -97,19 +88,19 @@ async fn a_running_member_waits_with_its_repair_for_a_majority_and_repeats_it_on
     let mut cluster = start(3).await;
     cluster.member_mut(1).stop(Stop::Terminate).await.unwrap();
     damage(&cluster.members()[0], ".wal");
-    until("a refusal", || logged(&cluster.members()[0], "cannot repair itself now") > 0).await;
+    until("a refusal", || logged(&cluster.members()[0], "cannot repair itself now") > 0);
     assert!(has_metric(&cluster.members()[0], "drystone_log_damaged 1"));
     let errors = cluster.members()[0].client().status(Default::default()).await.unwrap().errors;
     assert!(errors.iter().any(|error| error.starts_with("degraded")), "{errors:?}");
     cluster.member_mut(1).spawn().unwrap();
     let member = cluster.member_mut(0);
     for repairs in 1..=3 {
-        until("a repair", || logged(member, "repairing this member") == repairs).await;
+        until("a repair", || logged(member, "repairing this member") == repairs);
         check_repaired(member).await;
         damage(member, ".wal");
     }
-    until("an exit", || member.reap().is_some()).await;
-    check_exits(member, "repaired 3 times within a day").await;
+    until("an exit", || member.reap().is_some());
+    check_exits(member, "repaired 3 times within a day");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,9 +114,8 @@ async fn members_whose_logs_are_damaged_together_go_on_serving() {
     }
     let members = &cluster.members()[..2];
     let is_degraded = |member| has_metric(member, "drystone_health{state=\"degraded\"} 1");
-    until("both know of their damage", || members.iter().all(is_degraded)).await;
-    until("a refusal", || members.iter().all(|it| logged(it, "cannot repair itself now") > 0))
-        .await;
+    until("both know of their damage", || members.iter().all(is_degraded));
+    until("a refusal", || members.iter().all(|it| logged(it, "cannot repair itself now") > 0));
     for member in members {
         assert_eq!(logged(member, "restarting to repair"), 0);
         assert_eq!(member.client().kv().get("key").await.unwrap().unwrap().value, "value");
@@ -150,9 +140,9 @@ async fn data_that_cannot_be_compared_shows_as_unconfirmed() {
             page.lines().find_map(|it| it.strip_prefix("drystone_digest_unconfirmed_seconds "));
         value.map(|value| value.parse::<f64>().unwrap())
     };
-    until("unconfirmed", || seconds().is_some_and(|seconds| seconds > 0.0)).await;
+    until("unconfirmed", || seconds().is_some_and(|seconds| seconds > 0.0));
     cluster.member_mut(1).spawn().unwrap();
-    until("confirmed", || seconds() == Some(0.0)).await;
+    until("confirmed", || seconds() == Some(0.0));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -181,7 +171,7 @@ async fn a_member_keeps_its_files_if_it_is_alone_or_told_to() {
         member.stop(Stop::Terminate).await.unwrap();
         damage(member, ".wal");
         member.set_flags(flags);
-        check_exits(member, "backup").await;
+        check_exits(member, "backup");
         assert!(!member.data_dir().join("member/damaged").exists());
     }
 }

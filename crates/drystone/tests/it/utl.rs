@@ -1,5 +1,6 @@
 //! `drystone utl`: output, errors and exit codes are those of etcdutl.
 
+use crate::ETCD_TESTDATA;
 use drystone_backend::{Backend as _, Batch, MemBackend, Read as _, Table};
 use drystone_snapshot::{Export, SnapshotFile};
 use std::fs::{self, File};
@@ -155,10 +156,10 @@ fn every_reader_of_snapshots_refuses_what_is_none_and_says_why() {
 
 /// Imports a directory of `drystone-etcd/testdata` as `new`, and returns the command's messages.
 fn import(folder: &Path, name: &str, flags: &[&str]) -> String {
-    let from = format!("{}/../drystone-etcd/testdata/{name}", env!("CARGO_MANIFEST_DIR"));
+    let from = format!("{ETCD_TESTDATA}/{name}");
     let import = ["import", "--data-dir=new", "--from-data-dir", &from];
-    let (code, _, errors) = utl(folder, &[&import, flags].concat());
-    assert_eq!(code, Some(0), "{errors}");
+    let (code, output, errors) = utl(folder, &[&import, flags].concat());
+    assert_eq!((code, &*output), (Some(0), ""), "{name}: {errors}");
     errors
 }
 
@@ -221,25 +222,15 @@ fn an_import_leaves_out_what_a_restore_by_etcd_has_kept_of_the_old_cluster() {
 #[test]
 fn an_export_for_etcd_has_its_log_wherever_that_is() {
     let folder = tempfile::tempdir().unwrap();
-    let etcd = concat!(env!("CARGO_MANIFEST_DIR"), "/../drystone-etcd/testdata/3.7");
-    let succeeds = |args: &[&str]| {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
-        let output = command.current_dir(&folder).arg("utl").args(args).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+    let succeeds = |line: String| {
+        let (code, _, errors) = utl(folder.path(), &Vec::from_iter(line.split(' ')));
+        assert_eq!(code, Some(0), "{line}: {errors}");
     };
-    succeeds(&["import", "--from-data-dir", etcd, "--data-dir", "own"]);
+    import(folder.path(), "3.7", &[]);
     for (dir, wal) in [("a", "a/member/wal"), ("b", "./b/member/log"), ("c", "c/log"), ("d", "log")]
     {
-        succeeds(&["export", "--data-dir", "own", "--to-data-dir", dir, "--to-wal-dir", wal]);
-        succeeds(&[
-            "import",
-            "--from-data-dir",
-            dir,
-            "--from-wal-dir",
-            wal,
-            "--data-dir",
-            &format!("{dir}2"),
-        ]);
+        succeeds(format!("export --data-dir new --to-data-dir {dir} --to-wal-dir {wal}"));
+        succeeds(format!("import --from-data-dir {dir} --from-wal-dir {wal} --data-dir {dir}2"));
     }
 }
 
@@ -295,15 +286,11 @@ fn a_restore_that_cannot_succeed_says_why_and_creates_nothing() {
 /// The hashes are those that etcd gave before it was killed.
 #[test]
 fn a_data_directory_of_etcd_is_imported_checked_and_exported() {
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("../drystone-etcd/testdata");
     for (version, hash) in
         [("3.4", 3_527_661_094), ("3.5", 2_759_440_595), ("3.7", 3_063_892_324_u32)]
     {
         let folder = tempfile::tempdir().unwrap();
-        let from = source.join(version);
-        let import = ["import", "--data-dir=new", "--from-data-dir", from.to_str().unwrap()];
-        let (code, output, errors) = utl(folder.path(), &import);
-        assert_eq!((code, &*output), (Some(0), ""), "{version}: {errors}");
+        let errors = import(folder.path(), version, &[]);
         assert!(errors.contains("the log up to entry 14"), "{version}: {errors}");
 
         let (code, output, errors) = utl(folder.path(), &["verify", "--data-dir=new"]);
@@ -327,8 +314,7 @@ fn a_data_directory_of_etcd_is_imported_checked_and_exported() {
 #[test]
 fn a_command_for_the_other_kind_of_directory_says_which_one_to_use() {
     let folder = tempfile::tempdir().unwrap();
-    let etcd = Path::new(env!("CARGO_MANIFEST_DIR")).join("../drystone-etcd/testdata/3.7");
-    let etcd = etcd.to_str().unwrap();
+    let etcd = &format!("{ETCD_TESTDATA}/3.7");
     let (code, _, errors) = utl(folder.path(), &["verify", "--data-dir", etcd]);
     assert_eq!(code, Some(1));
     assert!(errors.contains("convert it with drystone utl import"), "{errors}");

@@ -1,13 +1,11 @@
 //! The effects of the member's flags, tested on a running server with each way to set them.
 
-use super::server::{Running, free, port};
+use super::server::{Running, free};
 use super::wire::{self, Silent, get, post, stream};
-use super::{WAYS, Way, command, row};
-use drystone_process::Signal;
-use drystone_process::WAIT_MAX;
+use super::{WAYS, Way, command};
+use drystone_process::{Process, Signal, Urls, WAIT_MAX};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::Stdio;
 
 fn holds_files(folder: &Path) -> bool {
     std::fs::read_dir(folder).is_ok_and(|mut entries| entries.next().is_some())
@@ -193,7 +191,7 @@ fn force_new_cluster_removes_the_other_members_in_every_way() {
 fn joining_a_missing_cluster_fails_in_every_way() {
     for way in WAYS {
         let peer = free("http");
-        let cluster = format!("default={peer},b=http://127.0.0.1:{}", port());
+        let cluster = format!("default={peer},b={}", free("http"));
         let settings = [
             ("listen-peer-urls", peer.as_str()),
             ("initial-cluster", &cluster),
@@ -283,23 +281,14 @@ fn the_service_manager_is_notified_when_clients_are_served() {
     let socket = folder.path().join("notify");
     let manager = std::os::unix::net::UnixDatagram::bind(&socket).unwrap();
     manager.set_read_timeout(Some(WAIT_MAX)).unwrap();
-    let (client, peer) = (free("http"), free("http"));
-    let data = folder.path().join("data").display().to_string();
-    let settings = [
-        (row("data-dir"), data.as_str()),
-        (row("listen-client-urls"), client.as_str()),
-        (row("advertise-client-urls"), client.as_str()),
-        (row("listen-peer-urls"), peer.as_str()),
-        (row("initial-advertise-peer-urls"), peer.as_str()),
-    ];
-    let mut server = command(folder.path(), &[], Way::Flag, &settings);
-    server.env("NOTIFY_SOCKET", &socket).stderr(Stdio::null());
-    let mut child = server.spawn().unwrap();
+
+    let mut server = command(folder.path(), &[], Way::Flag, &[]);
+    server.args(Urls::free().flags()).env("NOTIFY_SOCKET", &socket);
+    let _server = Process::start(&mut server, &folder.path().join("log")).unwrap();
+
     let mut received = [0; 64];
-    let count = manager.recv(&mut received);
-    let _ = child.kill();
-    let _ = child.wait();
-    assert_eq!(String::from_utf8_lossy(&received[..count.unwrap()]).trim(), "READY=1");
+    let count = manager.recv(&mut received).unwrap();
+    assert_eq!(String::from_utf8_lossy(&received[..count]).trim(), "READY=1");
 }
 
 #[test]

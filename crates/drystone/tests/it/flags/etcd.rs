@@ -5,13 +5,7 @@ use super::table::{Key, ROWS};
 use super::{WAYS, Way, file, give};
 use drystone_process::WAIT_MAX;
 use std::collections::BTreeSet;
-use std::os::unix::process::CommandExt as _;
-use std::path::Path;
-use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
-
-/// Interval of the checks.
-const LOOK: Duration = Duration::from_millis(5);
+use std::process::Command;
 
 /// Flags for which etcd 3.4 and 3.5 have other texts: they had other types, and an invalid log
 /// level made etcd panic.
@@ -30,29 +24,6 @@ const OTHER_KEYS: &[&str] = &[
 /// In 3.4 the log of a refusal had another format, so only the command line is compared.
 fn ways(version: &str) -> &'static [Way] {
     if version.contains("etcd Version: 3.4") { &[Way::Flag] } else { &WAYS }
-}
-
-/// Its output, and its exit code; none if it had to be killed, because it accepted the value.
-fn outcome(mut etcd: Command, folder: &Path) -> (String, Option<i32>) {
-    let path = folder.join("err");
-    let stderr = std::fs::File::create(&path).unwrap();
-    // `etcd` may be a script that starts the binary, so the whole process group is killed.
-    etcd.process_group(0);
-    let mut child = etcd.stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr).spawn().unwrap();
-    let since = Instant::now();
-    let ended = loop {
-        match child.try_wait().unwrap() {
-            Some(status) => break status.code(),
-            None if since.elapsed() > WAIT_MAX => break None,
-            None => std::thread::sleep(LOOK),
-        }
-    };
-    if ended.is_none() {
-        let group = format!("-{}", child.id());
-        let _ = Command::new("kill").args(["-KILL", "--", &group]).status();
-        let _ = child.wait();
-    }
-    (String::from_utf8_lossy(&std::fs::read(path).unwrap()).into_owned(), ended)
 }
 
 #[test]
@@ -83,14 +54,17 @@ fn etcd_refuses_bad_values_with_the_same_errors() {
             if !is_new || *way == Way::File && OTHER_KEYS.contains(&row.name) {
                 continue;
             }
-            let mut etcd = Command::new("etcd");
+            // An etcd that accepts the value would keep running. `timeout` also ends the children of a script.
+            let mut etcd = Command::new("timeout");
+            etcd.args(["--signal=KILL", &WAIT_MAX.as_secs().to_string(), "etcd"]);
             let text = file(&[(row, value.to_owned())]);
             give(&mut etcd, folder.path(), *way, &[(row, value)], &text);
-            let (stderr, ended) = outcome(etcd, folder.path());
+            let output = etcd.output().unwrap();
+            let stderr = String::from_utf8_lossy(&output.stderr);
             let what = format!("{} by {way:?}: {stderr}", row.name);
             let message = if names_embedded { message } else { without_embedded(&message) };
             assert!(stderr.replace("\\\"", "\"").contains(&message), "{message}: {what}");
-            assert_eq!(ended, Some(code), "{what}");
+            assert_eq!(output.status.code(), Some(code), "{what}");
             compared += 1;
         }
     }

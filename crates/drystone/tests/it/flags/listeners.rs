@@ -4,7 +4,6 @@ use super::WAYS;
 use super::server::{Running, free};
 use super::wire::{ask, get, post};
 use drystone_tls::testing::{Authority, Order};
-use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The status of a response.
@@ -45,21 +44,14 @@ fn ports_of_http_and_their_rules_are_as_given_in_every_way() {
     }
 }
 
-/// Creates an authority and a certificate for servers and clients on this machine.
-fn certificates(folder: &Path) {
-    let authority = Authority::new("authority");
-    let issued = authority.issue(&Order::default());
-    for (name, text) in [("ca", &authority.pem), ("cert", &issued.cert), ("key", &issued.key)] {
-        std::fs::write(folder.join(name), text).unwrap();
-    }
-}
-
 #[test]
 fn certificates_are_presented_and_required_in_every_way() {
     let folder = tempfile::tempdir().unwrap();
-    certificates(folder.path());
+    let authority = Authority::new("authority");
+    std::fs::write(folder.path().join("ca.crt"), &authority.pem).unwrap();
+    let _ = authority.issue(&Order::default()).write(folder.path(), "own");
     let path = |name: &str| folder.path().join(name).display().to_string();
-    let (ca, cert, key) = (path("ca"), path("cert"), path("key"));
+    let [ca, cert, key] = ["ca.crt", "own.crt", "own.key"].map(path);
     for way in WAYS {
         let (client, peer) = (free("https"), free("https"));
         let cluster = format!("default={peer}");

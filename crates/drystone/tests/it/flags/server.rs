@@ -19,14 +19,9 @@ pub(super) struct Running {
     pub(super) peer: String,
 }
 
-/// A free port. It is below the range that the system uses for outgoing connections.
-pub(super) fn port() -> u16 {
-    drystone_cluster::free_ports(1).unwrap()[0]
-}
-
 /// A URL of a free port.
 pub(super) fn free(scheme: &str) -> String {
-    format!("{scheme}://127.0.0.1:{}", port())
+    format!("{scheme}://127.0.0.1:{}", crate::free_port())
 }
 
 impl Running {
@@ -88,8 +83,7 @@ impl Running {
     pub(super) fn ctl(&self, args: &[&str]) -> (bool, String) {
         let endpoints = format!("--endpoints={}", self.client);
         let output = drystone(&[&["ctl", endpoints.as_str()][..], args].concat());
-        let text = [output.stdout, output.stderr].concat();
-        (output.status.success(), String::from_utf8(text).unwrap())
+        (output.status.success(), super::both(&output))
     }
 
     /// Both output streams and the log file, if there is one.

@@ -31,7 +31,7 @@ fn send(stream: &mut TcpStream, method: &str, path: &str, headers: &str, body: &
     stream.write_all(request.as_bytes()).unwrap();
 }
 
-pub(super) fn get(url: &str, path: &str) -> String {
+pub(crate) fn get(url: &str, path: &str) -> String {
     ask(url, "GET", path, "", "")
 }
 

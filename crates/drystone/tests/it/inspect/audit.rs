@@ -1,13 +1,13 @@
 //! The audit trail of real members, and the authors that the tools show.
 
-use super::{Site, WAIT_MAX, drystone};
+use super::{Site, drystone};
 use drystone_client::etcdserverpb::WatchCreateRequest;
 use drystone_client::{Client, Config, Credentials, Keys, WatchOptions};
 use drystone_cluster::{Cluster, Launch, Stop};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -23,16 +23,12 @@ fn parse(text: &str) -> Vec<Value> {
 }
 
 /// The lines of a trail, once it has this revision.
-async fn trail_up_to(path: &Path, revision: i64) -> Vec<Value> {
-    let began = Instant::now();
-    loop {
+fn trail_up_to(path: &Path, revision: i64) -> Vec<Value> {
+    drystone_process::awaited(|| {
         let text = std::fs::read_to_string(path).unwrap();
-        if text.contains(&format!("\"revision\":{revision},")) && text.ends_with('\n') {
-            return parse(&text);
-        }
-        assert!(began.elapsed() < WAIT_MAX, "{text}");
-        sleep(Duration::from_millis(100)).await;
-    }
+        let is_there = text.contains(&format!("\"revision\":{revision},")) && text.ends_with('\n');
+        if is_there { Ok(parse(&text)) } else { Err(text) }
+    })
 }
 
 async fn start_with_backup(flags: &[&str]) -> Site {
@@ -118,7 +114,7 @@ async fn after_kills_each_trail_has_exactly_the_changes_that_a_watcher_saw_with_
     let last = seen.last().unwrap().0;
     for path in &paths {
         let mut changes = Vec::new();
-        for line in trail_up_to(path, last).await {
+        for line in trail_up_to(path, last) {
             assert_ne!(line["operation"], "gap");
             let Some(revision) = line["revision"].as_i64().filter(|it| *it <= last) else {
                 continue;
@@ -150,7 +146,7 @@ async fn each_kind_of_change_says_what_it_changed_and_the_backup_has_the_same_li
         ctl put /a hunter4; ctl del /nothing; ctl get /a; ctl compaction 2
         ctl put /leased v --lease $(ctl lease grant 5 | cut -d' ' -f2)"#,
     );
-    let lines = trail_up_to(&site.dir.path().join("audit.log"), 4).await;
+    let lines = trail_up_to(&site.dir.path().join("audit.log"), 4);
     let lines = &lines[lines.iter().position(|line| line["operation"] == "user_add").unwrap()..];
     let is_own = |line: &&Value| {
         line["operation"] == "member_publish" || line["operation"] == "cluster_version"
@@ -221,7 +217,7 @@ async fn history_and_diff_name_the_authors_from_the_trail_or_after_a_compaction_
         );
         site.wait_for("drystone utl backup log file://$PWD/b | grep '\"revision\":5'");
         if source.is_empty() {
-            trail_up_to(&site.dir.path().join("audit.log"), 5).await;
+            trail_up_to(&site.dir.path().join("audit.log"), 5);
         } else {
             site.run("ctl compaction --physical 5 --user root:p");
         }
@@ -254,7 +250,7 @@ async fn changes_while_the_trail_was_off_are_a_gap_that_a_metric_reports() {
         site.cluster.member_mut(0).restart(Stop::Terminate).await.unwrap();
         site.run(script);
     }
-    let lines = trail_up_to(&path, 5).await;
+    let lines = trail_up_to(&path, 5);
     let lines =
         lines.iter().filter(|line| line["operation"] == "gap" || line["operation"] == "put");
     let revisions =

@@ -241,10 +241,7 @@ fn the_alarms_of_the_old_members_stay_out_of_a_restore_and_an_export() {
         site.ask(0, "alarm list").contains("NOSPACE").then_some(()).ok_or("no alarm".to_owned())
     });
     site.ask(0, &format!("snapshot save {}", site.text("saved.db")));
-    site.awaited(|| match site.restore(3, &[3], &[])? {
-        said if said.contains("left out the alarm NOSPACE") => Ok(()),
-        said => Err(said),
-    });
+    site.wait_for("left out the alarm NOSPACE", || site.restore(3, &[3], &[]));
     site.backup("export", &[&site.text("exported.db")]).unwrap();
     site.kill(0);
     // A snapshot keeps its alarms, as with etcd.
@@ -349,9 +346,7 @@ fn a_follower_notices_that_the_directory_is_not_shared() {
 fn the_leader_leaves_a_timeline_that_a_copy_of_its_cluster_writes_to() {
     let mut site = with_three_keys(&[]);
     site.terminate(0);
-    let copy =
-        std::process::Command::new("cp").args(["-a", &site.text("m0"), &site.text("m1")]).status();
-    assert!(copy.unwrap().success());
+    site.copy("m0", "m1");
     let timeline = &site.archived(1, 4)[0];
     let batches = site.objects(timeline, "log").len();
     site.start_archiving(0, &[0], &[]);

@@ -1,7 +1,8 @@
 //! An operator moves, copies or replaces the directories of a member.
 
-use super::site::{Site, run};
+use super::site::Site;
 use super::{EXISTING, founded, has_old_key};
+use crate::{DRYSTONE, can_unshare, run, stdout_of};
 use drystone_process::{Process, Signal};
 use std::fs;
 use std::process::Command;
@@ -11,9 +12,7 @@ impl Site {
     pub(super) fn shell(&self, script: &str) -> String {
         let mut shell = Command::new("sh");
         shell.args(["-ec", script]).current_dir(self.path(""));
-        let output = shell.env("DRYSTONE", env!("CARGO_BIN_EXE_drystone")).output().unwrap();
-        assert!(output.status.success(), "{script}: {output:?}");
-        String::from_utf8(output.stdout).unwrap()
+        stdout_of(shell.env("DRYSTONE", DRYSTONE))
     }
 
     /// Restores `s.db` for member 0 into `dir`.
@@ -130,7 +129,7 @@ fn defrag_rewrites_only_the_store_that_it_has_locked() {
     // With a copy of the log, the command waits until the server has closed the store.
     site.signal(Signal::STOP, &[0]);
     site.copy("m0/member/wal", "wal");
-    let mut command = Command::new(env!("CARGO_BIN_EXE_drystone"));
+    let mut command = Command::new(DRYSTONE);
     command.args(["utl", "defrag", "--data-dir=m0", "--wal-dir=wal"]).current_dir(site.path(""));
     let mut defrag = Process::start(&mut command, &site.path("log1")).unwrap();
     site.wait_for_log(1, "defragmenting");
@@ -178,8 +177,7 @@ fn the_placeholder_for_etcds_database_exists_and_cannot_be_restored() {
 
 #[test]
 fn offline_tools_read_a_read_only_mount_unless_a_server_uses_it() {
-    let probe = Command::new("unshare").args(["-m", "true"]).output();
-    if !probe.is_ok_and(|output| output.status.success()) {
+    if !can_unshare("-m true") {
         return drystone_process::skip("root, to mount a directory read-only");
     }
     let mut site = Site::new();
@@ -194,8 +192,7 @@ fn offline_tools_read_a_read_only_mount_unless_a_server_uses_it() {
     site.shell(&mounted(
         r#"rm s.db; for tool in verify "dump log" "dump store" "export s.db"; do $DRYSTONE utl $tool --data-dir ro; done"#,
     ));
-    site.remove("m0");
-    site.restore_into("m0", "");
+    site.restore_by_drystone(0, &[0], &[]);
     assert_eq!(site.served_color(&[]), "newer");
 }
 

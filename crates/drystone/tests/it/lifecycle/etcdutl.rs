@@ -14,8 +14,7 @@ impl Site {
             self.remove(&format!("m{n}"));
         }
         utl.args(["snapshot", "restore", &self.text("s.db")]);
-        let output = utl.args(self.member_flags(n, cluster)).args(flags).output().unwrap();
-        assert!(output.status.success(), "{output:?}");
+        crate::stdout_of(utl.args(self.member_flags(n, cluster)).args(flags));
     }
 
     pub(super) fn restore_by_drystone(&self, n: usize, cluster: &[usize], flags: &[&str]) {

@@ -16,9 +16,8 @@ fn between<'a>(text: &'a str, before: &str, after: &str) -> &'a str {
 impl Site {
     /// Starts member 0 alone, and returns its refusal, which must contain `advice`.
     fn advised_to(&mut self, flags: &[&str], advice: &str) -> String {
-        self.start(0, &[0], flags);
-        let log = self.refusal(0);
-        assert!(log.contains(advice) && !log.contains("/proc/self"), "{advice}: {log}");
+        let log = self.is_advised(0, &[0], flags, advice);
+        assert!(!log.contains("/proc/self"), "{log}");
         log
     }
 
@@ -39,7 +38,7 @@ impl Site {
     }
 
     /// Corrupts the first occurrence of `text` in the first segment in `dir`.
-    fn corrupt_entry(&self, dir: &str, text: &str) {
+    pub(super) fn corrupt_entry(&self, dir: &str, text: &str) {
         let path = self.path(dir).join("0000000000000001-0000000000000001.wal");
         let mut bytes = fs::read(&path).unwrap();
         let at = bytes.windows(text.len()).position(|found| found == text.as_bytes()).unwrap();
@@ -52,8 +51,7 @@ impl Site {
 fn stopped() -> Site {
     let mut site = Site::new();
     site.start_and_save(&[]);
-    site.kill(0);
-    site.remove("m0");
+    site.lose_disk(0);
     site.restore_into("m0", "");
     site.copy("m0", "early");
     site.start(0, &[0], &[]);
@@ -71,8 +69,7 @@ fn a_restored_store_refuses_the_old_log_and_starts_with_its_own() {
         let wal_dir = format!("--wal-dir={}", site.text("wal"));
         site.start_and_save(&[&wal_dir]);
         site.terminate(0);
-        site.remove("m0");
-        site.restore_into("m0", "");
+        site.restore_by_drystone(0, &[0], &[]);
         site.shell(&format!("rm -f {unlabeled}"));
 
         let error = site.shell("! $DRYSTONE utl export --data-dir m0 --wal-dir wal x.db 2>&1");
@@ -140,8 +137,7 @@ fn a_corrupted_log_of_etcd_is_replaced_by_a_restore() {
     site.shell("LC_ALL=C sed -i s/first/wrong/ m0/member/wal/*.wal");
 
     site.advised_to(&[], "or restore a snapshot");
-    site.remove("m0");
-    site.restore_into("m0", "");
+    site.restore_by_drystone(0, &[0], &[]);
     assert_eq!(site.served_color(&[]), "saved");
 }
 
@@ -240,8 +236,7 @@ fn after_etcds_usual_reset_a_lone_member_starts_empty_or_from_its_store() {
     site.shell(&format!("rm -r {}", between(&refusal, "start empty, remove ", ". ")));
     assert_eq!(site.served_color(&[]), "");
 
-    site.remove("m0");
-    site.restore_into("m0", "");
+    site.restore_by_drystone(0, &[0], &[]);
     assert_eq!(site.served_color(&[]), "newer");
 }
 
@@ -279,8 +274,7 @@ fn a_lone_member_with_a_corrupted_store_or_record_is_restored_from_a_backup() {
         site.advised_to(&[], "restore a backup");
     }
 
-    site.remove("m0");
-    site.restore_into("m0", "");
+    site.restore_by_drystone(0, &[0], &[]);
     assert_eq!(site.served_color(&[]), "saved");
 }
 
@@ -329,8 +323,7 @@ fn removing_the_named_file_accepts_the_data() {
 
 #[test]
 fn a_member_that_cannot_repair_itself_is_allowed_to_or_replaced() {
-    let mut site = Site::new();
-    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    let mut site = Site::started(ALL, &[]);
     site.ask(2, "put old v");
     site.wait_for_history_id(2);
     let refused_after = |site: &mut Site, script| {

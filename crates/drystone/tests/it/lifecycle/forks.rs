@@ -12,8 +12,7 @@ impl Site {
     /// All have the key `old`. Members 0 and 1 are copied, and all take `current` keys more. Then the
     /// copies run alone, and take `later` others. Member 2 is stopped.
     fn forked(current: usize, later: usize, flags: &[&str]) -> Self {
-        let mut site = Self::new();
-        ALL.iter().for_each(|n| site.start(*n, ALL, flags));
+        let mut site = Self::started(ALL, flags);
         site.ask(0, "put old v");
         ALL.iter().for_each(|n| site.wait_for_history_id(*n));
         site.terminate_all(COPIED);
@@ -44,10 +43,7 @@ fn a_current_member_and_old_copies_of_the_others_refuse_each_other() {
         site.start(2, ALL, flags);
         for n in ALL {
             site.wait_for_log(*n, FORKED);
-            site.awaited(|| {
-                let status = site.ctl(*n, "endpoint status")?;
-                if status.contains("forked from member") { Ok(()) } else { Err(status) }
-            });
+            site.wait_for("forked from member", || site.ctl(*n, "endpoint status"));
         }
         for consistency in ["l", "s"] {
             let refusal = site.ctl(2, &format!("get old --consistency={consistency}")).unwrap_err();
@@ -77,11 +73,9 @@ fn the_current_member_of_a_fork_says_what_to_do_and_can_become_the_cluster() {
 fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies() {
     let mut site = Site::forked(1, 1, &[]);
     site.damage_log(2);
-    site.start(2, ALL, &[]);
-    assert!(site.refusal(2).contains(FORKED));
+    site.is_advised(2, ALL, &[], FORKED);
     site.remove("m2/member/wal");
-    site.start(2, ALL, &["--auto-join"]);
-    assert!(site.refusal(2).contains(FORKED));
+    site.is_advised(2, ALL, &["--auto-join"], FORKED);
     assert_eq!(site.exported_keys("m2"), "2");
 
     COPIED.iter().for_each(|n| site.kill(*n));
@@ -93,8 +87,7 @@ fn the_current_member_of_a_fork_is_neither_repaired_nor_replaced_from_the_copies
 
 #[test]
 fn auto_join_keeps_a_store_without_recorded_terms_and_a_log_without_its_store() {
-    let mut site = Site::new();
-    ALL.iter().for_each(|n| site.start(*n, ALL, &[]));
+    let mut site = Site::started(ALL, &[]);
     site.ask(2, "put old only-copy");
     site.wait_for_history_id(2);
     let rejoin_without = |site: &mut Site, files: &str| {

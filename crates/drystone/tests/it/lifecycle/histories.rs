@@ -1,6 +1,6 @@
 //! An operator restores only some members, or founds the cluster again with them.
 
-use super::site::Site;
+use super::site::{Site, etcd_program};
 use super::{ALL, EXISTING, run};
 use std::process::Command;
 
@@ -9,8 +9,7 @@ const SCAN: &str = "--damage-scan-interval=300ms";
 impl Site {
     /// Three members with the key `old`, the snapshot `s.db` of that, and then the key `new`.
     fn with_a_snapshot() -> Self {
-        let mut site = Self::new();
-        ALL.iter().for_each(|n| site.start(*n, ALL, &[SCAN]));
+        let mut site = Self::started(ALL, &[SCAN]);
         site.ask(0, "put old v");
         site.ask(0, &format!("snapshot save {}", site.text("s.db")));
         site.write_new();
@@ -25,17 +24,8 @@ impl Site {
 
     /// Stops members, and gives them the data of the snapshot.
     fn restore_only(&mut self, members: &[usize]) {
-        self.restore_with(members, |args| drop(run(&[&["utl"], args].concat()).unwrap()));
-    }
-
-    fn restore_with(&mut self, members: &[usize], utl: impl Fn(&[&str])) {
         members.iter().for_each(|n| self.kill(*n));
-        for n in members {
-            self.remove(&format!("m{n}"));
-            let (file, flags) = (self.text("s.db"), self.member_flags(*n, ALL));
-            let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-            utl(&[&["snapshot", "restore", &file], &flags[..]].concat());
-        }
+        members.iter().for_each(|n| self.restore_by_drystone(*n, ALL, &[]));
     }
 
     pub(super) fn all_keys(&self, n: usize, consistency: &str) -> String {
@@ -83,8 +73,7 @@ fn a_damaged_member_keeps_the_only_copy_after_the_others_were_restored() {
     assert_eq!(site.all_keys(1, "l"), "old other");
     // Nor does its next start give that copy up.
     site.terminate(2);
-    site.start(2, ALL, &[]);
-    assert!(site.refusal(2).contains("may have the only copy of its data"));
+    site.is_advised(2, ALL, &[], "may have the only copy of its data");
     assert!(!site.path("m2/member/damaged").exists());
 
     site.replace_as_advised(0, 2, &site.log(2));
@@ -121,14 +110,10 @@ fn members_that_begin_again_with_the_same_data_refuse_the_one_that_went_on() {
 
 #[test]
 fn members_that_etcdutl_has_restored_refuse_the_one_that_went_on() {
-    let Some(etcd) = drystone_cluster::built() else {
-        return drystone_process::skip("etcdutl, which is built with Go");
-    };
+    let Some(etcdutl) = etcd_program("etcdutl") else { return };
     let mut site = Site::with_a_snapshot();
     site.terminate_all(ALL);
-    site.restore_with(&[0, 1], |args| {
-        assert!(Command::new(etcd.join("etcdutl")).args(args).output().unwrap().status.success());
-    });
+    [0, 1].into_iter().for_each(|n| site.restore_by(Command::new(&etcdutl), n, ALL, &[]));
     [0, 1].into_iter().for_each(|n| site.start(n, ALL, &[]));
     site.ask(0, "put other v");
     // Its store now shows the restore only by a record.

@@ -20,10 +20,7 @@ impl Site {
     }
 
     fn wait_for_status(&self, n: usize, part: &str) {
-        self.awaited(|| {
-            let status = self.ctl(n, "endpoint status -w json")?;
-            if status.contains(part) { Ok(()) } else { Err(status) }
-        });
+        self.wait_for(part, || self.ctl(n, "endpoint status -w json"));
     }
 }
 
@@ -178,8 +175,7 @@ fn a_downgrade_lasts_until_the_last_drystone_voter_is_replaced() {
     const OFTEN: &[&str] = &["--downgrade-check-time=100ms"];
     const BOTH: &[usize] = &[0, 1];
     let Some(older) = etcd_program("etcd-3.6") else { return };
-    let mut site = Site::new();
-    BOTH.iter().for_each(|n| site.start(*n, BOTH, OFTEN));
+    let mut site = Site::started(BOTH, OFTEN);
     site.ask(0, "put old v");
     site.ask(0, "migrate reopen --to 3.7");
     site.ask(0, "downgrade enable 3.6");

@@ -1,10 +1,9 @@
 //! Members as processes, by number, each with its ports and directories in one folder.
 
-use crate::drystone;
+use crate::flags::wire;
+use crate::{drystone, run, stdout_of};
 use drystone_process::{Process, Signal, Urls, awaited};
 use std::fs::{self, File};
-use std::io::Write as _;
-use std::net::TcpStream;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,13 +17,6 @@ pub(super) struct Site {
     folder: tempfile::TempDir,
 }
 
-/// Runs a command; its output, or its errors if it fails.
-pub(super) fn run(args: &[&str]) -> Result<String, String> {
-    let output = drystone(args);
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    if output.status.success() { Ok(text(output.stdout)) } else { Err(text(output.stderr)) }
-}
-
 /// One of etcd's programs. Without Go, the test is reported as skipped.
 pub(super) fn etcd_program(name: &str) -> Option<PathBuf> {
     let program = drystone_cluster::built().map(|folder| folder.join(name));
@@ -34,16 +26,17 @@ pub(super) fn etcd_program(name: &str) -> Option<PathBuf> {
     program
 }
 
-fn http_get(address: &str, path: &str) -> String {
-    let mut stream = TcpStream::connect(address).unwrap();
-    stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).unwrap();
-    std::io::read_to_string(stream).unwrap()
-}
-
 impl Site {
     pub(super) fn new() -> Self {
         let urls = std::array::from_fn(|_| Urls::free());
         Self { folder: tempfile::tempdir().unwrap(), urls, running: Default::default() }
+    }
+
+    /// A site whose `members` have been started as a new cluster.
+    pub(super) fn started(members: &[usize], flags: &[&str]) -> Self {
+        let mut site = Self::new();
+        members.iter().for_each(|n| site.start(*n, members, flags));
+        site
     }
 
     pub(super) fn path(&self, name: &str) -> PathBuf {
@@ -59,8 +52,7 @@ impl Site {
     }
 
     pub(super) fn copy(&self, from: &str, to: &str) {
-        let copied = Command::new("cp").args(["-aT", &self.text(from), &self.text(to)]).status();
-        assert!(copied.unwrap().success());
+        stdout_of(Command::new("cp").args(["-aT", &self.text(from), &self.text(to)]));
     }
 
     pub(super) fn peer(&self, n: usize) -> String {
@@ -147,6 +139,14 @@ impl Site {
         awaited(|| look().map_err(|last| format!("{last}\n{}", logs())))
     }
 
+    /// Repeats `look` until its text contains `part`.
+    pub(super) fn wait_for(&self, part: &str, look: impl Fn() -> Result<String, String>) {
+        self.awaited(|| {
+            let text = look()?;
+            if text.contains(part) { Ok(()) } else { Err(format!("no {part:?} in {text}")) }
+        });
+    }
+
     /// Waits until a member has stored what its repair needs.
     pub(super) fn wait_for_history_id(&self, n: usize) {
         let path = self.path(&format!("m{n}/member/history.json"));
@@ -170,12 +170,12 @@ impl Site {
 
     /// The response to `GET /readyz`, with its head.
     pub(super) fn readyz(&self, n: usize) -> String {
-        http_get(self.urls[n].client_address(), "/readyz")
+        wire::get(&self.urls[n].client, "/readyz")
     }
 
     /// The same for the versions that a member reports to its peers.
     pub(super) fn peer_version(&self, n: usize) -> String {
-        http_get(self.urls[n].peer.trim_start_matches("http://"), "/version")
+        wire::get(&self.urls[n].peer, "/version")
     }
 
     pub(super) fn endpoints(&self, members: &[usize]) -> String {

@@ -9,8 +9,7 @@ const SHORT_LOG: &[&str] = &["--snapshot-count=2", "--snapshot-catchup-entries=4
 
 impl Site {
     fn led_by_first(flags: &[&str]) -> Self {
-        let mut site = Self::new();
-        ALL.iter().for_each(|n| site.start(*n, ALL, flags));
+        let mut site = Self::started(ALL, flags);
         ALL.iter().for_each(|n| drop(site.ask(*n, "put k v")));
         site.move_leader_to(0);
         site
@@ -26,13 +25,6 @@ impl Site {
     fn start_elsewhere(&mut self, n: usize) {
         self.start(n, ALL, &[&format!("--listen-peer-urls={}", Urls::free().peer)]);
         self.ask(n, "get k");
-    }
-
-    fn wait_for_readyz(&self, n: usize, part: &str) {
-        self.awaited(|| {
-            let response = self.readyz(n);
-            if response.contains(part) { Ok(()) } else { Err(response) }
-        });
     }
 }
 
@@ -59,11 +51,11 @@ fn a_rolling_restart_waits_until_the_restarted_members_are_connected() {
     let mut site = Site::led_by_first(&[]);
     site.terminate(2);
     site.start_elsewhere(2);
-    site.wait_for_readyz(2, " 200 ");
+    site.wait_for(" 200 ", || Ok(site.readyz(2)));
     site.terminate(1);
     site.start_elsewhere(1);
 
-    site.wait_for_readyz(1, "[-]peer_connections failed");
+    site.wait_for("[-]peer_connections failed", || Ok(site.readyz(1)));
     assert!(site.readyz(2).contains(" 200 "), "a member that was ready stays ready");
 
     // Without a readiness probe, the rollout continues anyway.

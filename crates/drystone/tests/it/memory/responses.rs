@@ -6,15 +6,14 @@ use drystone_client::etcdserverpb::{
     DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use drystone_client::{Client, KeyValue, SortOrder, SortTarget};
-use drystone_cluster::{Cluster, Launch, Program, process};
+use drystone_cluster::{Cluster, Launch, process};
 use std::process::Command;
 use std::time::Duration;
 
 /// A member that is sized for 128 MiB, with values of 1 MB.
 async fn filled(keys: u8) -> (Cluster, Client, Vec<KeyValue>) {
-    let program = Program::at("drystone", env!("CARGO_BIN_EXE_drystone")).unwrap();
     let cluster =
-        Cluster::start(&program.with_memory(Some("128Mi")), &Launch::of(1)).await.unwrap();
+        Cluster::start(&crate::program().with_memory(Some("128Mi")), &Launch::of(1)).await.unwrap();
     let client = cluster.client().with_timeout(Duration::from_secs(300));
     for key in 0..keys {
         client.kv().put(format!("k{key:02}"), vec![key; 1_000_000]).await.unwrap();
@@ -38,10 +37,9 @@ fn txn(ops: impl IntoIterator<Item = Request>) -> TxnRequest {
 
 fn post(cluster: &Cluster, method: &str, body: &str) -> serde_json::Value {
     let url = format!("http://{}/v3/kv/{method}", cluster.members()[0].client_address());
-    let output =
-        Command::new("curl").args(["-sS", "--noproxy", "*", "-d", body, &url]).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    serde_json::from_slice(&output.stdout).unwrap()
+    let json =
+        crate::stdout_of(Command::new("curl").args(["-sS", "--noproxy", "*", "-d", body, &url]));
+    serde_json::from_str(&json).unwrap()
 }
 
 #[tokio::test]
