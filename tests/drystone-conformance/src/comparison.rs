@@ -1,8 +1,8 @@
 //! Runs the tables against two programs, with a result for each row.
 
-use crate::commands::{Case, CommandError, Runner, Story, stories};
+use crate::commands::{CommandError, Runner, Story, stories};
 use crate::random;
-use crate::rows::{self, Row};
+use crate::rows;
 use crate::rpcs::{self, Presence};
 use crate::sequences::{DIFFER, ENDED, SEQUENCES, stand};
 use crate::transcript::difference;
@@ -24,6 +24,30 @@ pub enum Verdict {
         /// What, with both answers.
         what: String,
     },
+}
+
+impl Verdict {
+    /// Describes the first difference between Drystone's lines and those of `other`.
+    pub(crate) fn if_different(ours: &[String], other: &str, theirs: &[String]) -> Option<Verdict> {
+        let found = difference(ours, theirs)?;
+        let [ours, theirs] =
+            [&found.first, &found.second].map(|it| it.as_deref().unwrap_or("(nothing more)"));
+        let what = format!("after `{}`:\n    Drystone  {ours}\n    {other}  {theirs}", found.after);
+        Some(Verdict::Differs { what })
+    }
+
+    /// Compares Drystone's lines with etcd's, which may differ only if there is a `reason`.
+    pub(crate) fn against(
+        ours: &[String],
+        etcd: &str,
+        theirs: &[String],
+        reason: Option<String>,
+    ) -> Verdict {
+        let Some(differs) = Verdict::if_different(ours, etcd, theirs) else {
+            return Verdict::Same;
+        };
+        reason.map_or(differs, |reason| Verdict::Otherwise { reason })
+    }
 }
 
 /// One row with its result.
@@ -97,11 +121,7 @@ impl Comparison {
             })
         });
         let found: Vec<_> = futures::stream::iter(runs).buffered(self.parallel).collect().await;
-        let mut findings = Vec::new();
-        for found in found {
-            findings.extend(found?);
-        }
-        Ok(findings)
+        Ok(found.into_iter().collect::<Result<Vec<_>, _>>()?.concat())
     }
 
     fn stories_compared(
@@ -114,21 +134,20 @@ impl Comparison {
         let findings = cases.map(|((case, ours), theirs)| Finding {
             group: story.name.clone(),
             name: case.name.clone(),
-            verdict: self.case_compared(case, ours, theirs),
+            verdict: Verdict::against(
+                ours,
+                &self.etcd.title(),
+                theirs,
+                self.reason(&case.otherwise),
+            ),
         });
         findings.collect()
     }
 
-    fn case_compared(&self, case: &Case, ours: &[String], theirs: &[String]) -> Verdict {
-        let otherwise =
-            case.otherwise.iter().find(|(version, _)| self.etcd.version().starts_with(version));
-        match (difference(ours, theirs), otherwise) {
-            (None, _) => Verdict::Same,
-            (Some(_), Some((_, reason))) => Verdict::Otherwise { reason: reason.clone() },
-            (Some(found), None) => Verdict::Differs {
-                what: apart(&self.drystone, &found.first, &self.etcd, &found.second, &found.after),
-            },
-        }
+    /// Why this etcd's version may differ, from a list of version prefixes and reasons.
+    fn reason<S: AsRef<str>>(&self, otherwise: &[(S, S)]) -> Option<String> {
+        let found = otherwise.iter().find(|it| self.etcd.version().starts_with(it.0.as_ref()));
+        found.map(|(_, reason)| reason.as_ref().to_owned())
     }
 
     /// The gRPC table: rows whose names hold `only`.
@@ -137,32 +156,19 @@ impl Comparison {
         let runs = chosen.map(|row| async move {
             let (ours, theirs) = tokio::join!(row.answers(&self.drystone), row.answers(&self.etcd));
             let (group, name) = row.name.split_once(": ").unwrap_or(("", row.name));
-            let verdict = match ours {
-                Ok(ours) => self.row_compared(row, &ours, &theirs?),
+            let ours = match ours {
+                Ok(ours) => ours,
                 Err(error) => return Ok(broken(group, name, &error.into())),
             };
+
+            let compared =
+                Verdict::against(&ours, &self.etcd.title(), &theirs?, self.reason(row.otherwise));
+            let verdict =
+                Verdict::if_different(&ours, "expected", &row.expected_lines()).unwrap_or(compared);
             Ok(Finding { group: group.to_owned(), name: name.to_owned(), verdict })
         });
         let found: Vec<_> = futures::stream::iter(runs).buffered(self.parallel).collect().await;
         found.into_iter().collect()
-    }
-
-    fn row_compared(&self, row: &Row, ours: &[String], theirs: &[String]) -> Verdict {
-        let expected = row.expected_lines();
-        if let Some(found) = difference(ours, &expected) {
-            let mut what = format!("{} against the reference", self.drystone.title());
-            what.push_str(&sides(&found.first, "expected", &found.second, &found.after));
-            return Verdict::Differs { what };
-        }
-        let otherwise =
-            row.otherwise.iter().find(|(version, _)| self.etcd.version().starts_with(version));
-        match (difference(ours, theirs), otherwise) {
-            (None, _) => Verdict::Same,
-            (Some(_), Some((_, reason))) => Verdict::Otherwise { reason: (*reason).to_owned() },
-            (Some(found), None) => Verdict::Differs {
-                what: apart(&self.drystone, &found.first, &self.etcd, &found.second, &found.after),
-            },
-        }
     }
 
     /// Sequences that end an etcd, on throw-away clusters of both, and what each does.
@@ -175,10 +181,8 @@ impl Comparison {
             let expected = sequence.expected_lines();
             let verdict = match ours {
                 Err(error) => return broken("sequence", sequence.name, &error.into()),
-                Ok(ours) => match difference(&ours, &expected) {
-                    Some(found) => Verdict::Differs {
-                        what: sides(&found.first, "expected", &found.second, &found.after),
-                    },
+                Ok(ours) => match Verdict::if_different(&ours, "expected", &expected) {
+                    Some(differs) => differs,
                     None => match theirs {
                         Ok(theirs) if theirs == expected => Verdict::Same,
                         theirs => Verdict::Otherwise { reason: fate(&self.etcd, theirs.ok()) },
@@ -238,24 +242,9 @@ fn show(program: &Program, members: usize, story: &Story, transcripts: &[Vec<Str
     }
 }
 
-fn broken(group: &str, name: &str, error: &anyhow::Error) -> Finding {
+pub(crate) fn broken(group: &str, name: &str, error: &anyhow::Error) -> Finding {
     let what = format!("{error:#}");
     Finding { group: group.into(), name: name.into(), verdict: Verdict::Differs { what } }
-}
-
-fn apart(
-    drystone: &Program,
-    ours: &Option<String>,
-    etcd: &Program,
-    theirs: &Option<String>,
-    after: &str,
-) -> String {
-    drystone.title() + &sides(ours, &etcd.title(), theirs, after)
-}
-
-fn sides(ours: &Option<String>, other: &str, theirs: &Option<String>, after: &str) -> String {
-    let line = |line: &Option<String>| line.clone().unwrap_or_else(|| "(nothing more)".into());
-    format!(" after `{after}`:\n    answers  {}\n    {other}  {}", line(ours), line(theirs))
 }
 
 /// The verdict on an etcd that answers otherwise than Drystone.

@@ -14,10 +14,10 @@ mod masking;
 mod older;
 mod script;
 
-pub use script::{Case, ScriptError, Story};
+pub use script::{Case, Story};
 
-use crate::comparison::{Finding, Verdict};
-use crate::transcript::difference;
+use crate::commands::ScriptError;
+use crate::comparison::{Finding, Verdict, broken};
 use drystone_api::etcdserverpb::StatusRequest;
 use drystone_cluster::{Cluster, HarnessError, Launch, Program};
 use masking::{Masking, Names};
@@ -102,39 +102,20 @@ pub async fn compare(
 ) -> Result<Vec<Finding>, HarnessError> {
     let (ours, theirs) = tokio::join!(answers(drystone, story), answers(etcd, story));
     let theirs = theirs?;
-    let finding = |name: &str, verdict| Finding {
-        group: format!("gateway, {}", story.name),
-        name: name.to_owned(),
-        verdict,
-    };
+    let group = format!("gateway, {}", story.name);
     let ours = match ours {
         Ok(ours) => ours,
-        Err(error) => {
-            let what = format!("{error:#}");
-            return Ok(vec![finding("the whole story", Verdict::Differs { what })]);
-        }
+        Err(error) => return Ok(vec![broken(&group, "the whole story", &error.into())]),
     };
-    let cases = story.cases.iter().zip(ours.iter().zip(&theirs));
-    Ok(cases
-        .map(|(case, (ours, theirs))| finding(&case.name, verdict(case, ours, etcd, theirs)))
-        .collect())
-}
 
-fn verdict(case: &Case, ours: &[String], etcd: &Program, theirs: &[String]) -> Verdict {
-    if let Some(found) = difference(ours, &case.expected) {
-        let what = format!("answers {:?}, expected {:?}", found.first, found.second);
-        return Verdict::Differs { what };
-    }
-    let reason = case.otherwise(etcd.version());
-    match (difference(ours, theirs), reason) {
-        (None, _) => Verdict::Same,
-        (Some(_), Some(reason)) => Verdict::Otherwise { reason },
-        (Some(found), None) => {
-            let what =
-                format!("answers {:?}, {} answers {:?}", found.first, etcd.title(), found.second);
-            Verdict::Differs { what }
-        }
-    }
+    let findings = story.cases.iter().zip(ours).zip(theirs).map(|((case, ours), theirs)| {
+        let verdict =
+            Verdict::if_different(&ours, "expected", &case.expected).unwrap_or_else(|| {
+                Verdict::against(&ours, &etcd.title(), &theirs, case.otherwise(etcd.version()))
+            });
+        Finding { group: group.clone(), name: case.name.clone(), verdict }
+    });
+    Ok(findings.collect())
 }
 
 #[cfg(test)]

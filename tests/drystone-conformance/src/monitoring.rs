@@ -104,13 +104,7 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Option<Ou
         }
     };
     let mut outcome = tokio::select! {
-        ended = load => {
-            let never: anyhow::Result<std::convert::Infallible> = ended;
-            match never {
-                Ok(never) => match never {},
-                Err(error) => return Err(error.context("the work on the cluster failed")),
-            }
-        }
+        Err::<(), anyhow::Error>(error) = load => return Err(error.context("the work on the cluster failed")),
         checked = check(&prometheus, config) => checked?,
     };
     provoke(&prometheus, &mut cluster, &mut outcome).await?;

@@ -306,14 +306,7 @@ may differ:\n";
 
 /// The worst of several verdicts.
 fn worst_of(verdicts: impl Iterator<Item = &'static str>) -> &'static str {
-    let mut worst = None;
-    for verdict in verdicts {
-        worst = match (worst, verdict) {
-            (Some("**differs**"), _) | (_, "**differs**") => Some("**differs**"),
-            (Some("as 3.7"), _) | (_, "as 3.7") => Some("as 3.7"),
-            _ => Some("same"),
-        };
-    }
+    let worst = verdicts.max_by_key(|it| (*it == "**differs**", *it == "as 3.7"));
     worst.unwrap_or("not run")
 }
 

@@ -1,6 +1,6 @@
 //! Every call of etcd's API, and whether a server has it: found out by calling.
 
-use bytes::Bytes;
+use drystone_api::methods::Method;
 use drystone_client::Client;
 use std::time::Duration;
 use tonic::codegen::http::uri::PathAndQuery;
@@ -9,49 +9,6 @@ use tonic_prost::ProstCodec;
 
 /// How long a missing call may take to answer that it does not exist.
 const ANSWER: Duration = Duration::from_secs(1);
-
-/// Package and service, and its methods. Those that could cost a member its quorum come last.
-const METHODS: &[(&str, &[&str])] = &[
-    ("etcdserverpb.KV", &["Range", "RangeStream", "Put", "DeleteRange", "Txn", "Compact"]),
-    ("etcdserverpb.Watch", &["Watch"]),
-    (
-        "etcdserverpb.Lease",
-        &["LeaseGrant", "LeaseRevoke", "LeaseKeepAlive", "LeaseTimeToLive", "LeaseLeases"],
-    ),
-    (
-        "etcdserverpb.Maintenance",
-        &["Alarm", "Status", "Defragment", "Hash", "HashKV", "Snapshot", "MoveLeader", "Downgrade"],
-    ),
-    (
-        "etcdserverpb.Auth",
-        &[
-            "AuthEnable",
-            "AuthDisable",
-            "AuthStatus",
-            "Authenticate",
-            "UserAdd",
-            "UserGet",
-            "UserList",
-            "UserDelete",
-            "UserChangePassword",
-            "UserGrantRole",
-            "UserRevokeRole",
-            "RoleAdd",
-            "RoleGet",
-            "RoleList",
-            "RoleDelete",
-            "RoleGrantPermission",
-            "RoleRevokePermission",
-        ],
-    ),
-    ("v3lockpb.Lock", &["Lock", "Unlock"]),
-    ("v3electionpb.Election", &["Campaign", "Proclaim", "Leader", "Observe", "Resign"]),
-    ("grpc.health.v1.Health", &["Check", "Watch", "List"]),
-    (
-        "etcdserverpb.Cluster",
-        &["MemberList", "MemberRemove", "MemberUpdate", "MemberPromote", "MemberAdd"],
-    ),
-];
 
 /// Whether a server has a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,12 +21,15 @@ pub enum Presence {
     Silent,
 }
 
-/// `package.Service/Method` of every call.
+/// `package.Service/Method` of each of etcd's methods.
 pub fn names() -> Vec<String> {
-    let names = METHODS.iter().flat_map(|(service, methods)| {
-        methods.iter().map(move |method| format!("{service}/{method}"))
-    });
-    names.collect()
+    let is_own = |it: &Method| {
+        ["activitypb.", "drystonepb."].iter().any(|own| it.service().starts_with(own))
+    };
+    let mut methods = Vec::from_iter(Method::ALL.iter().filter(|method| !is_own(method)));
+    // Adding a member could cost the cluster its quorum, so that call is last.
+    methods.sort_by_key(|method| method.name() == "MemberAdd");
+    methods.iter().map(|method| method.path()[1..].to_owned()).collect()
 }
 
 /// Makes every call with an empty request, on a member that may be thrown away afterwards.
@@ -87,9 +47,8 @@ async fn call(client: &Client, name: &str) -> Presence {
     let call = async {
         let mut grpc = tonic::client::Grpc::new(client.transport());
         // The request is empty, and the answer is not checked.
-        let codec = ProstCodec::<drystone_api::etcdserverpb::StatusRequest, Blank>::default();
-        let request = Request::new(drystone_api::etcdserverpb::StatusRequest::default());
-        let mut answers = match grpc.server_streaming(request, path, codec).await {
+        let codec = ProstCodec::<(), ()>::default();
+        let mut answers = match grpc.server_streaming(Request::new(()), path, codec).await {
             Ok(answers) => answers.into_inner(),
             Err(status) => return status.code(),
         };
@@ -105,23 +64,9 @@ async fn call(client: &Client, name: &str) -> Presence {
     }
 }
 
-/// A message that accepts any bytes.
-#[derive(Clone, PartialEq, prost::Message)]
-struct Blank {
-    #[prost(bytes = "bytes", optional, tag = "536870911")]
-    never: Option<Bytes>,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use prost::Message as _;
-
-    #[test]
-    fn a_blank_takes_any_message() {
-        let put = drystone_api::etcdserverpb::PutRequest { key: "a".into(), ..Default::default() };
-        assert_eq!(Blank::decode(put.encode_to_vec().as_slice()).unwrap(), Blank::default());
-    }
 
     #[test]
     fn every_method_of_the_api_is_named_once() {

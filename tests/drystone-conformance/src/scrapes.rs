@@ -4,7 +4,6 @@ mod values;
 
 use crate::web;
 use anyhow::Context as _;
-use bytes::Bytes;
 use drystone_api::etcdserverpb as pb;
 use drystone_client::Client;
 use drystone_cluster::{Cluster, Launch, Program};
@@ -39,7 +38,7 @@ const EXCEPTIONS: [(&str, &str); 6] = [
 const PARTS: [&str; 2] = ["le", "quantile"];
 
 /// What the comparison found; [`fmt::Display`] prints it.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// The two programs.
     pub programs: [String; 2],
@@ -96,11 +95,7 @@ struct After {
 }
 
 async fn scrape_after_work(program: &Program) -> anyhow::Result<After> {
-    let launch = Launch {
-        members: MEMBERS,
-        flags: vec!["--metrics=extensive".to_owned()],
-        ..Launch::default()
-    };
+    let launch = Launch { flags: vec!["--metrics=extensive".to_owned()], ..Launch::of(MEMBERS) };
     let cluster = Cluster::start(program, &launch).await?;
     let member = cluster.members()[0].client();
     work(&member).await.context("the work before the scrape failed")?;
@@ -121,16 +116,12 @@ async fn scrape_after_work(program: &Program) -> anyhow::Result<After> {
 
 /// A little of everything that is counted.
 pub(crate) async fn work(client: &Client) -> anyhow::Result<()> {
-    let key = || Bytes::from("metrics/a");
-    let put = || pb::PutRequest { key: key(), value: "1".into(), ..Default::default() };
-    client.put(put()).await?;
-    client.put(put()).await?;
-    client.range(pb::RangeRequest { key: key(), ..Default::default() }).await?;
-    let op = |put| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put)) };
-    let other = pb::PutRequest { key: "metrics/b".into(), ..Default::default() };
-    let success = vec![op(put()), op(other)];
-    client.txn(pb::TxnRequest { success, ..Default::default() }).await?;
-    client.delete_range(pb::DeleteRangeRequest { key: key(), ..Default::default() }).await?;
+    let kv = client.kv();
+    kv.put("metrics/a", "1").await?;
+    kv.put("metrics/a", "1").await?;
+    kv.get("metrics/a").await?;
+    kv.txn().then(kv.put("metrics/a", "1")).then(kv.put("metrics/b", "")).await?;
+    kv.delete("metrics/a").await?;
     let granted = client.lease_grant(pb::LeaseGrantRequest { ttl: 60, id: 0 }).await?;
     client.lease_revoke(pb::LeaseRevokeRequest { id: granted.id }).await?;
     Ok(())
@@ -139,14 +130,7 @@ pub(crate) async fn work(client: &Client) -> anyhow::Result<()> {
 /// Compares two scrapes, Drystone's first.
 #[must_use]
 pub fn compare(programs: [String; 2], ours: &Scrape, theirs: &Scrape) -> Outcome {
-    let mut outcome = Outcome {
-        programs,
-        alike: 0,
-        left_out: Vec::new(),
-        more: 0,
-        values: 0,
-        faults: Vec::new(),
-    };
+    let mut outcome = Outcome { programs, ..Outcome::default() };
     for (name, there) in &theirs.families {
         let exception = EXCEPTIONS.iter().find(|(beginning, _)| name.starts_with(beginning));
         match (exception, ours.families.get(name)) {

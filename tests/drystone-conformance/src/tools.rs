@@ -10,7 +10,7 @@ mod coverage;
 
 use crate::commands::{self, Case, CommandError, Runner, ScriptError, Step, Story};
 use crate::comparison::{Finding, Verdict};
-use crate::transcript::{Mask, Output, difference};
+use crate::transcript::{Mask, Output};
 use anyhow::Context as _;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use drystone_cluster::{Cluster, Launch, Program};
@@ -267,19 +267,7 @@ fn compared(story: &Story, ours: &[Vec<String>], theirs: &[Vec<String>]) -> Vec<
                 |(of, name, _): &&(&str, &str, &str)| *of == story.name && *name == case.name;
             EXPLAINED.iter().find(is_case).map(|(_, _, reason)| *reason)
         });
-        let verdict = match (difference(ours, theirs), explained) {
-            (None, _) => Verdict::Same,
-            (Some(_), Some(reason)) => Verdict::Otherwise { reason: reason.to_owned() },
-            (Some(found), None) => {
-                let line = |line: Option<String>| line.unwrap_or_else(|| "(nothing more)".into());
-                let first = line(found.first);
-                let second = line(found.second);
-                let after = found.after;
-                let what =
-                    format!("after `{after}`:\n    Drystone's  {first}\n    etcd's  {second}");
-                Verdict::Differs { what }
-            }
-        };
+        let verdict = Verdict::against(ours, "etcd", theirs, explained.map(str::to_owned));
         Finding { group: story.name.clone(), name: case.name.clone(), verdict }
     });
     findings.collect()

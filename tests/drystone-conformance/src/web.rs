@@ -33,25 +33,3 @@ pub(crate) async fn get(address: &str, path: &str) -> anyhow::Result<String> {
     ensure!(status == "200", "{address}{path} answered {status}: {}", body.trim());
     Ok(body.to_owned())
 }
-
-/// A text as a part of a URL's query.
-pub(crate) fn escape(text: &str) -> String {
-    use std::fmt::Write as _;
-    let mut out = String::with_capacity(text.len() * 2);
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() {
-            out.push(char::from(byte));
-        } else {
-            let _ = write!(out, "%{byte:02X}");
-        }
-    }
-    out
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn queries_are_escaped() {
-        assert_eq!(super::escape("a{b=\"ü\"}"), "a%7Bb%3D%22%C3%BC%22%7D");
-    }
-}

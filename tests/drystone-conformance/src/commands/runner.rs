@@ -72,11 +72,6 @@ impl Runner {
         Runner { hides_new_ids: true, ..self }
     }
 
-    /// The client's path.
-    pub fn path(&self) -> &std::path::Path {
-        &self.etcdctl
-    }
-
     /// Runs the cases in order; the transcript of each.
     pub async fn story(
         &self,

@@ -15,8 +15,8 @@
 //! answers named, `$long` for bytes that are too many. A line with `!` has the reason why Drystone
 //! rightly answers otherwise than etcd 3.7.
 
+use crate::commands::ScriptError;
 use std::fmt::Write as _;
-use thiserror::Error;
 
 /// A file of the table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,15 +50,6 @@ pub struct Case {
     pub ours: Option<String>,
     /// Beginnings of versions of etcd that rightly answer otherwise, each with the reason.
     pub older: Vec<(String, String)>,
-}
-
-/// A story that cannot be read.
-#[derive(Clone, Debug, Error, PartialEq, Eq)]
-#[error("{story}, line {line}: {what}")]
-pub struct ScriptError {
-    story: String,
-    line: usize,
-    what: &'static str,
 }
 
 impl Case {

@@ -2,13 +2,13 @@
 
 use crate::web;
 use anyhow::{Context as _, bail};
-use drystone_cluster::free_ports;
+use drystone_process::{Process, free_ports};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
 use tokio::time::Instant;
 
 /// Limit on its start.
@@ -30,9 +30,7 @@ pub(super) struct Rule {
 #[derive(Debug)]
 pub(super) struct Prometheus {
     address: String,
-    _process: Child,
-    /// Its log.
-    log: PathBuf,
+    process: Process,
     _dir: TempDir,
 }
 
@@ -54,19 +52,16 @@ impl Prometheus {
         std::fs::write(&path, config.to_string()).context("cannot write its configuration")?;
         let port = free_ports(1).context("no free port")?[0];
         let address = format!("127.0.0.1:{port}");
-        let log = dir.path().join("log");
-        let errors = std::fs::File::create(&log).context("cannot make its log")?;
-        let process = Command::new("prometheus")
+
+        let mut command = Command::new("prometheus");
+        command
             .arg(format!("--config.file={}", path.display()))
             .arg(format!("--storage.tsdb.path={}", dir.path().join("data").display()))
             .arg(format!("--web.listen-address={address}"))
-            .arg("--log.level=error")
-            .stdout(Stdio::null())
-            .stderr(errors)
-            .kill_on_drop(true)
-            .spawn()
+            .arg("--log.level=error");
+        let process = Process::start(&mut command, &dir.path().join("log"))
             .context("cannot start prometheus")?;
-        let prometheus = Self { address, _process: process, log, _dir: dir };
+        let prometheus = Self { address, process, _dir: dir };
         prometheus.ready().await?;
         Ok(prometheus)
     }
@@ -82,8 +77,7 @@ impl Prometheus {
                 return Ok(());
             }
             if Instant::now() > end {
-                let log = std::fs::read_to_string(&self.log).unwrap_or_default();
-                bail!("prometheus is not ready after {READY_MAX:?}: {log}");
+                bail!("prometheus is not ready after {READY_MAX:?}: {}", self.process.log());
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -91,7 +85,7 @@ impl Prometheus {
 
     /// The values that a query gives now.
     pub(super) async fn query(&self, query: &str) -> anyhow::Result<Vec<f64>> {
-        let path = format!("/api/v1/query?query={}", web::escape(query));
+        let path = format!("/api/v1/query?query={}", utf8_percent_encode(query, NON_ALPHANUMERIC));
         let answer = self.get(&path).await.with_context(|| format!("cannot query {query}"))?;
         let results = answer["data"]["result"].as_array().cloned().unwrap_or_default();
         let value = |result: &Value| result["value"][1].as_str().and_then(|text| text.parse().ok());

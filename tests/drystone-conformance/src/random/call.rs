@@ -215,7 +215,7 @@ impl Side {
             match call {
                 Call::As(who, call) => match &**call {
                     Call::KeepAlive(request) if !who.is_root() => {
-                        self.keep_alive_once(*request, who).await
+                        self.keep_alive(&mut None, *request, who).await
                     }
                     call => self.send(call.clone(), who).await,
                 },
@@ -248,7 +248,9 @@ impl Side {
             Call::TimeToLive(request) => {
                 reply(lease.lease_time_to_live(self.by(who, request)).await, Reply::TimeToLive)
             }
-            Call::KeepAlive(request) => self.keep_alive(request, who).await,
+            Call::KeepAlive(request) => {
+                self.keep_alive(&mut *self.renewals.lock().await, request, who).await
+            }
             Call::Leases => {
                 let request = self.by(who, pb::LeaseLeasesRequest {});
                 reply(lease.lease_leases(request).await, Reply::Leases)
@@ -296,26 +298,13 @@ impl Side {
         Reply::All(vec![granted, seen, revoked])
     }
 
-    /// Sends it on a stream of its own.
-    async fn keep_alive_once(&self, request: pb::LeaseKeepAliveRequest, who: &Who) -> Reply {
-        let (requests, queue) = mpsc::channel(RENEWALS_MAX);
-        // The queue has room for it.
-        let _ = requests.send(request).await;
-        let begin = self.by(who, ReceiverStream::new(queue));
-        let mut answers = match self.lease.clone().lease_keep_alive(begin).await {
-            Ok(answers) => answers.into_inner(),
-            Err(status) => return refused(&status),
-        };
-        match answers.message().await {
-            Ok(Some(answer)) => Reply::KeepAlive(answer),
-            Ok(None) => Reply::Silent,
-            Err(status) => refused(&status),
-        }
-    }
-
-    /// Sends it on the shared stream, which is opened first.
-    async fn keep_alive(&self, request: pb::LeaseKeepAliveRequest, who: &Who) -> Reply {
-        let mut renewals = self.renewals.lock().await;
+    /// Sends a renewal on a stream, and opens the stream first if there is none.
+    async fn keep_alive(
+        &self,
+        renewals: &mut Option<Renewals>,
+        request: pb::LeaseKeepAliveRequest,
+        who: &Who,
+    ) -> Reply {
         if let Some(open) = renewals.as_mut() {
             // That it has ended shows in the answer.
             let _ = open.requests.send(request).await;

@@ -271,19 +271,13 @@ fn sorted_by(target: i32, kv: &KeyValue) -> KeyValue {
 /// Brings each run of equals in the order of keys. Of the last run of an answer that was cut,
 /// only what is equal is kept: which of them came is not compared.
 fn plain_ties(answer: &mut pb::RangeResponse, target: i32) {
-    let kvs = &mut answer.kvs;
-    let mut begin = 0;
-    while begin < kvs.len() {
-        let by = sorted_by(target, &kvs[begin]);
-        let same = kvs[begin..].iter().take_while(|kv| sorted_by(target, kv) == by).count();
-        let end = begin + same;
-        if answer.more && end == kvs.len() {
-            kvs[begin..].fill(by);
-        } else {
-            kvs[begin..end].sort_by(|a, b| a.key.cmp(&b.key));
-        }
-        begin = end;
+    let mut runs = answer.kvs.chunk_by_mut(|a, b| sorted_by(target, a) == sorted_by(target, b));
+    if answer.more
+        && let Some(last) = runs.next_back()
+    {
+        last.fill(sorted_by(target, &last[0]));
     }
+    runs.for_each(|run| run.sort_by(|a, b| a.key.cmp(&b.key)));
 }
 
 #[cfg(test)]

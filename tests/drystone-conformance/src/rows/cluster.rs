@@ -99,7 +99,7 @@ pub(super) const ROWS: &[Row] = rows! {
         let mut hashes = Vec::new();
         for round in 0..2 {
             match client.hash(HashRequest {}).await {
-                Err(status) => s.record(format!("{:?}: {}", status.code(), status.message())),
+                Err(status) => s.record(super::render::refused(&status)),
                 Ok(answer) => {
                     let answer = answer.into_inner();
                     if round == 0 {
@@ -165,10 +165,7 @@ pub(super) const ROWS: &[Row] = rows! {
         for service in ["", "no.such.Service"] {
             let mut client = HealthClient::new(s.client.transport());
             let request = HealthCheckRequest { service: service.to_owned() };
-            match client.check(request).await {
-                Ok(answer) => s.record(format!("{:?}", answer.into_inner().status())),
-                Err(status) => s.record(format!("{:?}: {}", status.code(), status.message())),
-            }
+            s.note_raw(client.check(request).await, |answer| format!("{:?}", answer.status()));
         }
     }
 
@@ -181,16 +178,10 @@ pub(super) const ROWS: &[Row] = rows! {
         ServiceUnknown
     ", |s| {
         let mut client = HealthClient::new(s.client.transport());
-        match client.list(HealthListRequest {}).await {
-            Ok(answer) => {
-                let statuses = answer.into_inner().statuses;
-                let serving = statuses.values().all(|answer| {
-                    answer.status() == ServingStatus::Serving
-                });
-                s.record(format!("{} of them, serving {serving}", statuses.len()));
-            }
-            Err(status) => s.record(format!("{:?}: {}", status.code(), status.message())),
-        }
+        s.note_raw(client.list(HealthListRequest {}).await, |answer| {
+            let serving = answer.statuses.values().all(|it| it.status() == ServingStatus::Serving);
+            format!("{} of them, serving {serving}", answer.statuses.len())
+        });
         for service in ["", "no.such.Service"] {
             let request = HealthCheckRequest { service: service.to_owned() };
             let first = match client.watch(request).await {
@@ -200,7 +191,7 @@ pub(super) const ROWS: &[Row] = rows! {
             s.record(match first {
                 Ok(Some(answer)) => format!("{:?}", answer.status()),
                 Ok(None) => "ended".to_owned(),
-                Err(status) => format!("{:?}: {}", status.code(), status.message()),
+                Err(status) => super::render::refused(&status),
             });
         }
     }

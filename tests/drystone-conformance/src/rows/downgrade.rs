@@ -25,7 +25,7 @@ async fn downgrade(s: &mut Session, action: i32, version: &str) {
     }
     s.record(match answer {
         Ok(answer) => format!("downgrade: version {}", answer.get_ref().version),
-        Err(status) => format!("{:?}: {}", status.code(), status.message()),
+        Err(status) => super::render::refused(&status),
     });
 }
 

@@ -113,7 +113,7 @@ pub(super) const ROWS: &[Row] = rows! {
         let ids = [5, 6, 0, 5].map(|id| LeaseKeepAliveRequest { id });
         let mut client = LeaseClient::new(s.client.transport());
         match client.lease_keep_alive(tokio_stream::iter(ids)).await {
-            Err(status) => s.record(format!("{:?}: {}", status.code(), status.message())),
+            Err(status) => s.record(super::render::refused(&status)),
             Ok(answers) => {
                 let mut answers = answers.into_inner();
                 loop {

@@ -14,7 +14,7 @@ const SINCE: &[(&str, &str)] = &[
 
 /// All chunks as one answer; only the last may have other fields than pairs.
 async fn chunks(session: &Session, request: RangeRequest) -> Result<RangeResponse, String> {
-    let refused = |status: tonic::Status| format!("{:?}: {}", status.code(), status.message());
+    let refused = |status: tonic::Status| render::refused(&status);
     let mut client = KvClient::new(session.client.transport());
     let mut stream = client.range_stream(request).await.map_err(refused)?.into_inner();
     let mut whole = RangeResponse::default();

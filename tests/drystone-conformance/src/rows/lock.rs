@@ -1,8 +1,8 @@
 //! Locks and elections.
 
-use super::session::{delete, put, range, range_to};
-use super::{Row, Session, render, rows};
-use drystone_api::etcdserverpb::ResponseHeader;
+use super::render::{refused, revision};
+use super::session::{ANSWER, SILENCE, delete, put, range, range_to};
+use super::{Row, Session, rows};
 use drystone_api::v3electionpb as epb;
 use drystone_api::v3electionpb::election_client::ElectionClient;
 use drystone_api::v3lockpb::lock_client::LockClient;
@@ -13,21 +13,8 @@ use tonic::{Response, Status, Streaming};
 
 const LOCKED_WITHOUT_KEY: &str = "a client whose key was deleted gets the lock; fixed in 3.5";
 
-/// Limit on a call that must return.
-const ANSWER: Duration = Duration::from_secs(5);
-/// How long a call that must wait is watched waiting.
-const SILENCE: Duration = Duration::from_millis(300);
-
 /// A call under way.
 type Pending<T> = JoinHandle<Result<Response<T>, Status>>;
-
-fn revision(header: Option<&ResponseHeader>) -> String {
-    render::revision(header)
-}
-
-fn refused(status: &Status) -> String {
-    format!("{:?}: {}", status.code(), status.message())
-}
 
 fn begin_lock(session: &Session, name: &str, lease: i64) -> Pending<LockResponse> {
     let mut client = LockClient::new(session.client.transport());
@@ -90,10 +77,7 @@ fn show_lock(answer: &LockResponse) -> String {
 async fn unlock(session: &mut Session, key: &[u8]) {
     let request = UnlockRequest { key: key.to_vec().into() };
     let answer = LockClient::new(session.client.transport()).unlock(request).await;
-    session.record(match answer {
-        Ok(answer) => format!("unlock: {}", revision(answer.get_ref().header.as_ref())),
-        Err(status) => refused(&status),
-    });
+    session.note_raw(answer, |it| format!("unlock: {}", revision(it.header.as_ref())));
 }
 
 async fn campaign(
@@ -121,19 +105,13 @@ fn show_campaign(answer: &epb::CampaignResponse) -> String {
 async fn proclaim(session: &mut Session, leader: Option<epb::LeaderKey>, value: &str) {
     let request = epb::ProclaimRequest { leader, value: value.to_owned().into() };
     let answer = ElectionClient::new(session.client.transport()).proclaim(request).await;
-    session.record(match answer {
-        Ok(answer) => format!("proclaim: {}", revision(answer.get_ref().header.as_ref())),
-        Err(status) => refused(&status),
-    });
+    session.note_raw(answer, |it| format!("proclaim: {}", revision(it.header.as_ref())));
 }
 
 async fn resign(session: &mut Session, leader: Option<epb::LeaderKey>) {
     let request = epb::ResignRequest { leader };
     let answer = ElectionClient::new(session.client.transport()).resign(request).await;
-    session.record(match answer {
-        Ok(answer) => format!("resign: {}", revision(answer.get_ref().header.as_ref())),
-        Err(status) => refused(&status),
-    });
+    session.note_raw(answer, |it| format!("resign: {}", revision(it.header.as_ref())));
 }
 
 fn show_leader(answer: &epb::LeaderResponse) -> String {
@@ -152,10 +130,7 @@ fn show_leader(answer: &epb::LeaderResponse) -> String {
 async fn leader(session: &mut Session, name: &str) {
     let request = epb::LeaderRequest { name: name.to_owned().into() };
     let answer = ElectionClient::new(session.client.transport()).leader(request).await;
-    session.record(match answer {
-        Ok(answer) => show_leader(answer.get_ref()),
-        Err(status) => refused(&status),
-    });
+    session.note_raw(answer, show_leader);
 }
 
 fn observe(session: &Session, name: &str) -> Pending<Streaming<epb::LeaderResponse>> {

@@ -18,6 +18,10 @@ fn text(bytes: &Bytes) -> String {
     bytes.escape_ascii().to_string()
 }
 
+pub(crate) fn refused(status: &tonic::Status) -> String {
+    format!("{:?}: {}", status.code(), status.message())
+}
+
 pub(crate) fn revision(header: Option<&ResponseHeader>) -> String {
     header.map_or_else(|| "no header".to_owned(), |header| format!("rev {}", header.revision))
 }

@@ -14,9 +14,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Response, Status, Streaming};
 
 /// Limit on an answer of a stream.
-const ANSWER: Duration = Duration::from_secs(5);
+pub(super) const ANSWER: Duration = Duration::from_secs(5);
 /// How long a stream must stay silent.
-const SILENCE: Duration = Duration::from_millis(300);
+pub(super) const SILENCE: Duration = Duration::from_millis(300);
 /// Requests that wait to be sent on one watch stream.
 const WATCH_REQUESTS_MAX: usize = 16;
 
@@ -75,6 +75,11 @@ impl Session {
             Err(error) => failure(error),
         });
         answer.ok()
+    }
+
+    /// Records the response or the error of a generated client.
+    pub fn note_raw<T>(&mut self, answer: Result<Response<T>, Status>, show: fn(&T) -> String) {
+        self.record(answer.map_or_else(|status| render::refused(&status), |it| show(it.get_ref())));
     }
 
     /// A read.
@@ -246,7 +251,7 @@ impl WatchStream {
 
     /// The next response, nothing within the limit, or how the stream ended.
     async fn receive(&mut self, limit: Duration) -> Result<Option<pb::WatchResponse>, String> {
-        let ended = |status: Status| format!("{:?}: {}", status.code(), status.message());
+        let ended = |status: Status| render::refused(&status);
         let next = async {
             if let StreamState::Opening(opening) = &mut self.state {
                 self.state = match opening.await {

@@ -3,8 +3,8 @@
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use drystone_cluster::Program;
+use drystone_conformance::Report;
 use drystone_conformance::gateway::{self, Story};
-use drystone_conformance::{Finding, Verdict};
 
 /// Runs the stories that the names choose, against the installed etcd, or against the table alone
 /// when there is none.
@@ -16,20 +16,15 @@ async fn check(chosen: impl Fn(&Story) -> bool) {
     }
     for story in gateway::stories().unwrap().iter().filter(|story| chosen(story)) {
         let faults = match &etcd {
-            Ok(etcd) => compared(&gateway::compare(&drystone, etcd, story).await.unwrap()),
+            Ok(etcd) => {
+                let gateway = gateway::compare(&drystone, etcd, story).await.unwrap();
+                Report { gateway, ..Report::default() }.faults()
+            }
             Err(_) => alone(story, &gateway::answers(&drystone, story).await.unwrap()),
         };
         let count = story.cases.len();
         assert!(faults.is_empty(), "{} of {count} are wrong:\n{}", faults.len(), faults.join("\n"));
     }
-}
-
-fn compared(findings: &[Finding]) -> Vec<String> {
-    let fault = |finding: &Finding| match &finding.verdict {
-        Verdict::Differs { what } => Some(format!("{}: {}: {what}", finding.group, finding.name)),
-        Verdict::Same | Verdict::Otherwise { .. } => None,
-    };
-    findings.iter().filter_map(fault).collect()
 }
 
 fn alone(story: &Story, answers: &[Vec<String>]) -> Vec<String> {

@@ -21,10 +21,7 @@ pub(crate) async fn alone() -> SemaphorePermit<'static> {
 }
 
 fn comparison() -> Comparison {
-    match Comparison::find() {
-        Ok(comparison) => comparison,
-        Err(error) => panic!("{error}"),
-    }
+    Comparison::find().unwrap_or_else(|error| panic!("{error}"))
 }
 
 fn check(report: &Report) {

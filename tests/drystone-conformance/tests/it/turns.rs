@@ -1,6 +1,5 @@
 //! Command lines beside services: locks and elections in one queue, lists in chunks.
 
-use drystone_api::etcdserverpb::PutRequest;
 use drystone_api::v3electionpb::LeaderRequest;
 use drystone_api::v3electionpb::election_client::ElectionClient;
 use drystone_api::v3lockpb::lock_client::LockClient;
@@ -92,9 +91,7 @@ async fn a_leader_elected_on_the_command_line_leads_until_its_command_ends() {
 async fn the_command_line_prints_a_list_in_chunks_as_any_other() {
     let cluster = Cluster::start(&drystone(), &Launch::of(1)).await.unwrap();
     for n in 0..50 {
-        let (key, value) = (format!("k{n}").into(), "v".into());
-        let put = PutRequest { key, value, ..Default::default() };
-        cluster.client().put(put).await.unwrap();
+        cluster.client().kv().put(format!("k{n}"), "v").await.unwrap();
     }
     let endpoint = &cluster.endpoints()[0];
     let get = |more: &[&str]| {

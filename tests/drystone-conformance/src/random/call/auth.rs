@@ -106,72 +106,46 @@ impl Tokens {
 impl Side {
     pub(super) async fn auth(&self, call: AuthCall, who: &Who) -> Reply {
         let mut client = AuthClient::new(self.transport());
-        match call {
-            AuthCall::Authenticate(request) => self.authenticate(request, who).await,
-            AuthCall::Status => {
-                let request = self.by(who, pb::AuthStatusRequest {});
-                reply(client.auth_status(request).await, |answer| {
-                    Reply::Auth(
-                        answer.header,
-                        AuthAnswer::Status(answer.enabled, answer.auth_revision),
-                    )
-                })
-            }
-            AuthCall::UserGet(request) => {
-                reply(client.user_get(self.by(who, request)).await, |answer| {
-                    Reply::Auth(answer.header, AuthAnswer::Names(answer.roles))
-                })
-            }
-            AuthCall::UserList => {
-                let request = self.by(who, pb::AuthUserListRequest {});
-                reply(client.user_list(request).await, |answer| {
-                    Reply::Auth(answer.header, AuthAnswer::Names(answer.users))
-                })
-            }
-            AuthCall::RoleGet(request) => {
-                reply(client.role_get(self.by(who, request)).await, |answer| {
-                    Reply::Auth(answer.header, AuthAnswer::Permissions(answer.perm))
-                })
-            }
-            AuthCall::RoleList => {
-                let request = self.by(who, pb::AuthRoleListRequest {});
-                reply(client.role_list(request).await, |answer| {
-                    Reply::Auth(answer.header, AuthAnswer::Names(answer.roles))
-                })
-            }
-            call => self.change_auth(call, who).await,
-        }
-    }
-
-    /// Calls whose answers have only a header.
-    async fn change_auth(&self, call: AuthCall, who: &Who) -> Reply {
-        let mut client = AuthClient::new(self.transport());
-        macro_rules! done {
+        // The responses share no type, but each has a header.
+        macro_rules! send {
             ($method:ident, $request:expr) => {
-                reply(client.$method(self.by(who, $request)).await, |answer| {
-                    Reply::Auth(answer.header, AuthAnswer::Nothing)
+                send!($method, $request, |it| AuthAnswer::Nothing)
+            };
+            ($method:ident, $request:expr, |$it:ident| $content:expr) => {
+                reply(client.$method(self.by(who, $request)).await, |$it| {
+                    Reply::Auth($it.header, $content)
                 })
             };
         }
+
         match call {
-            AuthCall::Enable => done!(auth_enable, pb::AuthEnableRequest {}),
-            AuthCall::Disable => done!(auth_disable, pb::AuthDisableRequest {}),
-            AuthCall::UserAdd(request) => done!(user_add, request),
-            AuthCall::UserDelete(request) => done!(user_delete, request),
-            AuthCall::UserChangePassword(request) => done!(user_change_password, request),
-            AuthCall::UserGrantRole(request) => done!(user_grant_role, request),
-            AuthCall::UserRevokeRole(request) => done!(user_revoke_role, request),
-            AuthCall::RoleAdd(request) => done!(role_add, request),
-            AuthCall::RoleDelete(request) => done!(role_delete, request),
-            AuthCall::RoleGrantPermission(request) => done!(role_grant_permission, request),
-            AuthCall::RoleRevokePermission(request) => done!(role_revoke_permission, request),
-            // The caller makes those with more in their answers.
-            AuthCall::Status
-            | AuthCall::Authenticate(_)
-            | AuthCall::UserGet(_)
-            | AuthCall::UserList
-            | AuthCall::RoleGet(_)
-            | AuthCall::RoleList => Reply::Silent,
+            AuthCall::Authenticate(request) => self.authenticate(request, who).await,
+            AuthCall::Status => send!(auth_status, pb::AuthStatusRequest {}, |it| {
+                AuthAnswer::Status(it.enabled, it.auth_revision)
+            }),
+            AuthCall::UserGet(request) => {
+                send!(user_get, request, |it| AuthAnswer::Names(it.roles))
+            }
+            AuthCall::UserList => {
+                send!(user_list, pb::AuthUserListRequest {}, |it| AuthAnswer::Names(it.users))
+            }
+            AuthCall::RoleGet(request) => {
+                send!(role_get, request, |it| AuthAnswer::Permissions(it.perm))
+            }
+            AuthCall::RoleList => {
+                send!(role_list, pb::AuthRoleListRequest {}, |it| AuthAnswer::Names(it.roles))
+            }
+            AuthCall::Enable => send!(auth_enable, pb::AuthEnableRequest {}),
+            AuthCall::Disable => send!(auth_disable, pb::AuthDisableRequest {}),
+            AuthCall::UserAdd(request) => send!(user_add, request),
+            AuthCall::UserDelete(request) => send!(user_delete, request),
+            AuthCall::UserChangePassword(request) => send!(user_change_password, request),
+            AuthCall::UserGrantRole(request) => send!(user_grant_role, request),
+            AuthCall::UserRevokeRole(request) => send!(user_revoke_role, request),
+            AuthCall::RoleAdd(request) => send!(role_add, request),
+            AuthCall::RoleDelete(request) => send!(role_delete, request),
+            AuthCall::RoleGrantPermission(request) => send!(role_grant_permission, request),
+            AuthCall::RoleRevokePermission(request) => send!(role_revoke_permission, request),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Transactions of every shape.
 
 use super::{Draw, OPEN_END};
+use crate::rows::{op, put, txn};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::compare::TargetUnion;
 use drystone_api::etcdserverpb::request_op::Request;
@@ -34,17 +35,14 @@ impl Draw {
     pub(super) fn reading_txn(&mut self) -> pb::TxnRequest {
         let branch = |draw: &mut Draw| {
             let count = draw.rng.random_range(0..3);
-            (0..count).map(|_| op(Request::RequestRange(draw.range(true)))).collect()
+            (0..count).map(|_| op(draw.range(true))).collect()
         };
         pb::TxnRequest { compare: self.compares(), success: branch(self), failure: branch(self) }
     }
 
     /// A transaction at or beyond a limit, or of parts that do not exist.
     pub(super) fn wrong_txn(&mut self) -> pb::TxnRequest {
-        let put = |key: String| {
-            op(Request::RequestPut(pb::PutRequest { key: key.into(), ..Default::default() }))
-        };
-        let ops = |count: usize| (0..count).map(|n| put(format!("many{n:03}"))).collect();
+        let ops = |count: usize| (0..count).map(|n| op(put(&format!("many{n:03}"), ""))).collect();
         let mut request = pb::TxnRequest::default();
         match self.rng.random_range(0..12) {
             0 => request.success = ops(OPS_MAX),
@@ -55,19 +53,18 @@ impl Draw {
             5 => {
                 let key = self.key();
                 let twice = pb::PutRequest { key, ..Default::default() };
-                request.success = vec![op(Request::RequestPut(twice)); 2];
+                request.success = vec![op(twice); 2];
             }
             6 => {
-                let inner = pb::TxnRequest { success: ops(OPS_MAX - 1), ..Default::default() };
+                let inner = txn(ops(OPS_MAX - 1));
                 let count = self.rng.random_range(1..3);
-                request.success = vec![op(Request::RequestTxn(inner)); count];
+                request.success = vec![op(inner); count];
             }
             7 => {
                 let depth = self.rng.random_range(2..CHAIN_MAX);
                 request.success = ops(1);
                 for _ in 0..depth {
-                    let inner = std::mem::take(&mut request);
-                    request.success = vec![op(Request::RequestTxn(inner))];
+                    request = txn(vec![op(request)]);
                 }
             }
             8 => request.success = ops(self.rng.random_range(10..OPS_MAX)),
@@ -92,11 +89,11 @@ impl Draw {
     fn branch(&mut self, depth: u32) -> Vec<pb::RequestOp> {
         let count = self.rng.random_range(0..4);
         let ops = (0..count).map(|_| match self.rng.random_range(0..24) {
-            0..10 => op(Request::RequestPut(self.small_put())),
-            10..14 => op(Request::RequestDeleteRange(self.delete())),
-            14..20 => op(Request::RequestRange(self.range(true))),
-            _ if depth < DEPTH_MAX => op(Request::RequestTxn(self.nested_txn(depth + 1))),
-            _ => op(Request::RequestRange(self.range(true))),
+            0..10 => op(self.small_put()),
+            10..14 => op(self.delete()),
+            14..20 => op(self.range(true)),
+            _ if depth < DEPTH_MAX => op(self.nested_txn(depth + 1)),
+            _ => op(self.range(true)),
         });
         ops.collect()
     }
@@ -124,10 +121,6 @@ impl Draw {
         let result = self.rng.random_range(0..4);
         pb::Compare { result, target, key, range_end, target_union: union }
     }
-}
-
-fn op(request: Request) -> pb::RequestOp {
-    pb::RequestOp { request: Some(request) }
 }
 
 /// Whether it deletes to the end of all keys, anywhere in it.
