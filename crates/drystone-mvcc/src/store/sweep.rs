@@ -245,6 +245,14 @@ impl Store {
         !self.sweeper.is_idle()
     }
 
+    /// Whether this record no longer counts in [`Store::live_bytes`], although the backend may still have it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_purge(&self, record: Revision) -> bool {
+        let part = self.sweeper.running.as_ref().map(|running| &running.part);
+        matches!(part, Some(Part::Records(records)) if records.awaits_purge(record))
+    }
+
     /// Removes the next piece of compacted records: examines no more than `budget_revisions` keys
     /// or records, at least one, and returns the batch to be written, which may be empty. `None`
     /// when there is nothing to do, or nothing yet because a snapshot from before the compaction
@@ -261,10 +269,13 @@ impl Store {
             self.sweeper.counted = self.count_again(last, budget);
             return Ok(Some(Batch::new()));
         }
+
         let Some(Running { mut compaction, part }) = self.sweeper.take() else {
             return Ok(None);
         };
         assert!(compaction.revision <= self.compacted, "only compacted revisions are swept");
+
+        // Prune the index before the records, so that it never points to a deleted record.
         let mut batch = Batch::new();
         let part = match part {
             Part::Index { next, mut dead, mut new_dead } => {
@@ -279,11 +290,13 @@ impl Store {
                     dead.insert(removed);
                     new_dead += usize::from(removed.main > previous);
                 });
+
                 // Publish the pruned index now, unless there are unpublished changes: they publish
                 // it later.
                 if !self.staged.any {
                     self.show();
                 }
+
                 match next {
                     Some(next) => Part::Index { next, dead, new_dead },
                     None => {
@@ -373,6 +386,7 @@ fn prune(
             }
             ControlFlow::Continue(())
         });
+
         // The tree cannot be changed while it is visited.
         for (key, entry) in less {
             match entry {
@@ -380,6 +394,7 @@ fn prune(
                 None => drop(tree.remove(&key)),
             }
         }
+
         if rest.is_some() {
             return rest;
         }

@@ -6,7 +6,7 @@ use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
 use drystone_api::etcdserverpb::maintenance_client::MaintenanceClient;
 use drystone_peer::{CallError, Fetch, TcpDialer};
-use drystone_server::{Config, Parsed, Server, parse};
+use drystone_server::{Config, Server};
 use futures::future::join_all;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,11 +43,7 @@ impl Member {
             format!("--initial-advertise-peer-urls={}", self.peer),
             format!("--initial-cluster={cluster}"),
         ];
-        let args = own.into_iter().chain(args.iter().map(|arg| (*arg).to_owned()));
-        match parse(args, []).unwrap() {
-            Parsed::Run { config, .. } => *config,
-            Parsed::Print(text) => panic!("{text}"),
-        }
+        crate::parsed(own, args)
     }
 
     pub(crate) async fn start(&mut self, cluster: &str, args: &[&str]) {
@@ -59,16 +55,7 @@ impl Member {
     }
 
     async fn channel(&self) -> Channel {
-        let connect = async {
-            loop {
-                let endpoint = Channel::from_shared(self.client.clone()).unwrap();
-                if let Ok(channel) = endpoint.connect().await {
-                    return channel;
-                }
-                tokio::time::sleep(PAUSE).await;
-            }
-        };
-        tokio::time::timeout(PATIENCE, connect).await.unwrap()
+        crate::auth::connect(self.client.clone()).await
     }
 
     pub(crate) async fn cluster(&self) -> ClusterClient<Channel> {
@@ -302,6 +289,25 @@ async fn a_leader_that_removes_itself_answers_before_it_stops() {
     tokio::time::timeout(PATIENCE, server.removed()).await.unwrap();
     server.stop().await;
     members[(led + 1) % 3].kv().await.put(put("a", "2")).await.unwrap();
+    stop_all(members).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forced_recovery_does_not_end_the_program_that_embeds_another_member() {
+    let mut members = three().await;
+    let cluster = initial(&members);
+    // Without a history ID, a forced recovery looks like a removal.
+    let history = members[1].folder.path().join("member/history.json");
+    drystone_process::awaited(|| history.metadata().map_err(|error| error.to_string()));
+    for member in &mut members {
+        member.server.take().unwrap().stop().await;
+    }
+
+    members[0].start(&cluster, &["--force-new-cluster"]).await;
+    members[0].kv().await.put(put("a", "2")).await.unwrap();
+    members[1].start(&cluster, &[]).await;
+    tokio::time::timeout(PATIENCE, members[1].server.as_ref().unwrap().removed()).await.unwrap();
+    assert!(members[1].folder.path().join("member/superseded.json").exists());
     stop_all(members).await;
 }
 
