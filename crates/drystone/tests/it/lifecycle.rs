@@ -24,7 +24,7 @@ const ALL: &[usize] = &[0, 1, 2];
 
 /// A running member 0, alone, with the key `old`.
 fn founded(flags: &[&str]) -> Site {
-    let mut site = Site::started(&[0], flags);
+    let site = Site::started(&[0], flags);
     site.ask(0, "put old v");
     site
 }
@@ -311,7 +311,7 @@ fn a_start_changes_nothing_in_a_directory_that_another_start_has_locked() {
 
 #[test]
 fn a_member_has_the_log_line_and_the_folder_that_start_scripts_look_for() {
-    let mut site = Site::started(&[0, 1], &[]);
+    let site = Site::started(&[0, 1], &[]);
     site.wait_for_log(0, "established TCP streaming connection with remote peer");
     assert!(site.path("m0/member/snap").is_dir());
 }

@@ -9,7 +9,7 @@ const SCAN: &str = "--damage-scan-interval=300ms";
 impl Site {
     /// Three members with the key `old`, the snapshot `s.db` of that, and then the key `new`.
     fn with_a_snapshot() -> Self {
-        let mut site = Self::started(ALL, &[SCAN]);
+        let site = Self::started(ALL, &[SCAN]);
         site.ask(0, "put old v");
         site.ask(0, &format!("snapshot save {}", site.text("s.db")));
         site.write_new();

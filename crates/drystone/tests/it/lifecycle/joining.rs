@@ -7,7 +7,7 @@ use super::{ALL, EXISTING, FORCE, founded, restore, run};
 impl Site {
     /// Three running members with the key `old`.
     pub(super) fn of_three() -> Self {
-        let mut site = Self::started(ALL, &[]);
+        let site = Self::started(ALL, &[]);
         site.ask(0, "put old v");
         ALL.iter().for_each(|n| site.serves_old_key(*n));
         ALL.iter().for_each(|n| site.wait_for_history_id(*n));

@@ -9,7 +9,7 @@ const SHORT_LOG: &[&str] = &["--snapshot-count=2", "--snapshot-catchup-entries=4
 
 impl Site {
     fn led_by_first(flags: &[&str]) -> Self {
-        let mut site = Self::started(ALL, flags);
+        let site = Self::started(ALL, flags);
         ALL.iter().for_each(|n| drop(site.ask(*n, "put k v")));
         site.move_leader_to(0);
         site
