@@ -91,6 +91,7 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Option<Ou
         ..Launch::default()
     };
     let mut cluster = Cluster::start(program, &launch).await?;
+    set_quota(program, &cluster).await?;
     let targets: Vec<&str> =
         cluster.members().iter().map(|member| member.client_address()).collect();
     let prometheus = Prometheus::start(&config.dir.join("alerts.yaml"), &targets).await?;
@@ -109,6 +110,23 @@ pub async fn run(program: &Program, config: &Config) -> anyhow::Result<Option<Ou
     };
     provoke(&prometheus, &mut cluster, &mut outcome).await?;
     Ok(Some(outcome))
+}
+
+/// The metrics of prefix quotas exist only once a quota is set.
+async fn set_quota(program: &Program, cluster: &Cluster) -> anyhow::Result<()> {
+    let mut ctl = tokio::process::Command::new(program.path());
+    ctl.args(["ctl", "quota", "set", "metrics/", "1GiB", "--endpoints", &cluster.endpoints()[0]]);
+
+    // A new cluster refuses this until its members have agreed on a feature level.
+    let end = Instant::now() + SHOWN_MAX;
+    loop {
+        let output = ctl.output().await?;
+        if output.status.success() {
+            return Ok(());
+        }
+        anyhow::ensure!(Instant::now() < end, "cannot set a quota: {output:?}");
+        tokio::time::sleep(PAUSE).await;
+    }
 }
 
 /// Checks a healthy cluster.
