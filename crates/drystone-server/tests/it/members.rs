@@ -1,6 +1,7 @@
 //! Changes of membership, with all members in one process.
 
 use crate::put;
+use drystone_api::activitypb::{IdentifyRequest, activity_client::ActivityClient};
 use drystone_api::etcdserverpb as pb;
 use drystone_api::etcdserverpb::cluster_client::ClusterClient;
 use drystone_api::etcdserverpb::kv_client::KvClient;
@@ -297,8 +298,12 @@ async fn a_forced_recovery_does_not_end_the_program_that_embeds_another_member()
     let mut members = three().await;
     let cluster = initial(&members);
     // Without a history ID, a forced recovery looks like a removal.
-    let history = members[1].folder.path().join("member/history.json");
-    drystone_process::awaited(|| history.metadata().map_err(|error| error.to_string()));
+    let activity = ActivityClient::new(members[1].channel().await);
+    crate::eventually(|| async {
+        let identity = activity.clone().identify(IdentifyRequest {}).await.ok()?;
+        (identity.get_ref().history_id != 0).then_some(())
+    })
+    .await;
     for member in &mut members {
         member.server.take().unwrap().stop().await;
     }

@@ -190,7 +190,7 @@ async fn a_tenant_comes_back_from_the_backup_and_survives_a_kill() {
     fails(&site, "ctl quota set /a/ 1MiB", "open to etcd");
 
     // A restore to the last revision before that still has the tenant.
-    run(&site, &format!("echo {revision} > last; ctl put z 1; {archived}"));
+    run(&site, &format!("rm at.db; echo {revision} > last; ctl put z 1; {archived}"));
     run(&site, &at("$(cat last)"));
 
     let member = site.cluster.member_mut(0);
