@@ -235,6 +235,11 @@ async fn run(tool: &Path, folder: &Path, case: &Case) -> Result<Vec<String>, Com
             code: output.status.code(),
         }));
     }
+
+    // Drystone keeps reporting the patch version that it was released with (`docs/use/differences.md`).
+    for line in lines.iter_mut().filter(|line| line.starts_with("etcdutl version: ")) {
+        line.truncate(line.rfind('.').unwrap_or(line.len()));
+    }
     Ok(lines)
 }
 
