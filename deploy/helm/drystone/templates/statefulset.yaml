@@ -173,4 +173,8 @@ spec:
         httpGet: {path: /readyz, port: metrics}
         periodSeconds: 2
         timeoutSeconds: 15
+      # Keep serving until kube-proxy has dropped this pod from the Service. A client that reconnects earlier
+      # can be sent to an address that is gone, and then waits for seconds.
+      lifecycle:
+        preStop: {exec: {command: [sleep, "5"]}}
 {{- end }}
