@@ -467,6 +467,15 @@ errors! {
     /// A change of quotas or tenants was possible when it was proposed, and not when it was applied.
     TenancyChanged: Aborted,
         "quotas or tenants have changed meanwhile: try again";
+    /// A tenant's write that has waited too long for a restore or a move.
+    TenantHeld: Unavailable,
+        "the tenant's writes are paused for a restore or a move";
+    /// Any request of a tenant that has moved away, or has not arrived yet.
+    TenantElsewhere: Unavailable,
+        "another cluster serves this tenant: connect to that cluster";
+    /// A lease renewal of a tenant that may be running in another cluster.
+    TenantExported: Unavailable,
+        "the tenant was frozen and exported, so this cluster no longer renews its leases";
 }
 
 impl fmt::Display for EtcdError {

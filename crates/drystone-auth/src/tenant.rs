@@ -1,8 +1,10 @@
 //! Tenants: users for whom one prefix is the whole store (`docs/internals/formats/tenants.md`).
 
 mod state;
+mod transfer;
 
 pub use state::TenantState;
+pub use transfer::{Phase, Transfer};
 
 use crate::corrupt::corrupt;
 use bytes::Bytes;
@@ -39,6 +41,9 @@ pub struct Tenant {
     pub state: TenantState,
     /// The auth revision before its last change.
     pub version: u64,
+    /// Its latest restore, import, export or move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transfer: Option<Transfer>,
 }
 
 impl Tenant {
@@ -59,6 +64,39 @@ impl Tenant {
     #[must_use]
     pub fn is_online(&self) -> bool {
         matches!(self.state, TenantState::Active | TenantState::Frozen)
+    }
+
+    /// The phase of its latest transfer; [`Phase::Done`] if there was none.
+    #[must_use]
+    pub fn phase(&self) -> Phase {
+        self.transfer.map_or(Phase::Done, |transfer| transfer.phase)
+    }
+
+    /// Whether its watchers receive events. A restore reaches them as ordinary changes.
+    #[must_use]
+    pub fn may_watch(&self) -> bool {
+        self.is_online() || self.phase() == Phase::Restoring && !self.state.is_removed()
+    }
+
+    /// Whether another cluster serves it, so that this copy must answer nothing.
+    #[must_use]
+    pub fn is_elsewhere(&self) -> bool {
+        matches!(self.phase(), Phase::Arriving | Phase::Ready | Phase::Moved { .. })
+    }
+
+    /// Its state in `tenant list` and in metrics.
+    #[must_use]
+    pub fn status(&self) -> &'static str {
+        match self.phase() {
+            _ if self.state.is_removed() && self.is_elsewhere() => "removed",
+            _ if self.state.is_removed() => self.state.name(),
+            Phase::Held { .. } => "held",
+            Phase::Arriving | Phase::Ready => "arriving",
+            Phase::Moved { .. } => "moved",
+            Phase::Restoring | Phase::Importing | Phase::Exported | Phase::Done => {
+                self.state.name()
+            }
+        }
     }
 
     /// All tenants of a store.

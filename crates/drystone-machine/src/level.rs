@@ -39,8 +39,11 @@ impl FeatureLevel {
     /// Entries can set leader priorities, and a follower says when it should not lead.
     #[doc(hidden)]
     pub const LEADER_PRIORITIES: Self = Self(5);
+    /// Entries can restore and move a tenant with the create revisions and versions of its keys.
+    #[doc(hidden)]
+    pub const TENANT_TRANSFERS: Self = Self(6);
     /// The highest level that this program supports.
-    pub const SUPPORTED: Self = Self::TENANTS;
+    pub const SUPPORTED: Self = Self::TENANT_TRANSFERS;
 
     /// The level of a store.
     ///

@@ -10,7 +10,7 @@ mod leases;
 mod translate;
 
 pub use check::{Keys, Refusal, check};
-pub use drystone_auth::{Tenant, TenantState};
+pub use drystone_auth::{Phase, Tenant, TenantState, Transfer};
 pub(crate) use leases::{LeaseOwners, OwnLeases};
 pub use translate::{ToStore, ToTenant, pairs_to_tenant};
 
