@@ -26,7 +26,7 @@ const LAYERS: &[(u8, &str, &[&str])] = &[
     (4, "backup and import", &["drystone-archive", "drystone-etcd"]),
     (3, "replicated state", &["drystone-machine"]),
     (3, "replication for other programs", &["drystone-raft-wal"]),
-    (3, "transfer", &["drystone-peer", "drystone-snapshot"]),
+    (3, "transfer", &["drystone-peer", "drystone-snapshot", "drystone-transfer"]),
     (
         2,
         "state machines",

@@ -1,7 +1,7 @@
 //! The messages of clients, as the permission check takes them.
 
 use drystone_api::errors::EtcdError;
-use drystone_api::{activitypb, drystonepb, etcdserverpb as pb};
+use drystone_api::{activitypb, drystonepb, etcdserverpb as pb, transferpb};
 use drystone_auth::Need;
 use drystone_machine::tenancy::{Tenant, ToStore as _, needs_of};
 use drystone_machine::{Attachments, Call};
@@ -137,6 +137,7 @@ drystone_requests! {
     Root: drystonepb::{LoadRequest, TimesRequest, UsageRequest, VersionsRequest, NextChangeRequest};
     Root: drystonepb::{SetPriorityRequest};
     User: drystonepb::{PrioritiesRequest};
+    Root: transferpb::{StatusesRequest, DescribeRequest, ChangesRequest, Step};
     Root: activitypb::{RecentRequest, AuthorsRequest};
     User: activitypb::{IdentifyRequest};
 }

@@ -124,6 +124,12 @@ generated!(
     activitypb,
     "activitypb.rs"
 );
+generated!(
+    /// Restores, imports and moves of tenants. Only Drystone's own programs use it.
+    #[doc(hidden)]
+    transferpb,
+    "transferpb.rs"
+);
 
 mod accessors;
 pub mod errors;

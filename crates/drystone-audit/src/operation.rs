@@ -7,6 +7,7 @@ use drystone_api::authpb::permission::Type;
 use drystone_api::drystonepb::{TenantSettings, tenancy_change};
 use drystone_api::etcdserverpb::alarm_request::AlarmAction;
 use drystone_api::etcdserverpb::{AlarmRequest, AlarmType};
+use drystone_api::transferpb::{Step, step::Action};
 use drystone_machine::command::{AuthCommand, ClusterChange, Command};
 use drystone_machine::{Answer, AppliedEntry, Author, AuthorKind, Change};
 use drystone_types::text::escape;
@@ -56,6 +57,7 @@ impl Operation {
             Command::LoginAttempt if author.kind == AuthorKind::Login => plain("login"),
             Command::LoginAttempt => plain("login_failed"),
             Command::Tenancy(change) => of_tenancy(change),
+            Command::Transfer(step) => of_transfer(step),
             Command::Membership(change, _) => of_change(change),
             Command::Publish(_, changes) if !changes.is_empty() => of_cluster(&changes[0]),
             Command::Publish(request, _) => {
@@ -158,6 +160,22 @@ fn of_tenancy(change: &tenancy_change::Change) -> Option<Operation> {
             with("tenant_compact", json!({"compact_revision": compaction.revision}))
         }
     }
+}
+
+fn of_transfer(step: &Step) -> Option<Operation> {
+    let name = match step.action.as_ref()? {
+        Action::Hold(_) => "tenant_hold",
+        Action::Release(_) => "tenant_release",
+        Action::BeginRestore(_) | Action::BeginImport(_) => "tenant_import_begin",
+        Action::Arrive(_) => "tenant_arrive",
+        Action::Raise(_) | Action::Write(_) | Action::Revoke(_) => "tenant_import",
+        Action::Seal(_) => "tenant_ready",
+        Action::Commit(_) => "tenant_move",
+        Action::Finish(_) => "tenant_import_finish",
+        Action::Fence(_) => "tenant_fence",
+        Action::Reclaim(_) => "tenant_reclaim",
+    };
+    with(name, json!({"tenant": text(&step.name)}))
 }
 
 fn of_alarm(request: &AlarmRequest, answer: &Answer) -> Option<Operation> {

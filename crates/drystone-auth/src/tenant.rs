@@ -1,8 +1,10 @@
 //! Tenants: users for whom one prefix is the whole store (`docs/internals/formats/tenants.md`).
 
+mod origin;
 mod state;
 mod transfer;
 
+pub use origin::Origin;
 pub use state::TenantState;
 pub use transfer::{Phase, Transfer};
 
@@ -82,6 +84,25 @@ impl Tenant {
     #[must_use]
     pub fn is_elsewhere(&self) -> bool {
         matches!(self.phase(), Phase::Arriving | Phase::Ready | Phase::Moved { .. })
+    }
+
+    /// Whether this cluster may renew its leases. At most one cluster may.
+    #[must_use]
+    pub fn confirms_leases(&self) -> bool {
+        !self.is_elsewhere() && self.phase() != Phase::Exported
+    }
+
+    /// Whether its leases do not expire, because its keys must stay as they are.
+    #[must_use]
+    pub fn pauses_leases(&self) -> bool {
+        match self.phase() {
+            Phase::Arriving | Phase::Ready | Phase::Moved { .. } => true,
+            // Their holders may come back after a time in another cluster, and must not find them.
+            Phase::Exported => false,
+            _ if self.state.is_removed() => false,
+            Phase::Held { .. } | Phase::Restoring | Phase::Importing => true,
+            Phase::Done => self.state != TenantState::Active,
+        }
     }
 
     /// Its state in `tenant list` and in metrics.

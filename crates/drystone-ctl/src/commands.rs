@@ -85,6 +85,7 @@ pub(crate) async fn run(action: Action, context: &mut Context<'_>) -> Result<Exi
         Action::TenantExport => tenant::export(context).await,
         Action::TenantImport => tenant::import(context).await,
         Action::TenantRestore => tenant::restore(context).await,
+        Action::TenantMove => Box::pin(tenant::relocate(context)).await,
         Action::TenantRemove => tenant::remove(context).await,
         Action::TenantPurge => tenant::purge(context).await,
         #[cfg(feature = "console")]

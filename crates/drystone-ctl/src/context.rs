@@ -85,6 +85,13 @@ impl Context<'_> {
         self.ask(&format!("{question} [y/N]"), &["yes", "y"]).await
     }
 
+    /// Prints a warning, and asks whether to continue if a person is there to answer. Scripts continue.
+    pub(crate) async fn warn_and_ask(&mut self, warning: &str) -> Result<(), Failure> {
+        self.err(format!("Warning: {warning}"));
+        let is_person = self.shows_progress && std::io::IsTerminal::is_terminal(&std::io::stdin());
+        if is_person { self.confirm("Continue?").await } else { Ok(()) }
+    }
+
     /// Fails unless `--yes` is given, or the answer is `word`.
     pub(crate) async fn confirm_by_typing(
         &mut self,
@@ -277,6 +284,24 @@ impl Context<'_> {
         config.tls = self.tls("dest-")?;
         config.credentials = self.credentials("dest-", "Destination Password: ")?;
         Ok(Settings { endpoints: vec![endpoint], discovery: None, config, ..source.clone() })
+    }
+
+    /// A client of the cluster in `--to`, with the source's settings except where a `--to-*` flag is given.
+    pub(crate) async fn target(&mut self, source: &Settings) -> Result<Client, Failure> {
+        let mut config = source.config.clone();
+        let given = self.tls("to-")?.unwrap_or_default();
+        if given != TlsSettings::default() {
+            let tls = config.tls.get_or_insert_default();
+            tls.client_pair = given.client_pair.or(tls.client_pair.take());
+            tls.trusted_ca = given.trusted_ca.or(tls.trusted_ca.take());
+            tls.server_name = given.server_name;
+        }
+        if self.flags.changed("to-user") {
+            config.credentials = self.credentials("to-", "Target password: ")?;
+        }
+
+        let endpoints = without_empty(self.flags.list("to"));
+        Settings { config, ..source.clone() }.client(&endpoints).await
     }
 
     /// The TLS settings from the flags whose names begin with `side`; `None` without any. An

@@ -55,6 +55,12 @@ impl From<drystone_inspect::Error> for Failure {
     }
 }
 
+impl From<drystone_transfer::Error> for Failure {
+    fn from(error: drystone_transfer::Error) -> Self {
+        Self::new(Exit::ERROR, error.to_string())
+    }
+}
+
 impl Failure {
     pub(crate) fn new(exit: Exit, message: impl Into<String>) -> Failure {
         Failure { exit, message: message.into(), after: String::new() }

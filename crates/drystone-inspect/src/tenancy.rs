@@ -1,10 +1,16 @@
 //! Quotas and tenants of a cluster, and a tenant's keys as a snapshot of etcd (`docs/operate/tenants.md`).
 
+mod contents;
 mod export;
 mod import;
+mod rewrite;
+mod site;
 
-pub use export::{Exported, export};
-pub use import::Import;
+pub use contents::Contents;
+pub use drystone_auth::Origin;
+pub use export::{Exported, Purpose, export};
+pub use import::{Import, Method};
+pub use site::TenantSite;
 
 use crate::cluster::Cluster;
 use crate::error::{Error, Result};
@@ -12,14 +18,22 @@ use crate::progress::Progress;
 use drystone_api::drystonepb::tenancy_client::TenancyClient;
 use drystone_api::drystonepb::{self as pb, tenancy_change::Change};
 use drystone_api::limits::RESPONSE_BYTES_MAX;
+use drystone_api::transferpb::StatusesRequest;
 use drystone_client::{ErrorKind, Transport};
+use drystone_go::format_bytes;
 use drystone_types::text::escape;
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher as _, RandomState};
+use std::time::{Duration, Instant};
 use tonic::Code;
 
-/// All quotas and tenants of a cluster.
+/// How long a transfer waits for a cluster that is electing a leader or has a hung member.
+const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_PAUSE: Duration = Duration::from_millis(100);
+
+/// All quotas and tenants of a cluster, and the states of the tenants that another cluster serves.
 #[derive(Clone, Debug, Default)]
-pub struct Tenancy(pub pb::TenancyListResponse);
+pub struct Tenancy(pub pb::TenancyListResponse, BTreeMap<String, String>);
 
 impl Tenancy {
     /// The tenant of this name.
@@ -31,6 +45,43 @@ impl Tenancy {
             let name = escape(name.as_bytes());
             Error::Invalid(format!("there is no tenant {name}: see `drystone ctl tenant list`"))
         })
+    }
+
+    /// A tenant's state, as `tenant list` prints it.
+    #[must_use]
+    pub fn status(&self, tenant: &pb::Tenant) -> &str {
+        self.1.get(&tenant.name).map_or(state(tenant).name(), String::as_str)
+    }
+
+    /// The tenant of this name, if this cluster has its current data.
+    ///
+    /// # Errors
+    /// If there is none, or it has moved away or not arrived yet.
+    pub fn local_tenant(&self, name: &str) -> Result<&pb::Tenant> {
+        if self.1.contains_key(name) {
+            return Err(Error::Invalid(format!(
+                "another cluster serves the tenant {name}: set --endpoints to that cluster"
+            )));
+        }
+        self.tenant(name)
+    }
+
+    /// Checks that the cluster has room for so many bytes in place of those in a prefix.
+    ///
+    /// # Errors
+    /// If it has not.
+    pub fn check_room(&self, prefix: &str, needed: u64) -> Result<()> {
+        let used_bytes = self.use_of(prefix.as_bytes()).used_bytes;
+        let pb::TenancyListResponse { cluster_quota_bytes: limit, cluster_used_bytes, .. } = self.0;
+        let free = limit.saturating_sub(cluster_used_bytes.saturating_sub(used_bytes));
+        if limit > 0 && needed > free {
+            return Err(Error::Invalid(format!(
+                "the keys need {}, and the cluster has {} free: compact it, or raise --quota-backend-bytes",
+                format_bytes(needed),
+                format_bytes(free)
+            )));
+        }
+        Ok(())
     }
 
     /// The use of exactly this prefix or folder.
@@ -46,7 +97,7 @@ impl Tenancy {
         let sum = self.0.uses.iter().fold(0, |sum, it| it.quota_bytes.saturating_add(sum));
         let limit = self.0.cluster_quota_bytes;
         (limit > 0 && sum >= limit).then(|| {
-            let [sum, limit] = [sum, limit].map(drystone_go::format_bytes);
+            let [sum, limit] = [sum, limit].map(format_bytes);
             format!(
                 "The quotas add up to {sum}, and --quota-backend-bytes is {limit}. If the prefixes \
                  use that much together, the cluster refuses the writes of all."
@@ -67,6 +118,34 @@ pub fn state(tenant: &pb::Tenant) -> TenantState {
 
 fn service(transport: Transport) -> TenancyClient<Transport> {
     TenancyClient::new(transport).max_decoding_message_size(RESPONSE_BYTES_MAX)
+}
+
+/// A random number.
+fn new_id() -> u64 {
+    RandomState::new().hash_one(0)
+}
+
+/// Repeats a call while the cluster is unavailable. The call must be safe to repeat.
+async fn persistently<T, E, F>(call: impl Fn() -> F) -> Result<T>
+where
+    E: Into<Error>,
+    F: Future<Output = std::result::Result<T, E>>,
+{
+    let mut failing_since = None;
+    loop {
+        match call().await.map_err(Into::into) {
+            Err(Error::Call(error))
+                if matches!(
+                    error.code(),
+                    Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown
+                ) && matches!(
+                    error.kind(),
+                    ErrorKind::Unavailable | ErrorKind::Indeterminate
+                ) && failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE => {}
+            outcome => return outcome,
+        }
+        tokio::time::sleep(RETRY_PAUSE).await;
+    }
 }
 
 fn explained(error: drystone_client::Error) -> Error {
@@ -92,7 +171,18 @@ impl Cluster {
     pub async fn tenancy(&self) -> Result<Tenancy> {
         let attempt = |to, request| async { service(to).list(request).await };
         let list = self.client.read_with("tenancy", pb::TenancyListRequest {}, attempt).await;
-        list.map(Tenancy).map_err(explained)
+        let list = list.map_err(explained)?;
+
+        // The list shows a tenant that another cluster serves as importing, and version 0.2 has none.
+        let mut statuses = BTreeMap::new();
+        if list.tenants.iter().any(|it| it.importing) {
+            let attempt = |to, request| async { site::service(to).statuses(request).await };
+            match self.client.read_with("tenancy", StatusesRequest {}, attempt).await {
+                Err(error) if error.code() == Code::Unimplemented => {}
+                response => statuses = response?.statuses,
+            }
+        }
+        Ok(Tenancy(list, statuses))
     }
 
     /// Changes quotas or tenants. Returns the number of keys that it has deleted.
@@ -112,7 +202,7 @@ impl Cluster {
     /// Those of [`Cluster::change_tenancy`]. It can be run again.
     #[doc(hidden)]
     pub async fn purge_tenant(&self, name: &str, progress: &Progress) -> Result<()> {
-        let import_id = import::new_id();
+        let import_id = new_id();
         let begin = pb::TenantImport { name: name.to_owned(), import_id, ..Default::default() };
         self.change_tenancy(Change::BeginPurge(begin)).await?;
         self.clear_tenant(name, import_id, progress).await?;

@@ -56,6 +56,8 @@ struct Lease {
     /// The remaining TTL of the last checkpoint; 0 without one.
     remaining_seconds: i64,
     keys: Keys,
+    /// See [`Lessor::set_paused`].
+    is_paused: bool,
     /// Only used on the primary.
     timing: Timing,
 }
@@ -106,6 +108,7 @@ impl Lessor {
                 ttl_seconds: record.ttl_seconds.max(lessor.config.ttl_seconds_min),
                 remaining_seconds: record.remaining_seconds,
                 keys: Keys::default(),
+                is_paused: false,
                 timing: Timing::default(),
             };
             lessor.leases.insert(record.id, lease);
@@ -152,6 +155,7 @@ impl Lessor {
             ttl_seconds,
             remaining_seconds: 0,
             keys: Keys::default(),
+            is_paused: false,
             timing: Timing::default(),
         };
         if !mutant!("lease.grant_not_recorded") {

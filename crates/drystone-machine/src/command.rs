@@ -18,6 +18,7 @@ use crate::history::HistoryId;
 use crate::level::FeatureLevel;
 use crate::membership::Change;
 use crate::settings::EntrySettings;
+use drystone_api::transferpb::{Step, step::Action};
 use drystone_api::{etcdserverpb as pb, membershippb};
 use drystone_auth::Identity;
 
@@ -57,6 +58,8 @@ pub enum Command {
     /// Changes nothing. Its [`Author`](crate::Author) records a failed login or a JWT login for the audit log.
     LoginAttempt,
     Tenancy(TenancyChange),
+    /// A step of a tenant's restore, import or move.
+    Transfer(Box<Step>),
     /// A member's name and client URLs, and any changes to the cluster. The first change names the operation.
     Publish(membershippb::ClusterMemberAttrSetRequest, Vec<ClusterChange>),
     ClusterVersion(membershippb::ClusterVersionSetRequest),
@@ -134,7 +137,8 @@ impl Command {
                 | TenancyChange::FinishImport(_)
                 | TenancyChange::BeginImport(_)
                 | TenancyChange::ImportKeys(_),
-            ) => return Permission::Root,
+            )
+            | Self::Transfer(_) => return Permission::Root,
             // A deep transaction is checked as a `Txn` once it is decoded.
             Self::DeepTxn { .. }
             | Self::NewLeader
@@ -180,6 +184,19 @@ impl Command {
                 TenancyChange::ImportKeys(_) => "TenantImport",
                 TenancyChange::FinishImport(_) => "TenantImportFinish",
                 TenancyChange::CompactTenant(_) => "TenantCompaction",
+            },
+            Self::Transfer(step) => match step.action {
+                None => "Unknown",
+                Some(Action::Hold(_)) => "TenantHold",
+                Some(Action::Release(_)) => "TenantRelease",
+                Some(Action::BeginRestore(_) | Action::BeginImport(_)) => "TenantImportBegin",
+                Some(Action::Arrive(_)) => "TenantArrive",
+                Some(Action::Raise(_) | Action::Write(_) | Action::Revoke(_)) => "TenantImport",
+                Some(Action::Seal(_)) => "TenantReady",
+                Some(Action::Commit(_)) => "TenantMove",
+                Some(Action::Finish(_)) => "TenantImportFinish",
+                Some(Action::Fence(_)) => "TenantFence",
+                Some(Action::Reclaim(_)) => "TenantReclaim",
             },
             Self::Publish(_, changes) => match changes.first() {
                 None => "ClusterMemberAttrSet",

@@ -4,6 +4,7 @@
 //! know, but stop at a request in which they know nothing, so these never stand alone.
 
 use drystone_api::drystonepb::TenancyChange;
+use drystone_api::transferpb::Step;
 
 /// The fields. Their numbers are far above etcd's.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -38,6 +39,9 @@ pub(crate) struct Extension {
     /// With `cluster_member_attr_set`: the leader priority of any member.
     #[prost(message, optional, tag = "60011")]
     pub(crate) priority: Option<SetPriority>,
+    /// With `auth_status`: a step of a tenant's restore, import or move.
+    #[prost(message, optional, boxed, tag = "60012")]
+    pub(crate) transfer: Option<Box<Step>>,
 }
 
 /// Sets the leader priority of a member.

@@ -1,11 +1,13 @@
 //! Applies committed entries to the store, leases, membership, alarms and auth.
 
 mod auth;
+mod describe;
 mod dispatch;
 mod etcd_txn;
 mod operations;
 mod rules;
 mod tenancy;
+mod transfer;
 
 use crate::alarm::Alarms;
 use crate::audit::{AppliedEntry, Auditor};
@@ -180,10 +182,13 @@ impl Machine {
             true => Auth::default(),
             false => Auth::open(backend.as_ref())?,
         };
+        let mut lease_owners = LeaseOwners::load(backend.as_ref())?;
+        auth.tenants().for_each(|tenant| lease_owners.follow(tenant, &mut lessor));
+
         Ok(Self {
             membership,
             alarms: Alarms::load(backend.as_ref())?,
-            lease_owners: LeaseOwners::load(backend.as_ref())?,
+            lease_owners,
             auth_reader: AuthReader::new(auth.clone()),
             auth,
             applied: backend.applied(),
@@ -427,12 +432,15 @@ impl Machine {
         self.lessor.due_checkpoints(now, max)
     }
 
-    /// Renews a lease, on the leader; `None` when it does not exist, or has expired and waits to be
-    /// revoked.
+    /// Renews a lease, on the leader; `None` when it does not exist, has expired and waits to be
+    /// revoked, or belongs to a tenant that another cluster may serve.
     ///
     /// # Errors
     /// [`NotPrimary`] when this member is not the primary lessor.
     pub fn renew(&mut self, id: LeaseId, now: Duration) -> Result<Option<Renewed>, NotPrimary> {
+        if self.lessor.is_primary() && self.lease_owners.is_fenced(id) {
+            return Ok(None);
+        }
         match self.lessor.renew(id, now) {
             Ok(renewed) => Ok(Some(renewed)),
             Err(drystone_lease::Error::NotFound(_) | drystone_lease::Error::Expired(_)) => Ok(None),

@@ -7,11 +7,16 @@
 
 mod check;
 mod leases;
+mod messages;
+mod steps;
 mod translate;
 
 pub use check::{Keys, Refusal, check};
 pub use drystone_auth::{Phase, Tenant, TenantState, Transfer};
 pub(crate) use leases::{LeaseOwners, OwnLeases};
+pub use messages::{changes_of, tenant_message};
+pub(crate) use steps::settings_of;
+pub use steps::{Verdict, check_step};
 pub use translate::{ToStore, ToTenant, pairs_to_tenant};
 
 use crate::call::{Attachments, Call, needs};
@@ -47,12 +52,22 @@ pub fn needs_of(
     let reads = needs.iter().any(|need| matches!(need, Need::Read(_)));
 
     let (is_refused, error) = match tenant.state {
-        TenantState::Active => return Ok(needs),
+        // This comes first, so that clients still look for the other cluster after this copy was removed.
+        _ if tenant.is_elsewhere() => (!needs.is_empty(), EtcdError::TenantElsewhere),
+        TenantState::Removed { .. } => (!needs.is_empty(), EtcdError::PermissionDenied),
+        _ if !tenant.confirms_leases() && matches!(call, Call::LeaseKeepAlive(_)) => {
+            (true, EtcdError::TenantExported)
+        }
+        TenantState::Active => {
+            (writes && matches!(tenant.phase(), Phase::Held { .. }), EtcdError::TenantHeld)
+        }
         TenantState::Frozen => {
             (writes && !mutant!("machine.frozen_tenant_writes"), EtcdError::TenantFrozen)
         }
-        TenantState::Importing { .. } => (reads || writes, EtcdError::TenantImporting),
-        TenantState::Removed { .. } => (!needs.is_empty(), EtcdError::PermissionDenied),
+        TenantState::Importing { .. } => {
+            let is_watch = tenant.may_watch() && matches!(call, Call::WatchCreate(_));
+            ((reads || writes) && !is_watch, EtcdError::TenantImporting)
+        }
     };
     if is_refused { Err(error) } else { Ok(needs) }
 }

@@ -253,6 +253,12 @@ fn tombstone_bytes(key_bytes: usize) -> u64 {
     TOMBSTONE_KEY_BYTES + codec::field_length(key_bytes) as u64
 }
 
+/// What a live key counts, given the lengths of the key and of its encoded pair.
+#[must_use]
+pub fn live_cost(key_bytes: usize, pair_bytes: usize) -> u64 {
+    put_bytes(pair_bytes) + tombstone_bytes(key_bytes)
+}
+
 /// More than a put of a key and a value of these lengths adds to a count.
 #[must_use]
 pub fn put_cost(key_bytes: usize, value_bytes: usize) -> u64 {

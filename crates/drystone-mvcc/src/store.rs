@@ -22,6 +22,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use write::Change;
 
+mod copy;
 mod open;
 mod prefixes;
 pub(crate) mod sweep;

@@ -22,6 +22,7 @@ use crate::membership::{level, removal, version};
 use crate::milestones::{self, Started};
 use crate::observe::Observer;
 use crate::services::Services;
+use crate::services::tenancy::holds;
 use crate::tls::{self, BoundSocket, ListenAddress};
 use anyhow::Context;
 use drystone_access::Authority;
@@ -315,6 +316,7 @@ impl Server {
         let mut tasks = vec![
             tokio::spawn(version::keep(proposer.clone(), stop())),
             tokio::spawn(level::raise(proposer.clone(), stop())),
+            tokio::spawn(holds::release_abandoned(proposer.clone(), stop())),
             tokio::spawn(version::end_downgrades(proposer.clone(), stop())),
             tokio::spawn(damage::check_periodically(proposer.clone(), stop())),
             tokio::spawn(corrupt::check_periodically(proposer.clone(), stop())),

@@ -24,7 +24,9 @@ pub enum Presence {
 /// `package.Service/Method` of each of etcd's methods.
 pub fn names() -> Vec<String> {
     let is_own = |it: &Method| {
-        ["activitypb.", "drystonepb."].iter().any(|own| it.service().starts_with(own))
+        ["activitypb.", "drystonepb.", "transferpb."]
+            .iter()
+            .any(|own| it.service().starts_with(own))
     };
     let mut methods = Vec::from_iter(Method::ALL.iter().filter(|method| !is_own(method)));
     // Adding a member could cost the cluster its quorum, so that call is last.

@@ -92,6 +92,11 @@ impl TenantState {
         Flags { is_frozen: false, is_removed: false, ..self.into() }.into()
     }
 
+    /// The state once the tenant has all its keys again.
+    pub fn complete(self) -> Self {
+        Flags { import: None, ..self.into() }.into()
+    }
+
     /// The state once the import or purge `id` has begun.
     pub fn incomplete(self, id: u64) -> Self {
         Flags { import: Some(id), ..self.into() }.into()

@@ -4,7 +4,7 @@ use crate::parts::{count, crumbs, facts, key, staleness, table};
 use crate::visit::{Visit, key_link, prefix_link};
 use drystone_api::drystonepb::QuotaUse;
 use drystone_go::format_bytes;
-use drystone_inspect::tenancy::{Tenancy, state};
+use drystone_inspect::tenancy::Tenancy;
 use drystone_inspect::text::escape;
 use drystone_inspect::{Result, Space, Usage};
 use maud::{Markup, html};
@@ -78,7 +78,7 @@ fn quotas(tenancy: &Tenancy, prefix: &[u8]) -> Markup {
             tr {
                 td.wide { (key("space", &used.prefix, 0)) }
                 td { (tenant.map_or("", |it| &it.name)) }
-                td { (tenant.map_or("", |it| state(it).name())) }
+                td { (tenant.map_or("", |it| tenancy.status(it))) }
                 @for bytes in [used.live_bytes, used.used_bytes.saturating_sub(used.live_bytes), used.quota_bytes] {
                     td.number { (format_bytes(bytes)) }
                 }

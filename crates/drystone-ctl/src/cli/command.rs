@@ -70,6 +70,7 @@ pub(crate) enum Action {
     TenantExport,
     TenantImport,
     TenantRestore,
+    TenantMove,
     TenantRemove,
     TenantPurge,
     Ui,

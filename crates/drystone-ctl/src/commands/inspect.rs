@@ -24,7 +24,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use drystone_inspect::{Backup, Inspector, KeySelection, Point, Progress, View};
 
-use crate::context::{Context, Limit};
+use crate::context::{Context, Limit, Settings};
 use crate::exit::Failure;
 use crate::print::Format;
 
@@ -34,6 +34,13 @@ const FORMATS: &[Format] = &[Format::Simple, Format::Json, Format::Fields, Forma
 pub(super) async fn open(
     context: &mut Context<'_>,
 ) -> Result<(Inspector, Waiter, Records), Failure> {
+    open_with_settings(context).await.map(|(opened, _)| opened)
+}
+
+/// [`open`] for a command that connects to a second cluster.
+pub(super) async fn open_with_settings(
+    context: &mut Context<'_>,
+) -> Result<((Inspector, Waiter, Records), Settings), Failure> {
     let snapshot = point(context, "snapshot")?;
     let backup = backup(context)?;
     let names_history =
@@ -60,7 +67,7 @@ pub(super) async fn open(
     let wait = Some(context.flags.duration("command-timeout")).filter(|wait| !wait.is_zero());
     let inspector = inspector.with_quorum_wait(wait.unwrap_or(Duration::MAX));
     let records = Records::new(settings.printer, waiter.line.clone());
-    Ok((inspector, waiter, records))
+    Ok(((inspector, waiter, records), settings))
 }
 
 fn backup(context: &Context<'_>) -> Result<Option<Backup>, Failure> {

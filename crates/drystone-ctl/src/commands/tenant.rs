@@ -1,12 +1,16 @@
-//! `tenant add`, `list`, `update`, `freeze`, `resume`, `remove` and `purge`.
+//! `tenant add`, `list`, `update`, `freeze`, `remove` and `purge`.
 
+mod relocate;
+mod replacement;
+mod resume;
 mod transfer;
 
+pub(crate) use relocate::relocate;
+pub(crate) use resume::resume;
 pub(crate) use transfer::{export, import, restore};
 
 use drystone_api::drystonepb::{Tenant, TenantName, TenantSettings, tenancy_change::Change};
 use drystone_go::format_bytes;
-use drystone_inspect::tenancy::state;
 
 use super::exact_args;
 use super::inspect::{Field, Records, open};
@@ -101,7 +105,7 @@ pub(crate) async fn list(context: &mut Context<'_>) -> Result<Exit, Failure> {
     }
     for tenant in &tenancy.0.tenants {
         let mut fields =
-            vec![Field::new("tenant", &*tenant.name), Field::new("state", state(tenant).name())];
+            vec![Field::new("tenant", &*tenant.name), Field::new("state", tenancy.status(tenant))];
         fields.extend(use_fields(&tenancy.use_of(tenant.prefix.as_bytes())));
         fields.extend([
             Field::without_column("max_leases", tenant.max_leases),
@@ -123,24 +127,6 @@ pub(crate) async fn freeze(context: &mut Context<'_>) -> Result<Exit, Failure> {
     let text =
         format!("The tenant {name} takes no writes until `drystone ctl tenant resume {name}`.");
     report(context, &mut records, "frozen", &name, &text)
-}
-
-pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
-    let name = name(context)?;
-    let (inspector, mut waiter, mut records) = open(context).await?;
-    let cluster = inspector.cluster()?;
-    waiter
-        .wait(cluster.change_tenancy(Change::ResumeTenant(TenantName { name: name.clone() })))
-        .await?;
-    if waiter.wait(cluster.tenancy()).await?.tenant(&name)?.importing {
-        let text = format!(
-            "the tenant {name} stays offline, since an import or a purge has left only a part of its keys: \
-             import or restore it, or remove and purge it again"
-        );
-        return Err(Failure::new(Exit::ERROR, text));
-    }
-    let text = format!("The tenant {name} is active.");
-    report(context, &mut records, "resumed", &name, &text)
 }
 
 pub(crate) async fn remove(context: &mut Context<'_>) -> Result<Exit, Failure> {

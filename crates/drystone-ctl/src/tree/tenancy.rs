@@ -58,7 +58,25 @@ pub(super) const TENANT: &[Command] = &[
         Action::TenantUpdate,
     ),
     leaf("freeze", "<name>", "Refuse the writes of a tenant", &[], Action::TenantFreeze),
-    leaf("resume", "<name>", "Take back a freeze or a removal", &[], Action::TenantResume),
+    leaf(
+        "resume",
+        "<name>",
+        "Undo a freeze or a removal",
+        &[
+            Flag::new(
+                "bump-revision",
+                Kind::Uint,
+                "2000000000",
+                "for an exported or moved tenant: raise the revision by this much, above all that its clients saw elsewhere; 0 if it never ran elsewhere",
+            ),
+            Flag::bool(
+                "force",
+                "serve a moved or arriving tenant here, because the other cluster is lost",
+            ),
+            YES,
+        ],
+        Action::TenantResume,
+    ),
     with_backup(leaf(
         "export",
         "<name> <file>",
@@ -78,6 +96,7 @@ pub(super) const TENANT: &[Command] = &[
                 "raise the cluster's revision to that of the snapshot plus this, which must be more \
                  than the old cluster's revision has risen since",
             ),
+            Flag::text("folder", "", "import only the keys in this folder, such as /team-a/"),
             SAVE,
             YES,
         ],
@@ -98,6 +117,21 @@ pub(super) const TENANT: &[Command] = &[
         ],
         Action::TenantRestore,
     )),
+    leaf(
+        "move",
+        "<name> --to <endpoints>",
+        "Move a running tenant to another cluster, or finish an interrupted move",
+        &[
+            Flag::new("to", Kind::List, "", "endpoints of the target cluster"),
+            Flag::text("to-user", "", "user[:password] on the target; by default as on the source"),
+            Flag::text("to-cacert", "", "CA certificates of the target; by default --cacert"),
+            Flag::text("to-cert", "", "client certificate for the target; by default --cert"),
+            Flag::text("to-key", "", "key of --to-cert"),
+            Flag::bool("dry-run", "check both clusters and show the plan, but change nothing"),
+            YES,
+        ],
+        Action::TenantMove,
+    ),
     leaf(
         "remove",
         "<name>",

@@ -1,5 +1,6 @@
 //! Writes a tenant as the snapshot of an etcd that has only its keys and leases, and no history.
 
+use super::TenantSite;
 use crate::error::{Error, Result};
 use crate::file::{StoreFile, read_failed, unreadable};
 use crate::temp_table::{TableWriter, TempTable, blocking};
@@ -8,11 +9,13 @@ use bytes::Bytes;
 use drystone_api::etcdserverpb::LeaseTimeToLiveRequest;
 use drystone_api::leasepb::Lease;
 use drystone_api::mvccpb::KeyValue;
-use drystone_auth::Tenant;
+use drystone_api::transferpb::{self, Empty, step::Action};
+use drystone_auth::{Origin, Phase, Tenant};
 use drystone_backend::{
     Backend as _, BackendError, Batch, KeyBounds, MemBackend, Read, Table, Visit,
 };
 use drystone_snapshot::Export;
+use drystone_transfer::Transfer;
 use drystone_types::text::{escape, with_sources};
 use drystone_types::{KeyRange, Revision};
 use prost::Message as _;
@@ -38,14 +41,30 @@ pub struct Exported {
     pub expired_keys: u64,
 }
 
+/// Why a tenant is exported.
+#[derive(Clone, Copy, Debug)]
+pub enum Purpose<'a> {
+    /// The tenant keeps running.
+    Copy,
+    /// For a restore to this point.
+    Restore(&'a str),
+    /// The tenant is frozen and has this version. Its cluster stops renewing its leases before the file gets its name.
+    Leave(&'a TenantSite, u64),
+}
+
 /// Writes the tenant `name`, as `view` has it, to a new file. The file gets its name when it is complete.
 ///
 /// # Errors
 /// If the view has no such tenant or only a part of it, or the file exists or cannot be written.
-pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
+pub async fn export(
+    view: &View,
+    name: &str,
+    path: &Path,
+    purpose: Purpose<'_>,
+) -> Result<Exported> {
     let file = new_file(path)?;
-    let (tenant, mut ttls) = tenant_in(view, name).await?;
-    if tenant.state.import().is_some() {
+    let (tenant, mut ttls) = tenant_in(view, name, purpose).await?;
+    if tenant.state.import().is_some() && !matches!(tenant.phase(), Phase::Moved { .. }) {
         return Err(Error::Invalid(format!(
             "an import or restore of the tenant {name} had not finished at {view}, so it has only a \
              part of its keys there"
@@ -91,17 +110,44 @@ pub async fn export(view: &View, name: &str, path: &Path) -> Result<Exported> {
     // A TTL of 0 marks a lease that has expired. Its keys were left out above.
     ttls.retain(|_, ttl| *ttl > 0);
     exported.leases = ttls.len();
-    let small = small_tables(ttls, &revision)?;
+    let small = small_tables(ttls, &revision, &origin(view, &tenant, purpose).await?)?;
 
     view.progress.set("writing the snapshot", 0);
-    let (store, path) = (Staged { records: records.finish()?, small }, path.to_owned());
-    blocking(move || save(&store, file, &path).map_err(|cause| unwritable(&path, &*cause))).await?;
+    let store = Staged { records: records.finish()?, small };
+    let name = path.to_owned();
+    let file =
+        blocking(move || write(&store, file).map_err(|cause| unwritable(&name, &*cause))).await?;
+
+    // Nobody can import the file while this cluster still renews the leases.
+    if let Purpose::Leave(site, version) = purpose {
+        Transfer::new(site).step_from(version, Action::Fence(Empty {})).await?;
+    }
+    publish(file, path).map_err(|cause| unwritable(path, &cause))?;
     Ok(exported)
 }
 
+async fn origin(view: &View, tenant: &Tenant, purpose: Purpose<'_>) -> Result<Origin> {
+    let cluster_id = match view.cluster() {
+        Some(cluster) => cluster.header(tenant.prefix.as_bytes(), true).await?.cluster_id,
+        None => 0,
+    };
+    Ok(Origin {
+        tenant: tenant.name.clone(),
+        tenant_id: tenant.id,
+        cluster_id,
+        is_fenced: matches!(purpose, Purpose::Leave(..)),
+        restore_point: if let Purpose::Restore(point) = purpose {
+            Some(point.to_owned())
+        } else {
+            None
+        },
+    })
+}
+
 /// The snapshot's leases and compaction marks. It has no history, so it is compacted at `revision`.
-fn small_tables(ttls: BTreeMap<i64, i64>, revision: &[u8]) -> Result<MemBackend> {
+fn small_tables(ttls: BTreeMap<i64, i64>, revision: &[u8], origin: &Origin) -> Result<MemBackend> {
     let mut batch = Batch::new();
+    origin.store(&mut batch);
     for (id, ttl) in ttls {
         let lease = Lease { id, ttl, remaining_ttl: 0 };
         batch.put(Table::Lease, id.to_be_bytes().to_vec(), lease.encode_to_vec());
@@ -116,20 +162,35 @@ fn small_tables(ttls: BTreeMap<i64, i64>, revision: &[u8]) -> Result<MemBackend>
 }
 
 /// A tenant, and the TTLs of its leases by the ids that it sees. A cluster has both only as they are now.
-async fn tenant_in(view: &View, name: &str) -> Result<(Tenant, BTreeMap<i64, i64>)> {
+async fn tenant_in(
+    view: &View,
+    name: &str,
+    purpose: Purpose<'_>,
+) -> Result<(Tenant, BTreeMap<i64, i64>)> {
     let file = match &view.source {
         Source::File(file) => file,
         Source::Cluster(cluster) => {
             let listed = cluster.tenancy().await?.tenant(name)?.clone();
-            if listed.importing {
+            let is_whole = !listed.importing
+                || match cluster.describe_tenant(name, false).await?.phase() {
+                    transferpb::Phase::Moved => true,
+                    // An interrupted restore has kept the history, and can start over from it.
+                    transferpb::Phase::Restoring => matches!(purpose, Purpose::Restore(_)),
+                    _ => false,
+                };
+            if !is_whole {
                 // A revision of its history may lie in the middle of the import.
                 return Err(Error::Invalid(format!(
                     "the tenant {name} has only a part of its keys: import the file that was saved \
                      when its import or restore began, or give a point of the backup"
                 )));
             }
-            let tenant =
-                Tenant { prefix: listed.prefix, id: listed.id.cast_signed(), ..Tenant::default() };
+            let tenant = Tenant {
+                name: listed.name,
+                prefix: listed.prefix,
+                id: listed.id.cast_signed(),
+                ..Tenant::default()
+            };
             return Ok((tenant, cluster.leases_of(name).await?));
         }
     };
@@ -186,16 +247,19 @@ fn folder(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
-fn save(
+fn write(
     store: &Staged,
     file: tempfile::NamedTempFile,
-    path: &Path,
-) -> std::result::Result<(), Box<dyn std::error::Error>> {
+) -> std::result::Result<tempfile::NamedTempFile, Box<dyn std::error::Error>> {
     Export::plan(store, Some(STORAGE_VERSION))?.write(store, file.as_file())?;
     file.as_file().sync_all()?;
+    Ok(file)
+}
+
+fn publish(file: tempfile::NamedTempFile, path: &Path) -> std::io::Result<()> {
     let file = file.persist_noclobber(path)?;
     // A folder that may not be read cannot be synced.
-    Ok(File::open(folder(path)).unwrap_or(file).sync_all()?)
+    File::open(folder(path)).unwrap_or(file).sync_all()
 }
 
 fn unwritable(path: &Path, cause: &dyn std::error::Error) -> Error {

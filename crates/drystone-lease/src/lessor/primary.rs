@@ -6,6 +6,7 @@
 
 use super::{Lease, Lessor, Renewed, TimeToLive};
 use crate::{Config, Error};
+use drystone_backend::Batch;
 use drystone_probe::{mark, mutant};
 use drystone_types::LeaseId;
 use std::collections::BTreeSet;
@@ -39,6 +40,8 @@ pub(super) struct Timing {
     remainder_pending: bool,
     /// A renewal requested a zero checkpoint that is not applied yet.
     zero_pending: bool,
+    /// It was returned as expired. Its revoke may be on its way, so nothing may extend it.
+    is_reported: bool,
 }
 
 impl Default for Timing {
@@ -50,6 +53,7 @@ impl Default for Timing {
             checkpoint_queued_at: NEVER,
             remainder_pending: false,
             zero_pending: false,
+            is_reported: false,
         }
     }
 }
@@ -118,6 +122,13 @@ impl Primary {
 }
 
 impl Lease {
+    /// Gives a paused lease another TTL when it would expire.
+    fn outlast_pause(&mut self, now: Nanos) {
+        if self.is_paused && self.timing.expires_at <= now && !self.timing.is_reported {
+            self.timing.expires_at = now.saturating_add(seconds(self.ttl_seconds));
+        }
+    }
+
     /// The timing of a lease with its full remaining time plus `extend`.
     fn start(&self, now: Nanos, extend: Nanos, checkpoint_interval: Option<Nanos>) -> Timing {
         let due = seconds(self.base_seconds()).saturating_add(extend);
@@ -231,6 +242,7 @@ impl Lessor {
         };
         let lease = leases.get_mut(&id).ok_or(Error::NotFound(id))?;
         let now = nanos(now);
+        lease.outlast_pause(now);
         let timing = &mut lease.timing;
         if timing.expires_at <= now {
             mark!("lease.renewal_came_too_late");
@@ -249,6 +261,30 @@ impl Lessor {
         let checkpoint_zero = checkpoint_zero && !mutant!("lease.renewal_keeps_the_checkpoint");
         timing.zero_pending = checkpoint_zero;
         Ok(Renewed { ttl_seconds: lease.ttl_seconds, checkpoint_zero })
+    }
+
+    /// A paused lease does not expire, unless [`Lessor::expired`] has already returned it. This is not stored.
+    #[doc(hidden)]
+    pub fn set_paused(&mut self, id: LeaseId, is_paused: bool) {
+        if let Some(lease) = self.leases.get_mut(&id) {
+            lease.is_paused = is_paused;
+        }
+    }
+
+    /// Gives a lease its full TTL from `now`, on this primary and on later ones. Every member applies it.
+    #[doc(hidden)]
+    pub fn restart(&mut self, out: &mut Batch, id: LeaseId, now: Duration) {
+        let Some(lease) = self.leases.get_mut(&id) else { return };
+        if let Some(primary) = &mut self.primary
+            && !lease.timing.is_reported
+        {
+            let full = nanos(now).saturating_add(seconds(lease.ttl_seconds));
+            lease.timing.expires_at = lease.timing.expires_at.max(full);
+            primary.schedule_checkpoint(&self.config, id, &mut lease.timing, nanos(now));
+        }
+        if lease.remaining_seconds != 0 {
+            self.checkpoint(out, &[(id, 0)]).expect("the lease exists");
+        }
     }
 
     /// Expired leases, at most `max`, in no particular order; the caller proposes to revoke each. A
@@ -272,11 +308,13 @@ impl Lessor {
                 primary.expiries.pop_first();
                 continue;
             };
+            lease.outlast_pause(now);
             let again = if lease.timing.expires_at <= now {
                 if lease.timing.expires_at < at {
                     mark!("lease.expiry_retried");
                 }
                 mark!("lease.expired");
+                lease.timing.is_reported = true;
                 due.push(id);
                 now.saturating_add(retry)
             } else {
@@ -319,7 +357,7 @@ impl Lessor {
             let left = i64::try_from(left).unwrap_or(i64::MAX).min(lease.base_seconds());
             // While a renewal's zero checkpoint is pending, a remainder would overwrite it.
             let news = left > 0 && left != lease.base_seconds() && !lease.timing.zero_pending;
-            if news {
+            if news && !lease.is_paused {
                 mark!("lease.checkpoint_due");
                 lease.timing.remainder_pending = true;
                 due.push((id, left));

@@ -75,7 +75,12 @@ fn take_command(request: &mut InternalRaftRequest, data: &Bytes) -> Result<Comma
         return Ok(Command::Publish(attributes, cluster_changes(extension()?)));
     }
     if request.auth_status.is_some() {
-        if let Some(TenancyChange { change }) = extension()?.tenancy {
+        let Extension { tenancy, transfer, .. } = extension()?;
+        if let Some(step) = transfer {
+            step.action.as_ref().ok_or("it has an unknown step of a tenant transfer")?;
+            return Ok(Command::Transfer(step));
+        }
+        if let Some(TenancyChange { change }) = tenancy {
             return Ok(Command::Tenancy(change.ok_or("it has an unknown change of tenants")?));
         }
         if matches!(Author::of(data).kind, AuthorKind::Login | AuthorKind::FailedLogin) {
@@ -101,6 +106,7 @@ fn cluster_changes(fields: Extension) -> Vec<ClusterChange> {
         priority,
         ttl_seconds_min: _,
         tenancy: _,
+        transfer: _,
     } = fields;
     let fallback =
         EntrySettings::new(learners_max.try_into().unwrap_or(usize::MAX), ttl_seconds_min);
@@ -148,6 +154,10 @@ impl Command {
                 request.auth_status = Some(AuthStatusRequest {});
                 let tenancy = Some(TenancyChange { change: Some(change) });
                 return Extension { tenancy, ..Extension::default() }.encode_to_vec();
+            }
+            Self::Transfer(step) => {
+                request.auth_status = Some(AuthStatusRequest {});
+                return Extension { transfer: Some(step), ..Extension::default() }.encode_to_vec();
             }
             Self::Publish(attributes, changes) => {
                 request.cluster_member_attr_set = Some(attributes);

@@ -9,6 +9,7 @@ use crate::outcome::{Answer, Outcome, Output};
 use crate::quota::txn_cost;
 use crate::tenancy::tenant_of;
 use drystone_api::errors::EtcdError;
+use drystone_api::transferpb::step::Action;
 use drystone_probe::{mark, mutant};
 use drystone_types::{Entry, LeaseId};
 use std::mem::take;
@@ -94,6 +95,7 @@ impl Machine {
                 self.apply_auth(&AuthCommand::AuthStatus(Default::default()), output)
             }
             Command::Tenancy(change) => return self.change_tenancy(caller, change, now, output),
+            Command::Transfer(step) => return self.advance_transfer(step, now, output),
             Command::Publish(member, changes) => {
                 return self.publish(entry, member, changes, output);
             }
@@ -134,6 +136,21 @@ impl Machine {
             Command::Put(_) | Command::LeaseGrant(..) => true,
             Command::Txn(txn) => txn_cost(txn) > 0,
             Command::Tenancy(TenancyChange::BeginImport(_) | TenancyChange::ImportKeys(_)) => true,
+            Command::Transfer(step) => match step.action.as_ref()? {
+                Action::BeginRestore(_)
+                | Action::BeginImport(_)
+                | Action::Arrive(_)
+                | Action::Write(_)
+                | Action::Seal(_) => true,
+                Action::Hold(_)
+                | Action::Release(_)
+                | Action::Raise(_)
+                | Action::Revoke(_)
+                | Action::Commit(_)
+                | Action::Finish(_)
+                | Action::Fence(_)
+                | Action::Reclaim(_) => false,
+            },
             Command::Range(_)
             | Command::DeleteRange(_)
             | Command::Compact(_)

@@ -3,7 +3,7 @@
 use super::{ApplyResult, Machine, answer, update_attachments};
 use crate::convert;
 use crate::outcome::{Answer, Output, TokenChange};
-use crate::tenancy::{Tenant, TenantState, ToStore as _, check, tenant_of};
+use crate::tenancy::{Phase, Tenant, TenantState, ToStore as _, check, tenant_of};
 use bytes::Bytes;
 use drystone_api::drystonepb::{
     ImportedKey, TenantCompaction, TenantSettings, tenancy_change::Change,
@@ -87,13 +87,21 @@ impl Machine {
             Change::FreezeTenant(it) => self.set_state(tenant(&it.name), |old| old.frozen(true)),
             Change::CancelImport(it) => self.set_state(tenant(&it.name), |old| old.frozen(false)),
             Change::RemoveTenant(it) => self.set_state(tenant(&it.name), TenantState::removed),
-            Change::ResumeTenant(it) => self.set_state(tenant(&it.name), TenantState::resumed),
+            Change::ResumeTenant(it) => {
+                let mut tenant = tenant(&it.name);
+                tenant
+                    .transfer
+                    .take_if(|it| matches!(it.phase, Phase::Held { .. } | Phase::Exported));
+                self.set_state(tenant, TenantState::resumed);
+            }
             Change::PurgeTenant(it) => self.purge_tenant(&tenant(&it.name), output),
             Change::BeginPurge(purge) => {
-                self.set_state(tenant(&purge.name), |old| old.incomplete(purge.import_id))
+                let tenant = Tenant { transfer: None, ..tenant(&purge.name) };
+                self.set_state(tenant, |old| old.incomplete(purge.import_id))
             }
             Change::BeginImport(import) => {
-                self.set_state(tenant(&import.name), |old| old.incomplete(import.import_id));
+                let tenant = Tenant { transfer: None, ..tenant(&import.name) };
+                self.set_state(tenant, |old| old.incomplete(import.import_id));
                 let raised = import.min_revision.max(self.store.revision() + 1);
                 self.store.raise_revision(&mut self.batch, raised);
             }
@@ -121,10 +129,15 @@ impl Machine {
     }
 
     fn set_state(&mut self, tenant: Tenant, next: impl FnOnce(TenantState) -> TenantState) {
-        self.auth.set_tenant(&mut self.batch, Tenant { state: next(tenant.state), ..tenant });
+        self.set_tenant(Tenant { state: next(tenant.state), ..tenant });
     }
 
-    fn add_tenant(&mut self, settings: TenantSettings) {
+    pub(super) fn set_tenant(&mut self, tenant: Tenant) {
+        self.lease_owners.follow(&tenant, &mut self.lessor);
+        self.auth.set_tenant(&mut self.batch, tenant);
+    }
+
+    pub(super) fn add_tenant(&mut self, settings: TenantSettings) {
         let given = settings.tenant.as_ref().expect("it was checked");
         let tenant = Tenant {
             name: given.name.clone(),
@@ -153,7 +166,7 @@ impl Machine {
         self.update_tenant(tenant, settings);
     }
 
-    fn update_tenant(&mut self, mut tenant: Tenant, settings: TenantSettings) {
+    pub(super) fn update_tenant(&mut self, mut tenant: Tenant, settings: TenantSettings) {
         if settings.quota_bytes > 0 {
             self.set_quota(tenant.prefix.as_bytes(), settings.quota_bytes, false);
         }
@@ -170,11 +183,20 @@ impl Machine {
     }
 
     /// Compacts a tenant at a new revision. At the present one, deletions would stay readable.
-    fn drop_history(&mut self, tenant: &Tenant) {
+    pub(super) fn drop_history(&mut self, tenant: &Tenant) {
+        self.drop_history_at(tenant, self.store.revision() + 1);
+    }
+
+    /// Makes clients list again that have seen revisions up to `seen` in another cluster, or any in this one.
+    pub(super) fn drop_history_above(&mut self, tenant: &Tenant, seen: i64) {
+        // A watcher resumes one revision after the last that it saw, and that must be compacted too.
+        self.drop_history_at(tenant, self.store.revision().max(seen) + 2);
+    }
+
+    fn drop_history_at(&mut self, tenant: &Tenant, revision: i64) {
         if mutant!("machine.tenant_keeps_old_history") {
             return;
         }
-        let revision = self.store.revision() + 1;
         self.store.raise_revision(&mut self.batch, revision);
         let compacted =
             self.store.compact_prefix(&mut self.batch, tenant.prefix.as_bytes(), revision);
@@ -222,6 +244,8 @@ impl Machine {
     }
 
     fn forget_tenant(&mut self, tenant: &Tenant) {
+        // Its remaining leases become ordinary ones.
+        self.lease_owners.follow(&Tenant { id: tenant.id, ..Tenant::default() }, &mut self.lessor);
         for id in Vec::from_iter(self.lease_owners.of(tenant.id)) {
             self.lease_owners.remove(&mut self.batch, id);
         }

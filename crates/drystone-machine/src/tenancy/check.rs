@@ -52,6 +52,8 @@ pub enum Refusal {
     NotRemoved(String),
     #[error("the tenant {0} has only a part of its keys: run its import or restore again")]
     Importing(String),
+    #[error("another cluster serves the tenant {0}: set --endpoints to that cluster")]
+    Elsewhere(String),
     #[error("another import, restore or purge of the tenant {0} has begun meanwhile")]
     OtherImport(String),
     #[error("someone else has changed or resumed the tenant {0} meanwhile: run the command again")]
@@ -134,14 +136,20 @@ pub fn check(
         Change::AddTenant(settings) => check_new(settings, auth, keys),
         Change::UpdateTenant(TenantSettings { tenant: given, quota_bytes }) => {
             let tenant = tenant(given.as_ref().map_or("", |given| &given.name))?;
+            ensure(!tenant.is_elsewhere(), || Refusal::Elsewhere(tenant.name.clone()))?;
             match quota_bytes {
                 0 => Ok(()),
                 bytes => check_quota(keys, tenant.prefix.as_bytes(), *bytes, false),
             }
         }
-        Change::FreezeTenant(named) | Change::RemoveTenant(named) => tenant(&named.name).map(drop),
+        Change::FreezeTenant(named) => {
+            ensure(!tenant(&named.name)?.is_elsewhere(), || Refusal::Elsewhere(named.name.clone()))
+        }
+        Change::RemoveTenant(named) => tenant(&named.name).map(drop),
         Change::ResumeTenant(named) => {
             let tenant = tenant(&named.name)?;
+            let is_elsewhere = tenant.is_elsewhere() && !tenant.state.is_removed();
+            ensure(!is_elsewhere, || Refusal::Elsewhere(tenant.name.clone()))?;
             let is_possible = !matches!(tenant.state, drystone_auth::TenantState::Importing { .. });
             ensure(is_possible, || Refusal::Importing(tenant.name.clone()))
         }
@@ -155,6 +163,7 @@ pub fn check(
         }
         Change::BeginImport(TenantImport { name, min_revision, tenant_version, .. }) => {
             ensure(!tenant(name)?.state.is_removed(), || Refusal::Removed(name.clone()))?;
+            ensure(!tenant(name)?.is_elsewhere(), || Refusal::Elsewhere(name.clone()))?;
             let is_unchanged =
                 tenant(name)?.version == *tenant_version || mutant!("machine.import_after_resume");
             ensure(is_unchanged, || Refusal::Changed(name.clone()))?;
@@ -174,7 +183,7 @@ pub fn check(
     }
 }
 
-fn ensure(holds: bool, refusal: impl FnOnce() -> Refusal) -> Result<(), Refusal> {
+pub(super) fn ensure(holds: bool, refusal: impl FnOnce() -> Refusal) -> Result<(), Refusal> {
     if holds { Ok(()) } else { Err(refusal()) }
 }
 
@@ -191,7 +200,11 @@ fn refuse_prefix_of_tenant(auth: &Auth, prefix: &[u8]) -> Result<(), Refusal> {
     }
 }
 
-fn check_new(settings: &TenantSettings, auth: &Auth, keys: &dyn Keys) -> Result<(), Refusal> {
+pub(super) fn check_new(
+    settings: &TenantSettings,
+    auth: &Auth,
+    keys: &dyn Keys,
+) -> Result<(), Refusal> {
     let pb::Tenant { name, prefix, id, .. } = settings.tenant.as_ref().ok_or(Refusal::Name)?;
     let is_name = name.len() <= NAME_BYTES_MAX
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
@@ -218,7 +231,7 @@ fn check_new(settings: &TenantSettings, auth: &Auth, keys: &dyn Keys) -> Result<
 }
 
 fn check_import(tenant: &Tenant, import: &TenantImport) -> Result<(), Refusal> {
-    ensure(tenant.state.import() == Some(import.import_id), || {
+    ensure(tenant.state.import() == Some(import.import_id) && tenant.transfer.is_none(), || {
         Refusal::OtherImport(tenant.name.clone())
     })?;
     let has_ttl = |key: &pb::ImportedKey| (1..=TTL_SECONDS_MAX).contains(&key.lease_ttl);

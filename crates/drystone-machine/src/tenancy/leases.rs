@@ -2,7 +2,7 @@
 
 use crate::call::Attachments;
 use bytes::Bytes;
-use drystone_auth::{lease_owners, store_lease_owner};
+use drystone_auth::{Tenant, lease_owners, store_lease_owner};
 use drystone_backend::{BackendError, Batch, Read};
 use drystone_lease::Lessor;
 use drystone_mvcc::Leases;
@@ -15,6 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) struct LeaseOwners {
     owners: BTreeMap<LeaseId, i64>,
     by_tenant: BTreeMap<i64, BTreeSet<LeaseId>>,
+    /// The tenants whose leases this cluster must not renew.
+    fenced: BTreeSet<i64>,
 }
 
 impl LeaseOwners {
@@ -42,6 +44,19 @@ impl LeaseOwners {
     pub(crate) fn owns(&self, tenant: i64, lease: LeaseId) -> bool {
         let is_anyones = mutant!("machine.lease_of_another_tenant");
         self.owners.get(&lease).is_some_and(|owner| *owner == tenant || is_anyones)
+    }
+
+    /// Pauses or fences a tenant's leases as its state requires.
+    pub(crate) fn follow(&mut self, tenant: &Tenant, lessor: &mut Lessor) {
+        self.of(tenant.id).for_each(|id| lessor.set_paused(id, tenant.pauses_leases()));
+        match tenant.confirms_leases() || mutant!("machine.stale_copy_renews_leases") {
+            true => self.fenced.remove(&tenant.id),
+            false => self.fenced.insert(tenant.id),
+        };
+    }
+
+    pub(crate) fn is_fenced(&self, lease: LeaseId) -> bool {
+        self.owners.get(&lease).is_some_and(|owner| self.fenced.contains(owner))
     }
 
     pub(crate) fn add(&mut self, out: &mut Batch, lease: LeaseId, tenant: i64) {

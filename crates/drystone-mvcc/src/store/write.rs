@@ -130,6 +130,15 @@ impl<'s> Change<'s> {
 
     /// Writes a key whose preconditions hold; returns the pair it replaced if `put` requests it.
     pub(crate) fn put(&mut self, put: &Put) -> Result<Option<Bytes>, Error> {
+        self.put_as(put, None)
+    }
+
+    /// [`Self::put`] that can give the key a create revision and a version of its own.
+    pub(crate) fn put_as(
+        &mut self,
+        put: &Put,
+        kept: Option<(i64, i64)>,
+    ) -> Result<Option<Bytes>, Error> {
         let next = self.next();
         let locked = self.store.tree.get(&put.key);
         let entry = locked.as_deref();
@@ -158,7 +167,10 @@ impl<'s> Change<'s> {
         };
         drop(locked);
 
-        let numbers = next_numbers(next.main, put, numbers);
+        let mut numbers = next_numbers(next.main, put, numbers);
+        if let Some(kept) = kept {
+            (numbers.create_revision, numbers.version) = kept;
+        }
         let pair = match &old {
             Some((revision, old)) if put.ignore_value => {
                 codec::encode(&put.key, numbers, &old[fields(*revision, old)?.value])

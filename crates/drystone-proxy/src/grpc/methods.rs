@@ -43,9 +43,10 @@ impl Kind {
             Method::Cluster(_) | Method::Maintenance(_) => Self::Cluster,
             Method::Auth(_) => Self::Users,
             // Tools fall back to etcd's API when a method is missing, and that works in a namespace.
-            Method::Tenancy(_) | Method::Leadership(_) | Method::Migration(_) => {
-                (!has_namespace).then_some(Self::Drystone)?
-            }
+            Method::Tenancy(_)
+            | Method::Transfer(_)
+            | Method::Leadership(_)
+            | Method::Migration(_) => (!has_namespace).then_some(Self::Drystone)?,
             // These describe one member, and each call could reach a different one.
             Method::Inspection(_) | Method::Activity(_) => return None,
         })
@@ -59,7 +60,9 @@ mod tests {
     #[test]
     fn every_method_of_etcd_is_served() {
         let is_own = |it: &Method| {
-            it.path().starts_with("/drystonepb.") || it.path().starts_with("/activitypb.")
+            ["/drystonepb.", "/activitypb.", "/transferpb."]
+                .iter()
+                .any(|own| it.path().starts_with(own))
         };
         let of_etcd = Vec::from_iter(Method::ALL.iter().copied().filter(|it| !is_own(it)));
         assert_eq!(of_etcd.len(), 52);

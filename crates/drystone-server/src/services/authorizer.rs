@@ -10,6 +10,12 @@ use drystone_api::errors::EtcdError;
 use drystone_auth::token_index;
 use prost::Message;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long a tenant's request waits for a restore or a move, and how often it checks. etcdctl times out after 5 s.
+const HOLD_WAIT_MAX: Duration = Duration::from_secs(3);
+const HOLD_POLL: Duration = Duration::from_millis(10);
 
 /// Makes the [`Authority`] that a service needs to read or propose.
 #[derive(Debug)]
@@ -65,8 +71,30 @@ impl Authorizer {
             Ok(authority) => return Ok(authority),
             Err(error) => error,
         };
-        Box::pin(self.await_token(caller, error)).await?;
-        self.check(caller, request)
+        match error {
+            EtcdError::TenantHeld | EtcdError::TenantImporting => {}
+            // This member may not have applied the end of a move yet.
+            EtcdError::TenantElsewhere => Box::pin(self.try_to_catch_up()).await,
+            error => Box::pin(self.await_token(caller, error)).await?,
+        }
+        Box::pin(self.check_after_hold(caller, request)).await
+    }
+
+    /// Waits while the caller's tenant is held or restored, so that a short pause fails no request.
+    async fn check_after_hold(
+        &self,
+        caller: &Caller,
+        request: &mut impl ClientRequest,
+    ) -> Result<Authority, EtcdError> {
+        let deadline = Instant::now() + HOLD_WAIT_MAX;
+        loop {
+            match self.check(caller, request) {
+                Err(EtcdError::TenantHeld | EtcdError::TenantImporting)
+                    if Instant::now() < deadline => {}
+                outcome => return outcome,
+            }
+            tokio::time::sleep(HOLD_POLL).await;
+        }
     }
 
     /// [`Self::authorize`] for watches and leases, whose clients do not retry a denial. This member may not have
@@ -94,6 +122,17 @@ impl Authorizer {
             self.try_to_catch_up().await;
         }
         self.cluster.auth().tenant(&who.user).is_some()
+    }
+
+    /// Whether the caller's tenant has changed since `authority` was issued. The leader reports the leases of a moved
+    /// or exported tenant as unknown, and the client must then get an error, not the news that they have expired.
+    pub(crate) async fn has_tenant_changed(
+        &self,
+        authority: &Authority,
+    ) -> Result<bool, EtcdError> {
+        let Some(tenant) = authority.tenant() else { return Ok(false) };
+        self.reader.confirm_read().await?;
+        Ok(self.cluster.auth().tenant(&tenant.name) != Some(tenant))
     }
 
     async fn try_to_catch_up(&self) {
@@ -130,7 +169,7 @@ impl Authorizer {
                     }
                     error => error,
                 })?;
-                self.check(caller, &mut request)?
+                Box::pin(self.check_after_hold(caller, &mut request)).await?
             }
         };
         Ok(Authorized::new(request, authority))

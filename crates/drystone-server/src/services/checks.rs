@@ -42,6 +42,7 @@ fn served_by_learner_and_quarantined(method: Method) -> (bool, bool) {
         | Method::Cluster(_)
         | Method::Auth(_)
         | Method::Tenancy(_)
+        | Method::Transfer(_)
         | Method::Leadership(_)
         | Method::Migration(Migration::Finish) => (false, false),
     }

@@ -34,6 +34,7 @@ use drystone_api::etcdserverpb::maintenance_server::MaintenanceServer;
 use drystone_api::health::health_server::HealthServer;
 use drystone_api::limits::TRANSPORT_OVERHEAD_BYTES;
 use drystone_api::raw::kv_server::KvServer;
+use drystone_api::transferpb::transfer_server::TransferServer;
 use drystone_api::v3electionpb::election_server::ElectionServer;
 use drystone_api::v3lockpb::lock_server::LockServer;
 use drystone_limits::deadline::Deadline;
@@ -78,6 +79,7 @@ pub(crate) fn grpc(services: &Services) -> Grpc {
         .add_service(sized!(InspectionServer::new(InspectionService::new(services))))
         .add_service(sized!(LeadershipServer::new(LeadershipService::new(services))))
         .add_service(sized!(TenancyServer::new(TenancyService::new(services))))
+        .add_service(sized!(TransferServer::new(TenancyService::new(services))))
         .add_service(sized!(ActivityServer::new(ActivityService::new(services))))
         .add_service(HealthServer::new(crate::services::health::HealthService))
         .prepare();

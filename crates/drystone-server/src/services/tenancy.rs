@@ -1,5 +1,8 @@
 //! The Tenancy service: quotas on prefixes, and tenants. What a change does is in `drystone_machine::tenancy`.
 
+pub(crate) mod holds;
+mod transfer;
+
 use crate::member::cluster::Cluster;
 use crate::member::proposer::Proposer;
 use crate::member::reader::Reader;
@@ -11,7 +14,7 @@ use drystone_api::drystonepb::{self as pb, tenancy_change::Change, tenancy_serve
 use drystone_api::errors::EtcdError;
 use drystone_machine::Answer;
 use drystone_machine::command::Command;
-use drystone_machine::tenancy::{Refusal, Tenant, check};
+use drystone_machine::tenancy::{Refusal, check, tenant_message};
 use drystone_mvcc::{PrefixQuota, PrefixUse};
 use prost::Message as _;
 use std::sync::Arc;
@@ -19,7 +22,7 @@ use tonic::{Request, Response, Status};
 
 type Reply<T> = Result<Response<T>, Status>;
 
-/// Serves `drystonepb.Tenancy`.
+/// Serves `drystonepb.Tenancy` and `transferpb.Transfer`.
 #[derive(Clone, Debug)]
 pub(crate) struct TenancyService {
     cluster: Arc<Cluster>,
@@ -60,22 +63,6 @@ impl TenancyService {
 
 fn refused(refusal: Refusal) -> Status {
     Status::failed_precondition(refusal.to_string())
-}
-
-fn tenant_message(tenant: &Tenant) -> pb::Tenant {
-    pb::Tenant {
-        name: tenant.name.clone(),
-        prefix: tenant.prefix.clone(),
-        id: tenant.id.cast_unsigned(),
-        max_leases: tenant.leases_max,
-        max_watches: tenant.watchers_max,
-        max_write_rate: tenant.write_rate_max,
-        max_read_rate: tenant.read_rate_max,
-        frozen: tenant.state.is_frozen(),
-        removed: tenant.state.is_removed(),
-        importing: tenant.state.import().is_some(),
-        version: tenant.version,
-    }
 }
 
 #[tonic::async_trait]
@@ -135,13 +122,7 @@ impl Tenancy for TenancyService {
             Change::AddTenant(settings) => {
                 settings.tenant.get_or_insert_default().id = rand::random_range(1..1 << 63);
             }
-            // It raises no alarm, which would stop the other tenants.
-            Change::ImportKeys(import) => {
-                let live_bytes = self.cluster.applied.live_bytes();
-                if !self.cluster.config.quota().admits(live_bytes, import.encoded_len() as u64) {
-                    return Err(EtcdError::NoSpace.into());
-                }
-            }
+            Change::ImportKeys(import) => self.check_room(import.encoded_len())?,
             _ => {}
         }
 

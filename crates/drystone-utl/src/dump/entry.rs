@@ -4,6 +4,7 @@
 
 use super::Line;
 use drystone_api::raftpb::{ConfChange, ConfChangeType};
+use drystone_api::transferpb::{Step, step::Action};
 use drystone_machine::command::{AuthCommand, ClusterChange, Command, Proposal, TenancyChange};
 use drystone_types::{Entry, EntryKind};
 use prost::Message;
@@ -83,6 +84,7 @@ fn describe(command: &Command, entry: &Entry) -> String {
             format!("alarm action={} member={:x} kind={}", it.action, it.member_id, it.alarm)
         }
         Command::Tenancy(change) => describe_tenancy(change),
+        Command::Transfer(step) => describe_transfer(step),
         Command::Auth(AuthCommand::Login(it)) => format!("login of {}", it.name.escape_default()),
         Command::LoginAttempt => "login attempt".to_owned(),
         // The fields may hold password hashes.
@@ -105,6 +107,23 @@ fn describe_cluster(change: &ClusterChange) -> String {
             format!("set priority of member {:x} to {}", set.member, set.priority)
         }
     }
+}
+
+fn describe_transfer(step: &Step) -> String {
+    let verb = match step.action {
+        None => "unknown step of",
+        Some(Action::Hold(_)) => "hold",
+        Some(Action::Release(_)) => "release",
+        Some(Action::BeginRestore(_) | Action::BeginImport(_)) => "begin import into",
+        Some(Action::Arrive(_)) => "begin arrival of",
+        Some(Action::Raise(_) | Action::Write(_) | Action::Revoke(_)) => "import keys into",
+        Some(Action::Seal(_)) => "complete arrival of",
+        Some(Action::Commit(_)) => "give up",
+        Some(Action::Finish(_)) => "finish import into",
+        Some(Action::Fence(_)) => "fence",
+        Some(Action::Reclaim(_)) => "reclaim",
+    };
+    format!("{verb} tenant {}", step.name.escape_default())
 }
 
 fn describe_tenancy(change: &TenancyChange) -> String {

@@ -80,6 +80,9 @@ async fn renew_permitted(
         let (in_store, denied) = permitted(proposer, &authority, ids).await?;
         let ttls = renew_all(proposer, &in_store).await?;
 
+        if ttls.contains(&0) && authorizer.has_tenant_changed(&authority).await? {
+            continue;
+        }
         if is_retry || !ttls.contains(&0) || !authorizer.has_missed_tenant(&authority).await {
             return Ok((ttls, denied));
         }

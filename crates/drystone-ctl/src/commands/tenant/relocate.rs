@@ -1,0 +1,75 @@
+//! `tenant move`.
+
+use drystone_inspect::Inspector;
+use drystone_inspect::tenancy::TenantSite;
+use drystone_transfer::{Move, Moved, Plan};
+
+use super::{name, report};
+use crate::commands::inspect::{Field, keys, open_with_settings};
+use crate::commands::quota::warn_if_overcommitted;
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+
+const UNFINISHED: &str = "The move has not finished. Run the same command again to continue it.";
+
+pub(crate) async fn relocate(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let to = context.flags.list("to").join(",");
+    if to.is_empty() {
+        return Err(Failure::arguments("give --to with the endpoints of the target cluster"));
+    }
+
+    let ((source, mut waiter, mut records), settings) = open_with_settings(context).await?;
+    let progress = source.progress();
+    let here = waiter.wait(source.cluster()?.tenancy()).await?;
+    let tenant = here.tenant(&name)?;
+
+    let of_target = |failure: Failure| {
+        Failure::new(failure.exit, format!("the target {to}: {}", failure.message))
+    };
+    let client = waiter.wait(context.target(&settings)).await.map_err(of_target)?;
+    let target = Inspector::of_cluster(client, None, progress.clone());
+    let there = waiter.wait(target.cluster()?.tenancy()).await.map_err(of_target)?;
+
+    let procedure = Move {
+        source: &TenantSite::new(source.cluster()?, &here, tenant, progress),
+        target: &TenantSite::new(target.cluster()?, &there, tenant, progress),
+    };
+    let (plan, from, _) = waiter.wait(procedure.plan()).await?;
+    let action = match plan {
+        Plan::Nothing => format!("The tenant {name} is already on {to}"),
+        Plan::Open => format!("Finish the move of the tenant {name} to {to}"),
+        Plan::Copy => {
+            let live_bytes = here.use_of(tenant.prefix.as_bytes()).live_bytes;
+            there.check_room(&tenant.prefix, live_bytes).map_err(|it| of_target(it.into()))?;
+            format!(
+                "Move the tenant {name} with {} to {to}, and raise that cluster's revision to at least {}",
+                keys(from.keys),
+                from.revision
+            )
+        }
+    };
+    if context.flags.bool("dry-run") {
+        return report(context, &mut records, "plan", &name, &format!("Dry run: {action}."));
+    }
+    if plan == Plan::Copy {
+        waiter.wait(context.confirm(&format!("{action}?"))).await?;
+    }
+
+    let moved = waiter.wait(procedure.run()).await;
+    let Moved { keys: count, leases, held } = moved.inspect_err(|_| context.err(UNFINISHED))?;
+    let text = format!(
+        "The tenant {name} is on {to} with {}. Point its clients there.\n\
+         This cluster keeps a stale copy until you remove and purge the tenant here.\n",
+        keys(count)
+    );
+    let fields = vec![
+        Field::new("tenant", name),
+        Field::new("keys", count),
+        Field::new("leases", leases),
+        Field::new("held_ms", held.and_then(|it| u64::try_from(it.as_millis()).ok())),
+    ];
+    records.summary(context, "moved", fields, &text)?;
+    warn_if_overcommitted(context, target.cluster()?).await;
+    Ok(Exit::SUCCESS)
+}

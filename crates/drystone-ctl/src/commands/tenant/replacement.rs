@@ -1,0 +1,255 @@
+//! Replaces the keys of a tenant, for `tenant import` and `tenant restore`.
+//!
+//! Nothing changes until the whole file has been read and fits, the operator has agreed, and the present keys are in a
+//! synced file.
+
+use std::path::{Path, PathBuf};
+
+use drystone_api::drystonepb::Tenant;
+use drystone_api::transferpb::Phase;
+use drystone_inspect::tenancy::{self, Contents, Import, Method, Purpose, TenantSite};
+use drystone_inspect::text::{escape, shell_word};
+use drystone_inspect::{Inspector, View};
+use drystone_transfer::Replaced;
+use drystone_types::KeyRange;
+
+use super::resume::{RECLAIM_BUMP, exported_warning, reclaim};
+use crate::commands::inspect::{Field, Records, Waiter, keys};
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+
+pub(super) const RAISED: &str = "Note: the cluster's revision was raised. Save its snapshots and exports again, since older \
+                      ones now need a larger --bump-revision.";
+/// A raise above this needs a confirmation. It is a thousand imports, or three years at 10,000 writes per second.
+const USUAL_RAISE_MAX: i64 = 1_000_000_000_000;
+/// A raise above this also needs `--bump-revision`. It would use up a hundredth of all revisions.
+const UNASKED_RAISE_MAX: i64 = 90 * USUAL_RAISE_MAX;
+
+pub(super) fn import_command(name: &str, file: &Path) -> String {
+    let file = shell_word(file.as_os_str().as_encoded_bytes());
+    format!("drystone ctl tenant import {name} {file} --bump-revision=0")
+}
+
+pub(super) struct Replacement {
+    pub(super) inspector: Inspector,
+    pub(super) waiter: Waiter,
+    pub(super) records: Records,
+    pub(super) name: String,
+    /// The tenant's keys may have changed.
+    pub(super) has_begun: bool,
+}
+
+impl Replacement {
+    /// `source` says what `file` is. The cluster's revision is raised to that of the file plus `bump`.
+    pub(super) async fn run(
+        &mut self,
+        context: &mut Context<'_>,
+        file: &Path,
+        source: &str,
+        bump: i64,
+    ) -> Result<Exit, Failure> {
+        let (tenant, import) = self.plan(context, file, bump).await?;
+        self.inspector.progress().clear();
+        self.waiter.wait(check_risks(context, &self.name, &import, source)).await?;
+
+        // What an interrupted import has left is worth neither a question nor a file.
+        let mut version = tenant.version;
+        if !tenant.importing {
+            self.ask(context, &tenant, &import, source).await?;
+            version = self.waiter.wait(import.hold()).await?;
+        }
+
+        let replaced = async {
+            let saved = if tenant.importing { None } else { self.save(context, &tenant).await? };
+            let mut version = version;
+            if import.phase == Phase::Exported && import.method == Method::Restore {
+                version = self.waiter.wait(reclaim(&import.site, version, RECLAIM_BUMP)).await?;
+            }
+            self.has_begun = true;
+            Ok::<_, Failure>((saved, self.waiter.wait(Box::pin(import.run(version))).await?))
+        };
+        match replaced.await {
+            Ok((saved, replaced)) => self.report(context, &import, replaced, source, saved),
+            Err(failure) => {
+                self.has_begun &= !import.release(version).await;
+                if self.has_begun {
+                    context.err(format!(
+                        "The tenant {} may have only part of its keys. It then stays offline until you run this command again.",
+                        self.name
+                    ));
+                }
+                Err(failure)
+            }
+        }
+    }
+
+    async fn plan(
+        &mut self,
+        context: &mut Context<'_>,
+        file: &Path,
+        bump: i64,
+    ) -> Result<(Tenant, Import), Failure> {
+        let Self { inspector, waiter, name, .. } = self;
+        let cluster = inspector.cluster()?;
+        let tenancy = waiter.wait(cluster.tenancy()).await?;
+        let tenant = tenancy.local_tenant(name)?;
+        if tenant.removed {
+            let text = format!(
+                "the tenant {name} is removed: run `drystone ctl tenant resume {name}` first"
+            );
+            return Err(Failure::new(Exit::ERROR, text));
+        }
+
+        let folder = context.flags.changed("folder").then(|| context.flags.text("folder"));
+        let contents =
+            waiter.wait(Contents::read(file, folder, &tenant.prefix, inspector.progress())).await?;
+        let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
+        Ok((tenant.clone(), waiter.wait(Import::plan(site, &tenancy, contents, bump)).await?))
+    }
+
+    /// The number of the tenant's keys, and the view that has them.
+    async fn count(&mut self, tenant: &Tenant) -> Result<(u64, View), Failure> {
+        let prefix = tenant.prefix.as_bytes();
+        let now = self.waiter.wait(self.inspector.now(prefix)).await?;
+        if now.may_be_stale {
+            return Err(Failure::new(Exit::ERROR, "no quorum has confirmed the read: try again"));
+        }
+        let count = self.waiter.wait(now.count(KeyRange::prefix(prefix))).await?;
+        Ok((count.cast_unsigned(), now))
+    }
+
+    /// Asks only if the tenant has keys.
+    async fn ask(
+        &mut self,
+        context: &mut Context<'_>,
+        tenant: &Tenant,
+        import: &Import,
+        source: &str,
+    ) -> Result<(), Failure> {
+        let (count @ 1.., _) = self.count(tenant).await? else { return Ok(()) };
+        let [old, new] = [count, import.contents.keys].map(keys);
+        let rest = match import.method {
+            Method::Restore => ", except keys with live leases",
+            Method::Import if import.has_leases => {
+                ", revoke the leases that lose a key, and delete its history"
+            }
+            Method::Import | Method::Rewrite => ", and delete its history",
+        };
+        let question =
+            format!("Replace {old} of the tenant {} by {new} from {source}{rest}?", self.name);
+        self.waiter.wait(context.confirm(&question)).await
+    }
+
+    /// Exports the keys of the held tenant, if it has any.
+    async fn save(
+        &mut self,
+        context: &mut Context<'_>,
+        tenant: &Tenant,
+    ) -> Result<Option<PathBuf>, Failure> {
+        let name = &tenant.name;
+        let (1.., now) = self.count(tenant).await? else { return Ok(None) };
+        let mut path: PathBuf = context.flags.text("save-to").into();
+        if !context.flags.changed("save-to") {
+            // An interrupted run may have saved the same revision.
+            let stem = format!("{name}-before-{}", now.revision);
+            let numbered = (2_u32..).map(|number| format!("{stem}-{number}.db"));
+            let mut paths =
+                std::iter::once(format!("{stem}.db")).chain(numbered).map(PathBuf::from);
+            path = paths.find(|it| !it.exists()).expect("there are more names than files");
+        }
+
+        self.waiter.wait(tenancy::export(&now, name, &path, Purpose::Copy)).await?;
+        context.err(format!(
+            "Saved the present keys. To go back to them:\n  {}",
+            import_command(name, &path)
+        ));
+        Ok(Some(path))
+    }
+
+    fn report(
+        &mut self,
+        context: &mut Context<'_>,
+        import: &Import,
+        replaced: Replaced,
+        source: &str,
+        saved: Option<PathBuf>,
+    ) -> Result<Exit, Failure> {
+        let Replaced { keys: count, spared_keys, revoked_leases } = replaced;
+        if spared_keys > 0 {
+            context.err(format!(
+                "Note: did not restore {} of live leases or locks.",
+                keys(spared_keys)
+            ));
+        } else if count < import.contents.keys {
+            context.err(format!(
+                "Note: left out {} whose leases have ended.",
+                keys(import.contents.keys - count)
+            ));
+        }
+        if revoked_leases > 0 {
+            context.err(format!("Note: revoked {revoked_leases} of the tenant's leases, because the file lacks their keys."));
+        }
+        if import.raises_by > 0 {
+            context.err(RAISED);
+        }
+
+        let text =
+            format!("The tenant {} has {} from {source}, and is active.\n", self.name, keys(count));
+        let fields = vec![
+            Field::new("tenant", &*self.name),
+            Field::new("keys", count),
+            Field::new("saved_to", saved.map(|path| path.display().to_string())),
+            Field::new("revision_raised_by", import.raises_by),
+        ];
+        self.records.summary(context, "imported", fields, &text).map(|()| Exit::SUCCESS)
+    }
+}
+
+/// Warns about a file that may be the wrong one, and about anything that could give a lock two holders.
+async fn check_risks(
+    context: &mut Context<'_>,
+    name: &str,
+    import: &Import,
+    source: &str,
+) -> Result<(), Failure> {
+    let raise = format!(
+        "{source} would raise the revision of all tenants by {}, permanently",
+        import.raises_by
+    );
+    if import.raises_by > UNASKED_RAISE_MAX
+        && !import.is_own
+        && !context.flags.changed("bump-revision")
+    {
+        let text = format!(
+            "{raise}: use a separate cluster for this tenant, or accept that by setting --bump-revision"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+    if import.raises_by > USUAL_RAISE_MAX {
+        context.confirm(&format!("{raise}. Continue?")).await?;
+    }
+
+    if let (false, Some(origin)) = (import.is_own, &import.contents.origin) {
+        let exported = escape(origin.tenant.as_bytes());
+        if origin.tenant != name {
+            context.warn_and_ask(&format!("{source} has the data of the tenant {exported}, and {name} will be able to read it.")).await?;
+        }
+        if !origin.is_fenced {
+            context.warn_and_ask(&format!(
+                "the tenant {exported} was not stopped for this export. If it is still running, its later writes are missing \
+                 and its locks exist twice. To move a tenant, use `drystone ctl tenant move`."
+            )).await?;
+        }
+    }
+
+    match import.method {
+        Method::Restore if import.phase == Phase::Exported => context.warn_and_ask(&exported_warning(name)).await,
+        Method::Rewrite if import.has_leases => {
+            context.warn_and_ask(
+                "this cluster has members of version 0.2, so all keys are rewritten and a lock can get two holders. \
+                 Finish the upgrade first, or stop the tenant's clients.",
+            ).await
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,106 @@
+//! `tenant resume`.
+
+use drystone_api::drystonepb::{TenantName, tenancy_change::Change};
+use drystone_api::transferpb::{Phase, step::Action};
+use drystone_inspect::tenancy::TenantSite;
+use drystone_transfer::{Site as _, Transfer, tenant_of};
+
+use super::replacement::RAISED;
+use super::{name, report};
+use crate::commands::inspect::open;
+use crate::context::Context;
+use crate::exit::{Exit, Failure};
+
+/// Twice the default bump of an import, which the tenant's clients may have seen elsewhere.
+pub(super) const RECLAIM_BUMP: i64 = 2_000_000_000;
+
+pub(crate) async fn resume(context: &mut Context<'_>) -> Result<Exit, Failure> {
+    let name = name(context)?;
+    let (inspector, mut waiter, mut records) = open(context).await?;
+    let cluster = inspector.cluster()?;
+    let resume = || cluster.change_tenancy(Change::ResumeTenant(TenantName { name: name.clone() }));
+
+    // The cluster gives the error for an unknown name.
+    let tenancy = waiter.wait(cluster.tenancy()).await?;
+    if let Ok(tenant) = tenancy.tenant(&name) {
+        if tenant.removed && tenancy.local_tenant(&name).is_err() {
+            waiter.wait(resume()).await?;
+            if !context.flags.bool("force") {
+                let text = format!(
+                    "The tenant {name} is no longer removed, but another cluster serves it."
+                );
+                return report(context, &mut records, "resumed", &name, &text);
+            }
+        }
+        let site = TenantSite::new(cluster, &tenancy, tenant, inspector.progress());
+        waiter.wait(take_over(context, &site)).await?;
+    }
+
+    waiter.wait(resume()).await?;
+    if waiter.wait(cluster.tenancy()).await?.tenant(&name)?.importing {
+        let text = format!(
+            "the tenant {name} stays offline, since an import or a purge has left only a part of its keys: \
+             import or restore it, or remove and purge it again"
+        );
+        return Err(Failure::new(Exit::ERROR, text));
+    }
+    report(context, &mut records, "resumed", &name, &format!("The tenant {name} is active."))
+}
+
+/// Makes this cluster responsible for a tenant that another one may be serving.
+async fn take_over(context: &mut Context<'_>, site: &TenantSite) -> Result<(), Failure> {
+    let name = site.name();
+    let found = site.describe(false).await?;
+    let version = tenant_of(&found).map_or(0, |it| it.version);
+    let bump = context.flags.int("bump-revision");
+    let is_forced = context.flags.bool("force");
+    let refuse =
+        |why| Err(Failure::new(Exit::ERROR, format!("cannot resume the tenant {name}: {why}")));
+
+    match found.phase() {
+        Phase::Done | Phase::Held | Phase::Restoring | Phase::Importing => return Ok(()),
+        Phase::Exported if bump == 0 => return Ok(()),
+        Phase::Arriving => {
+            return refuse(
+                "a move has copied only part of it. Run that move again, or remove and purge this copy",
+            );
+        }
+        Phase::Moved if !is_forced => {
+            return refuse(
+                "it has moved, and this copy is stale. Move it back with `drystone ctl tenant move`, or use --force if the other cluster is lost",
+            );
+        }
+        Phase::Ready if !is_forced => {
+            return refuse(
+                "its move has not finished. Run that move again, or use --force if the source has lost the tenant",
+            );
+        }
+        Phase::Exported => context.warn_and_ask(&exported_warning(name)).await?,
+        Phase::Moved | Phase::Ready => {
+            context.confirm(&format!("Later writes of {name} in the other cluster will be lost, and that cluster must never serve it again. Continue?")).await?;
+        }
+    }
+
+    if found.phase() == Phase::Ready {
+        let arrival = Transfer { site, id: found.transfer_id };
+        arrival.step(Action::Finish(found.revision.saturating_add(bump))).await?;
+    } else {
+        reclaim(site, version, bump).await?;
+    }
+    context.err(RAISED);
+    Ok(())
+}
+
+pub(super) fn exported_warning(name: &str) -> String {
+    format!(
+        "the tenant {name} was frozen and exported. If the export is running elsewhere, stop it there first. Its writes there are not brought back."
+    )
+}
+
+/// Takes back a tenant with this version, above the revisions that its clients saw elsewhere. Returns its new version.
+pub(super) async fn reclaim(site: &TenantSite, version: u64, bump: i64) -> Result<u64, Failure> {
+    let transfer = Transfer::new(site);
+    let seen = site.describe(false).await?.revision.saturating_add(bump);
+    transfer.step_from(version, Action::Reclaim(seen)).await?;
+    Ok(tenant_of(&transfer.describe(false).await?).map_or(0, |it| it.version))
+}
