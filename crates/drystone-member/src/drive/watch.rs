@@ -118,6 +118,13 @@ impl<O> WatchLoop<O> {
         &self.hub
     }
 
+    /// The number of watchers of each tenant that has any, by tenant ID.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn watchers_by_tenant(&self) -> &BTreeMap<i64, usize> {
+        &self.watchers_of_tenants
+    }
+
     /// How long to wait for an input, if new permissions count as one. Otherwise it is [`WATCH_TICK`].
     #[must_use]
     pub fn wait(&self, now: Duration) -> Duration {

@@ -21,6 +21,7 @@ use drystone_types::RevisionEvents;
 use drystone_watch::{History, Hub, Lag, Response, Stats, StreamId, WatchId};
 use parking_lot::{Mutex, RwLock};
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -50,6 +51,8 @@ const _: () = assert!(RESPONSE_BYTES_MAX + drystone_api::limits::REQUEST_BYTES_M
 pub(crate) const FEED_BYTES_MAX: usize = 64 << 20;
 /// Streams in the reply to [`Command::Lags`].
 const LAGS_MAX: usize = 100;
+/// How long a metrics scrape waits for the hub.
+const SAMPLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Responses on their way to a stream's task.
 #[derive(Debug)]
@@ -78,6 +81,7 @@ pub(crate) enum Command {
     WaitUntilIdle(oneshot::Sender<Stats>),
     /// Replies with the number of watchers, and the streams that lag most.
     Lags(oneshot::Sender<(usize, Vec<WatchStream>)>),
+    WatchersByTenant(Sender<BTreeMap<i64, usize>>),
     Stop,
 }
 
@@ -151,6 +155,14 @@ impl HubHandle {
     /// Sends a command that must not be lost, from code that is not async. Blocks.
     pub(crate) fn send_blocking(&self, command: Command) {
         let _ = self.commands.send(command);
+    }
+
+    /// The number of watchers of each tenant that has any, by tenant ID. Blocks until the hub's next
+    /// round. Empty if the hub has stopped or is stuck.
+    pub(crate) fn watchers_by_tenant(&self) -> BTreeMap<i64, usize> {
+        let (reply, counts) = crossbeam_channel::bounded(1);
+        let _ = self.commands.send_timeout(Command::WatchersByTenant(reply), SAMPLE_TIMEOUT);
+        counts.recv_timeout(SAMPLE_TIMEOUT).unwrap_or_default()
     }
 
     /// Sends a command if there is room.
@@ -278,6 +290,9 @@ impl HubThread {
             Command::WaitUntilIdle(waiter) => self.idle_waiters.push(waiter),
             Command::Lags(reply) => {
                 drop(reply.send((watches.hub().stats().watchers, lags(watches))))
+            }
+            Command::WatchersByTenant(reply) => {
+                let _ = reply.send(watches.watchers_by_tenant().clone());
             }
             Command::Wake | Command::Stop => {}
         }
