@@ -17,6 +17,7 @@ use drystone_machine::tenancy::{Tenant, ToTenant as _};
 use drystone_member::watch_response;
 use drystone_observability::metrics::Sent;
 use drystone_watch::{StreamId, WatchId};
+use futures::future::{BoxFuture, OptionFuture};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Instant;
@@ -95,6 +96,10 @@ fn serve(
         let WatchService { cluster, hub, .. } = &open.service;
         let mut reading = true;
         let mut tenant = None::<Arc<Tenant>>;
+        // A permission check may wait for this member to catch up. Events keep flowing meanwhile, but later
+        // requests wait, because clients match create responses to their requests by order.
+        // Boxed, since most streams are idle for most of their lives.
+        let mut checking: Option<BoxFuture<'_, Result<Command, EtcdError>>> = None;
         loop {
             tokio::select! {
                 piece = responses.recv() => {
@@ -126,13 +131,17 @@ fn serve(
                     cluster.metrics.watches.sent(sent, began);
                     drop(held);
                 }
-                request = requests.next(), if reading => match request {
+                Some(checked) = OptionFuture::from(checking.as_mut()) => {
+                    checking = None;
+                    if let Err(error) = Box::pin(pass_on(hub, checked, &mut tenant)).await {
+                        yield Err(error.into());
+                        return;
+                    }
+                }
+                request = requests.next(), if reading && checking.is_none() => match request {
                     Some(Ok(request)) => {
-                        // Boxed, since most streams are idle for most of their lives.
-                        let passed = Box::pin(pass_on(&open, &caller, request, &mut tenant)).await;
-                        if let Err(error) = passed {
-                            yield Err(error.into());
-                            return;
+                        if let Some(request) = request.request_union {
+                            checking = Some(Box::pin(command_for(&open, &caller, request)));
                         }
                     }
                     // A client that closed its half of the stream still receives events, as with
@@ -167,39 +176,47 @@ fn end_of_stream(cluster: &Cluster, tenant: Option<&Tenant>, has_login_ended: bo
     }
 }
 
-/// Passes a request on to the hub. Sets `tenant` to that of a new watcher.
+/// Checks a request, and converts it into a command for the hub.
 ///
 /// # Errors
 /// Why the stream ends.
-async fn pass_on(
+async fn command_for(
     open: &OpenStream,
     caller: &Caller,
-    request: WatchRequest,
-    tenant: &mut Option<Arc<Tenant>>,
-) -> Result<(), EtcdError> {
-    let WatchService { authorizer, hub, .. } = &open.service;
+    request: RequestUnion,
+) -> Result<Command, EtcdError> {
+    let authorizer = &open.service.authorizer;
     let stream = open.id;
-    let command = match request.request_union {
+    Ok(match request {
         // As in etcd this is checked before permissions.
-        Some(RequestUnion::CreateRequest(request)) if request.start_revision < 0 => {
+        RequestUnion::CreateRequest(request) if request.start_revision < 0 => {
             Command::Refuse(stream, EtcdError::Compacted.message().to_owned())
         }
-        Some(RequestUnion::CreateRequest(request)) => {
+        RequestUnion::CreateRequest(request) => {
             match authorizer.authorize_current(caller, request).await {
-                Ok(create) => {
-                    *tenant = create.tenant().cloned();
-                    Command::Create(stream, Box::new(create))
-                }
+                Ok(create) => Command::Create(stream, Box::new(create)),
                 // Clients try again after the end of a stream, but not after a refusal.
                 Err(error @ EtcdError::TenantImporting) => return Err(error),
                 Err(error) => Command::Refuse(stream, cancel_reason(error)),
             }
         }
-        Some(RequestUnion::CancelRequest(request)) => {
-            Command::Cancel(stream, WatchId(request.watch_id))
-        }
-        Some(RequestUnion::ProgressRequest(_)) => Command::Progress(stream),
-        None => return Ok(()),
-    };
+        RequestUnion::CancelRequest(request) => Command::Cancel(stream, WatchId(request.watch_id)),
+        RequestUnion::ProgressRequest(_) => Command::Progress(stream),
+    })
+}
+
+/// Passes a checked request on to the hub. Sets `tenant` to that of a new watcher.
+///
+/// # Errors
+/// Why the stream ends.
+async fn pass_on(
+    hub: &HubHandle,
+    checked: Result<Command, EtcdError>,
+    tenant: &mut Option<Arc<Tenant>>,
+) -> Result<(), EtcdError> {
+    let command = checked?;
+    if let Command::Create(_, create) = &command {
+        *tenant = create.tenant().cloned();
+    }
     if hub.send(command).await { Ok(()) } else { Err(EtcdError::Stopped) }
 }

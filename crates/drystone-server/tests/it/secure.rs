@@ -1,5 +1,6 @@
 //! TLS for clients and members of a complete server.
 
+mod denied_watch;
 mod lagging;
 mod probes;
 mod promote;
